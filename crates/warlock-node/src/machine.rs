@@ -240,7 +240,7 @@ impl Machine {
         let mut calls = chunk.map(|chunk| (chunk.worker, chunk.calls.iter()));
         for index in 0_usize.. {
             if index.is_multiple_of(LOOKED_AHEAD) {
-                self.applier.look_ahead(&entries, &mut spans);
+                self.applier.look_ahead(&entries);
             }
             let Some(entry) = entries.next(&mut spans) else { break };
             let Ok((db, request)) = entry else {
@@ -405,6 +405,7 @@ mod tests {
                 Stamp { log_time: LogTime::from_micros(slot), seed: slot, rules: Rules::FIRST };
             let batch = Batch::new(stamp, &[Proposal { origin, commands: commands.into() }]);
             let digests = machines.each_mut().map(|(machine, reader)| {
+                machine.is_long(&batch, usize::MAX);
                 machine.apply(&Decided::unasked(Slot::new(slot), batch.clone()), &mut Vec::new());
                 reader.digest()
             });

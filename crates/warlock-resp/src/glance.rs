@@ -4,12 +4,12 @@ use core::iter;
 
 use crate::parser::read_short_number;
 
-/// The names and first arguments of the requests in `input`, as far as they are easy to find. For
+/// The first three words of each of the requests in `input`, as far as they are easy to find. For
 /// whoever prepares what they will need: nothing else may depend on them.
-pub fn glance(mut input: &[u8]) -> impl Iterator<Item = [&[u8]; 2]> + Clone {
+pub fn glance(mut input: &[u8]) -> impl Iterator<Item = [&[u8]; 3]> + Clone {
     iter::from_fn(move || {
         let count = take_number(&mut input, b'*').filter(|count| *count <= GLANCED_ARGUMENTS)?;
-        let mut first = [&[][..]; 2];
+        let mut first = [&[][..]; 3];
         for index in 0..count {
             let length = take_number(&mut input, b'$')?;
             let (argument, rest) = input.split_at_checked(length)?;
@@ -43,7 +43,7 @@ mod tests {
         let input = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*1\r\n$4\r\nPING\r\n\
             *4\r\n$3\r\nSET\r\n$2\r\nab\r\n$0\r\n\r\n$2\r\nNX\r\n*2\r\n$3\r\nGET\r\n$9\r\ncut";
         let seen: Vec<_> = glance(input).collect();
-        assert_eq!(seen, [[&b"GET"[..], b"k"], [b"PING", b""], [b"SET", b"ab"]]);
+        assert_eq!(seen, [[&b"GET"[..], b"k", b""], [b"PING", b"", b""], [b"SET", b"ab", b""]]);
         for end in 0..input.len() {
             assert!(glance(&input[..end]).count() <= 3);
         }

@@ -160,11 +160,10 @@ impl Accounts {
         }
     }
 
-    /// Every key of database `db` is gone; gives what the account was.
-    pub(crate) fn cleared(&mut self, db: usize) -> DatabaseAccount {
-        let account = std::mem::take(&mut self.databases[db]);
-        self.used_bytes -= account.used_bytes;
-        account
+    /// Database `db` has other keys altogether; gives what its account was.
+    pub(crate) fn replace(&mut self, db: usize, new: DatabaseAccount) -> DatabaseAccount {
+        self.used_bytes = self.used_bytes - self.databases[db].used_bytes + new.used_bytes;
+        std::mem::replace(&mut self.databases[db], new)
     }
 
     /// The sum over all databases; each item's digest already depends on its database.

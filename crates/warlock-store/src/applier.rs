@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use warlock_resp::{ReplyWriter, Request, RequestSpans, mutant};
+use warlock_resp::{ReplyWriter, Request, mutant};
 
 use crate::command::{Class, check};
 use crate::commands;
 use crate::core::{Core, Replaced};
 use crate::deadline::Clock;
 use crate::entry::Entries;
-use crate::foresight::look_ahead;
 use crate::image::Image;
 use crate::limits::{DATABASES, EXPIRED_PER_BATCH, TABLES};
 use crate::memory::Memory;
 use crate::placement::ODD;
+use crate::prefetch;
 use crate::reader::Reader;
 use crate::restore::{Restore, RestoreError, Restored, checkpoint};
 use crate::scope::Scope;
@@ -123,8 +123,8 @@ impl Applier {
 
     /// Gets the memory that the next [`LOOKED_AHEAD`](crate::limits::LOOKED_AHEAD) of `commands`
     /// will need on its way to the processor. They are about to be applied; nothing changes.
-    pub fn look_ahead(&self, commands: &Entries<'_>, spans: &mut RequestSpans) {
-        look_ahead(&self.shared, commands.clone(), spans);
+    pub fn look_ahead(&self, commands: &Entries<'_>) {
+        prefetch::commands(&self.shared, Some(&self.core.touched), commands.first_arguments());
     }
 
     /// Executes one command in database `db` at the log time of the batch, and writes exactly one
@@ -271,7 +271,7 @@ impl Applier {
         self.shared.publish_checkpoint(checkpoint);
         drop(guards);
         self.heed_limit();
-        Replaced { _tables: tables, _accounts: old.databases.into() }
+        Replaced { tables, accounts: old.databases.into() }
     }
 
     /// Starts to take in a snapshot; forgets one that was not finished. The state stays as it is,

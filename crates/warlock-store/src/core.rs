@@ -25,18 +25,44 @@ pub(crate) struct Core {
     pub(crate) memory_max: Option<u64>,
     /// The snapshot under way.
     pub(crate) image: Option<Arc<Image>>,
-    /// What a transaction has changed so far, and how the databases were numbered before it.
-    pub(crate) changed: Option<(Past, Order)>,
+    /// How to take back what the running transaction has done.
+    pub(crate) undo: Option<Undo>,
     /// What `FLUSHALL` and `FLUSHDB` took out of the state.
     pub(crate) replaced: Option<Replaced>,
 }
 
+/// What the state was when a transaction began.
+#[derive(Debug)]
+pub(crate) struct Undo {
+    pub(crate) order: Order,
+    /// Keys that were changed, before their database was emptied if it was.
+    pub(crate) keys: Past,
+    /// Each database once. A snapshot gets them when the transaction has ended: until then all
+    /// shards are locked.
+    pub(crate) flushed: Vec<Flushed>,
+}
+
+impl Undo {
+    fn has_flushed(&self, table: usize) -> bool {
+        self.flushed.iter().any(|flushed| flushed.table == table)
+    }
+}
+
+/// What a database held when it was emptied.
+#[derive(Debug)]
+pub(crate) struct Flushed {
+    pub(crate) table: usize,
+    /// One for each shard.
+    pub(crate) parts: Vec<Holder>,
+    pub(crate) account: DatabaseAccount,
+}
+
 /// What was part of the state. To drop it frees every item, so that is best done where nobody
 /// waits.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Replaced {
-    pub(crate) _tables: Vec<Holder>,
-    pub(crate) _accounts: Vec<DatabaseAccount>,
+    pub(crate) tables: Vec<Holder>,
+    pub(crate) accounts: Vec<DatabaseAccount>,
 }
 
 impl Core {
@@ -49,20 +75,40 @@ impl Core {
 
     /// Whether anybody needs to know what keys were.
     pub(crate) const fn keeps(&self) -> bool {
-        self.image.is_some() || self.changed.is_some()
+        self.image.is_some() || self.undo.is_some()
     }
 
     /// Lets the transaction and the snapshot under way keep what `key` is, which is about to
     /// change. The caller has locked `shard` for writing.
     pub(crate) fn keep(&mut self, shard: usize, db: usize, key: Key<'_>, item: Option<&Item>) {
-        if let Some((past, _)) = &mut self.changed {
-            keep_first(past, db, key, item);
+        match &mut self.undo {
+            Some(undo) if undo.has_flushed(db) => return,
+            Some(undo) => keep_first(&mut undo.keys, db, key, item),
+            None => {}
         }
         let Some(image) = &self.image else { return };
         if image.is_closed() {
             self.image = None;
         } else {
             image.keep(shard, db, key, item);
+        }
+    }
+
+    /// The same for a whole database. The caller has locked all shards for writing.
+    pub(crate) fn keep_flushed(&mut self, flushed: Flushed) {
+        if let Some(undo) = &mut self.undo {
+            if !undo.has_flushed(flushed.table) {
+                undo.flushed.push(flushed);
+            }
+            return;
+        }
+        let replaced = self.replaced.get_or_insert_default();
+        replaced.accounts.push(flushed.account);
+        for (shard, part) in flushed.parts.into_iter().enumerate() {
+            replaced.tables.extend(match &self.image {
+                Some(image) => image.keep_table(shard, flushed.table, part),
+                None => Some(part),
+            });
         }
     }
 }

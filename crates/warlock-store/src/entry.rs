@@ -9,6 +9,8 @@ use std::{fmt, mem};
 
 use warlock_resp::{Request, RequestSpans};
 
+use crate::value::packed::{append_number, element, number};
+
 /// Appends a request with these arguments, to be executed in database `db`, to a batch.
 pub fn encode<'a>(db: u8, arguments: impl ExactSizeIterator<Item = &'a [u8]>, out: &mut Vec<u8>) {
     out.push(db);
@@ -17,14 +19,6 @@ pub fn encode<'a>(db: u8, arguments: impl ExactSizeIterator<Item = &'a [u8]>, ou
         append_number(argument.len(), out);
         out.extend_from_slice(argument);
     }
-}
-
-fn append_number(mut number: usize, out: &mut Vec<u8>) {
-    while number > LOW_BITS {
-        out.push(number.to_le_bytes()[0] | MORE);
-        number >>= LOW_BITS.count_ones();
-    }
-    out.push(number.to_le_bytes()[0]);
 }
 
 /// Walks the entries of a batch.
@@ -45,9 +39,29 @@ impl<'a> Entries<'a> {
         self.rest
     }
 
+    /// The database and the three words behind the name of each entry, or empty ones.
+    pub(crate) fn first_arguments(&self) -> impl Iterator<Item = (u8, [&'a [u8]; 3])> {
+        let mut entries = self.rest;
+        std::iter::from_fn(move || {
+            let (&db, words) = entries.split_first()?;
+            let (count, rest) = number(words)?;
+            let mut first = [&[][..]; 3];
+            (_, entries) = element(rest)?;
+            for index in 1..count {
+                let word;
+                (word, entries) = element(entries)?;
+                if let Some(place) = first.get_mut(index - 1) {
+                    *place = word;
+                }
+            }
+            Some((db, first))
+        })
+    }
+
     /// The next database and request, or why there is none; `None` at the end of the batch.
     ///
     /// After an error the walk is over: nobody knows where the next entry starts.
+    #[inline]
     pub fn next<'s>(
         &mut self,
         spans: &'s mut RequestSpans,
@@ -68,29 +82,14 @@ impl<'a> Entries<'a> {
 /// Notes where the arguments of the first of `entries` are, and returns where it ends.
 fn find_arguments(entries: &[u8], spans: &mut RequestSpans) -> Option<usize> {
     spans.clear();
-    let mut position = 1;
-    let count = read_number(entries, &mut position)?;
+    let (count, mut rest) = number(&entries[1..])?;
     for _ in 0..count {
-        let length = read_number(entries, &mut position)?;
-        let end = position.checked_add(length).filter(|&end| end <= entries.len())?;
-        spans.push(position..end);
-        position = end;
+        let argument;
+        (argument, rest) = element(rest)?;
+        let end = entries.len() - rest.len();
+        spans.push(end - argument.len()..end);
     }
-    (count > 0).then_some(position)
-}
-
-fn read_number(bytes: &[u8], position: &mut usize) -> Option<usize> {
-    let mut number = 0;
-    for shift in (0..u32::BITS).step_by(LOW_BITS.count_ones() as usize) {
-        let byte = *bytes.get(*position)?;
-        *position += 1;
-        number |= (usize::from(byte) & LOW_BITS) << shift;
-        if byte & MORE == 0 {
-            // One encoding for one number: a byte that adds nothing is none of ours.
-            return Some(number).filter(|_| byte != 0 || shift == 0);
-        }
-    }
-    None
+    (count > 0).then_some(entries.len() - rest.len())
 }
 
 /// The bytes of a batch are not entries: a bug or corruption that a checksum did not catch.
@@ -104,11 +103,6 @@ impl fmt::Display for MalformedEntry {
 }
 
 impl std::error::Error for MalformedEntry {}
-
-/// The bits of a byte that belong to the number.
-const LOW_BITS: usize = 0x7f;
-/// Set in a byte that another one follows.
-const MORE: u8 = 0x80;
 
 #[cfg(test)]
 mod tests {

@@ -3,19 +3,21 @@
 //! A small one is a single piece of memory:
 //!
 //! ```text
-//! 0        4       n-8-k          n-8 (volatile only)   n
-//! | header | value | key, k bytes | deadline            |
-//! header: bits 0..27 length of the key, 27..31 encoding, 31 set when there is a deadline
+//! | value | key | deadline (8 bytes, volatile only) | trailer (4 bytes) |
+//! trailer: bits 0..27 length of the key, 27..31 encoding, 31 set when there is a deadline
 //! deadline: milliseconds; bit 63 set for a date (`deadline.rs`); all little-endian
 //! ```
 //!
+//! The value comes first, so that it is changed where it is.
 //! These bytes also stand in snapshots, so their layout is part of that format.
 
 use std::borrow::Cow;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::deadline::{Clock, Deadline};
+use crate::placement::ODD;
+use crate::prefetch;
 use crate::value::tree::Tree;
 use crate::value::{Encoding, Kind, Value, hash};
 
@@ -36,7 +38,7 @@ pub(crate) struct Large {
 impl Large {
     /// A small item that has this value instead.
     pub(crate) fn with_value(&self, value: &[u8]) -> Box<[u8]> {
-        [&self.head[..HEADER], value, &self.head[HEADER..]].concat().into_boxed_slice()
+        [value, &self.head].concat().into_boxed_slice()
     }
 }
 
@@ -68,19 +70,19 @@ impl Item {
     /// Takes a small item out of a snapshot; `None` if its parts do not fit into the bytes.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         key_of(bytes)?;
-        Encoding::from_number(encoding_number(header_of(bytes)))?;
+        Encoding::from_number(encoding_number(trailer_of(bytes)))?;
         Some(Self::Small(bytes.into()))
     }
 
     pub(crate) fn key(&self) -> &[u8] {
         let head = self.head();
-        let header = header_of(head);
-        let end = head.len() - deadline_length(header);
-        &head[end - key_length(header)..end]
+        let trailer = trailer_of(head);
+        let end = head.len() - TRAILER - deadline_length(trailer);
+        &head[end - key_length(trailer)..end]
     }
 
     pub(crate) fn encoding(&self) -> Encoding {
-        let number = encoding_number(header_of(self.head()));
+        let number = encoding_number(trailer_of(self.head()));
         Encoding::from_number(number).expect("an item has an encoding")
     }
 
@@ -90,13 +92,14 @@ impl Item {
 
     pub(crate) fn value(&self) -> Value<'_> {
         match self {
-            Self::Small(bytes) => Value::Packed(Cow::Borrowed(&bytes[HEADER..value_end(bytes)])),
+            Self::Small(bytes) => Value::Packed(Cow::Borrowed(&bytes[..value_end(bytes)])),
             Self::Large(large) => Value::Trees(Cow::Borrowed(&large.trees)),
         }
     }
 
     pub(crate) fn deadline(&self) -> Option<Deadline> {
-        let bytes = self.head().last_chunk().filter(|_| self.is_volatile())?;
+        let head = self.head();
+        let bytes = head[..head.len() - TRAILER].last_chunk().filter(|_| self.is_volatile())?;
         Some(Deadline::from_bytes(*bytes))
     }
 
@@ -139,11 +142,11 @@ impl Item {
     ) -> bool {
         let is_volatile = self.is_volatile();
         let (Self::Small(bytes), Value::Packed(value)) = (self, value) else { return false };
-        let fits = value_end(bytes) == HEADER + value.len()
+        let fits = value_end(bytes) == value.len()
             && is_volatile == deadline.is_some()
-            && encoding_number(header_of(bytes)) == encoding.number();
+            && encoding_number(trailer_of(bytes)) == encoding.number();
         if fits {
-            bytes[HEADER..HEADER + value.len()].copy_from_slice(value);
+            bytes[..value.len()].copy_from_slice(value);
             write_deadline(bytes, deadline);
         }
         fits
@@ -151,7 +154,7 @@ impl Item {
 
     /// The value of an item with this key that is to be made: the rest of it will have room.
     pub(crate) fn new_value(key: &[u8]) -> Value<'static> {
-        Value::Packed(Cow::Owned(Vec::with_capacity(HEADER + key.len())))
+        Value::Packed(Cow::Owned(Vec::with_capacity(TRAILER + key.len())))
     }
 
     /// Takes the value out, to be changed and [put back](Self::set_value). Until then this is no
@@ -163,7 +166,6 @@ impl Item {
                 let end = value_end(bytes);
                 let mut value = std::mem::take(bytes).into_vec();
                 value.truncate(end);
-                value.drain(..HEADER);
                 Value::Packed(Cow::Owned(value))
             }
             Self::Large(large) => {
@@ -182,7 +184,7 @@ impl Item {
     ) {
         match (&mut *self, value) {
             (Self::Large(large), Value::Trees(trees))
-                if encoding_number(header_of(&large.head)) == encoding.number() =>
+                if encoding_number(trailer_of(&large.head)) == encoding.number() =>
             {
                 large.trees = trees.into_owned().into_boxed_slice();
             }
@@ -198,16 +200,12 @@ impl Item {
             Self::Large(large) => &mut large.head,
         };
         if was_volatile != deadline.is_some() {
+            let trailer = trailer_of(head) ^ VOLATILE;
             let mut bytes = std::mem::take(head).into_vec();
-            // The flag is the highest bit of the little-endian header.
-            bytes[HEADER - 1] ^= VOLATILE_BYTE;
-            match deadline {
-                Some(deadline) => {
-                    bytes.reserve_exact(DEADLINE);
-                    bytes.extend_from_slice(&deadline.to_bytes());
-                }
-                None => bytes.truncate(bytes.len() - DEADLINE),
-            }
+            bytes.truncate(bytes.len() - TRAILER - deadline_length(!trailer));
+            bytes.reserve_exact(deadline_length(trailer) + TRAILER);
+            bytes.resize(bytes.len() + deadline_length(trailer), 0);
+            bytes.extend_from_slice(&trailer.to_le_bytes());
             *head = bytes.into_boxed_slice();
         }
         write_deadline(head, deadline);
@@ -235,14 +233,31 @@ impl Item {
 
     /// What the item adds to the digest of database `db`, computed from nothing but what it is.
     pub(crate) fn digest(&self, db: usize) -> u64 {
-        let head = self.head();
-        // Length of the key, encoding, whether there is a deadline, and the database.
-        let header = u64::from(header_of(head)) << 8 | db as u64;
-        xxh3_64_with_seed(&head[value_end(head)..], self.value().digest().wrapping_add(header))
+        let contents = match self {
+            Self::Small(bytes) => xxh3_64(bytes),
+            Self::Large(large) => xxh3_64(&large.head) ^ self.value().digest(),
+        };
+        let mixed = contents.wrapping_mul(ODD ^ ((db as u64) << 1));
+        mixed ^ (mixed >> (u64::BITS / 2))
+    }
+
+    /// Gets it on its way from memory, one place further with each `depth`. Says whether there is
+    /// more to get.
+    pub(crate) fn prefetch(&self, depth: usize) -> bool {
+        match (self, depth) {
+            (Self::Small(bytes), _) => prefetch::all(bytes),
+            (Self::Large(large), 0) => prefetch::one(&**large),
+            (Self::Large(large), 1) => {
+                prefetch::all(&large.head);
+                large.trees.iter().for_each(prefetch::one);
+            }
+            (Self::Large(large), _) => large.trees.iter().for_each(|it| it.prefetch(depth > 2)),
+        }
+        matches!(self, Self::Large(_)) && depth < 3
     }
 
     fn is_volatile(&self) -> bool {
-        self.head()[HEADER - 1] & VOLATILE_BYTE != 0
+        trailer_of(self.head()) & VOLATILE != 0
     }
 }
 
@@ -253,23 +268,18 @@ fn packed(
     deadline: Option<Deadline>,
 ) -> Box<[u8]> {
     let flag = if deadline.is_some() { VOLATILE } else { 0 };
-    let length = HEADER + key.len() + value.len() + deadline_length(flag);
+    let length = TRAILER + key.len() + value.len() + deadline_length(flag);
     let key_length = u32::try_from(key.len()).expect(SHORT_KEYS);
     assert!(key_length <= KEY_LENGTH, "{SHORT_KEYS}");
-    let header = (key_length | encoding.number() << ENCODING_SHIFT | flag).to_le_bytes();
+    let trailer = (key_length | encoding.number() << ENCODING_SHIFT | flag).to_le_bytes();
     let mut bytes = match value {
         Cow::Borrowed(value) => {
             let mut bytes = Vec::with_capacity(length);
-            bytes.extend_from_slice(&header);
             bytes.extend_from_slice(value);
             bytes
         }
         Cow::Owned(mut value) => {
-            let end = value.len();
-            value.reserve_exact(length - end);
-            value.resize(end + HEADER, 0);
-            value.copy_within(..end, HEADER);
-            value[..HEADER].copy_from_slice(&header);
+            value.reserve_exact(length - value.len());
             value
         }
     };
@@ -277,54 +287,53 @@ fn packed(
     if let Some(deadline) = deadline {
         bytes.extend_from_slice(&deadline.to_bytes());
     }
+    bytes.extend_from_slice(&trailer);
     bytes.into_boxed_slice()
 }
 
 fn write_deadline(bytes: &mut [u8], deadline: Option<Deadline>) {
-    if let Some(deadline) = deadline
-        && let Some(place) = bytes.last_chunk_mut::<DEADLINE>()
-    {
-        *place = deadline.to_bytes();
+    if let Some(deadline) = deadline {
+        let end = bytes.len() - TRAILER;
+        bytes[end - DEADLINE..end].copy_from_slice(&deadline.to_bytes());
     }
 }
 
-fn header_of(bytes: &[u8]) -> u32 {
-    u32::from_le_bytes(*bytes.first_chunk::<HEADER>().expect("an item has a header"))
+fn trailer_of(bytes: &[u8]) -> u32 {
+    u32::from_le_bytes(*bytes.last_chunk::<TRAILER>().expect("an item has a trailer"))
 }
 
-const fn key_length(header: u32) -> usize {
-    (header & KEY_LENGTH) as usize
+const fn key_length(trailer: u32) -> usize {
+    (trailer & KEY_LENGTH) as usize
 }
 
-const fn encoding_number(header: u32) -> u32 {
-    (header & !VOLATILE) >> ENCODING_SHIFT
+const fn encoding_number(trailer: u32) -> u32 {
+    (trailer & !VOLATILE) >> ENCODING_SHIFT
 }
 
-const fn deadline_length(header: u32) -> usize {
-    if header & VOLATILE != 0 { DEADLINE } else { 0 }
+const fn deadline_length(trailer: u32) -> usize {
+    if trailer & VOLATILE != 0 { DEADLINE } else { 0 }
 }
 
 /// Where the value ends in the bytes of an item, and the key begins.
 fn value_end(bytes: &[u8]) -> usize {
-    let header = header_of(bytes);
-    bytes.len() - deadline_length(header) - key_length(header)
+    let trailer = trailer_of(bytes);
+    bytes.len() - TRAILER - deadline_length(trailer) - key_length(trailer)
 }
 
 /// The key of an item in a snapshot; `None` if its parts do not fit into the bytes.
 pub(crate) fn key_of(bytes: &[u8]) -> Option<&[u8]> {
-    let (header, rest) = bytes.split_first_chunk::<HEADER>()?;
-    let header = u32::from_le_bytes(*header);
-    let key_end = rest.len().checked_sub(deadline_length(header))?;
-    key_end.checked_sub(key_length(header)).map(|start| &rest[start..key_end])
+    let (rest, trailer) = bytes.split_last_chunk::<TRAILER>()?;
+    let trailer = u32::from_le_bytes(*trailer);
+    let key_end = rest.len().checked_sub(deadline_length(trailer))?;
+    key_end.checked_sub(key_length(trailer)).map(|start| &rest[start..key_end])
 }
 
 const NOTHING: Cow<'_, [u8]> = Cow::Borrowed(&[]);
-const HEADER: usize = 4;
+const TRAILER: usize = 4;
 const DEADLINE: usize = 8;
 const ENCODING_SHIFT: u32 = 27;
 const KEY_LENGTH: u32 = (1 << ENCODING_SHIFT) - 1;
 const VOLATILE: u32 = 1 << 31;
-const VOLATILE_BYTE: u8 = 1 << 7;
 const SHORT_KEYS: &str = "limits keep keys below 128 MiB";
 /// Allocators note something with each block, and round it.
 const BLOCK_HEADER: usize = 8;
@@ -407,12 +416,12 @@ mod tests {
     #[test]
     fn bytes_that_do_not_fit_are_refused() {
         assert!(Item::from_bytes(b"").is_none());
-        assert!(Item::from_bytes(&[2, 0, 0, 0, b'k']).is_none());
-        assert!(Item::from_bytes(&[0, 0, 0, 0x80, 1, 2, 3]).is_none());
+        assert!(Item::from_bytes(&[b'k', 2, 0, 0, 0]).is_none());
+        assert!(Item::from_bytes(&[1, 2, 3, 0, 0, 0, 0x80]).is_none());
         assert!(
-            Item::from_bytes(&[1, 0, 0, 0x78, b'k']).is_none(),
+            Item::from_bytes(&[b'k', 1, 0, 0, 0x78]).is_none(),
             "an encoding that nobody knows"
         );
-        assert!(Item::from_bytes(&[1, 0, 0, 0, b'k']).is_some());
+        assert!(Item::from_bytes(&[b'k', 1, 0, 0, 0]).is_some());
     }
 }

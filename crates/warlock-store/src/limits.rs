@@ -49,7 +49,14 @@ pub const STEP_WORK_MAX: u64 = 8 * 1024 * 1024;
 /// refused in the end and sent again and again.
 pub const TRANSACTION_WORK_MAX: u64 = STEP_WORK_MAX / 4;
 
-/// The same for a reader that holds locks, and is not [long](crate::Reader::keep_short): about a
+/// Bytes by which values grow or shrink in the time that it takes to look at an element.
+pub(crate) const MOVED_BYTES: u64 = 512;
+
+/// Bytes of the longest name of a group of consumers, and of a consumer. Both are kept with each
+/// entry that waits for its confirmation.
+pub const CONSUMER_NAME_MAX: usize = 1024;
+
+/// The work of a reader that holds locks, and is not [long](crate::Reader::keep_short): about a
 /// millisecond.
 pub(crate) const SHORT_READ: u64 = 5000;
 

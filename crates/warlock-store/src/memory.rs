@@ -6,10 +6,12 @@ use std::hint::black_box;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
+use smallvec::SmallVec;
 
 use crate::item::Item;
 use crate::limits::SEGMENT_KEYS;
 use crate::placement::{Hasher, Key};
+use crate::prefetch;
 use crate::storage::{Holder, Page, Storage, Table};
 
 /// Keeps everything in memory.
@@ -24,8 +26,9 @@ impl Storage for Memory {
 
 #[derive(Debug, Default)]
 pub(crate) struct Segments {
-    /// None while there is no key, else a power of two.
-    segments: Vec<Segment>,
+    /// None while there is no key, else a power of two. Up to a million keys in all shards there is
+    /// one, and that is here: one place less to wait for.
+    segments: SmallVec<[Segment; 1]>,
     keys: usize,
 }
 
@@ -82,7 +85,7 @@ impl Table for Segments {
         }
         self.keys -= 1;
         if self.keys == 0 {
-            self.segments = Vec::new();
+            self.segments = SmallVec::new();
         }
         Some(item)
     }
@@ -108,12 +111,16 @@ impl Table for Segments {
         }
     }
 
-    fn touch(&self, hasher: Hasher, hash: u64, step: usize) {
-        let segment = self.index(hasher, hash).map(|index| &self.segments[index]);
+    #[inline]
+    fn prefetch(&self, hasher: Hasher, hash: u64, step: usize) -> Option<&Item> {
+        let items = &self.segments[self.index(hasher, hash)?].items;
         match step {
-            0 => drop(black_box(segment.map(|it| it.items.len()))),
-            _ => drop(black_box(segment.map(|it| it.touch(hash)))),
+            0 => prefetch::one(items),
+            // It reads the tags of the first buckets, and nothing waits for what they are.
+            1 => drop(black_box(items.iter_hash(spread(hash)))),
+            _ => return items.iter_hash(spread(hash)).next().inspect(|item| prefetch::one(*item)),
         }
+        None
     }
 }
 
@@ -126,7 +133,7 @@ impl Segments {
     /// Doubles the number of segments.
     fn split(&mut self, hasher: Hasher) {
         let count = 2 * self.segments.len();
-        let mut segments = Vec::with_capacity(count);
+        let mut segments = SmallVec::<[Segment; 1]>::with_capacity(count);
         for mut segment in self.segments.drain(..) {
             let half = segment.items.len() / 2 + 1;
             let first = segments.len();
@@ -155,12 +162,6 @@ struct Segment {
 impl Segment {
     fn with_capacity(keys: usize) -> Self {
         Self { items: HashTable::with_capacity(keys) }
-    }
-
-    /// Reads a little of what stands at `hash`, whatever its key.
-    fn touch(&self, hash: u64) -> Option<u8> {
-        let bytes = self.items.find(spread(hash), |_| true)?.head();
-        Some(bytes.first()? ^ bytes.last()?)
     }
 
     /// The items whose hash is at least `from`, in ascending order of hash, then key.

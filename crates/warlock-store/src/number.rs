@@ -11,6 +11,9 @@
 pub(crate) fn parse_double(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
     let number: f64 = text.parse().ok()?;
+    if number.is_normal() {
+        return Some(number);
+    }
     let digits = text.split(['e', 'E']).next().unwrap_or_default();
     let has = |digits: std::ops::RangeInclusive<char>| text.contains(|it| digits.contains(&it));
     let is_out_of_range = match number {

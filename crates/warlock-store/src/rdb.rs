@@ -7,6 +7,8 @@
 mod packed;
 mod stream;
 
+use std::cell::Cell;
+
 use crc::{CRC_64_REDIS, Crc};
 
 use self::packed::{decompress, intset, listpack, ziplist};
@@ -61,6 +63,8 @@ pub(crate) enum Malformed {
     /// It is too new, or not what was written.
     Envelope,
     Content,
+    /// There is no [`Room`] for what it would become.
+    TooLarge,
 }
 
 /// Writes the value of an item.
@@ -163,6 +167,7 @@ const LENGTH_64: u8 = 0x81;
 /// Reads a value.
 pub(crate) fn read(
     bytes: &[u8],
+    room: &Room,
     hasher: Hasher,
     clock: Clock,
 ) -> Result<(Encoding, Value<'static>), Malformed> {
@@ -174,15 +179,50 @@ pub(crate) fn read(
     if version > READ_MAX || CHECKSUM.checksum(&bytes[..split + 2]) != checksum {
         return Err(Malformed::Envelope);
     }
-    let mut input = Input::new(content);
-    let value = input.value(hasher, clock).filter(|_| input.0.is_empty());
-    value.ok_or(Malformed::Content)
+    let mut input = Input { rest: content, room };
+    let value = input.value(hasher, clock).filter(|_| input.rest.is_empty());
+    value.ok_or(if room.left() == 0 { Malformed::TooLarge } else { Malformed::Content })
 }
 
-/// What is left to be read, and how many bytes compressed strings may still become: a few kilobytes
-/// could fill the memory.
+/// Bytes that may still be made of what is read. Strings are compressed, numbers packed and names
+/// shared, so that a few kilobytes could fill the memory: everything is paid for before it is made.
 #[derive(Debug)]
-struct Input<'a>(&'a [u8], usize);
+pub(crate) struct Room(Cell<usize>);
+
+impl Room {
+    /// What an element takes besides its bytes.
+    pub(crate) const ELEMENT: usize = 32;
+
+    pub(crate) const fn of(bytes: usize) -> Self {
+        Self(Cell::new(bytes))
+    }
+
+    pub(crate) const fn left(&self) -> usize {
+        self.0.get()
+    }
+
+    /// Pays for an element of so many bytes.
+    fn take(&self, bytes: usize) -> Option<()> {
+        self.0.set(self.left().saturating_sub(bytes.saturating_add(Self::ELEMENT)));
+        (self.left() > 0).then_some(())
+    }
+
+    fn string(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        self.take(bytes.len()).map(|()| bytes.to_vec())
+    }
+
+    fn digits(&self, number: i64) -> Option<Vec<u8>> {
+        let digits = number.to_string().into_bytes();
+        self.take(digits.len()).map(|()| digits)
+    }
+}
+
+/// What is left to be read.
+#[derive(Debug)]
+struct Input<'a> {
+    rest: &'a [u8],
+    room: &'a Room,
+}
 
 /// A length, or what stands in its place.
 enum Length {
@@ -192,15 +232,9 @@ enum Length {
 }
 
 impl<'a> Input<'a> {
-    const fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes, STRING_LENGTH_MAX)
-    }
-}
-
-impl Input<'_> {
-    fn take(&mut self, length: usize) -> Option<&[u8]> {
-        let (taken, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
+    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+        let (taken, rest) = self.rest.split_at_checked(length)?;
+        self.rest = rest;
         Some(taken)
     }
 
@@ -242,18 +276,18 @@ impl Input<'_> {
 
     fn string(&mut self) -> Option<Vec<u8>> {
         let number = match self.length()? {
-            Length::Plain(length) => return self.take(length).map(<[u8]>::to_vec),
+            Length::Plain(length) => return self.room.string(self.take(length)?),
             Length::Special(0) => i8::from_le_bytes(self.array()?).into(),
             Length::Special(1) => i16::from_le_bytes(self.array()?).into(),
             Length::Special(2) => i32::from_le_bytes(self.array()?),
             Length::Special(3) => {
                 let (packed, whole) = (self.count()?, self.count()?);
-                self.1 = self.1.checked_sub(whole)?;
-                return decompress(self.take(packed)?, whole);
+                let packed = self.take(packed).filter(|_| whole <= STRING_LENGTH_MAX)?;
+                return decompress(packed, whole, self.room);
             }
             Length::Special(_) => return None,
         };
-        Some(number.to_string().into_bytes())
+        self.room.digits(number.into())
     }
 
     fn strings(&mut self, count: usize) -> Option<Vec<Vec<u8>>> {
@@ -268,12 +302,12 @@ impl Input<'_> {
                 let count = self.count()?;
                 list(&self.strings(count)?, hasher)
             }
-            kind::LIST_ZIPLIST => list(&ziplist(&self.string()?)?, hasher),
+            kind::LIST_ZIPLIST => list(&ziplist(&self.string()?, self.room)?, hasher),
             kind::LIST_QUICKLIST => {
                 let count = self.count()?;
                 let parts = self.strings(count)?;
                 let parts: Vec<_> =
-                    parts.iter().map(|part| ziplist(part)).collect::<Option<_>>()?;
+                    parts.iter().map(|part| ziplist(part, self.room)).collect::<Option<_>>()?;
                 list(&parts.concat(), hasher)
             }
             kind::LIST_QUICKLIST_2 => list(&self.quicklist()?, hasher),
@@ -281,14 +315,14 @@ impl Input<'_> {
                 let count = self.count()?;
                 set(&self.strings(count)?, hasher)
             }
-            kind::SET_INTSET => set(&intset(&self.string()?)?, hasher),
-            kind::SET_LISTPACK => set(&listpack(&self.string()?)?, hasher),
+            kind::SET_INTSET => set(&intset(&self.string()?, self.room)?, hasher),
+            kind::SET_LISTPACK => set(&listpack(&self.string()?, self.room)?, hasher),
             kind::HASH => {
                 let count = self.count()?.checked_mul(2)?;
                 hash(&self.strings(count)?, hasher)
             }
-            kind::HASH_ZIPLIST => hash(&ziplist(&self.string()?)?, hasher),
-            kind::HASH_LISTPACK => hash(&listpack(&self.string()?)?, hasher),
+            kind::HASH_ZIPLIST => hash(&ziplist(&self.string()?, self.room)?, hasher),
+            kind::HASH_LISTPACK => hash(&listpack(&self.string()?, self.room)?, hasher),
             kind::HASH_EXPIRING | kind::HASH_WITH_DATES => {
                 let first = if kind == kind::HASH_EXPIRING { self.number()? } else { 1 };
                 let count = self.count()?;
@@ -305,7 +339,7 @@ impl Input<'_> {
                 if kind == kind::HASH_LISTPACK_EXPIRING {
                     self.number()?;
                 }
-                let words = listpack(&self.string()?)?;
+                let words = listpack(&self.string()?, self.room)?;
                 let fields = words.chunks(3).map(|field| {
                     let [field, value, date] = field else { return None };
                     let date = std::str::from_utf8(date).ok()?.parse().ok()?;
@@ -330,8 +364,8 @@ impl Input<'_> {
                 let member = |_| Some((self.string()?, self.score_as_text()?));
                 return sorted_set((0..count).map(member).collect::<Option<_>>()?, hasher);
             }
-            kind::SORTED_SET_ZIPLIST => ziplist(&self.string()?)?,
-            kind::SORTED_SET_LISTPACK => listpack(&self.string()?)?,
+            kind::SORTED_SET_ZIPLIST => ziplist(&self.string()?, self.room)?,
+            kind::SORTED_SET_LISTPACK => listpack(&self.string()?, self.room)?,
             _ => return None,
         };
         let members = elements.chunks(2).map(|pair| {
@@ -356,7 +390,7 @@ impl Input<'_> {
         for _ in 0..self.count()? {
             match self.count()? {
                 PLAIN => elements.push(self.string()?),
-                _ => elements.extend(listpack(&self.string()?)?),
+                _ => elements.extend(listpack(&self.string()?, self.room)?),
             }
         }
         Some(elements)

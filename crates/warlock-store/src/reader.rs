@@ -8,10 +8,11 @@ use warlock_resp::{ReplyWriter, Request};
 
 use crate::command::{Class, CommandSpec, check};
 use crate::commands::{self, Retry};
-use crate::foresight::look_up;
 use crate::limits::DATABASES;
+use crate::prefetch;
 use crate::scope::Scope;
 use crate::shared::{Checkpoint, Shared};
+use crate::value::Value;
 
 /// What came of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -96,22 +97,32 @@ impl Reader {
         self.shared.long_reads.try_write().map(ShortReads)
     }
 
-    /// Gets the memory that reads of the first of these keys will need on its way to the processor.
-    pub fn look_ahead<'k>(&self, db: u8, keys: impl Iterator<Item = &'k [u8]>) {
-        if usize::from(db) < DATABASES {
-            look_up(&self.shared, usize::from(db), keys);
-        }
+    /// Gets the memory that the first of these reads will need on its way to the processor. Each is
+    /// a key, and the word behind that.
+    pub fn look_ahead<'k>(&self, db: u8, reads: impl Iterator<Item = [&'k [u8]; 2]>) {
+        prefetch::commands(&self.shared, None, reads.map(|[key, word]| (db, [key, word, &[]])));
     }
 
     /// Bytes that `key` holds in database `db`, expired or not; 0 if it is not there.
     #[must_use]
     pub fn value_length(&self, db: u8, key: &[u8]) -> usize {
+        self.measure(db, key, |value| value.bytes())
+    }
+
+    /// The same without the short elements of a large value: a bound, to a kilobyte, on what one
+    /// element of it has, or all of a string.
+    #[must_use]
+    pub fn element_length_max(&self, db: u8, key: &[u8]) -> u64 {
+        self.measure(db, key, |value| value.long_bytes())
+    }
+
+    fn measure<T: Default>(&self, db: u8, key: &[u8], measure: fn(Value<'_>) -> T) -> T {
         let hasher = self.shared.hasher();
         let key = hasher.key(key);
         let shard = self.shared.read(hasher.shard(key.hash));
         let table = self.shared.order().table(usize::from(db));
         let item = shard.tables[table].find(hasher, key);
-        item.map_or(0, |item| item.value().bytes())
+        item.map(|item| measure(item.value())).unwrap_or_default()
     }
 
     /// Has reads refused whose reply would be longer than so many bytes.

@@ -15,13 +15,13 @@ use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 use smallvec::SmallVec;
 use warlock_resp::mutant;
 
-use crate::accounts::Share;
+use crate::accounts::{DatabaseAccount, Share};
 use crate::commands::{CommandError, TOO_MUCH};
-use crate::core::{Core, Replaced};
+use crate::core::{Core, Flushed, Undo};
 use crate::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
 use crate::image::Past;
 use crate::item::Item;
-use crate::limits::{FIELDS_EXPIRED, SHORT_READ, STEP_WORK_MAX};
+use crate::limits::{FIELDS_EXPIRED, MOVED_BYTES, SHORT_READ, STEP_WORK_MAX};
 use crate::placement::{Hasher, Key, ODD, Order};
 use crate::shared::Shared;
 use crate::storage::{Shard, Table};
@@ -212,8 +212,13 @@ impl<'a> Scope<'a> {
         self.view(key)
     }
 
+    /// The item of `key`, if it is there; an error if it is of another type.
     #[inline]
-    fn of_kind(&mut self, key: Key<'_>, kind: Kind) -> Result<Option<&Item>, CommandError> {
+    pub(crate) fn of_kind(
+        &mut self,
+        key: Key<'_>,
+        kind: Kind,
+    ) -> Result<Option<&Item>, CommandError> {
         match self.get(key)? {
             Some(item) if item.kind() != kind => Err(CommandError::WrongType),
             item => Ok(item),
@@ -349,12 +354,15 @@ impl<'a> Scope<'a> {
     /// Locks a shard, unless it is locked; says where the lock is.
     #[inline]
     pub(crate) fn lock(&mut self, shard: usize) -> Result<usize, CommandError> {
-        if self.locks.is_empty() && matches!(self.role, Role::Reader) {
-            // Most commands are these.
-            self.locks.push((shard, Guard::Read(self.shared.read(shard))));
-            return Ok(0);
-        }
-        self.lock_another(shard)
+        // Most commands touch one shard.
+        let guard = match (&self.locks[..], &self.role) {
+            ([(only, _)], _) if *only == shard => return Ok(0),
+            ([], Role::Writer(_)) => Guard::Write(self.shared.write(shard)),
+            ([], _) => Guard::Read(self.shared.read(shard)),
+            _ => return self.lock_another(shard),
+        };
+        self.locks.push((shard, guard));
+        Ok(0)
     }
 
     fn lock_another(&mut self, shard: usize) -> Result<usize, CommandError> {
@@ -416,6 +424,7 @@ impl Scope<'_> {
             return;
         }
         let (encoding, value) = view.into_value();
+        self.note_work(value.long_bytes() / MOVED_BYTES);
         self.put(key, encoding, value, None);
     }
 
@@ -433,7 +442,7 @@ impl Scope<'_> {
         edit: impl FnOnce(&mut V) -> Result<T, CommandError>,
     ) -> Result<T, CommandError> {
         let (hasher, clock) = (self.hasher, self.moment.log);
-        let (mut result, mut is_empty) = (None, false);
+        let (mut result, mut is_empty, mut moved) = (None, false, 0);
         self.change(key, |old| {
             let mut old = old.filter(|item| !item.is_due(clock));
             let deadline = old.as_ref().and_then(|item| item.deadline());
@@ -445,10 +454,12 @@ impl Scope<'_> {
                 Some(item) => (item.encoding(), item.take_value()),
                 None => (V::NEW, Item::new_value(key.bytes)),
             };
+            let before = value.long_bytes();
             let mut view = V::of(encoding, value, hasher).at(clock);
             result = Some(edit(&mut view));
             is_empty = view.is_empty();
             let (encoding, value) = view.into_value();
+            moved = before.abs_diff(value.long_bytes());
             match old {
                 Some(item) => item.set_value(key.bytes, encoding, value, deadline),
                 None if is_empty => {}
@@ -456,6 +467,8 @@ impl Scope<'_> {
             }
             None
         });
+        // Commands count elements, of which one may have megabytes.
+        self.note_work(moved / MOVED_BYTES);
         if is_empty {
             self.take(key);
         }
@@ -488,24 +501,27 @@ impl Scope<'_> {
     pub(crate) fn clear(&mut self, first: usize, last: usize) {
         self.lock_all().expect(WRITER);
         self.has_changed = true;
-        let Role::Writer(core) = &mut self.role else { unreachable!("{WRITER}") };
-        let (mut tables, mut accounts) = (Vec::new(), Vec::new());
-        let storage = &self.shared.storage;
-        for db in (first..=last).map(|db| self.order.table(db)) {
-            for (index, shard) in &mut self.locks {
-                let table = std::mem::replace(&mut shard.tables[db], storage.table());
-                tables.extend(match &core.image {
-                    Some(image) => image.keep_table(*index, db, table),
-                    None => Some(table),
-                });
+        for db in first..=last {
+            let table = self.order.table(db);
+            if self.core_mut().accounts.databases[table].keys > 0 {
+                let parts = self.locks.iter().map(|_| self.shared.storage.table()).collect();
+                let empty = Flushed { table, parts, account: DatabaseAccount::default() };
+                let flushed = self.exchange(empty);
+                self.core_mut().keep_flushed(flushed);
             }
-            accounts.push(core.accounts.cleared(db));
-            self.touched |= 1 << db;
         }
+        let core = self.core_mut();
         core.touched.note_all(core.slot);
-        // A snapshot may have the tables by now.
-        core.changed = None;
-        core.replaced = Some(Replaced { _tables: tables, _accounts: accounts });
+    }
+
+    /// Gives a database other contents, and returns what it held. Every shard is locked.
+    fn exchange(&mut self, mut other: Flushed) -> Flushed {
+        assert_eq!(self.locks.len(), self.shared.shards(), "every shard is locked");
+        for ((_, shard), part) in self.locks.iter_mut().zip(&mut other.parts) {
+            std::mem::swap(&mut shard.tables[other.table], part);
+        }
+        self.touched |= 1 << other.table;
+        Flushed { account: self.core_mut().accounts.replace(other.table, other.account), ..other }
     }
 
     /// Has each of two databases be the other one from now on.
@@ -544,20 +560,22 @@ impl Scope<'_> {
     /// Keeps what changes from here on.
     pub(crate) fn begin_changes(&mut self) {
         let order = self.order;
-        self.core_mut().changed = Some((Past::new(), order));
+        self.core_mut().undo = Some(Undo { order, keys: Past::new(), flushed: Vec::new() });
     }
 
     /// What has changed since [`begin_changes`](Self::begin_changes) stays.
     pub(crate) fn end_changes(&mut self) {
-        self.core_mut().changed = None;
+        let core = self.core_mut();
+        let undo = core.undo.take().expect(BEGUN);
+        undo.flushed.into_iter().for_each(|flushed| core.keep_flushed(flushed));
     }
 
-    /// Makes undone what has changed since [`begin_changes`](Self::begin_changes); `false` if that
-    /// cannot be, as databases were emptied.
-    pub(crate) fn undo_changes(&mut self) -> bool {
-        let Some((past, order)) = self.core_mut().changed.take() else { return false };
+    /// Takes back what has changed since [`begin_changes`](Self::begin_changes).
+    pub(crate) fn undo_changes(&mut self) {
+        let Undo { order, keys, flushed } = self.core_mut().undo.take().expect(BEGUN);
         (self.core_mut().order, self.order) = (order, order);
-        for ((table, hash), keys) in past {
+        flushed.into_iter().for_each(|flushed| drop(self.exchange(flushed)));
+        for ((table, hash), keys) in keys {
             self.table = table;
             self.touched |= 1 << table;
             for before in keys {
@@ -568,7 +586,6 @@ impl Scope<'_> {
                 }
             }
         }
-        true
     }
 
     fn core_mut(&mut self) -> &mut Core {
@@ -669,5 +686,6 @@ impl DerefMut for Guard<'_> {
     }
 }
 
+const BEGUN: &str = "changes have begun";
 const SEEN: &str = "the command saw the key";
 const WRITER: &str = "only the applier changes keys, in commands that may";

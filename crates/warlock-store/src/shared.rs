@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use prefetch_index::prefetch_index;
 
 use crate::core::Core;
 use crate::deadline::Clock;
@@ -106,13 +107,9 @@ impl Shared {
         self.shards[shard].read()
     }
 
-    /// For the applier, which writes nothing meanwhile: it may hold this lock already.
-    pub(crate) fn read_again(&self, shard: usize) -> RwLockReadGuard<'_, Shard> {
-        self.shards[shard].read_recursive()
-    }
-
-    pub(crate) fn is_locked(&self, shard: usize) -> bool {
-        self.shards[shard].is_locked()
+    /// Gets the lock of a shard on its way from memory, with the first table beside it.
+    pub(crate) fn prefetch(&self, shard: usize) {
+        prefetch_index(&self.shards, shard);
     }
 
     pub(crate) fn write(&self, shard: usize) -> RwLockWriteGuard<'_, Shard> {

@@ -74,8 +74,11 @@ pub(crate) trait Table: Debug + Send + Sync {
     /// Makes room for so many further keys at once.
     fn reserve(&mut self, _hasher: Hasher, _keys: usize) {}
 
-    /// Gets what leads to a key on its way to the processor: a step for each call, and no answer.
-    fn touch(&self, _hasher: Hasher, _hash: u64, _step: usize) {}
+    /// Gets what leads to a key on its way from memory, a step for each call. The last one gives
+    /// what is probably its item.
+    fn prefetch(&self, _hasher: Hasher, _hash: u64, _step: usize) -> Option<&Item> {
+        None
+    }
 }
 
 /// Keys that follow each other in a table.

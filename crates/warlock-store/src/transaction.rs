@@ -14,6 +14,7 @@ use crate::commands::{OVERFULL, Step};
 use crate::entry::{self, Entries};
 use crate::limits::{DATABASES, TABLES, TOUCHED_GROUPS, TRANSACTION_WORK_MAX};
 use crate::placement::ODD;
+use crate::prefetch;
 use crate::scope::{Budget, Scope};
 
 /// A transaction as it goes into the log: an entry of a database that no client can select.
@@ -92,12 +93,14 @@ impl Applier {
             step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
             step.reply.begin_part();
             let lacks_memory = lookup(step.request.name()).is_some_and(|it| step.lacks_memory(it));
-            if lacks_memory && !mutant!(HalfTransaction) && step.scope.undo_changes() {
+            if lacks_memory && !mutant!(HalfTransaction) {
+                step.scope.undo_changes();
                 step.reply.take_back_to(position);
                 return step.reply.error(OVERFULL);
             }
             execute(&mut step);
-            if step.scope.is_exhausted() && step.scope.undo_changes() {
+            if step.scope.is_exhausted() {
+                step.scope.undo_changes();
                 step.reply.take_back_to(position);
                 return step.reply.error(TOO_MUCH_TOGETHER);
             }
@@ -195,6 +198,10 @@ impl Touched {
             let digest = self.digest.wrapping_sub(weight(group, last));
             self.digest = digest.wrapping_add(weight(group, slot));
         }
+    }
+
+    pub(crate) fn prefetch(&self, table: usize, hash: u64) {
+        prefetch::one(&self.slots[group(table, hash)]);
     }
 
     pub(crate) const fn note_all(&mut self, slot: u64) {

@@ -127,6 +127,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "libm",
             "memchr",
             "parking_lot",
+            "prefetch-index",
             "siphasher",
             "smallvec",
             "warlock-resp",

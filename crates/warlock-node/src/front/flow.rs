@@ -253,9 +253,9 @@ impl Flow {
     /// to run.
     pub(super) fn look_ahead(&self, input: &[u8], turn: &Turn) {
         let next = glance(input);
-        let is_read = |name| warlock_store::lookup(name).is_some_and(|it| it.class == Class::Read);
-        if self.unanswered() == 0 && next.clone().next().is_some_and(|[name, _]| is_read(name)) {
-            let keys = next.map(|[_, key]| key);
+        let looks = |name| warlock_store::lookup(name).is_some_and(CommandSpec::is_looked_up);
+        if self.unanswered() == 0 && next.clone().next().is_some_and(|[name, ..]| looks(name)) {
+            let keys = next.map(|[_, words @ ..]| words);
             turn.shared.store.look_ahead(self.session.database, keys);
         }
     }
@@ -523,8 +523,8 @@ impl Flow {
             Ok(spec) => spec,
             Err(_) if self.awaits_log() => return Step::Blocked,
             Err(text) => {
-                self.session.spoil_transaction();
                 let known = warlock_store::lookup(request.name());
+                let text = self.session.note_refusal(known, text);
                 turn.tally.rejected(known, text.as_bytes());
                 self.session.replies.begin();
                 self.reply().error(&text);
@@ -668,8 +668,8 @@ impl Flow {
     /// Whether a write answers with what its key held, and that may be long: whatever is in flight
     /// is executed at once, and all replies would be there at the same time.
     fn piles_up(&self, spec: &CommandSpec, request: Request<'_>, turn: &Turn) -> bool {
-        let held = || turn.shared.store.value_length(self.session.database, &request[1]);
-        spec.returns_value(&request) && (self.in_flight.bytes() > SHORT || held() > SHORT)
+        let held = || turn.shared.store.element_length_max(self.session.database, &request[1]);
+        spec.returns_value(&request) && (self.in_flight.bytes() > SHORT || held() > SHORT as u64)
     }
 
     /// Finds the command, and refuses what may not run at all, or not now.

@@ -141,6 +141,10 @@ pub const PIPELINE_BYTES: usize = 256 * 1024;
 /// The least that it becomes: a slot's worth on the slowest links.
 pub const PIPELINE_BYTES_MIN: usize = 64 * 1024;
 
+/// Commands at which a chunk is sent before the turn ends, however short they are; half as many do
+/// not wait for the chunk before. To apply them takes as long as a sync, so two slots overlap.
+pub const CHUNK_COMMANDS: usize = 400;
+
 /// Length of a chunk, in bytes, from which it does not wait for the answers to the chunk before:
 /// it pays for a slot of its own.
 pub const CHUNK_HELD_LENGTH: usize = 16 * 1024;

@@ -490,6 +490,27 @@ fn a_follower_passes_for_a_master_where_that_is_wanted() {
 }
 
 #[test]
+fn an_exec_that_is_refused_ends_its_transaction() {
+    let mut desk = Desk::new();
+    desk.receive("MULTI\r\nINCR k\r\nEXEC now\r\nPING\r\n");
+    let reason = "wrong number of arguments for 'exec' command";
+    let refusal = format!("-EXECABORT Transaction discarded because of: {reason}");
+    assert_eq!(desk.replies(), format!("+OK\r\n+QUEUED\r\n{refusal}\r\n+PONG\r\n"));
+    assert!(desk.finish().is_empty());
+}
+
+#[test]
+fn pops_take_turns_for_long_elements_and_not_for_many() {
+    for (elements, together) in [(" short".repeat(5000), 3), (format!(" {:09000}", 0), 1)] {
+        let mut desk = Desk::new();
+        desk.receive(format!("RPUSH k{elements}\r\n"));
+        desk.execute();
+        desk.receive("RPOP k\r\nRPOPLPUSH k k\r\nLPOP k\r\n");
+        assert!(matches!(desk.finish(), [Ask::Write(chunk)] if chunk.calls.len() == together));
+    }
+}
+
+#[test]
 fn a_transaction_is_one_entry_of_the_log() {
     let mut desk = Desk::new();
     desk.receive("MULTI\r\nINCR k\r\nSELECT 3\r\nSET k x\r\nGET k\r\n");

@@ -43,11 +43,17 @@ impl Session {
         self.transactions.next.length()
     }
 
-    /// A command was refused.
-    pub(super) const fn spoil_transaction(&mut self) {
+    /// A command was refused; gives what its client is told. `EXEC` ends the transaction even so.
+    pub(super) fn note_refusal(&mut self, spec: Option<&CommandSpec>, text: String) -> String {
+        if spec.is_some_and(|it| it.class == Class::Connection(ConnectionCommand::Exec)) {
+            self.forget_transaction();
+            let reason = text.strip_prefix("ERR ").unwrap_or(&text);
+            return format!("EXECABORT Transaction discarded because of: {reason}");
+        }
         if let Some(open) = &mut self.transactions.open {
             open.is_spoilt = true;
         }
+        text
     }
 
     /// What `EXEC` is to have executed.

@@ -18,8 +18,8 @@ use crate::status::NodeStatus;
 
 use super::Front;
 use super::limits::{
-    CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, HEAVY_REPLY, PIPELINE_BYTES,
-    PIPELINE_BYTES_MIN, REPLY_ALWAYS, ROOM_PAUSE, TICKETS_IN_FLIGHT, TURN_MAX,
+    CHUNK_COMMANDS, CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, HEAVY_REPLY,
+    PIPELINE_BYTES, PIPELINE_BYTES_MIN, REPLY_ALWAYS, ROOM_PAUSE, TICKETS_IN_FLIGHT, TURN_MAX,
 };
 use super::orders::Pause;
 use super::tally::Tally;
@@ -319,7 +319,7 @@ impl Turn {
         self.calls.push(Call { connection, protocol });
         let length = self.entries.len() - before;
         self.in_flight += length;
-        if weight > 0 || self.entries.len() >= CHUNK_LENGTH {
+        if weight > 0 || self.entries.len() >= CHUNK_LENGTH || self.calls.len() >= CHUNK_COMMANDS {
             self.send_chunk(weight);
         }
         length
@@ -388,6 +388,7 @@ impl Turn {
         let holds = !self.calls.is_empty()
             && self.unanswered > 0
             && self.entries.len() < CHUNK_HELD_LENGTH
+            && self.calls.len() < CHUNK_COMMANDS / 2
             && self.now < until;
         holds.then_some(until)
     }

@@ -215,6 +215,13 @@ impl CommandSpec {
         self
     }
 
+    /// Whether the node that is asked looks at the key: to answer, or to see how long the reply may
+    /// become.
+    #[must_use]
+    pub fn is_looked_up(&self) -> bool {
+        self.class == Class::Read || self.returns_value == Some("")
+    }
+
     /// Whether `request` changes a key and replies what that was.
     #[must_use]
     pub fn returns_value(&self, request: &Request<'_>) -> bool {
@@ -420,14 +427,15 @@ pub static COMMANDS: &[CommandSpec] = &TABLE;
 /// The command called `name`, in any case.
 #[must_use]
 pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
-    if name.len() > NAME_LENGTH_MAX {
-        return None;
-    }
-    let name = folded(name);
-    let mut position = hash(&name);
+    let (start, rest) = (start_of(name), name.get(START..));
+    let mut position = hash(start);
     loop {
         let entry = usize::from(INDEX[position]);
-        if *NAMES.get(entry)? == name {
+        let ends_so = |rest| COMMANDS[entry].name.as_bytes()[START..].eq_ignore_ascii_case(rest);
+        if *STARTS.get(entry)? == start
+            && COMMANDS[entry].name.len() == name.len()
+            && rest.is_none_or(ends_so)
+        {
             return Some(&COMMANDS[entry]);
         }
         position = (position + 1) % INDEX_LENGTH;
@@ -442,7 +450,7 @@ pub fn is_heavy(commands: &[u8], spans: &mut RequestSpans) -> bool {
         let is_heavy = match db {
             // Many reads may have long replies.
             Transaction::DATABASE => {
-                let commands = &request[1];
+                let commands = request.arg(1).unwrap_or_default();
                 commands.len() > SHORT_TRANSACTION
                     || is_heavy(commands, &mut RequestSpans::default())
             }
@@ -460,31 +468,27 @@ pub fn is_heavy(commands: &[u8], spans: &mut RequestSpans) -> bool {
 /// A transaction of so many bytes is no long one for the number of its commands.
 const SHORT_TRANSACTION: usize = 512;
 
-/// A name in lower case with zeros behind it, and its length in the last byte: two are compared at
-/// once, and not letter by letter.
-type Name = [u8; NAME_LENGTH_MAX + 1];
+/// Letters at the start of a name that are compared at once; most names have no more.
+const START: usize = size_of::<u64>();
 
-const NAME_LENGTH_MAX: usize = 23;
-
-const fn folded(name: &[u8]) -> Name {
-    let mut folded = [0; NAME_LENGTH_MAX + 1];
-    let mut index = 0;
-    while index < name.len() {
-        folded[index] = name[index].to_ascii_lowercase();
+/// These letters, in lower case.
+const fn start_of(name: &[u8]) -> u64 {
+    let (mut start, mut index) = (0, 0);
+    while index < name.len() && index < START {
+        start = start << 8 | name[index].to_ascii_lowercase() as u64;
         index += 1;
     }
-    folded[NAME_LENGTH_MAX] = name.len().to_le_bytes()[0];
-    folded
+    start
 }
 
-static NAMES: [Name; COUNT] = {
-    let mut names = [[0; NAME_LENGTH_MAX + 1]; COUNT];
+static STARTS: [u64; COUNT] = {
+    let mut starts = [0; COUNT];
     let mut command = 0;
     while command < COUNT {
-        names[command] = folded(TABLE[command].name.as_bytes());
+        starts[command] = start_of(TABLE[command].name.as_bytes());
         command += 1;
     }
-    names
+    starts
 };
 
 /// Open addressing over the table, built by the compiler; at most half full, so every probe ends.
@@ -494,7 +498,7 @@ static INDEX: [u16; INDEX_LENGTH] = {
     let mut index = [u16::MAX; INDEX_LENGTH];
     let mut command = 0u16;
     while (command as usize) < COUNT {
-        let mut position = hash(&NAMES[command as usize]);
+        let mut position = hash(STARTS[command as usize]);
         while index[position] != u16::MAX {
             position = (position + 1) % INDEX_LENGTH;
         }
@@ -506,11 +510,9 @@ static INDEX: [u16; INDEX_LENGTH] = {
 
 const INDEX_LENGTH: usize = 512;
 
-/// Where to begin to look for a name. No command has a long one, so its first letters are enough.
-const fn hash(name: &Name) -> usize {
-    let [a, b, c, d, e, f, g, h, ..] = *name;
-    let word = u64::from_le_bytes([a, b, c, d, e, f, g, h]) ^ (name[NAME_LENGTH_MAX] as u64) << 7;
-    (word.wrapping_mul(ODD) >> 32) as usize % INDEX_LENGTH
+/// Where to begin to look for a name.
+const fn hash(start: u64) -> usize {
+    (start.wrapping_mul(ODD) >> 48) as usize % INDEX_LENGTH
 }
 
 #[cfg(test)]

@@ -89,13 +89,14 @@ impl<'a> Args<'a> {
 
     /// All words that are left.
     pub(super) fn rest(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + Clone + use<'a> {
-        self.request.args().skip(self.next)
+        let request = self.request;
+        (self.next..request.len()).map(move |index| request.arg(index).unwrap_or_default())
     }
 
     /// What is left, two by two.
     pub(super) fn pairs(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone + use<'a> {
-        let rest = self.rest();
-        rest.clone().step_by(2).zip(rest.skip(1).step_by(2))
+        let mut rest = self.rest();
+        std::iter::from_fn(move || Some((rest.next()?, rest.next()?)))
     }
 
     /// Refuses what is left.

@@ -1,9 +1,11 @@
 //! Values on their way out of Redis and in.
 
-use super::{CommandError, Outcome, SYNTAX, Step};
+use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH};
 use crate::command::{CommandSpec, read, write};
 use crate::deadline::Deadline;
-use crate::rdb::{self, Malformed};
+use crate::limits::STEP_WORK_MAX;
+use crate::rdb::{self, Malformed, Room};
+use crate::value::{Encoding, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dump", 2, dump, "", "generic")
@@ -13,7 +15,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key"),
     write("restore", -4, restore, "denyoom", "generic")
         .light_below(3, 4096)
-        // So much is unpacked in less than a millisecond.
         .key("OW update")
         .categories("dangerous")
         .docs("2.6.0", "O(N) for N elements", "Create a key from what DUMP returned")
@@ -56,19 +57,13 @@ fn restore(step: &mut Step<'_, '_>) -> Outcome {
             () => return Err(SYNTAX),
         }
     }
-    let (key, hasher) = (step.key(1), step.scope.hasher);
+    let key = step.key(1);
     if !replaces && step.scope.get(key)?.is_some() {
         return Err(CommandError::refused("BUSYKEY Target key name already exists."));
     }
     let refusal = CommandError::refused("ERR Invalid TTL value, must be >= 0");
     let ms = u64::try_from(step.integer(2)?).map_err(|_| refusal)?;
-    let (encoding, value) =
-        rdb::read(step.arg(3), hasher, step.scope.moment.log).map_err(|error| {
-            CommandError::refused(match error {
-                Malformed::Envelope => "ERR DUMP payload version or checksum are wrong",
-                Malformed::Content => "ERR Bad data format",
-            })
-        })?;
+    let (encoding, value) = unpack(step)?;
     let now = if is_date { 0 } else { step.scope.now_ms() };
     let end = ms.checked_add(now).filter(|end| i64::try_from(*end).is_ok());
     let deadline = match ms {
@@ -81,3 +76,23 @@ fn restore(step: &mut Step<'_, '_>) -> Outcome {
     }
     step.ok()
 }
+
+/// The value that `RESTORE` was given.
+fn unpack(step: &mut Step<'_, '_>) -> Result<(Encoding, Value<'static>), CommandError> {
+    let (bytes, scope) = (step.arg(3), &mut step.scope);
+    let elements = usize::try_from(STEP_WORK_MAX).unwrap_or(usize::MAX);
+    let most = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE)) * Room::ELEMENT;
+    let room = Room::of(most);
+    let value = rdb::read(bytes, &room, scope.hasher, scope.moment.log);
+    scope.work(((most - room.left()) / Room::ELEMENT) as u64)?;
+    value.map_err(|error| match error {
+        Malformed::Envelope => {
+            CommandError::refused("ERR DUMP payload version or checksum are wrong")
+        }
+        Malformed::Content => CommandError::refused("ERR Bad data format"),
+        Malformed::TooLarge => TOO_MUCH,
+    })
+}
+
+/// No byte stands for more elements, however well they are compressed: so a short request is light.
+const ELEMENTS_PER_BYTE: usize = 64;

@@ -222,7 +222,7 @@ fn geoadd(step: &mut Step<'_, '_>) -> Outcome {
     while !args.is_empty() {
         members.push((Place::parse(&mut args)?.score(), args.next()?));
     }
-    put_all(step, members, &rules)
+    put_all(step, &members, &rules)
 }
 
 /// The place of each member that the request names.

@@ -88,12 +88,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key element [RANK rank] [COUNT num-matches] [MAXLEN len]"),
     write("lmove", 5, lmove, "denyoom", "list")
         .light()
+        .returning_value("")
         .key("RW access delete")
         .key_at(2, "RW insert")
         .docs("6.2.0", "O(1)", "Move an element from one end of a list to one of another")
         .usage("source destination <LEFT | RIGHT> <LEFT | RIGHT>"),
     write("rpoplpush", 3, rpoplpush, "denyoom", "list")
         .light()
+        .returning_value("")
         .key("RW access delete")
         .key_at(2, "RW insert")
         .docs("1.2.0", "O(1)", "Move the last element of a list in front of another one")
@@ -150,9 +152,12 @@ fn rpop(step: &mut Step<'_, '_>) -> Outcome {
 fn pop(step: &mut Step<'_, '_>, end: End) -> Outcome {
     let mut args = step.args(2);
     if args.is_empty() {
-        let taken = take(step, step.key(1), end, 1)?;
-        reply_bytes(taken.first().map(Vec::as_slice), step.reply);
-        return Ok(());
+        return step.scope.edit(step.key(1), |list: &mut List<'_>| {
+            if !list.pop(end, |element| step.reply.bulk(element)) {
+                step.reply.null();
+            }
+            Ok(())
+        });
     }
     let count = parse_count(args.next()?)?;
     if !args.is_empty() {

@@ -2,7 +2,9 @@
 
 use super::{CommandError, NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, Step, parse_integer};
 use crate::command::{CommandSpec, write};
+use crate::item::Item;
 use crate::number::LongDouble;
+use crate::value::{Kind, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("incr", 2, incr, "denyoom fast", "string")
@@ -48,9 +50,13 @@ fn decrby(step: &mut Step<'_, '_>) -> Outcome {
 
 fn add(step: &mut Step<'_, '_>, amount: i64) -> Outcome {
     let key = step.key(1);
-    let old = step.scope.string(key)?.map_or(Ok(0), |string| parse_integer(&string.bytes()))?;
-    let sum = old.checked_add(amount).ok_or(OVERFLOW)?;
-    let deadline = step.scope.deadline(key)?;
+    let item = step.scope.of_kind(key, Kind::String)?;
+    let old = match item.map(Item::value) {
+        None => 0,
+        Some(Value::Packed(digits)) => parse_integer(&digits)?,
+        Some(Value::Trees(_)) => return Err(super::NOT_INTEGER),
+    };
+    let (sum, deadline) = (old.checked_add(amount).ok_or(OVERFLOW)?, item.and_then(Item::deadline));
     step.scope.put_string(key, Digits::default().of(sum), deadline);
     step.reply.integer(sum);
     Ok(())

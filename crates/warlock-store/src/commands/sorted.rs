@@ -1,5 +1,6 @@
 //! Commands on members of sorted sets.
 
+use smallvec::SmallVec;
 use warlock_resp::{Protocol, ReplyWriter};
 
 use super::args::Args;
@@ -146,6 +147,10 @@ impl Rules {
         Err(CommandError::refused(error))
     }
 
+    const fn need_old_score(&self) -> bool {
+        self.absent || self.present || self.greater || self.less || self.is_increment
+    }
+
     /// The score that a member gets, if it gets one.
     fn next(&self, old: Option<f64>, score: f64) -> Result<Option<f64>, CommandError> {
         let new = match old {
@@ -175,23 +180,23 @@ fn zincrby(step: &mut Step<'_, '_>) -> Outcome {
 
 /// Gives members scores, which stand in front of them.
 fn add(step: &mut Step<'_, '_>, args: &Args<'_>, rules: &Rules) -> Outcome {
-    let parse = |(score, member)| Ok((parse_double(score).ok_or(NOT_FLOAT)?, member));
-    let members: Vec<(f64, &[u8])> = args.pairs().map(parse).collect::<Result<_, _>>()?;
-    put_all(step, members, rules)
+    let (mut args, mut members) = (args.clone(), SmallVec::<[_; 2]>::new());
+    while !args.is_empty() {
+        members.push((parse_double(args.next()?).ok_or(NOT_FLOAT)?, args.next()?));
+    }
+    put_all(step, &members, rules)
 }
 
-pub(super) fn put_all(
-    step: &mut Step<'_, '_>,
-    members: Vec<(f64, &[u8])>,
-    rules: &Rules,
-) -> Outcome {
+pub(super) fn put_all(step: &mut Step<'_, '_>, members: &[(f64, &[u8])], rules: &Rules) -> Outcome {
     let (mut added, mut changed, mut last) = (0, 0, None);
     step.scope.edit(step.key(1), |set: &mut SortedSet<'_>| {
-        for (score, member) in members {
-            let old = set.score(member);
-            last = rules.next(old, score)?;
+        for &(score, member) in members {
+            last = match rules.need_old_score() {
+                true => rules.next(set.score(member), score)?,
+                false => Some(score),
+            };
             let Some(new) = last else { continue };
-            set.put(member, old, new);
+            let old = set.put(member, new);
             added += usize::from(old.is_none());
             changed += usize::from(old.is_some_and(|old| old != new));
         }
@@ -260,9 +265,9 @@ fn rank(step: &mut Step<'_, '_>, is_reversed: bool) -> Outcome {
     args.end()?;
     let set = step.scope.view::<SortedSet<'_>>(key)?;
     let found = set.and_then(|set| {
-        let rank = set.rank(member)?;
+        let (rank, score) = set.rank(member)?;
         let rank = if is_reversed { set.len() - 1 - rank } else { rank };
-        Some((rank.cast_signed(), set.score(member)?))
+        Some((rank.cast_signed(), score))
     });
     match found {
         Some((rank, score)) if with_score => {

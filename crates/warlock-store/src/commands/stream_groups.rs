@@ -8,6 +8,7 @@ use super::streams::{
 };
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
 use crate::command::{CommandSpec, help_reply, lookup, read, write};
+use crate::limits::CONSUMER_NAME_MAX;
 use crate::placement::Key;
 use crate::value::stream::{Consumer, Group, Id, Pending, Stream};
 
@@ -98,7 +99,19 @@ fn no_group_in(stream: &[u8], group: &[u8]) -> CommandError {
 }
 
 /// What it costs to note who has an entry, in elements that one could look at instead.
-const GIVEN: u64 = 16;
+fn given(group: &[u8], consumer: &[u8]) -> u64 {
+    (Pending::bytes(group, consumer) as u64 / 16).max(16)
+}
+
+/// The name of a group or of a consumer that may be new.
+fn checked(name: &[u8]) -> Result<&[u8], CommandError> {
+    if name.len() > CONSUMER_NAME_MAX {
+        let text =
+            format!("ERR names of groups and consumers have at most {CONSUMER_NAME_MAX} bytes");
+        return Err(CommandError::Refused(text.into()));
+    }
+    Ok(name)
+}
 
 fn xgroup(step: &mut Step<'_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
@@ -106,7 +119,7 @@ fn xgroup(step: &mut Step<'_, '_>) -> Outcome {
         help_reply(lookup(b"xgroup").expect("it is this command"), step.reply);
         return Ok(());
     }
-    let (key, name) = (step.key(2), step.arg(3));
+    let (key, name) = (step.key(2), checked(step.arg(3))?);
     let (creates, read) = match &word[..] {
         b"create" | b"setid" => group_options(step, &word)?,
         _ => (false, None),
@@ -142,7 +155,7 @@ fn xgroup(step: &mut Step<'_, '_>) -> Outcome {
             step.count(usize::from(is_gone))
         }
         b"createconsumer" => {
-            let (consumer, now_ms) = (step.arg(4), step.date_ms()?);
+            let (consumer, now_ms) = (checked(step.arg(4))?, step.date_ms()?);
             let is_new = step.scope.edit(key, |stream: &mut Stream<'_>| {
                 let is_new = stream.consumer(name, consumer).is_none();
                 if is_new {
@@ -157,7 +170,7 @@ fn xgroup(step: &mut Step<'_, '_>) -> Outcome {
             let pending = step
                 .scope
                 .edit(key, |stream: &mut Stream<'_>| Ok(stream.remove_consumer(name, consumer)))?;
-            step.scope.note_work(pending.saturating_mul(GIVEN));
+            step.scope.note_work(pending.saturating_mul(given(name, consumer)));
             step.reply.integer(pending.cast_signed());
             Ok(())
         }
@@ -214,7 +227,9 @@ fn xreadgroup(step: &mut Step<'_, '_>) -> Outcome {
     let (group, consumer) =
         reading.group.ok_or(CommandError::refused("ERR Missing GROUP option for XREADGROUP"))?;
     let (hasher, now_ms) = (step.scope.hasher, step.date_ms()?);
-    let mut wanted = Vec::new();
+    let cost = given(group, checked(consumer)?);
+    // What is new may be given again at once, if its stream is named twice.
+    let (mut wanted, mut new) = (Vec::new(), 0);
     for (name, text) in &reading.streams {
         let key = hasher.key(name);
         let stream = step.scope.view::<Stream<'_>>(key)?;
@@ -226,9 +241,11 @@ fn xreadgroup(step: &mut Step<'_, '_>) -> Outcome {
         };
         let entries = match *text {
             b">" => stream.len() - delivered.next().map_or(stream.len(), |id| stream.before(id)),
-            _ => stream.pending_count(group, Some(consumer)),
+            _ => stream.pending_count(group, Some(consumer)) + new,
         };
-        step.scope.work(entries.min(reading.most() as u64).saturating_mul(GIVEN))?;
+        let entries = entries.min(reading.most() as u64);
+        new += if *text == b">" { entries } else { 0 };
+        step.scope.work(entries.max(1).saturating_mul(cost))?;
         let id = match *text {
             b">" => None,
             b"$" => {
@@ -365,11 +382,13 @@ fn xpending(step: &mut Step<'_, '_>) -> Outcome {
     let stream = stream.ok_or_else(|| no_group(key.bytes, group))?;
     step.scope.release()?;
     let Some((idle_ms, (start, end), count, consumer)) = range else {
+        step.scope.note_work(stream.members());
         summarise(&stream, group, step.reply);
         return Ok(());
     };
     let idle = |pending: &Pending| now_ms.saturating_sub(pending.delivered_ms).cast_signed();
     let wanted = stream.pending(group, start).take_while(|(id, _)| *id <= end);
+    let wanted = wanted.inspect(|_| step.scope.note_work(1));
     let wanted = wanted.filter(|(_, it)| consumer.is_none_or(|consumer| consumer == it.consumer));
     let found: Vec<_> = wanted.filter(|(_, it)| idle(it) >= idle_ms).take(count).collect();
     step.reply.array(found.len());
@@ -388,8 +407,8 @@ fn summarise(stream: &Stream<'_>, group: &[u8], reply: &mut ReplyWriter<'_>) {
     let count = stream.pending_count(group, None);
     reply.array(4);
     reply.integer(count.cast_signed());
-    let ids = || stream.pending(group, Id::MIN).map(|(id, _)| id);
-    let (Some(first), Some(last)) = (ids().next(), ids().last()) else {
+    let first = stream.pending(group, Id::MIN).next().map(|(id, _)| id);
+    let (Some(first), Some(last)) = (first, stream.last_pending(group)) else {
         reply.null();
         reply.null();
         return reply.null_array();
@@ -439,7 +458,8 @@ impl Claim {
                 }
                 () if args.len() > 1 && args.takes("RETRYCOUNT") => {
                     let refusal = "ERR Invalid RETRYCOUNT option argument for XCLAIM";
-                    claim.count = Some(args.next_natural(refusal)? as u64);
+                    let count = args.next_integer().map_err(|_| CommandError::refused(refusal))?;
+                    claim.count = u64::try_from(count).ok();
                 }
                 () if args.len() > 1 && args.takes("LASTID") => {
                     claim.last = parse_id(args.next()?, 0)?;
@@ -461,7 +481,7 @@ fn min_idle(text: &[u8], refusal: &'static str) -> Result<u64, CommandError> {
 }
 
 fn xclaim(step: &mut Step<'_, '_>) -> Outcome {
-    let (key, group, consumer) = (step.key(1), step.arg(2), step.arg(3));
+    let (key, group, consumer) = (step.key(1), step.arg(2), checked(step.arg(3))?);
     let known = step.scope.view::<Stream<'_>>(key)?.and_then(|stream| stream.group(group));
     let mut found = known.ok_or_else(|| no_group(key.bytes, group))?;
     let idle_ms = min_idle(step.arg(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
@@ -469,7 +489,7 @@ fn xclaim(step: &mut Step<'_, '_>) -> Outcome {
     while let Some(id) = step.request.arg(5 + ids.len()).and_then(|text| parse_id(text, 0).ok()) {
         ids.push(id);
     }
-    step.scope.work(ids.len() as u64 * GIVEN)?;
+    step.scope.work(ids.len() as u64 * given(group, consumer))?;
     let now_ms = step.date_ms()?;
     let claim = Claim::parse(step.args(5 + ids.len()), now_ms.cast_signed())?;
     let delivered = claim.delivered_ms.filter(|ms| (0..=now_ms.cast_signed()).contains(ms));
@@ -494,7 +514,7 @@ fn xclaim(step: &mut Step<'_, '_>) -> Outcome {
             if !is_free || (known.is_none() && !claim.is_forced) {
                 continue;
             }
-            let before = known.map_or(0, |pending| pending.count);
+            let before = known.map_or(1, |pending| pending.count);
             let count = claim.count.unwrap_or(before + u64::from(!claim.only_ids));
             let pending = Pending { consumer: consumer.to_vec(), delivered_ms, count };
             stream.deliver(group, id, &pending);
@@ -521,7 +541,7 @@ fn reply_claimed(step: &mut Step<'_, '_>, key: Key<'_>, claimed: &[Id], only_ids
 }
 
 fn xautoclaim(step: &mut Step<'_, '_>) -> Outcome {
-    let (key, group, consumer) = (step.key(1), step.arg(2), step.arg(3));
+    let (key, group, consumer) = (step.key(1), step.arg(2), checked(step.arg(3))?);
     let idle_ms = min_idle(step.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
     let (start, mut args) = (parse_end(step.arg(5), true)?, step.args(6));
     let (mut count, mut only_ids) = (100, false);
@@ -540,8 +560,8 @@ fn xautoclaim(step: &mut Step<'_, '_>) -> Outcome {
     let pending = stream.ok_or_else(|| no_group(key.bytes, group))?.pending_count(group, None);
     // So that a call ends, however much is not to be claimed.
     let attempts = count.saturating_mul(10);
-    let (looked_at, given) = (pending.min(attempts as u64), pending.min(count as u64));
-    step.scope.work(looked_at + given.saturating_mul(GIVEN))?;
+    let (looked_at, claimed) = (pending.min(attempts as u64), pending.min(count as u64));
+    step.scope.work(looked_at + claimed.saturating_mul(given(group, consumer)))?;
     let now_ms = step.date_ms()?;
     let (next, claimed, deleted) = step.scope.edit(key, |stream: &mut Stream<'_>| {
         see(stream, group, consumer, now_ms, false);

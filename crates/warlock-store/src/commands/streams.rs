@@ -116,7 +116,9 @@ pub(super) fn parse_end(text: &[u8], is_start: bool) -> Result<Id, CommandError>
 }
 
 pub(super) fn reply_id(id: Id, reply: &mut ReplyWriter<'_>) {
-    reply.bulk(id.to_string().as_bytes());
+    if !reply.is_for_nobody() {
+        reply.bulk(id.to_string().as_bytes());
+    }
 }
 
 pub(super) fn reply_entry(id: Id, words: Words<'_>, reply: &mut ReplyWriter<'_>) {
@@ -527,6 +529,7 @@ fn xinfo(step: &mut Step<'_, '_>) -> Outcome {
     }
     let stream = step.scope.copy::<Stream<'_>>(step.key(2))?.ok_or(NO_SUCH_KEY)?;
     step.scope.release()?;
+    step.scope.note_work(stream.members());
     match &word[..] {
         b"groups" => super::stream_groups::show_groups(step, &stream),
         b"consumers" => super::stream_groups::show_consumers(step, &stream),

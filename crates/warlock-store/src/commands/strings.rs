@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+use xxhash_rust::xxh3::Xxh3Default;
+
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, reply_string};
 use crate::command::{CommandSpec, read, write};
-use crate::limits::STRING_LENGTH_MAX;
+use crate::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -77,6 +79,10 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RM delete")
         .docs("8.4.0", "O(N) for N bytes", "Delete a key if its value is, or is not, the one given")
         .usage("key [IFEQ ifeq-value | IFNE ifne-value]"),
+    read("digest", 2, digest, "", "string")
+        .key("RO access")
+        .docs("8.4.0", "O(N) for N bytes", "Get the XXH3 digest of a string")
+        .usage("key"),
     write("delifeq", 3, delifeq, "fast", "string")
         .key("RM delete")
         .docs("9.0.0", "O(N) for N bytes", "Delete a key if its value is the one given")
@@ -219,6 +225,19 @@ fn delete_if(step: &mut Step<'_, '_>, condition: Option<(&[u8], bool)>) -> Outco
     };
     let is_gone = may_go && step.scope.remove(key);
     step.count(usize::from(is_gone))
+}
+
+fn digest(step: &mut Step<'_, '_>) -> Outcome {
+    let Some(string) = step.scope.copy::<Text<'_>>(step.key(1))? else {
+        step.reply.null();
+        return Ok(());
+    };
+    step.scope.release()?;
+    step.scope.work(string.len() as u64 / MOVED_BYTES)?;
+    let mut hasher = Xxh3Default::new();
+    string.parts(0..string.len()).for_each(|part| hasher.update(part));
+    step.reply.bulk(format!("{:016x}", hasher.digest()).as_bytes());
+    Ok(())
 }
 
 fn mset(step: &mut Step<'_, '_>) -> Outcome {

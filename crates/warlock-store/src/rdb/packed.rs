@@ -1,14 +1,14 @@
 //! Elements in one string, as Redis keeps small values, and what compresses strings.
 
-use super::Input;
+use super::{Input, Room};
 
 /// Integers of one width.
-pub(super) fn intset(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut input = Input::new(bytes);
+pub(super) fn intset(bytes: &[u8], room: &Room) -> Option<Vec<Vec<u8>>> {
+    let mut input = Input { rest: bytes, room };
     let width = usize::try_from(u32::from_le_bytes(input.array()?)).ok()?;
     let count = usize::try_from(u32::from_le_bytes(input.array()?)).ok()?;
-    let numbers = (0..count).map(|_| Some(integer(input.take(width)?)?.to_string().into_bytes()));
-    numbers.collect::<Option<_>>().filter(|_| input.0.is_empty())
+    let numbers = (0..count).map(|_| room.digits(integer(input.take(width)?)?));
+    numbers.collect::<Option<_>>().filter(|_| input.rest.is_empty())
 }
 
 /// A little-endian integer of 1 to 8 bytes.
@@ -20,15 +20,15 @@ fn integer(bytes: &[u8]) -> Option<i64> {
 }
 
 /// Elements in a row, each with its length behind it.
-pub(super) fn listpack(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut input = Input::new(bytes.get(HEADER..)?);
+pub(super) fn listpack(bytes: &[u8], room: &Room) -> Option<Vec<Vec<u8>>> {
+    let mut input = Input { rest: bytes.get(HEADER..)?, room };
     let mut elements = Vec::new();
     loop {
-        let start = input.0.len();
+        let start = input.rest.len();
         let first = input.byte()?;
         let low = usize::from(first);
         let number = match first {
-            0xff => return input.0.is_empty().then_some(elements),
+            0xff => return input.rest.is_empty().then_some(elements),
             0..=0x7f => first.into(),
             0xc0..=0xdf => {
                 let number = u16::from_be_bytes([first & 0x1f, input.byte()?]);
@@ -42,29 +42,29 @@ pub(super) fn listpack(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
                     0xf0 => usize::try_from(u32::from_le_bytes(input.array()?)).ok()?,
                     _ => return None,
                 };
-                elements.push(input.take(length)?.to_vec());
+                elements.push(room.string(input.take(length)?)?);
                 skip_length(&mut input, start)?;
                 continue;
             }
         };
-        elements.push(number.to_string().into_bytes());
+        elements.push(room.digits(number)?);
         skip_length(&mut input, start)?;
     }
 }
 
 /// Goes past the length of an element that began when so much was left, seven bits a byte.
 fn skip_length(input: &mut Input<'_>, start: usize) -> Option<()> {
-    input.take(length_bytes(start - input.0.len())).map(drop)
+    input.take(length_bytes(start - input.rest.len())).map(drop)
 }
 
 /// The older form: each element has the length of the one before in front of it.
-pub(super) fn ziplist(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
+pub(super) fn ziplist(bytes: &[u8], room: &Room) -> Option<Vec<Vec<u8>>> {
     const HEADER: usize = 10;
-    let mut input = Input::new(bytes.get(HEADER..)?);
+    let mut input = Input { rest: bytes.get(HEADER..)?, room };
     let mut elements = Vec::new();
     loop {
         match input.byte()? {
-            0xff => return input.0.is_empty().then_some(elements),
+            0xff => return input.rest.is_empty().then_some(elements),
             0xfe => drop(input.array::<4>()?),
             _ => {}
         }
@@ -84,22 +84,25 @@ pub(super) fn ziplist(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
                     0xf1..=0xfd => i64::from(first & 0xf) - 1,
                     _ => return None,
                 };
-                elements.push(number.to_string().into_bytes());
+                elements.push(room.digits(number)?);
                 continue;
             }
         };
-        elements.push(input.take(length)?.to_vec());
+        elements.push(room.string(input.take(length)?)?);
     }
 }
 
 /// Undoes LZF: pieces that stand as they are, and pieces that were there before.
-pub(super) fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
+pub(super) fn decompress(packed: &[u8], length: usize, room: &Room) -> Option<Vec<u8>> {
     // Each byte stands for 130 at most.
     if length > packed.len().checked_mul(256)? {
         return None;
     }
-    let (mut input, mut out) = (Input::new(packed), Vec::with_capacity(length));
-    while let Some(first) = input.byte() {
+    room.take(length)?;
+    let (mut input, mut out) = (Input { rest: packed, room }, Vec::with_capacity(length));
+    while out.len() <= length
+        && let Some(first) = input.byte()
+    {
         if first < 1 << 5 {
             out.extend_from_slice(input.take(usize::from(first) + 1)?);
             continue;

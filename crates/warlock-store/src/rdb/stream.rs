@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::packed::{Listpack, listpack};
-use super::{Input, kind, write_length, write_string};
+use super::{Input, Room, kind, write_length, write_string};
+use crate::limits::CONSUMER_NAME_MAX;
 use crate::placement::Hasher;
 use crate::value::stream::{Consumer, Group, Head, Id, Pending, Stream};
 use crate::value::{Encoding, Value, View};
@@ -86,13 +87,14 @@ pub(super) fn read(
     let mut last = Id::MIN;
     for _ in 0..input.count()? {
         let first = Id::take(&<[u8; 16]>::try_from(input.string()?).ok()?).0;
-        read_entries(first, &listpack(&input.string()?)?, &mut last, &mut stream)?;
+        let words = listpack(&input.string()?, input.room)?;
+        read_entries(first, &words, input.room, &mut last, &mut stream)?;
     }
     let is_whole = input.count()? as u64 == stream.len();
     let mut head = Head { last: input.id()?, deleted: Id::MIN, added: stream.len() };
     if kind != kind::STREAM {
         let _first = input.id()?;
-        (head.deleted, head.added) = (input.id()?, input.count()? as u64);
+        (head.deleted, head.added) = (input.id()?, counter(input.count()?).max(stream.len()));
     }
     stream.set_head(head);
     for _ in 0..input.count()? {
@@ -106,6 +108,7 @@ pub(super) fn read(
 fn read_entries(
     first: Id,
     words: &[Vec<u8>],
+    room: &Room,
     last: &mut Id,
     stream: &mut Stream<'_>,
 ) -> Option<()> {
@@ -138,6 +141,7 @@ fn read_entries(
         match has_fields {
             true => stream.push(id, content.iter().map(Vec::as_slice)),
             false => {
+                room.take(fields.iter().map(Vec::len).sum())?;
                 let pairs = fields.iter().zip(content);
                 stream.push(id, pairs.flat_map(|(field, value)| [&field[..], &value[..]]));
             }
@@ -147,29 +151,33 @@ fn read_entries(
 }
 
 fn read_group(kind: u8, input: &mut Input<'_>, stream: &mut Stream<'_>) -> Option<()> {
-    let (name, delivered) = (input.string()?, input.id()?);
-    let read = if kind == kind::STREAM { None } else { Some(input.count()? as u64) };
+    let (name, delivered) = (input.name()?, input.id()?);
+    let read = if kind == kind::STREAM { None } else { Some(input.count()?) };
+    // All bits set say that nobody knows.
+    let read = read.filter(|read| *read != usize::MAX).map(counter);
     if stream.group(&name).is_some() {
         return None;
     }
-    stream.put_group(&name, Group { delivered, read: read.filter(|read| *read != u64::MAX) });
+    stream.put_group(&name, Group { delivered, read });
     let mut deliveries = BTreeMap::new();
     for _ in 0..input.count()? {
         let id = Id::take(&input.array::<16>()?).0;
-        deliveries.insert(id, (input.number()?, input.count()? as u64));
+        deliveries.insert(id, (input.number()?, counter(input.count()?)));
     }
     for _ in 0..input.count()? {
-        let (consumer, seen_ms) = (input.string()?, input.number()?);
+        let (consumer, seen_ms) = (input.name()?, input.number()?);
         let active_ms = if kind == kind::STREAM_3 { input.number()? } else { seen_ms };
         if stream.consumer(&name, &consumer).is_some() {
             return None;
         }
+        input.room.take(name.len())?;
         // All bits set say that it was never given anything.
         let active_ms = Some(active_ms).filter(|ms| *ms != u64::MAX);
         stream.put_consumer(&name, &consumer, Consumer { seen_ms, active_ms });
         for _ in 0..input.count()? {
             let id = Id::take(&input.array::<16>()?).0;
             let (delivered_ms, count) = deliveries.remove(&id)?;
+            input.room.take(Pending::bytes(&name, &consumer))?;
             let consumer = consumer.clone();
             stream.deliver(&name, id, &Pending { consumer, delivered_ms, count });
         }
@@ -178,7 +186,17 @@ fn read_group(kind: u8, input: &mut Input<'_>, stream: &mut Stream<'_>) -> Optio
     deliveries.is_empty().then_some(())
 }
 
+/// What is counted on from here does not overflow: no command can set a counter any higher.
+fn counter(count: usize) -> u64 {
+    (count as u64).min(i64::MAX.cast_unsigned())
+}
+
 impl Input<'_> {
+    /// That of a group or of a consumer.
+    fn name(&mut self) -> Option<Vec<u8>> {
+        self.string().filter(|name| name.len() <= CONSUMER_NAME_MAX)
+    }
+
     fn id(&mut self) -> Option<Id> {
         Some(Id { ms: self.count()? as u64, sequence: self.count()? as u64 })
     }

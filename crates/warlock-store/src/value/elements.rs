@@ -146,6 +146,20 @@ impl<'a> Elements<'a> {
         }
     }
 
+    /// Removes the element at `index`, which is there, after `read` has seen it.
+    pub(crate) fn take(&mut self, index: u64, mut read: impl FnMut(&[u8])) {
+        match self {
+            Self::Packed(packed) => {
+                let start = packed::offset(packed, index);
+                let (element, _) = packed::element(&packed[start..]).expect("it is there");
+                read(element);
+                let range = start..start + packed::length(element);
+                packed::splice(packed.to_mut(), range, None);
+            }
+            Self::Tree(tree) => tree.to_mut().remove(index, read),
+        }
+    }
+
     /// Removes all elements of a range, which are there.
     pub(crate) fn remove(&mut self, range: Range<u64>) {
         match self {
@@ -155,7 +169,7 @@ impl<'a> Elements<'a> {
             }
             Self::Tree(tree) => match range.end - range.start {
                 0 => {}
-                1 => tree.to_mut().remove(range.start),
+                1 => tree.to_mut().remove(range.start, |_| ()),
                 _ => tree.to_mut().remove_range(range),
             },
         }

@@ -12,14 +12,12 @@ use smallvec::SmallVec;
 
 use super::Value;
 use super::elements::{Elements, PACKED_MAX};
-use super::packed;
+use super::packed::{self, SHORT, zeros};
 use super::tree::{Leaves, Sequence, Tree};
 use crate::placement::Hasher;
 
 /// Bytes of the hash in front of a field.
 const HASH: usize = 4;
-/// Bytes of the elements that need no memory of their own while they are sought.
-const SHORT: usize = 64;
 
 /// The fields of a hash, or the members of a set.
 #[derive(Clone, Debug)]
@@ -84,9 +82,9 @@ impl<'a> Fields<'a> {
     /// The value of `field`, which is empty in a set; `None` if there is no such field.
     pub(crate) fn get(&self, field: &[u8]) -> Option<&[u8]> {
         match &self.elements {
-            Elements::Packed(_) => self.find_packed(field).map(|(_, value)| value),
+            Elements::Packed(packed) => Some(find_packed(packed, field, self.has_values)?.1),
             Elements::Tree(tree) => {
-                let place = place(field, self.hasher);
+                let place = element(field, &[], self.hasher);
                 tree.find(&place)?.strip_prefix(&place[..])
             }
         }
@@ -128,59 +126,51 @@ impl<'a> Fields<'a> {
 
     /// Gives `field` this value; says whether it is new.
     pub(crate) fn put(&mut self, field: &[u8], value: &[u8]) -> bool {
-        let Elements::Tree(tree) = &mut self.elements else {
-            return self.put_packed(field, value);
-        };
-        let mut element = place(field, self.hasher);
-        let place_length = element.len();
-        element.extend_from_slice(value);
-        tree.to_mut().put(&element[..place_length], &element)
+        self.swap(field, value, |_| ()).is_none()
     }
 
-    fn put_packed(&mut self, field: &[u8], value: &[u8]) -> bool {
-        let length = self.elements.bytes() + (field.len() + value.len()) as u64;
-        if length > PACKED_MAX as u64 {
+    /// The same; gives what `read` makes of the value that the field had.
+    pub(crate) fn swap<T>(
+        &mut self,
+        field: &[u8],
+        value: &[u8],
+        mut read: impl FnMut(&[u8]) -> T,
+    ) -> Option<T> {
+        if self.bytes() + (field.len() + value.len()) as u64 > PACKED_MAX as u64 {
             self.unpack();
-            return self.put(field, value);
         }
-        match self.find_packed(field).map(|(index, _)| index) {
-            Some(index) => {
-                if self.has_values {
-                    self.elements.replace(2 * index + 1, value);
-                }
-                false
+        let packed = match &mut self.elements {
+            Elements::Packed(packed) => packed.to_mut(),
+            Elements::Tree(tree) => {
+                let element = element(field, value, self.hasher);
+                let place = &element[..element.len() - value.len()];
+                return tree.to_mut().swap(place, &element, |old| read(&old[place.len()..]));
             }
+        };
+        let found = find_packed(packed, field, self.has_values);
+        let old = found.as_ref().map(|(_, value)| read(value));
+        let range = match found {
+            Some((range, _)) => range.start + packed::length(field)..range.end,
             None => {
-                let end = self.elements.len();
-                self.elements.insert(end, field);
-                if self.has_values {
-                    self.elements.insert(end + 1, value);
-                }
-                true
+                packed::splice(packed, packed.len()..packed.len(), Some(field));
+                packed.len()..packed.len()
             }
+        };
+        if self.has_values {
+            packed::splice(packed, range, Some(value));
         }
+        old
     }
 
     /// Removes `field`; says whether it was there.
     pub(crate) fn remove(&mut self, field: &[u8]) -> bool {
-        if let Elements::Tree(tree) = &mut self.elements {
-            return tree.to_mut().delete(&place(field, self.hasher), false);
+        match &mut self.elements {
+            Elements::Packed(packed) => {
+                let found = find_packed(packed, field, self.has_values).map(|(range, _)| range);
+                found.map(|range| packed::splice(packed.to_mut(), range, None)).is_some()
+            }
+            Elements::Tree(tree) => tree.to_mut().delete(&element(field, &[], self.hasher), false),
         }
-        let found = self.find_packed(field).map(|(index, _)| index);
-        found.into_iter().for_each(|index| self.remove_range(index..index + 1));
-        found.is_some()
-    }
-
-    /// Removes the fields at these positions, which are there.
-    pub(crate) fn remove_range(&mut self, range: Range<u64>) {
-        let width = if self.is_packed() { self.width() } else { 1 };
-        self.elements.remove(range.start * width..range.end * width);
-    }
-
-    /// The position of a packed field, and its value.
-    fn find_packed(&self, field: &[u8]) -> Option<(u64, &[u8])> {
-        let mut all = (0..).zip(self.iter_from(0));
-        all.find(|(_, (other, _))| *other == field).map(|(at, (_, value))| (at, value))
     }
 
     /// Puts them into a tree if they are packed.
@@ -196,17 +186,39 @@ impl<'a> Fields<'a> {
     }
 }
 
-fn hash(field: &[u8], hasher: Hasher) -> u32 {
+/// What the element of a field begins with in a tree.
+pub(crate) fn hash(field: &[u8], hasher: Hasher) -> u32 {
     let [a, b, c, d, ..] = hasher.hash(field).to_be_bytes();
     u32::from_be_bytes([a, b, c, d])
 }
 
-/// What the element of a field begins with in a tree. No place is the beginning of another.
-fn place(field: &[u8], hasher: Hasher) -> SmallVec<[u8; SHORT]> {
-    let mut place = SmallVec::from_slice(&hash(field, hasher).to_be_bytes());
-    packed::append_number(field.len(), &mut place);
-    place.extend_from_slice(field);
-    place
+/// The bytes that a packed field takes together with its value, and that value.
+fn find_packed<'p>(
+    packed: &'p [u8],
+    field: &[u8],
+    has_values: bool,
+) -> Option<(Range<usize>, &'p [u8])> {
+    let mut rest = packed;
+    loop {
+        let (other, behind) = packed::element(rest)?;
+        let (value, behind) = if has_values { packed::element(behind)? } else { (&[][..], behind) };
+        // The last byte tells most of them apart, without a call.
+        if other.last() == field.last() && other == field {
+            return Some((packed.len() - rest.len()..packed.len() - behind.len(), value));
+        }
+        rest = behind;
+    }
+}
+
+/// The element of a field in a tree. What stands before the value is the beginning of no other.
+#[inline]
+fn element(field: &[u8], value: &[u8], hasher: Hasher) -> SmallVec<[u8; SHORT]> {
+    let place = HASH + packed::length(field);
+    let mut element = zeros(place + value.len());
+    element[..HASH].copy_from_slice(&hash(field, hasher).to_be_bytes());
+    packed::write(Some(field), &mut element[HASH..place]);
+    element[place..].copy_from_slice(value);
+    element
 }
 
 /// Puts fields that are all different, each with its value, into a tree.
@@ -214,12 +226,14 @@ fn in_tree<'f, V: AsRef<[u8]>>(
     fields: impl Iterator<Item = (&'f [u8], V)>,
     hasher: Hasher,
 ) -> Elements<'static> {
-    let elements =
-        fields.map(|(field, value)| [&place(field, hasher)[..], value.as_ref()].concat());
-    let mut elements: Vec<Vec<u8>> = elements.collect();
-    elements.sort_unstable();
+    let mut fields: Vec<_> =
+        fields.map(|(name, value)| (hash(name, hasher), name, value)).collect();
+    let place = |field| element(field, &[], hasher);
+    fields.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| place(a.1).cmp(&place(b.1))));
     let mut leaves = Leaves::new(Sequence::Sorted);
-    elements.iter().for_each(|element| leaves.push(element));
+    for (_, field, value) in fields {
+        leaves.push(&element(field, value.as_ref(), hasher));
+    }
     Elements::Tree(Cow::Owned(leaves.into_tree()))
 }
 

@@ -57,6 +57,11 @@ impl List<'_> {
         self.insert(if end == End::Left { 0 } else { self.len() }, element);
     }
 
+    /// Removes the element at one end, after `read` has seen it; says whether there was one.
+    pub(crate) fn pop(&mut self, end: End, read: impl FnMut(&[u8])) -> bool {
+        self.ends(end, 1).next().map(|index| self.0.take(index, read)).is_some()
+    }
+
     /// Puts an element before the one at `index`, or behind the last.
     pub(crate) fn insert(&mut self, index: u64, element: &[u8]) {
         self.0.insert(index, element);

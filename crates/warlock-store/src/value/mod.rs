@@ -164,6 +164,14 @@ impl Value<'_> {
         }
     }
 
+    /// The bytes of those elements that are long; all of them if it is small.
+    pub(crate) fn long_bytes(&self) -> u64 {
+        match self {
+            Self::Packed(bytes) => bytes.len() as u64,
+            Self::Trees(trees) => trees.iter().map(|tree| tree.summary().long_bytes).sum(),
+        }
+    }
+
     /// About how many bytes it takes in memory, beyond those of its item: the same on all replicas.
     pub(crate) fn footprint(&self) -> u64 {
         match self {

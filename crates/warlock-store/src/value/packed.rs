@@ -2,6 +2,7 @@
 //!
 //! Lengths take 7 bits a byte, the lowest first; all bytes but the last have the highest bit set.
 
+use std::mem;
 use std::ops::Range;
 
 use smallvec::SmallVec;
@@ -10,16 +11,16 @@ use super::tree::{Sequence, Summary};
 
 /// Appends a string.
 pub(crate) fn append(element: &[u8], out: &mut Vec<u8>) {
-    out.reserve_exact(element.len() + LENGTH_MAX);
+    out.reserve(length(element));
     append_number(element.len(), out);
     out.extend_from_slice(element);
 }
 
 /// The first string, and what follows it.
+#[inline]
 pub(crate) fn element(packed: &[u8]) -> Option<(&[u8], &[u8])> {
-    let mut position = 0;
-    let length = read_number(packed, &mut position)?;
-    packed[position..].split_at_checked(length)
+    let (length, rest) = number(packed)?;
+    rest.split_at_checked(length)
 }
 
 /// All strings.
@@ -54,28 +55,39 @@ pub(crate) fn summarise(packed: &[u8], sequence: Sequence) -> Summary {
 
 /// Puts a string, or none, in the place of others. There is as much room behind them as before.
 pub(crate) fn splice(packed: &mut Vec<u8>, range: Range<usize>, new: Option<&[u8]>) {
-    let room = packed.capacity() - packed.len();
-    let growth = new.map_or(0, length).saturating_sub(range.len());
-    if growth > 0 {
-        packed.reserve_exact(growth + room);
+    let gap = range.start..range.start + new.map_or(0, length);
+    let behind = range.end..packed.len();
+    let end = gap.end + behind.len();
+    if end == packed.len() {
+        return write(new, &mut packed[gap]);
     }
-    splice_within(packed, range, new);
+    // The allocator has a new block at hand, while to resize one it looks at its neighbours.
+    let old = mem::replace(packed, Vec::with_capacity(end + packed.capacity() - packed.len()));
+    packed.extend_from_slice(&old[..gap.start]);
+    packed.resize(gap.end, 0);
+    packed.extend_from_slice(&old[behind]);
+    write(new, &mut packed[gap]);
 }
 
-/// The same for who has seen to the room.
-pub(crate) fn splice_within(packed: &mut Vec<u8>, range: Range<usize>, new: Option<&[u8]>) {
-    let mut head = SmallVec::<[u8; LENGTH_MAX]>::new();
-    new.into_iter().for_each(|new| append_number(new.len(), &mut head));
-    let new = new.unwrap_or_default();
-    let (old_end, new_end) = (range.end, range.start + head.len() + new.len());
-    let length = packed.len();
-    if new_end > old_end {
-        packed.resize(length + (new_end - old_end), 0);
+/// Writes a string, or none, into a gap of just its [`length`].
+pub(crate) fn write(new: Option<&[u8]>, gap: &mut [u8]) {
+    let Some(new) = new else { return };
+    let (head, bytes) = gap.split_at_mut(gap.len() - new.len());
+    let mut rest = new.len();
+    for byte in head {
+        *byte = rest.to_le_bytes()[0] | if rest > LOW_BITS { MORE } else { 0 };
+        rest >>= LOW_BITS.count_ones();
     }
-    packed.copy_within(old_end..length, new_end);
-    packed.truncate(length - old_end + new_end);
-    packed[range.start..range.start + head.len()].copy_from_slice(&head);
-    packed[range.start + head.len()..new_end].copy_from_slice(new);
+    bytes.copy_from_slice(new);
+}
+
+/// Room to put an element of this length together.
+#[inline]
+pub(crate) fn zeros(length: usize) -> SmallVec<[u8; SHORT]> {
+    match length {
+        0..=SHORT => SmallVec::from_buf_and_len([0; SHORT], length),
+        _ => vec![0; length].into(),
+    }
 }
 
 /// Appends a number below 2^35.
@@ -87,25 +99,28 @@ pub(crate) fn append_number(mut number: usize, out: &mut impl Extend<u8>) {
     out.extend([number.to_le_bytes()[0]]);
 }
 
-/// Reads the number at `position`, and moves that behind it; `None` if there is none.
-pub(crate) fn read_number(bytes: &[u8], position: &mut usize) -> Option<usize> {
-    // Nearly all are short.
-    if let Some(byte) = bytes.get(*position).filter(|byte| **byte < MORE) {
-        *position += 1;
-        return Some(usize::from(*byte));
+/// The number that the bytes begin with, and what follows it; `None` if there is none.
+#[inline]
+pub(crate) fn number(bytes: &[u8]) -> Option<(usize, &[u8])> {
+    match bytes.split_first()? {
+        // Nearly all are short.
+        (&byte @ ..MORE, rest) => Some((usize::from(byte), rest)),
+        _ => long_number(bytes),
     }
-    let mut number = 0;
-    for shift in (0..u32::BITS).step_by(LOW_BITS.count_ones() as usize) {
-        let byte = *bytes.get(*position)?;
-        *position += 1;
-        number |= (usize::from(byte) & LOW_BITS) << shift;
-        if byte & MORE == 0 {
-            return Some(number);
-        }
-    }
-    None
 }
 
+#[inline(never)]
+fn long_number(bytes: &[u8]) -> Option<(usize, &[u8])> {
+    let last = bytes.iter().take(LENGTH_MAX).position(|byte| byte & MORE == 0)?;
+    let (digits, rest) = bytes.split_at(last + 1);
+    let digits = digits.iter().map(|byte| usize::from(*byte) & LOW_BITS);
+    let number = digits.rfold(0, |number, digit| number << LOW_BITS.count_ones() | digit);
+    // One encoding for one number: a byte that adds nothing is none of ours.
+    (bytes[last] != 0).then_some((number, rest))
+}
+
+/// Bytes of the elements that need no memory of their own while they are put together.
+pub(crate) const SHORT: usize = 96;
 /// The bits of a byte that belong to the number.
 const LOW_BITS: usize = 0x7f;
 /// Set in a byte that another one follows.

@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 
 use super::elements::Elements;
 use super::fields::Fields;
+use super::packed::{SHORT, zeros};
 use super::tree::{Leaves, Sequence, Tree};
 use super::{Encoding, Value, View};
 use crate::placement::Hasher;
@@ -78,9 +79,10 @@ impl SortedSet<'_> {
         }
     }
 
-    /// How many members are before this one.
-    pub(crate) fn rank(&self, member: &[u8]) -> Option<u64> {
-        Some(self.place(&element(member, self.score(member)?)))
+    /// How many members are before this one, and its score.
+    pub(crate) fn rank(&self, member: &[u8]) -> Option<(u64, f64)> {
+        let score = self.score(member)?;
+        Some((self.by_score.lower_bound(&element(member, score)), score))
     }
 
     /// All members with their scores, from the one at `index` on.
@@ -104,19 +106,20 @@ impl SortedSet<'_> {
         self.by_score.search(|element| is_before(parts(element).0))
     }
 
-    /// Gives a member this score, which is a number, in the place of the one that it has, if any.
-    pub(crate) fn put(&mut self, member: &[u8], old: Option<f64>, score: f64) {
+    /// Gives a member this score, which is a number; returns the one that it had, if any.
+    pub(crate) fn put(&mut self, member: &[u8], score: f64) -> Option<f64> {
+        let old = match &mut self.by_member {
+            Some(by_member) => by_member.swap(member, &score_key(score), score_of),
+            None => self.score(member),
+        };
         if old == Some(score) {
-            return;
+            return old;
         }
         if let Some(old) = old {
             self.by_score.delete(&element(member, old));
         }
-        let new = element(member, score);
-        self.by_score.put(&new);
-        if let Some(by_member) = &mut self.by_member {
-            by_member.put(member, &new[..SCORE]);
-        } else {
+        self.by_score.put(&element(member, score));
+        if self.by_member.is_none() {
             self.by_score.unpack_long(Sequence::Sorted);
             if matches!(self.by_score, Elements::Tree(_)) {
                 let mut by_member = Fields::of_tree(Cow::Owned(Tree::default()), self.hasher);
@@ -129,11 +132,12 @@ impl SortedSet<'_> {
         if member.len() > SMALL_LENGTH_MAX || self.len() > SMALL_MEMBERS_MAX {
             self.encoding = Encoding::SortedSet;
         }
+        old
     }
 
     /// Removes a member; says whether it was there.
     pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
-        let Some(rank) = self.rank(member) else { return false };
+        let Some((rank, _)) = self.rank(member) else { return false };
         self.remove_range(rank..rank + 1);
         true
     }
@@ -155,29 +159,24 @@ impl SortedSet<'_> {
         }
         self.by_score.remove(range);
     }
-
-    fn place(&self, element: &[u8]) -> u64 {
-        self.by_score.lower_bound(element)
-    }
 }
 
 /// To remove more than one member in so many costs more than to put the others together anew.
 const REBUILT_SHARE: u64 = 4;
 
 /// Makes a sorted set of members that are all different.
-pub(crate) fn collected(members: Vec<(Vec<u8>, f64)>, hasher: Hasher) -> SortedSet<'static> {
+pub(crate) fn collected(mut members: Vec<(Vec<u8>, f64)>, hasher: Hasher) -> SortedSet<'static> {
     let new = SortedSet::of(SortedSet::NEW, Value::EMPTY, hasher);
     let is_small = |(member, _): &(Vec<u8>, f64)| member.len() <= SMALL_LENGTH_MAX;
     if members.len() as u64 <= SMALL_MEMBERS_MAX && members.iter().all(is_small) {
         return members.into_iter().fold(new, |mut set, (member, score)| {
-            set.put(&member, None, score);
+            set.put(&member, score);
             set
         });
     }
-    let mut elements: Vec<_> = members.iter().map(|(name, score)| element(name, *score)).collect();
-    elements.sort_unstable();
+    members.sort_unstable_by(|a, b| (score_key(a.1), &a.0).cmp(&(score_key(b.1), &b.0)));
     let mut by_score = Leaves::new(Sequence::Sorted);
-    elements.iter().for_each(|element| by_score.push(element));
+    members.iter().for_each(|(member, score)| by_score.push(&element(member, *score)));
     let fields = members.iter().map(|(member, score)| (&member[..], score_key(*score)));
     let by_member = Fields::collected(fields, hasher, true);
     SortedSet {
@@ -188,9 +187,11 @@ pub(crate) fn collected(members: Vec<(Vec<u8>, f64)>, hasher: Hasher) -> SortedS
     }
 }
 
+#[inline]
 fn element(member: &[u8], score: f64) -> SmallVec<[u8; SHORT]> {
-    let mut element = SmallVec::from_slice(&score_key(score));
-    element.extend_from_slice(member);
+    let mut element = zeros(SCORE + member.len());
+    element[..SCORE].copy_from_slice(&score_key(score));
+    element[SCORE..].copy_from_slice(member);
     element
 }
 
@@ -201,7 +202,7 @@ fn parts(element: &[u8]) -> (&[u8], f64) {
 }
 
 /// The score in a form whose bytes have the order of the numbers; [`score_of`] reads it.
-fn score_key(score: f64) -> [u8; SCORE] {
+pub(crate) fn score_key(score: f64) -> [u8; SCORE] {
     // There is one zero: the other one would stand somewhere else.
     let bits = (score + 0.0).to_bits();
     let ordered = if bits & SIGN == 0 { bits | SIGN } else { !bits };
@@ -214,8 +215,6 @@ pub(crate) fn score_of(key: &[u8]) -> f64 {
 }
 
 const SCORE: usize = 8;
-/// Bytes of the elements that need no memory of their own while they are sought.
-const SHORT: usize = 64;
 const SIGN: u64 = 1 << 63;
 /// The most members of a small sorted set, and the longest one, as in Redis.
 const SMALL_MEMBERS_MAX: u64 = 128;
@@ -252,7 +251,7 @@ mod tests {
         let back: Vec<_> = set.iter_back(set.len()).map(|(name, _)| name).collect();
         assert!(back.into_iter().eq(sorted.iter().rev().map(|(_, name)| *name)));
         for (rank, (score, name)) in (0..).zip(sorted) {
-            assert_eq!((set.rank(name), set.score(name)), (Some(rank), Some(f64::from(score))));
+            assert_eq!(set.rank(name), Some((rank, f64::from(score))));
         }
         assert_eq!((set.len(), set.rank(b"nobody")), (model.len() as u64, None));
     }
@@ -269,8 +268,7 @@ mod tests {
                 if kind == 0 {
                     prop_assert_eq!(set.remove(&name), model.remove(&name).is_some());
                 } else {
-                    let old = set.score(&name);
-                    set.put(&name, old, score.into());
+                    let old = set.put(&name, score.into());
                     prop_assert_eq!(old, model.insert(name, score).map(f64::from));
                 }
             }

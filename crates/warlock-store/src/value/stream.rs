@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use super::packed::{self, element};
@@ -93,6 +94,13 @@ pub(crate) struct Pending {
     pub(crate) delivered_ms: u64,
     /// How often it was given to somebody.
     pub(crate) count: u64,
+}
+
+impl Pending {
+    /// About how many bytes one takes in a stream.
+    pub(crate) const fn bytes(group: &[u8], consumer: &[u8]) -> usize {
+        2 * (group.len() + consumer.len()) + 4 * ID
+    }
 }
 
 /// What a stream holds.
@@ -194,7 +202,8 @@ impl Stream<'_> {
 
     /// Adds an entry behind all others.
     pub(crate) fn push<'w>(&mut self, id: Id, words: impl Iterator<Item = &'w [u8]>) {
-        let mut entry = id.to_bytes().to_vec();
+        let mut entry = Vec::with_capacity(packed::SHORT);
+        entry.extend_from_slice(&id.to_bytes());
         words.for_each(|word| packed::append(word, &mut entry));
         self.tree_mut(ENTRIES).put(&entry[..ID], &entry);
         let head = self.head();
@@ -329,6 +338,18 @@ impl Stream<'_> {
         })
     }
 
+    /// The last id that nobody of a group has confirmed.
+    pub(crate) fn last_pending(&self, group: &[u8]) -> Option<Id> {
+        let (tree, prefix) = (self.tree(PENDING), names(&[group]));
+        let last = tree.get(range_of(tree, &prefix).next_back()?)?;
+        Some(Id::take(&last[prefix.len()..]).0)
+    }
+
+    /// How many groups and consumers there are together.
+    pub(crate) fn members(&self) -> u64 {
+        self.tree(GROUPS).summary().count + self.tree(CONSUMERS).summary().count
+    }
+
     pub(crate) fn pending_entry(&self, group: &[u8], id: Id) -> Option<Pending> {
         find(self.tree(PENDING), &pending_key(group, id)).map(read_pending)
     }
@@ -437,10 +458,13 @@ fn with_prefix<'t>(tree: &'t Tree, prefix: &[u8]) -> impl Iterator<Item = &'t [u
     tree.iter_from(place(tree, &prefix)).map_while(move |it| it.strip_prefix(&prefix[..]))
 }
 
+/// The positions of the elements that have a prefix.
+fn range_of(tree: &Tree, prefix: &[u8]) -> Range<u64> {
+    place(tree, prefix)..tree.partition_point(|it| it < prefix || it.starts_with(prefix))
+}
+
 fn remove_all(tree: &mut Tree, prefix: &[u8]) {
-    let start = place(tree, prefix);
-    let count = with_prefix(tree, prefix).count() as u64;
-    tree.remove_range(start..start + count);
+    tree.remove_range(range_of(tree, prefix));
 }
 
 /// Bytes of an id.

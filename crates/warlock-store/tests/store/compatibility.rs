@@ -18,10 +18,16 @@ real Redis (`UPDATE=1 cargo test --package warlock-store compatibility`), and se
 random commands: whatever is not named as different got the same replies, with all options, in RESP2
 and RESP3.
 
+All nodes execute a write, and the log waits for it. So a command that would work on more than about
+8 million elements is refused, and a transaction at 2 million. Numbers are read strictly: `+1`,
+` 1` and `1e-400` are refused where Redis sometimes takes them. Of arguments near 2^32 and 2^63 the
+text of the error may differ.
+
 `COMMAND DOCS` tells the same to programs.
 ";
 
 const LONGEST: &str = "a string has at most 128 MiB, and not 512";
+const PATTERN: &str = "between two `*`, a pattern with `?` or `[]` has at most 64 places";
 const REPEATED: &str = "returns at most 2,097,152 elements at a time";
 
 /// What a client may notice, and why it is so.
@@ -43,10 +49,11 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("debug", "refused, as by a Redis that does not allow it"),
     ("delex", "as in Redis 8.4, without `IFDEQ` and `IFDNE`"),
     ("delifeq", "as in Valkey 9"),
+    ("digest", "as in Redis 8.4"),
     (
         "dump",
         "Redis 5 to 7.2 read it, but a hash whose fields have times to live only 7.4 and later; \
-         the bytes may be others than those of Redis",
+         the bytes may be others than those of Redis, and do not tell when a consumer was active",
     ),
     ("exec", "commands on data, `SELECT`, `PING`, `ECHO` and `UNWATCH` may be in a transaction"),
     (
@@ -56,6 +63,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("hrandfield", REPEATED),
     ("incrbyfloat", "hexadecimal numbers and those beyond a `double` are refused, as everywhere"),
     ("info", "the fields that dashboards and exporters read"),
+    ("keys", PATTERN),
     ("lastsave", "about the snapshots of the node that is asked"),
     ("latency", "as in a Redis that monitors no latency; `HISTOGRAM` is refused"),
     ("lolwut", "names both versions, and draws nothing"),
@@ -72,8 +80,10 @@ const DIFFERENT: &[(&str, &str)] = &[
         "reads may be as old as a lease (`consensus.lease_ms`), after `READONLY ANY` as any copy",
     ),
     ("readwrite", "ends `READONLY`, also without cluster mode"),
+    ("restore", "takes what is at most 256 MiB when it is unpacked, with 32 bytes an element"),
     ("role", "every node takes writes; what followers say is a setting"),
     ("save", "waits for a snapshot of the node that is asked; others are served meanwhile"),
+    ("scan", PATTERN),
     ("set", "also has `IFEQ` and `IFNE` of Redis 8.4"),
     ("setbit", LONGEST),
     ("setrange", LONGEST),
@@ -87,13 +97,15 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("warlock", "about the cluster"),
     (
         "watch",
-        "now and then a transaction is refused although nobody changed the key: a write that \
-         changed nothing counts, and keys are watched in groups",
+        "a transaction may be refused although nobody changed the key: a write that \
+         changed nothing counts, and keys are watched in groups, so that 1,000 other keys \
+         written meanwhile spoil one watch in nine",
     ),
     ("xadd", "`~` keeps up to a hundred entries more; so in `XTRIM`"),
+    ("xgroup", "names of groups and consumers have at most 1,024 bytes"),
     ("xread", "without `BLOCK`, as `XREADGROUP`"),
     ("xreadgroup", "gives at most 524,288 entries at a time; so do `XCLAIM` and `XAUTOCLAIM`"),
-    ("xinfo", "without the insides of the radix tree"),
+    ("xinfo", "without the insides of the radix tree; a false `ENTRIESREAD` is believed"),
     ("zrandmember", REPEATED),
 ];
 

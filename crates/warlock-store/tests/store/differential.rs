@@ -81,6 +81,7 @@ fn keys_are_the_words_that_redis_takes_for_them() {
 pub(crate) const UNCOMPARED: &[(&str, &str)] = &[
     ("delex", "Redis has it since 8.4"),
     ("delifeq", "Valkey has it since 9.0"),
+    ("digest", "Redis has it since 8.4"),
     ("hexpire", "Redis has it since 7.4"),
     ("hpexpire", "Redis has it since 7.4"),
     ("hexpireat", "Redis has it since 7.4"),

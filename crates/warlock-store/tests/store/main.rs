@@ -4,6 +4,7 @@
 
 mod compatibility;
 mod differential;
+mod dumps;
 mod expiry;
 mod model;
 mod oracle;

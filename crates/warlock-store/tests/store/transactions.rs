@@ -2,6 +2,7 @@
 
 use warlock_store::Transaction;
 use warlock_store::conformance::{Replica, with_request};
+use warlock_store::limits::SHARDS;
 
 use crate::small;
 
@@ -107,6 +108,33 @@ fn a_transaction_that_runs_out_of_memory_changes_nothing() {
 }
 
 #[test]
+fn a_flush_is_taken_back_like_anything_else_and_no_snapshot_sees_it() {
+    let flushing = ["LPOP jobs", "SET other 1", "FLUSHALL", "SET n 6", "FLUSHDB", "SET h 1"];
+    let too_large = ["SETRANGE big 90000000 x", "SET done 1"];
+    let too_long = vec!["FLUSHALL"; 3000];
+    for (end, reply) in [(&[][..], "*6"), (&too_large, "-OOM"), (&too_long, "-ERR the trans")] {
+        let new = || Replica::new(warlock_store::new(SHARDS));
+        let mut replica = new();
+        replica.batch(|applier| applier.limit_memory(&1_000_000_u64.to_le_bytes()));
+        for line in ["RPUSH jobs one two", "SET n 5 PX 100000", "HSET h a 1 b 2"] {
+            apply(&mut replica, line);
+        }
+        let (before, digest) = (contents(&replica), replica.reader.digest());
+        let snapshot = replica.applier.snapshot();
+        let mut transaction = Transaction::default();
+        flushing.iter().chain(end).for_each(|line| push(&mut transaction, 0, line));
+        assert!(run(&mut replica, &transaction).starts_with(reply), "{reply}");
+        assert_eq!(contents(&replica) == before, !end.is_empty(), "{reply}");
+        apply(&mut replica, "SET n 7");
+        let mut copy = new();
+        copy.restore(&snapshot.collect::<Vec<_>>()).unwrap();
+        assert_eq!(copy.reader.digest(), digest, "{reply}");
+        // The accounts fit the tables, or there would be no snapshot.
+        new().restore(&replica.applier.snapshot().collect::<Vec<_>>()).unwrap();
+    }
+}
+
+#[test]
 fn a_step_that_would_take_minutes_changes_nothing() {
     let mut replica = Replica::new(small());
     let members: String = (0..5000).map(|member| format!(" 1 {member}")).collect();
@@ -183,6 +211,8 @@ fn what_a_few_words_do_again_and_again_has_an_end() {
     (1..10_000).for_each(|entry| apply(&mut replica, &format!("XADD stream {entry} f v")));
     apply(&mut replica, "XGROUP CREATE stream g 0");
     apply(&mut replica, "XREADGROUP GROUP g me COUNT 10000 STREAMS stream >");
+    replica.apply(&[b"RPUSH", b"long", &vec![b'x'; 4 << 20]]);
+    replica.apply(&[b"ZADD", b"wide", b"0", &vec![b'x'; 4 << 20]]);
     let before = contents(&replica);
     for repeated in [
         &["XAUTOCLAIM stream g other 1000000000 0 COUNT 10000"][..],
@@ -192,6 +222,8 @@ fn what_a_few_words_do_again_and_again_has_an_end() {
         &["DEL copy", "SETBIT copy 400000000 1"],
         &["DEL copy", "BITFIELD copy SET u8 400000000 1"],
         &["GETEX text"],
+        &["RPOPLPUSH long long"],
+        &["ZRANGESTORE copy wide 0 -1"],
         &["COPY sorted copy REPLACE", "ZREMRANGEBYRANK copy 1 -1"],
         &["COPY sorted copy REPLACE", "ZPOPMIN copy 39999"],
         &["COPY set copy REPLACE", "SPOP copy 39999"],

@@ -1,0 +1,129 @@
+//! What `RESTORE` is given is a claim: whatever it says ends no replica, now or later.
+
+use crc::{CRC_64_REDIS, Crc};
+use warlock_store::conformance::Replica;
+use warlock_store::limits::CONSUMER_NAME_MAX;
+
+use crate::small;
+
+fn apply(replica: &mut Replica, line: &str) -> String {
+    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    String::from_utf8_lossy(&replica.apply(&words)).into_owned()
+}
+
+/// What `DUMP k` says, without version and checksum.
+fn dump(replica: &mut Replica) -> Vec<u8> {
+    let reply = replica.apply(&[b"DUMP", b"k"]);
+    let start = reply.iter().position(|byte| *byte == b'\n').unwrap() + 1;
+    reply[start..reply.len() - 12].to_vec()
+}
+
+fn restore(replica: &mut Replica, content: &[u8]) -> String {
+    let mut sealed = [content, &12_u16.to_le_bytes()].concat();
+    sealed.extend(Crc::<u64>::new(&CRC_64_REDIS).checksum(&sealed).to_le_bytes());
+    String::from_utf8(replica.apply(&[b"RESTORE", b"k", b"0", &sealed, b"REPLACE"])).unwrap()
+}
+
+fn length(number: u64) -> Vec<u8> {
+    [&[0x81][..], &number.to_be_bytes()].concat()
+}
+
+/// Commands that make a value, and commands that work on it.
+const VALUES: [(&str, &str); 3] = [
+    (
+        "XADD k 1 f v, XADD k 2 f v, XADD k 3 f v, XGROUP CREATE k g 0, XGROUP CREATE k h 0, \
+         XREADGROUP GROUP g c COUNT 1 STREAMS k >",
+        "XINFO STREAM k FULL, XINFO GROUPS k, XINFO CONSUMERS k g, XPENDING k g, \
+         XPENDING k g - + 9, XAUTOCLAIM k g d 0 0, XCLAIM k g c 0 1, XADD k * f v, \
+         XREADGROUP GROUP g c STREAMS k 0, XREADGROUP GROUP g c STREAMS k >, DUMP k, \
+         XREADGROUP GROUP h c STREAMS k >, XDEL k 2, XTRIM k MAXLEN 0, XGROUP DESTROY k g",
+    ),
+    (
+        "HSET k a 1 b 2 c 3, HEXPIRE k 100 FIELDS 1 a, HEXPIRE k 200 FIELDS 1 b",
+        "HTTL k FIELDS 2 a b, HEXPIRETIME k FIELDS 2 a b, HPEXPIRETIME k FIELDS 2 a b, DUMP k, \
+         HRANDFIELD k -3, HEXPIRE k 9 GT FIELDS 2 a b, HINCRBY k a 1, HPERSIST k FIELDS 2 a b",
+    ),
+    (
+        "GEOADD k 1 2 a 3 4 b",
+        "GEOPOS k a b, GEOHASH k a b, GEODIST k a b, GEOSEARCH k FROMMEMBER a BYRADIUS 9 km, \
+         ZINCRBY k inf a, ZUNIONSTORE k 2 k k, ZPOPMAX k 2",
+    ),
+];
+
+#[test]
+fn any_number_in_any_place_is_refused_or_can_be_worked_with() {
+    for (making, working) in VALUES {
+        let mut replica = Replica::new(small());
+        making.split(", ").for_each(|line| drop(apply(&mut replica, line)));
+        let (sound, mut accepted) = (dump(&mut replica), 0);
+        for place in 1..sound.len() {
+            for number in [0, 1, u64::MAX >> 2, u64::MAX >> 1, 1 << 63, u64::MAX - 1, u64::MAX] {
+                for (new, old) in [(length(number), 1), (number.to_le_bytes().to_vec(), 8)] {
+                    let behind = sound.get(place + old..).unwrap_or_default();
+                    let forged = [&sound[..place], &new, behind].concat();
+                    if restore(&mut replica, &forged) == "+OK\r\n" {
+                        accepted += 1;
+                        working.split(", ").for_each(|line| drop(apply(&mut replica, line)));
+                    }
+                }
+            }
+        }
+        assert!(accepted > 5, "{accepted} of {making}");
+    }
+}
+
+fn string(bytes: &[u8]) -> Vec<u8> {
+    [&length(bytes.len() as u64), bytes].concat()
+}
+
+#[test]
+fn a_name_that_all_entries_share_counts_for_each() {
+    let stream = |entries: u16| {
+        let number = |number: u16| [&[0xf1][..], &number.to_le_bytes(), &[3]].concat();
+        let name = [&[0xf0][..], &500_000_u32.to_le_bytes(), &vec![b'n'; 500_003]].concat();
+        let mut pack = [vec![0; 6], [entries, 0, 1].map(number).concat(), name, number(0)].concat();
+        pack.extend((1..=entries).flat_map(|id| [2, id, 0, 7, 4].map(number).concat()));
+        pack.push(0xff);
+        let end = [entries, entries, 0, 0].map(u64::from).map(length).concat();
+        [vec![15, 1], string(&[0; 16]), string(&pack), end].concat()
+    };
+    let mut replica = Replica::new(small());
+    assert_eq!(restore(&mut replica, &stream(3)), "+OK\r\n");
+    assert!(restore(&mut replica, &stream(2000)).contains("too many elements"));
+    assert_eq!(apply(&mut replica, "XLEN k"), ":3\r\n");
+}
+
+#[test]
+fn elements_count_however_well_they_are_compressed() {
+    // A listpack of ones: each piece repeats the last 264 bytes.
+    let list = |pieces: usize| {
+        let start = [7, 0, 0, 0, 0, 0, 0, 1, 1];
+        let packed = [&start[..], &[0xe0, 0xff, 0].repeat(pieces), &[0, 0xff]].concat();
+        let lengths = [packed.len(), 9 + 264 * pieces].map(|it| length(it as u64)).concat();
+        [vec![18, 1, 2, 0xc3], lengths, packed].concat()
+    };
+    let mut replica = Replica::new(small());
+    assert_eq!(restore(&mut replica, &list(100)), "+OK\r\n");
+    assert!(restore(&mut replica, &list(100_000)).contains("too many elements"));
+    assert_eq!(apply(&mut replica, "LLEN k"), ":13201\r\n");
+}
+
+#[test]
+fn the_longest_names_go_through_a_dump_and_one_byte_more_is_refused() {
+    let (mut replica, name) = (Replica::new(small()), "n".repeat(CONSUMER_NAME_MAX));
+    apply(&mut replica, "XADD k 1 f v");
+    for line in [
+        "XGROUP CREATE k NEW 0",
+        "XGROUP CREATECONSUMER k OLD NEW",
+        "XREADGROUP GROUP OLD NEW STREAMS k >",
+        "XCLAIM k OLD NEW 0 1",
+        "XAUTOCLAIM k OLD NEW 0 0",
+    ] {
+        let line = line.replace("OLD", &name);
+        let refused = apply(&mut replica, &line.replace("NEW", &format!("{name}n")));
+        assert!(refused.starts_with("-ERR names of groups"), "{refused}");
+        assert!(!apply(&mut replica, &line.replace("NEW", &name)).starts_with('-'));
+    }
+    let dumped = dump(&mut replica);
+    assert_eq!(restore(&mut replica, &dumped), "+OK\r\n");
+}
