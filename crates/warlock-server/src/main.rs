@@ -14,14 +14,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::error::ContextKind;
+use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use rustix::process::{Signal, getpid, kill_process};
 use warlock_paxos::Slot;
 use warlock_server::dev::{self, DevError, DevOptions};
 use warlock_server::log::Log;
-use warlock_server::settings::{ClusterStart, Key, Layers, Problems, Settings, keys};
+use warlock_server::settings::{ClusterStart, Key, Layers, Problems, Settings, counterpart, keys};
 use warlock_server::{Rescue, RunError, Start, USELESS};
 use warlock_wal::holds_membership;
 
@@ -200,7 +200,7 @@ struct RecoverArguments {
 fn main() -> ExitCode {
     let matches = match command().try_get_matches() {
         Ok(matches) => matches,
-        Err(error) => return wrong_usage(&error),
+        Err(error) => return wrong_usage(&with_counterpart(error)),
     };
     let cli = match Cli::from_arg_matches(&matches) {
         Ok(cli) => cli,
@@ -213,7 +213,7 @@ fn main() -> ExitCode {
         Some(Action::CheckConfig { file }) => check_config(&file, flags),
         Some(Action::Restore(RestoreArguments { file, config, copy, force })) => {
             with_settings(config.or(cli.config), flags, |settings| {
-                if !force {
+                if !force && file.is_file() {
                     complain(&LISTENING);
                 }
                 report(warlock_server::restore(settings, &file, copy, force))
@@ -238,6 +238,17 @@ fn main() -> ExitCode {
             run_node(cli.config, cli.exit_with_stdin, start, flags)
         }
     }
+}
+
+/// Suggests the flag that does what an unknown one does in Redis, not one that looks like it.
+fn with_counterpart(mut error: clap::Error) -> clap::Error {
+    let given = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    let meant = given.and_then(|flag| counterpart(flag.trim_start_matches('-')));
+    if let Some(key) = keys().iter().find(|key| Some(key.path) == meant) {
+        error.insert(ContextKind::SuggestedArg, ContextValue::String(format!("--{}", key.flag())));
+        error.remove(ContextKind::Usage);
+    }
+    error
 }
 
 /// Says what is wrong with the command line, or shows the help or the version.
@@ -534,6 +545,15 @@ mod tests {
     #[test]
     fn command_line_holds_together() {
         command().debug_assert();
+    }
+
+    #[test]
+    fn flags_of_redis_lead_to_their_counterparts() {
+        for flag in ["--port", "--client.port"] {
+            let error = command().try_get_matches_from(["warlockd", flag, "1"]).unwrap_err();
+            let text = with_counterpart(error).to_string();
+            assert!(text.contains("'--client.listen'") && !text.contains("role"), "{text}");
+        }
     }
 
     #[test]

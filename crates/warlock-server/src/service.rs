@@ -184,6 +184,15 @@ impl Reporter {
     }
 }
 
+/// Says in the log when the node first serves, in the words that scripts for Redis wait for.
+pub(crate) async fn announce_readiness(facts: Arc<impl Facts>, clients: std::net::SocketAddr) {
+    let mut looks = tokio::time::interval(Duration::from_millis(100));
+    while unready(&*facts).is_some() {
+        looks.tick().await;
+    }
+    tracing::info!(%clients, "Ready to accept connections");
+}
+
 fn extend(lines: &mut String) {
     writeln!(lines, "EXTEND_TIMEOUT_USEC={EXTENSION_USEC}").expect("strings take all");
 }

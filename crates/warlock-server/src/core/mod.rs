@@ -48,7 +48,7 @@ use crate::front::{self, FrontHandle, FrontOptions};
 use crate::http::{self, HttpServer};
 use crate::metrics::{Metrics, SharedMetrics};
 use crate::peer::{self, LocalIdentity, PeerEvent, StartBook, Streams, Transport};
-use crate::service::{Manager, Reporter, StartWatch};
+use crate::service::{Manager, Reporter, StartWatch, announce_readiness};
 use crate::settings::Settings;
 use crate::shutdown::Shutdown;
 
@@ -250,9 +250,8 @@ impl Running {
         let (disk_inbox, disk_events) = unbounded_channel();
         let ((fatal, fatals), (founders, said)) = (unbounded_channel(), unbounded_channel());
         let (handed_over, hand_overs) = unbounded_channel();
-        let incarnation = recovery.incarnation;
         let options = host_options(settings, &membership, &recovery);
-        let log_start = options.log_start;
+        let (incarnation, log_start) = (recovery.incarnation, options.log_start);
         let Recovery { wal, snapshots, applier, roles, rules, identity, life, .. } = recovery;
         let key = identity.key().cloned();
         let (identity, starts) = start_book(settings, life, identity, &roles, peer_inbox.clone());
@@ -300,6 +299,7 @@ impl Running {
         tokio::task::spawn_local(run_ticks(Rc::clone(&router), metrics, manager.listens()));
         let (clients, data) = (front.local_addr(), settings.data_dir.display());
         tracing::info!(version = VERSION, %clients, %data, "started");
+        tokio::task::spawn_local(announce_readiness(Arc::clone(&shared), clients));
         let manager = manager.clone();
         Ok(Self { manager, shared, router, front, http, fatals, hand_overs, removed, _watch })
     }

@@ -165,8 +165,8 @@ impl Acceptor {
         let is_spare = open >= limit;
         if is_spare && self.crowded.lasts(clock::now()) {
             tracing::warn!(
-                "all client connections are taken: close some, or raise client.connections_max, \
-                 which is {limit}"
+                "all client connections are taken, which are {limit}: close some, or raise \
+                 client.connections_max, and the limit of open files (ulimit -n) beyond that"
             );
         }
         if open >= limit + CONNECTIONS_SPARE as u64 {

@@ -226,9 +226,9 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.memory_max",
-        comment: "Most bytes that all connections hold together; past it the largest is closed.",
-        kind: Kind::Number(64 * MIB, 1024 * GIB),
-        standard: Standard::Default("1073741824"),
+        comment: "Most bytes of all connections, 64 MiB or more; 0: 1/8 of memory, up to 1 GiB.",
+        kind: Kind::Number(0, 1024 * GIB),
+        standard: Standard::Default("0"),
     },
     Key {
         path: "client.pipeline_max",

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use rustix::process::{Resource, getrlimit};
+
 /// How many I/O workers pay off: core and log need a processor too.
 pub(super) fn workers() -> usize {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
@@ -12,8 +14,20 @@ pub(super) fn workers() -> usize {
 /// Half the memory of the machine or of the container; the other half is for clients, for the log
 /// and for a second state while a snapshot is taken in. No limit if nobody says how much there is.
 pub(super) fn memory_for_data() -> u64 {
+    memory().map_or(u64::MAX, |bytes| bytes / 2)
+}
+
+/// An eighth of that memory, up to 1 GiB: a buffer that grows is there twice.
+pub(super) fn memory_for_clients() -> usize {
+    let share = memory().and_then(|bytes| usize::try_from(bytes / 8).ok());
+    share.unwrap_or(usize::MAX).min(1 << 30)
+}
+
+/// Bytes that this process may take, by the strictest of all who have a say.
+fn memory() -> Option<u64> {
+    let of_process = [Resource::Data, Resource::As].map(|kind| getrlimit(kind).current);
     let limits = [of_machine(), of_control_group(Path::new("/sys/fs/cgroup"))];
-    limits.into_iter().flatten().min().map_or(u64::MAX, |bytes| bytes / 2)
+    limits.into_iter().chain(of_process).flatten().min()
 }
 
 fn of_machine() -> Option<u64> {

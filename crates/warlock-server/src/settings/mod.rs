@@ -21,9 +21,12 @@ use warlock_paxos::{NodeId, Span};
 
 pub use keys::{Key, keys, sample};
 pub use layers::Layers;
-pub use problem::{Place, Problem, Problems};
+pub use problem::{Place, Problem, Problems, counterpart};
 
 use value::Values;
+
+/// Bytes that clients may hold whatever the settings say: two of the usual largest requests.
+const CLIENT_MEMORY_MIN: usize = 64 << 20;
 
 /// Settings of one node. Made by [`Layers::settings`], which refuses what does not fit together.
 #[derive(Clone, Debug, PartialEq)]
@@ -219,7 +222,6 @@ pub struct WalSettings {
 impl Settings {
     /// Takes settings out of checked values; every key has one.
     fn from_values(values: &Values) -> Self {
-        let listen = values.socket("client.listen");
         let peer_listen = values.socket("peer.listen");
         let node_id = NodeId::new(values.small("node_id"));
         let start = cluster_start(values);
@@ -237,22 +239,7 @@ impl Settings {
                 initial_members: members,
                 start,
             },
-            client: ClientSettings {
-                listen,
-                advertise: given_or(values.text("client.advertise"), listen.to_string()),
-                is_always_master: values.text("client.role") == "master",
-                connections_max: values.size("client.connections_max"),
-                workers: given_or_else(values, "client.workers", machine::workers),
-                request_bytes_max: values.size("client.request_bytes_max"),
-                output_bytes_max: values.size("client.output_bytes_max"),
-                memory_max: values.size("client.memory_max"),
-                pipeline_max: values.size("client.pipeline_max"),
-                request_timeout: Duration::from_millis(values.number("client.request_timeout_ms")),
-                idle_timeout: match values.number("client.idle_timeout_ms") {
-                    0 => None,
-                    milliseconds => Some(Duration::from_millis(milliseconds)),
-                },
-            },
+            client: client_settings(values),
             peer: PeerSettings {
                 listen: peer_listen,
                 advertise: given_or(
@@ -310,6 +297,27 @@ impl Settings {
     #[must_use]
     pub fn doubts(&self) -> Vec<String> {
         check::doubts(self)
+    }
+}
+
+fn client_settings(values: &Values) -> ClientSettings {
+    let listen = values.socket("client.listen");
+    ClientSettings {
+        listen,
+        advertise: given_or(values.text("client.advertise"), listen.to_string()),
+        is_always_master: values.text("client.role") == "master",
+        connections_max: values.size("client.connections_max"),
+        workers: given_or_else(values, "client.workers", machine::workers),
+        request_bytes_max: values.size("client.request_bytes_max"),
+        output_bytes_max: values.size("client.output_bytes_max"),
+        memory_max: given_or_else(values, "client.memory_max", machine::memory_for_clients)
+            .max(CLIENT_MEMORY_MIN),
+        pipeline_max: values.size("client.pipeline_max"),
+        request_timeout: Duration::from_millis(values.number("client.request_timeout_ms")),
+        idle_timeout: match values.number("client.idle_timeout_ms") {
+            0 => None,
+            milliseconds => Some(Duration::from_millis(milliseconds)),
+        },
     }
 }
 

@@ -80,12 +80,27 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
+/// The setting that is meant by the name that Redis has for it, in whatever section.
+#[must_use]
+pub fn counterpart(name: &str) -> Option<&'static str> {
+    Some(match name.rsplit_once('.').unwrap_or(("", name)) {
+        ("peer", "port" | "bind") => "peer.listen",
+        ("http", "port" | "bind") => "http.listen",
+        (_, "port" | "bind") => "client.listen",
+        (_, "dir") => "data_dir",
+        (_, "maxmemory") => "backend.memory_max",
+        (_, "appendonly" | "appendfsync") => "durability.mode",
+        _ => return None,
+    })
+}
+
 /// `; did you mean "client.listen"?` for a name close to a known one, else nothing.
 pub(super) fn suggestion<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
     let allowed = (name.len() / 3).clamp(1, 3);
     known
         .map(|candidate| (strsim::osa_distance(name, candidate), candidate))
         .filter(|(distance, _)| *distance <= allowed)
+        .chain(counterpart(name).map(|meant| (0, meant)))
         .min()
         .map_or_else(String::new, |(_, candidate)| format!("; did you mean {candidate:?}?"))
 }
