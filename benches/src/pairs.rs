@@ -123,21 +123,28 @@ fn run_pair(sides: &mut [Bench<'_>; 2], turn: usize, plan: Plan) -> Result<Pair>
 struct Bench<'a> {
     system: &'a dyn System,
     load: Box<dyn Load>,
+    refill: Option<Box<dyn Load>>,
     reads_only: bool,
 }
 
 impl<'a> Bench<'a> {
     fn new(system: &'a dyn System, workload: &Workload) -> Result<Self> {
         let load = system.connect(workload).context(system.description())?;
-        Ok(Self { system, load, reads_only: workload.reads_percent == 100 })
+        let putting = Workload { words: workload.refill.clone(), ..workload.clone() };
+        let refill = (!putting.words.is_empty()).then(|| system.connect(&putting)).transpose()?;
+        Ok(Self { system, load, refill, reads_only: workload.reads_percent == 100 })
     }
 
     fn run(&mut self, plan: Plan) -> Result<Side> {
         let name = self.system.description();
-        self.load.run(Stop::After(plan.warm_up)).context(name)?;
+        let mut stop = Stop::After(plan.run);
+        match &mut self.refill {
+            Some(refill) => stop = Stop::Operations(refill.run(stop).context(name)?.operations),
+            None => drop(self.load.run(Stop::After(plan.warm_up)).context(name)?),
+        }
         let pids = self.system.pids();
         let before = cpu_time(&pids)?;
-        let outcome = self.load.run(Stop::After(plan.run)).context(name)?;
+        let outcome = self.load.run(stop).context(name)?;
         let server_cpu = cpu_time(&pids)?.saturating_sub(before);
         if self.reads_only && outcome.misses > 0 {
             let message = format!("{name}: {} reads found nothing", outcome.misses);

@@ -100,22 +100,34 @@ impl Case {
     }
 }
 
-/// Names of rows, requests, and what the ratio of throughputs must reach: first what changes data,
-/// then what reads it.
-const TYPES: &[(&str, &[&str], f64)] = &[
-    ("LPUSH vs Redis", &["LPUSH", "l:KEY", "VALUE"], 0.9),
-    ("HSET vs Redis", &["HSET", "h:KEY", "field", "VALUE"], 0.9),
-    ("SADD vs Redis", &["SADD", "s:KEY", "VALUE"], 0.9),
-    ("ZADD vs Redis", &["ZADD", "board", "SCORE", "KEY"], 0.9),
-    ("INCR vs Redis", &["INCR", "i:KEY"], 0.9),
-    ("XADD vs Redis", &["XADD", "x:KEY", "*", "field", "VALUE"], 0.9),
-    ("LINDEX vs Redis", &["LINDEX", "l:KEY", "0"], 1.2),
-    ("HGET vs Redis", &["HGET", "h:KEY", "field"], 1.2),
-    ("SISMEMBER vs Redis", &["SISMEMBER", "s:KEY", "VALUE"], 1.2),
-    ("ZSCORE vs Redis", &["ZSCORE", "board", "KEY"], 1.2),
-    ("ZRANK vs Redis", &["ZRANK", "board", "KEY"], 1.2),
-    ("RPOP vs Redis", &["RPOP", "l:KEY"], 0.9),
+/// The name of a row, its request, and what the ratio of throughputs must reach.
+struct Row(&'static str, &'static [&'static str], f64);
+
+/// For each type first what changes data, then what reads it.
+const TYPES: &[&[Row]] = &[
+    &[
+        Row("LPUSH vs Redis", PUSH, 0.9),
+        Row("LINDEX vs Redis", &["LINDEX", "l:KEY", "0"], 1.2),
+        Row("RPOP vs Redis", &["RPOP", "l:KEY"], 0.9),
+    ],
+    &[
+        Row("HSET vs Redis", &["HSET", "h:KEY", "field", "VALUE"], 0.9),
+        Row("HGET vs Redis", &["HGET", "h:KEY", "field"], 1.2),
+    ],
+    &[
+        Row("SADD vs Redis", &["SADD", "s:KEY", "VALUE"], 0.9),
+        Row("SISMEMBER vs Redis", &["SISMEMBER", "s:KEY", "VALUE"], 1.2),
+    ],
+    &[
+        Row("ZADD vs Redis", &["ZADD", "board", "SCORE", "KEY"], 0.9),
+        Row("ZSCORE vs Redis", &["ZSCORE", "board", "KEY"], 1.2),
+        Row("ZRANK vs Redis", &["ZRANK", "board", "KEY"], 1.2),
+    ],
+    &[Row("INCR vs Redis", &["INCR", "i:KEY"], 0.9)],
+    &[Row("XADD vs Redis", &["XADD", "x:KEY", "*", "field", "VALUE"], 0.9)],
 ];
+
+const PUSH: &[&str] = &["LPUSH", "l:KEY", "VALUE"];
 
 /// How much of everything.
 #[derive(Clone, Debug)]
@@ -246,11 +258,7 @@ impl Suite {
                 let alone = Workload { connections: 1, ..one };
                 self.contest(&contest("SET of one connection vs Redis", alone, Floor::None))
             }
-            Case::Types => TYPES.iter().try_for_each(|&(name, words, floor)| {
-                let words = words.iter().map(|&word| word.to_owned()).collect();
-                let workload = Workload { words, ..deep.clone() };
-                self.contest(&contest(name, workload, Floor::AtLeast(floor)))
-            }),
+            Case::Types => TYPES.iter().try_for_each(|rows| self.contest_type(rows)),
             Case::Etcd => self.contest_etcd(&contest("SET vs etcd put", one, Floor::AtLeast(8.0))),
             Case::Fsyncs => self.count_syncs(),
             Case::SystemCalls => self.count_system_calls(),
@@ -276,6 +284,21 @@ impl Suite {
         let (bars, runs) = contest.run(warlock, redis, plan)?;
         self.bars.extend(bars);
         self.runs.push(runs);
+        Ok(())
+    }
+
+    /// Each type gets empty systems: else it would pay for snapshots of what the others have left.
+    fn contest_type(&mut self, rows: &[Row]) -> Result<()> {
+        self.stop_shared();
+        for &Row(name, words, floor) in rows {
+            let refill = if words[0] == "RPOP" { PUSH } else { &[] };
+            let owned = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect();
+            let (words, refill) = (owned(words), owned(refill));
+            let workload = Workload { pipeline: 16, words, refill, ..Workload::default() };
+            let (case, floor) = (Case::Types.name(), Floor::AtLeast(floor));
+            self.contest(&Contest { case, name, workload, floor })?;
+        }
+        self.stop_shared();
         Ok(())
     }
 

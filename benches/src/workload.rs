@@ -30,6 +30,9 @@ pub struct Workload {
     /// The words of each request, where `KEY` stands for a key, `VALUE` for a value and `SCORE` for
     /// a random number; if there are none it is a `GET` or a `SET`.
     pub words: Vec<String>,
+    /// For requests that take something: the words of one that puts it there. Each run then takes
+    /// what was put before it, as a request that finds nothing is no write to Redis.
+    pub refill: Vec<String>,
     /// How keys are drawn.
     pub order: KeyOrder,
     /// Seed of keys, values and the mix.
@@ -45,6 +48,7 @@ impl Default for Workload {
             value_length: 64,
             reads_percent: 0,
             words: Vec::new(),
+            refill: Vec::new(),
             order: KeyOrder::Uniform,
             seed: 1,
         }

@@ -87,6 +87,7 @@ fn run(arguments: &Arguments) -> Result<()> {
         value_length: arguments.value_length,
         reads_percent: arguments.reads,
         words: arguments.words.clone(),
+        refill: Vec::new(),
         order: if arguments.sequential { KeyOrder::Sequential } else { KeyOrder::Uniform },
         seed: arguments.seed,
     };

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::footprint::settled_memory;
+use super::snapshots::longest_beside;
 use crate::client::Client;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
@@ -112,7 +113,24 @@ pub fn measure(warlock: &mut Warlock, elements: u64, run: Duration) -> Result<Ve
         );
     }
     bars.extend(read_beside(warlock, address, elements, run)?);
+    client.request(&[b"DEL", b"text"])?;
+    bars.push(change_beside_snapshot(warlock, elements)?);
     Ok(bars)
+}
+
+fn change_beside_snapshot(warlock: &Warlock, elements: u64) -> Result<Bar> {
+    let requests = [
+        "HSET hash:many:0 KEY VALUE",
+        "LPUSH list:many:0 VALUE",
+        "SADD set:many:0 KEY",
+        "ZADD zset:many:0 SCORE KEY",
+    ];
+    let words = requests.map(|request| request.split(' ').map(str::to_owned).collect());
+    let workloads = words.map(|words| Workload { words, ..Workload::default() });
+    let longest = Spread::single(longest_beside(warlock, &workloads)?);
+    let figure = format!("longest change of values of {elements} elements beside a snapshot");
+    let bar = Bar::measured("large", figure, Unit::Milliseconds, Floor::AtMost(20.0), longest);
+    Ok(bar.on(warlock.description()))
 }
 
 /// Key and words of a request, for a value of so many elements.
@@ -145,8 +163,9 @@ fn read_beside(
     {
         let command = command.replace("KEY", &format!("{kind}:many:0")) + "\r\n";
         let length = read_all(address, command.as_bytes())?;
-        let text = "x".repeat(length);
-        Client::connect(address, PATIENCE)?.request(&[b"SET", b"text", text.as_bytes()])?;
+        // It is longer than a request may be.
+        let making = format!("DEL text\r\nSETRANGE text {length} x\r\n");
+        read_all(address, making.as_bytes())?;
         let beside = |load: &mut dyn Load, command: &str| p99_beside(load, address, command, run);
         let plain = beside(&mut *load, "GET text\r\n")?;
         let whole = beside(&mut *load, &command)?;

@@ -72,6 +72,21 @@ pub fn taken(warlock: &Warlock, keys: u64, run: Duration) -> Result<Vec<Bar>> {
     ])
 }
 
+/// The longest of these writes, in milliseconds, while all nodes take a snapshot.
+pub(super) fn longest_beside(warlock: &Warlock, workloads: &[Workload]) -> Result<f64> {
+    let loads = workloads.iter().map(|workload| warlock.connect(workload));
+    let mut loads = loads.collect::<Result<Vec<_>>>()?;
+    settle(warlock.nodes().iter())?;
+    ask_for_snapshots(warlock.nodes().iter().map(|node| node.client))?;
+    let mut during = Latencies::new()?;
+    while during.operations() == 0 || is_busy(warlock.nodes().iter())? {
+        for load in &mut loads {
+            during.add(&load.run(Stop::After(SLICE))?.latency)?;
+        }
+    }
+    Ok(during.us(100.0) / 1000.0)
+}
+
 /// A new node gets `keys` values of 1 KiB and a vote, while clients go on writing.
 pub fn joined(warlock: &mut Warlock, keys: u64, run: Duration) -> Result<Vec<Bar>> {
     warlock.preload(keys, KIB)?;
