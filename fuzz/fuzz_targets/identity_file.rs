@@ -9,7 +9,7 @@ use std::io::IoSlice;
 
 use libfuzzer_sys::fuzz_target;
 use warlock_paxos::{Incarnation, NodeId, Span};
-use warlock_wal::{ClusterId, ClusterKey, Disk, DiskFile, FaultyDisk, Identity, Secret};
+use warlock_wal::{Lineage, ClusterId, ClusterKey, Disk, DiskFile, FaultyDisk, Identity, Secret};
 
 /// What an identity says.
 type Told = (String, NodeId, Incarnation, Option<ClusterId>);
@@ -26,7 +26,7 @@ fuzz_target!(|data: &[u8]| {
     let mut identity = loaded.expect("the file is there");
     identity.begin_start(77, Span::from_millis(500)).expect("the double works");
     let key = ClusterKey { id: ClusterId::new(7), secret: Secret::new([7; 32]) };
-    identity.record_admission(NodeId::new(7), key).expect("the double works");
+    identity.record_admission(NodeId::new(7), key, Lineage::NONE).expect("the double works");
     let again = Identity::load(disk).expect("it was just written").expect("the file is there");
     assert_eq!((again.starts(), again.notes()), (identity.starts(), identity.notes()));
     assert_eq!(told(&again), told(&identity));

@@ -445,3 +445,68 @@ fn a_node_that_was_recovered_by_mistake_stays_out_at_each_start() {
     let mistaken = cluster.node_mut(3).start_and_fail();
     assert!(mistaken.log.contains("belongs to another cluster"), "{}", mistaken.log);
 }
+
+/// Settings that name no other node that runs, as they may once all have joined by one.
+const NOBODY: [&str; 6] = [
+    "--cluster.start",
+    "join",
+    "--cluster.join",
+    "127.0.0.1:1",
+    "--cluster.initial_members",
+    "9=127.0.0.1:1",
+];
+
+fn begin_anew(node: &Node, words: &[&str]) {
+    let begun = node.run_another(&[&NOBODY[..], words].concat());
+    assert_eq!(begun.code, Some(0), "{}", begun.log);
+}
+
+#[test]
+fn two_that_begin_with_one_state_find_each_other_whatever_the_settings_name() {
+    let mut cluster = Cluster::start();
+    let path = cluster.directory().join("backup");
+    let file = path.to_str().expect("a path in UTF-8");
+    done(cluster.node(1), &["backup", file]);
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    fs::remove_dir_all(&cluster.node(3).data).expect("the directory is there");
+    begin_anew(cluster.node(3), &["restore", file]);
+    [1, 2].iter().for_each(|id| begin_anew(cluster.node(*id), &["recover", "--yes"]));
+    cluster.node_mut(1).start_with(&NOBODY);
+    eventually("it serves", || cluster.node(1).known_master());
+    for id in [2, 3] {
+        cluster.node_mut(id).start_with(&NOBODY);
+        let second = cluster.node_mut(id).finish();
+        assert!(second.log.contains("belongs to another cluster"), "{}", second.log);
+    }
+}
+
+/// The node that was recovered has left, and what is left of it is a backup of one that joined.
+#[test]
+fn whoever_has_the_state_tells_old_nodes_that_their_cluster_has_ended() {
+    let mut cluster = Cluster::builder().nodes(5).start();
+    let path = cluster.directory().join("backup");
+    let file = path.to_str().expect("a path in UTF-8");
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    begin_anew(cluster.node(1), &["recover", "--yes"]);
+    cluster.node_mut(1).start();
+    fs::remove_dir_all(&cluster.node(2).data).expect("the directory is there");
+    let peer = cluster.node(1).peer.to_string();
+    cluster.node_mut(2).start_with(&["--join", &peer]);
+    cluster.node(1).await_log("[n1 n2]");
+    done(cluster.node(2), &["wait-ready"]);
+    done(cluster.node(1), &["leave", "--yes"]);
+    drop(cluster.node_mut(1).finish());
+    let comes_back = |cluster: &mut Cluster, id| {
+        cluster.node_mut(id).start();
+        cluster.node(id).await_log("the cluster of this data directory has ended");
+        cluster.node_mut(id).kill();
+    };
+    comes_back(&mut cluster, 3);
+    done(cluster.node(2), &["backup", file]);
+    cluster.node_mut(2).kill();
+    fs::remove_dir_all(&cluster.node(2).data).expect("the directory is there");
+    begin_anew(cluster.node(2), &["restore", file]);
+    cluster.node_mut(2).start_with(&NOBODY);
+    cluster.await_ready();
+    comes_back(&mut cluster, 4);
+}

@@ -20,8 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use warlock_paxos::{
     Ack, Ballot, Batch, ChangeRequest, Event, Fault, Heartbeat, Incarnation, Instant, LogTime,
-    Membership, NodeId, Notice, Rules, Shortage, Slot, SnapshotChunk, Span, View, encode_charter,
-    mutant,
+    Membership, NodeId, Notice, Rules, Shortage, Slot, SnapshotChunk, Span, encode_charter, mutant,
 };
 use warlock_store::PartOrder;
 use warlock_wal::SnapshotMeta;
@@ -980,9 +979,7 @@ impl Host {
         let covered = self.applied.position() + u64::from(mutant!(SnapshotSlotAhead))
             - u64::from(mutant!(SnapshotSlotBehind));
         let (slot, log_time) = (Slot::new(covered), machine.log_time());
-        let charter = self.options.overview.membership().charter();
-        let changed = charter.view > View::new(1);
-        let membership = if changed { encode_charter(charter) } else { Vec::new() };
+        let membership = encode_charter(self.options.overview.membership().charter());
         let node = self.options.node;
         let rules = machine.rules();
         let cluster = self.options.overview.cluster().to_owned();
@@ -1145,7 +1142,7 @@ impl Host {
             let absent = self.options.overview.absent(now);
             status.unready.get_or_insert_with(|| match absent.is_empty() {
                 true => "this node waits for its vote".to_owned(),
-                false => format!("this node waits for its vote until these run or go: {absent}"),
+                false => format!("this node waits for its vote until it reaches {absent}"),
             });
         }
         *self.shared.status.lock() = Arc::new(status);

@@ -39,7 +39,7 @@ pub use machine::{Machine, Work};
 pub use overview::{Overview, PeerFacts};
 pub use proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
 pub use recovery::{Recovery, RecoveryOptions, RoleStates, outdated};
-pub use refounding::{Survivor, restore};
+pub use refounding::{Survivor, lineage_after, restore};
 pub use reminder::Reminder;
 pub use room::Room;
 pub use shared::{

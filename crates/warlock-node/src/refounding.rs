@@ -7,10 +7,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use warlock_paxos::{Ballot, Batch, LogTime, Membership, NodeId, Rules, Run, Slot, Stamp};
+use warlock_paxos::{
+    Ballot, Batch, LogTime, Membership, NodeId, Rules, Run, Slot, Stamp, decode_charter,
+};
 use warlock_store::{Audit, SnapshotStep};
 use warlock_wal::{
-    Claim, ClusterKey, Disk, DiskFile, FoundLog, Foundation, Identity, Recovered, SnapshotMeta,
+    Claim, Disk, DiskFile, FoundLog, Foundation, Identity, Lineage, Recovered, SnapshotMeta,
     SnapshotReader, Snapshots, WalOptions,
 };
 
@@ -39,10 +41,22 @@ pub fn restore<D: Disk, F: DiskFile>(
     let node = options.node;
     // Nobody knows more of the clock of the machine on which it was made.
     let clocks = Some(meta.log_time);
-    let past = Past { formers: vec![backup.ended().clone()], claim, clocks };
+    let past = Past { lineage: lineage_after(&backup, address, claim), clocks };
     found(disk, options, (node, address), past, meta, || {
         backup.next_chunk().map_err(|error| error.to_string())
     })
+}
+
+/// That of a cluster which begins at `address` with a backup.
+#[must_use]
+pub fn lineage_after<F: DiskFile>(
+    backup: &SnapshotReader<F>,
+    address: &str,
+    claim: Claim,
+) -> Lineage {
+    let charter = decode_charter(&backup.meta().membership).ok();
+    let members = charter.iter().flat_map(|it| &it.members).map(|it| it.address.as_str());
+    backup.lineage().continued(claim, backup.ended().clone(), members).seen_from(address)
 }
 
 /// Refuses a directory that holds anything but what a backup that was not restored whole left.
@@ -60,10 +74,7 @@ fn refuse_used(disk: &impl Disk) -> Result<(), String> {
 
 /// What was before a cluster.
 struct Past {
-    /// The [ends](ClusterKey::ended) of those that it goes back to, that of the last one first.
-    formers: Vec<ClusterKey>,
-    /// Who must not go on with it.
-    claim: Claim,
+    lineage: Lineage,
     /// What its log clock showed, and the wall clock as the date of that.
     clocks: Option<LogTime>,
 }
@@ -73,7 +84,7 @@ fn found<D: Disk>(
     disk: D,
     options: &RecoveryOptions<'_>,
     (node, address): (NodeId, &str),
-    Past { formers, claim, clocks }: Past,
+    Past { lineage, clocks }: Past,
     meta: SnapshotMeta,
     mut next_chunk: impl FnMut() -> Result<Option<Bytes>, String>,
 ) -> Result<(), String> {
@@ -89,7 +100,7 @@ fn found<D: Disk>(
     founding.listened();
     let (key, first) = founding.due().ok_or("F1: one node founds a cluster alone")?;
     let audit = Audit::new(options.shards);
-    let writer = Snapshots::new(disk.clone()).lay(&meta, &key);
+    let writer = Snapshots::new(disk.clone()).lay(&meta, &key, &lineage);
     let mut writer = writer.map_err(|error| error.to_string())?;
     while let Some(chunk) = next_chunk()? {
         audit.chunk(&chunk).map_err(|error| error.to_string())?;
@@ -102,7 +113,7 @@ fn found<D: Disk>(
     }
     writer.leave().map_err(|error| error.to_string())?;
     let wish = Some(options.node).filter(|wish| *wish != node);
-    let foundation = Foundation { key, formers, claim, clocks, first, wish, slot };
+    let foundation = Foundation { key, lineage, clocks, first, wish, slot };
     let incarnation = incarnation_of(&seed);
     Identity::found(disk, options.cluster, node, incarnation, seed, foundation)
         .map(drop)
@@ -259,15 +270,16 @@ impl<D: Disk> Survivor<D> {
                 SnapshotStep::Inexact => return Err("the memory of this machine is damaged".into()),
             }
         };
-        let former = self.identity.key().map(ClusterKey::ended);
-        let formers = former.into_iter().chain(self.identity.formers().iter().cloned()).collect();
+        let end = self.identity.key().ok_or("the identity of this node names no cluster")?.ended();
+        let members = self.membership.members().iter().map(|it| it.address.as_str());
+        let lineage = self.identity.lineage().continued(claim, end, members);
         // The clock of this node may have been wrong, or the date: what says less counts.
         let noted = self.identity.notes().clocks.filter(|it| it.run() >= meta.log_time.run());
         let clocks = noted.map(|it| match it.date_ahead() < meta.log_time.date_ahead() {
             true => meta.log_time,
             false => it,
         });
-        let past = Past { formers, claim, clocks };
+        let past = Past { lineage, clocks };
         found(self.disk, options, (self.node, address), past, meta, chunks)
     }
 }

@@ -74,7 +74,8 @@ impl fmt::Display for Misfit {
                 "the cluster of this data directory has ended: another one has begun at {address} \
                  with what it had, so this node takes part in nothing. Move the directory away, \
                  and start it with --join {address}. If nobody meant to begin another one, stop \
-                 that one for good, and run `warlockd recover --force` here"
+                 that node and all that have joined it for good, and run `warlockd recover \
+                 --force` here"
             ),
         }
     }
@@ -382,7 +383,11 @@ impl StartRegister {
             None => self.voters.contains(&node),
             Some(known) if known.start == theirs.start => {
                 known.counted |= theirs.counted;
-                if !known.has_lost {
+                // Of a member that speaks for itself, nothing counts that is far beyond its words.
+                let mut seen = known.memory;
+                seen.raise(&self.life.memory);
+                let is_rumour = known.is_alive(now, self.patience) && is_far_beyond(&memory, &seen);
+                if !known.has_lost && !is_rumour {
                     known.memory.raise(&memory);
                 }
                 false
@@ -580,7 +585,7 @@ impl StartRegister {
 }
 
 impl Acquaintance {
-    const fn new(start: Start, starts: Option<Starts>, memory: Durable, since: Instant) -> Self {
+    fn new(start: Start, starts: Option<Starts>, memory: Durable, since: Instant) -> Self {
         Self {
             start,
             is_recorded: false,
@@ -589,7 +594,7 @@ impl Acquaintance {
             has_lost: false,
             written: memory,
             found: None,
-            address: String::new(),
+            address: "another address".to_owned(),
             since,
             heard: None,
             counts: false,
@@ -601,6 +606,14 @@ impl Acquaintance {
     fn is_alive(&self, now: Instant, patience: Span) -> bool {
         self.heard.is_some_and(|at| now.since(at) < patience)
     }
+}
+
+/// Whether one memory is further ahead of another than messages can overtake each other.
+fn is_far_beyond(told: &Durable, seen: &Durable) -> bool {
+    const LEAD_MAX: u64 = 255;
+    let numbers = |it: &Durable| [it.ballot.view.number(), it.ballot.round, it.slot.position()];
+    let mut pairs = numbers(told).into_iter().zip(numbers(seen));
+    pairs.any(|(told, seen)| told.saturating_sub(seen) > LEAD_MAX)
 }
 
 const fn older_copy() -> Rejection {

@@ -9,8 +9,9 @@ use warlock_paxos::{Charter, Incarnation, LogTime, NodeId, Slot};
 use crate::disk::Disk;
 use crate::end;
 use crate::error::Doing;
-use crate::identity::{Claim, Identity, IdentityError, is_of_used_directory};
+use crate::identity::{Identity, IdentityError, is_of_used_directory};
 use crate::key::{ClusterKey, Secret};
+use crate::lineage::Lineage;
 use crate::segment::TEMPORARY_SUFFIX;
 use crate::snapshot;
 use crate::views::Views;
@@ -18,19 +19,13 @@ use crate::views::Views;
 /// The state, as long as it is not in its place.
 pub(crate) const FILE: &str = "foundation.tmp";
 
-/// Nobody starts the disks again of a cluster that ended so many times ago.
-const FORMERS_MAX: usize = 16;
-
 /// What a cluster of one node is founded with.
 #[derive(Clone, Debug)]
 pub struct Foundation {
     /// The new cluster.
     pub key: ClusterKey,
-    /// The [end](ClusterKey::ended) of the cluster whose state that was, and those of the ones that
-    /// it went back to itself; only the last ones are kept.
-    pub formers: Vec<ClusterKey>,
-    /// That it is the only one with that state: a node that is alone looks around.
-    pub claim: Claim,
+    /// The clusters whose state that was.
+    pub lineage: Lineage,
     /// The clocks at the end of that state, as in [`Notes`](crate::Notes).
     pub clocks: Option<LogTime>,
     /// Its first membership, which is in force.
@@ -58,13 +53,11 @@ impl<D: Disk> Identity<D> {
         seed: Secret,
         foundation: Foundation,
     ) -> Result<Self, IdentityError> {
-        let Foundation { key, mut formers, claim, clocks, first, wish, slot } = foundation;
+        let Foundation { key, lineage, clocks, first, wish, slot } = foundation;
         let mut identity = Self::new(disk, cluster, node, incarnation, seed);
         (identity.key, identity.founding) = (Some(key), Some(first));
-        identity.claim = claim;
         identity.notes.clocks = clocks;
-        formers.truncate(FORMERS_MAX);
-        (identity.formers, identity.wish, identity.foundation) = (formers, wish, Some(slot));
+        (identity.lineage, identity.wish, identity.foundation) = (lineage, wish, Some(slot));
         // The state must not get lost behind the identity that names it.
         identity.disk.sync_directory().doing("sync", ".")?;
         identity.store()?;

@@ -17,6 +17,7 @@ use crate::error::{Doing, IoError};
 use crate::foundation;
 use crate::key::{ClusterKey, Secret};
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, MET_MAX, PAGE, PAGE_BYTES};
+use crate::lineage::{Lineage, Rivals};
 use crate::segment::{self, TEMPORARY_SUFFIX};
 use crate::snapshot;
 use crate::views;
@@ -49,12 +50,9 @@ pub struct Identity<D: Disk> {
     pub(crate) founding: Option<Charter>,
     /// The state of the slots below is still to be put in the place of everything else here.
     pub(crate) foundation: Option<Slot>,
-    /// The [ends](ClusterKey::ended) of the clusters that this one goes back to, the last one
-    /// first.
-    pub(crate) formers: Vec<ClusterKey>,
+    pub(crate) lineage: Lineage,
     /// The node has become once what it joined as; since then only its cluster changes that.
     pub(crate) is_seated: bool,
-    pub(crate) claim: Claim,
     longest_grant: Span,
     pub(crate) notes: Notes,
     /// The file as this process made it, and the length of its blocks.
@@ -67,6 +65,7 @@ pub struct Identity<D: Disk> {
 pub(crate) struct Owner {
     /// The [end](ClusterKey::ended) of its cluster; that of none if the directory belongs to none.
     pub(crate) ended: ClusterKey,
+    pub(crate) lineage: Lineage,
     /// The newest start on record, and the one before it.
     starts: [Start; 2],
 }
@@ -81,8 +80,8 @@ impl Owner {
         let (count, mut numbers) = (starts.count(), starts.numbers().iter().rev());
         let mut next = |count| numbers.next().map_or(NO_START, |&number| Start { count, number });
         let starts = [next(count), next(count.saturating_sub(1))];
-        let ended = identity.and_then(|it| it.key).map_or(ClusterKey::NONE, |key| key.ended());
-        Ok(Self { ended, starts })
+        let (key, lineage) = identity.map_or((None, Lineage::NONE), |it| (it.key, it.lineage));
+        Ok(Self { ended: key.map_or(ClusterKey::NONE, |key| key.ended()), lineage, starts })
     }
 
     /// The newest start on record.
@@ -104,32 +103,6 @@ pub(crate) const NO_START: Start = Start { count: 0, number: 0 };
 /// The newest start of each member that a node has on record, and what that start, or the one
 /// before, had on disk at least.
 pub type Encounters = BTreeMap<NodeId, (Start, Durable)>;
-
-/// Who must not go on beside a cluster, as clients would get each lock from both: it gives way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rivals {
-    /// It began with nothing, or lives beside the cluster whose state it has.
-    Nobody = 0,
-    /// Whoever is found at the addresses of members, or looks for one here.
-    Anybody = 1,
-    /// The cluster with whose state it began: others at those addresses mean nothing.
-    Former = 2,
-}
-
-/// The claim of a cluster to be the only one with its state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Claim {
-    /// Against whom.
-    pub rivals: Rivals,
-    /// When it took the state of another one, in microseconds since the Unix epoch. If that went on
-    /// later it has the better claim.
-    pub since_micros: u64,
-}
-
-impl Claim {
-    /// That of a cluster that began with nothing, or lives beside the one whose state it has.
-    pub const NONE: Self = Self { rivals: Rivals::Nobody, since_micros: 0 };
-}
 
 /// What a node remembers of the world around its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -220,9 +193,8 @@ impl<D: Disk> Identity<D> {
             key: None,
             founding: None,
             foundation: None,
-            formers: Vec::new(),
+            lineage: Lineage::NONE,
             is_seated: false,
-            claim: Claim::NONE,
             longest_grant: Span::from_millis(0),
             notes: Notes::default(),
             file: None,
@@ -318,7 +290,13 @@ impl<D: Disk> Identity<D> {
     ///
     /// # Errors
     /// [`IdentityError::Io`].
-    pub fn record_admission(&mut self, node: NodeId, key: ClusterKey) -> Result<(), IdentityError> {
+    pub fn record_admission(
+        &mut self,
+        node: NodeId,
+        key: ClusterKey,
+        lineage: Lineage,
+    ) -> Result<(), IdentityError> {
+        self.lineage = lineage;
         if node != self.node {
             self.wish = Some(self.node);
             self.node = node;
@@ -357,29 +335,16 @@ impl<D: Disk> Identity<D> {
         self.key.as_ref()
     }
 
-    /// The [end](ClusterKey::ended) of the cluster with whose state this one was founded, if it was
-    /// founded with any.
+    /// The clusters whose state this one goes on with.
     #[must_use]
-    pub fn former(&self) -> Option<&ClusterKey> {
-        self.formers.first()
-    }
-
-    /// The same of all clusters that this one goes back to, if one was recovered after the other.
-    #[must_use]
-    pub fn formers(&self) -> &[ClusterKey] {
-        &self.formers
-    }
-
-    /// What this cluster claims.
-    #[must_use]
-    pub const fn claim(&self) -> Claim {
-        self.claim
+    pub const fn lineage(&self) -> &Lineage {
+        &self.lineage
     }
 
     /// Whether others may claim the same.
     #[must_use]
     pub fn is_contested(&self) -> bool {
-        self.claim.rivals != Rivals::Nobody
+        self.lineage.claim.rivals != Rivals::Nobody
     }
 
     /// Whether the node has become once what it joined as.
@@ -394,7 +359,7 @@ impl<D: Disk> Identity<D> {
     /// # Errors
     /// [`IdentityError::Io`].
     pub fn note_contested(&mut self) -> Result<(), IdentityError> {
-        if std::mem::replace(&mut self.claim.rivals, Rivals::Anybody) != Rivals::Anybody {
+        if std::mem::replace(&mut self.lineage.claim.rivals, Rivals::Anybody) != Rivals::Anybody {
             self.store()?;
         }
         Ok(())
@@ -496,11 +461,8 @@ impl<D: Disk> Identity<D> {
         block.put_u16_le(self.wish.map_or(0, NodeId::number));
         block.put_u8(self.key.is_some().into());
         self.key.iter().for_each(|key| key.encode(block));
-        block.put_u8(u8::try_from(self.formers.len()).expect("few are kept"));
-        self.formers.iter().for_each(|key| key.encode(block));
+        self.lineage.encode(block);
         block.put_u8(self.is_seated.into());
-        block.put_u8(self.claim.rivals as u8);
-        block.put_u64_le(self.claim.since_micros);
         block.put_u16_le(u16::try_from(founding.len()).expect("a membership is limited"));
         block.put_slice(&founding);
         block.put_u64_le(self.foundation.map_or(0, Slot::position));
@@ -626,7 +588,7 @@ fn decode<D: Disk>(disk: D, bytes: &[u8]) -> Result<Identity<D>, IdentityError> 
     let name_length = usize::from(from.get_u16_le());
     let (name, mut from) = from.split_at_checked(name_length).ok_or(IdentityError::Damaged)?;
     let cluster = String::from_utf8(name.to_vec()).map_err(|_| IdentityError::Damaged)?;
-    let Belonging { seed, wish, key, formers, is_seated, claim, founding, foundation } =
+    let Belonging { seed, wish, key, lineage, is_seated, founding, foundation } =
         take_belonging(&mut from).ok_or(IdentityError::Damaged)?;
     let Past { notes, longest_grant, starts } =
         take_past(&mut from, dropped).ok_or(IdentityError::Damaged)?;
@@ -641,9 +603,8 @@ fn decode<D: Disk>(disk: D, bytes: &[u8]) -> Result<Identity<D>, IdentityError> 
         key,
         founding,
         foundation,
-        formers,
+        lineage,
         is_seated,
-        claim,
         longest_grant,
         notes,
         file: None,
@@ -655,9 +616,8 @@ struct Belonging {
     seed: Secret,
     wish: Option<NodeId>,
     key: Option<ClusterKey>,
-    formers: Vec<ClusterKey>,
+    lineage: Lineage,
     is_seated: bool,
-    claim: Claim,
     founding: Option<Charter>,
     foundation: Option<Slot>,
 }
@@ -668,16 +628,8 @@ fn take_belonging(from: &mut &[u8]) -> Option<Belonging> {
     from.try_copy_to_slice(&mut seed).ok()?;
     let wish = Some(from.try_get_u16_le().ok()?).filter(|id| *id > 0).map(NodeId::new);
     let key = take_key(from)?;
-    let count = from.try_get_u8().ok()?;
-    let formers = (0..count).map(|_| ClusterKey::decode(from)).collect::<Option<_>>()?;
+    let lineage = Lineage::decode(from)?;
     let is_seated = from.try_get_u8().ok()? != 0;
-    let rivals = match from.try_get_u8().ok()? {
-        0 => Rivals::Nobody,
-        1 => Rivals::Anybody,
-        2 => Rivals::Former,
-        _ => return None,
-    };
-    let claim = Claim { rivals, since_micros: from.try_get_u64_le().ok()? };
     let length = usize::from(from.try_get_u16_le().ok()?);
     let (founding, rest) = from.split_at_checked(length)?;
     *from = rest;
@@ -687,7 +639,7 @@ fn take_belonging(from: &mut &[u8]) -> Option<Belonging> {
     };
     let foundation = Some(from.try_get_u64_le().ok()?).filter(|it| *it > 0).map(Slot::new);
     let seed = Secret::new(seed);
-    Some(Belonging { seed, wish, key, formers, is_seated, claim, founding, foundation })
+    Some(Belonging { seed, wish, key, lineage, is_seated, founding, foundation })
 }
 
 /// `None` if it is malformed.

@@ -21,6 +21,7 @@ mod fs_disk;
 mod identity;
 mod key;
 pub mod limits;
+mod lineage;
 mod log_reader;
 mod mark;
 mod opening;
@@ -38,10 +39,9 @@ pub use error::{IoError, WalError};
 pub use faulty_disk::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
 pub use foundation::Foundation;
 pub use fs_disk::{FsDisk, FsFile};
-pub use identity::{
-    Claim, Encounters, FILE as IDENTITY_FILE, Identity, IdentityError, Notes, Rivals,
-};
+pub use identity::{Encounters, FILE as IDENTITY_FILE, Identity, IdentityError, Notes};
 pub use key::{ClusterId, ClusterKey, Secret};
+pub use lineage::{Claim, Lineage, Rivals};
 pub use log_reader::LogReader;
 pub use opening::FoundLog;
 pub use recovered::{Note, Recovered, Tail};

@@ -20,6 +20,11 @@ impl Host {
         let change = self.options.overview.note_wall_clock(now, node, wall_micros, date);
         let (shows, date) = (Date(wall_micros), Date(date));
         match change {
+            Some(true) if wall_micros == 0 => tracing::warn!(
+                %node, %date,
+                "the wall clock of a node differs from the date of the cluster: it shows a year \
+                 that cannot be, and counts as none until it is set"
+            ),
             Some(true) => tracing::warn!(
                 %node, %shows, %date,
                 "the wall clock of a node differs from the date of the cluster, which follows a \

@@ -262,6 +262,16 @@ fn who_was_set_back_hears_of_it_through_others() {
 }
 
 #[test]
+fn a_member_with_a_damaged_memory_has_no_other_one_shut_out() {
+    let mut scene = Scene::new(3);
+    (1..).zip(["a", "b", "c"]).for_each(|(id, place)| drop(scene.start(place, id, new())));
+    scene.mingle(&["a", "b", "c"]);
+    accept(&mut scene, "c", 1 << 24);
+    scene.talk(&["a", "b", "c"]);
+    scene.meet("b", "a").unwrap();
+}
+
+#[test]
 fn memory_that_falls_within_one_start_was_set_back() {
     let mut scene = Scene::new(3);
     scene.start("a", 1, new());

@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 use warlock_node::{Fatal, Founding, JoinReply, JoinWish, WRONG_CLUSTER};
 use warlock_paxos::{InForce, Incarnation, Member, Membership, Message, NodeId, Seat};
-use warlock_wal::{ClusterKey, FsDisk, Identity};
+use warlock_wal::{FsDisk, Identity};
 
 use super::RunError;
 use super::router::Router;
-use crate::peer::{self, LocalIdentity};
+use crate::peer::{self, Admission, LocalIdentity};
 use crate::settings::{ClusterStart, Settings};
 
 /// Pause between two questions of a node that wants to join.
@@ -128,7 +128,7 @@ pub(super) async fn refuse_own_cluster(
     };
     // Who restored or recovered it knew what the settings say.
     let is_alone = membership.is_some_and(|it| it.members().len() == 1);
-    let key = identity.key().filter(|_| is_alone && identity.former().is_none());
+    let key = identity.key().filter(|_| is_alone && identity.lineage().is_empty());
     let Some(key) = key else { return Ok(()) };
     let local = super::local_identity(settings, identity.incarnation());
     match peer::ask_member(address, &local, key).await {
@@ -306,7 +306,13 @@ impl Newcomer {
     }
 
     /// Makes it durable that this node belongs to a cluster, as `node`.
-    fn record(&self, router: &Rc<Router>, node: NodeId, key: ClusterKey) -> Result<(), String> {
+    fn record(
+        &self,
+        router: &Rc<Router>,
+        node: NodeId,
+        admission: Admission,
+    ) -> Result<(), String> {
+        let Admission { key, lineage } = admission;
         let mut identity = self.identity.lock();
         match identity.key().map(|own| own.id) {
             Some(own) if own != key.id => {
@@ -314,8 +320,9 @@ impl Newcomer {
             }
             Some(_) => Ok(()),
             None => {
-                let recorded = identity.record_admission(node, key.clone());
+                let recorded = identity.record_admission(node, key.clone(), lineage.clone());
                 recorded.map_err(|error| error.to_string())?;
+                router.starts.inherit(lineage);
                 router.transport.belong(key);
                 Ok(())
             }
@@ -327,7 +334,7 @@ impl Newcomer {
         &self,
         router: &Rc<Router>,
         membership: &Membership,
-        key: Option<ClusterKey>,
+        key: Option<Admission>,
     ) -> Result<(), String> {
         let LocalIdentity { node: wish, incarnation, .. } = self.local;
         let Some((node, key)) = membership.node_of(incarnation).zip(key) else { return Ok(()) };
@@ -360,7 +367,7 @@ mod tests {
     use crate::settings::Layers;
     use warlock_node::incarnation_of;
     use warlock_paxos::{Change, View};
-    use warlock_wal::{ClusterId, Secret};
+    use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
 
     fn settings(flags: &[(&str, &str)]) -> Settings {
         let mut layers = Layers::default();
@@ -385,7 +392,8 @@ mod tests {
             let (disk, seed) = (FsDisk::open(place.path()).unwrap(), Secret::new([1; 32]));
             let (node, incarnation) = (NodeId::new(1), incarnation_of(&seed));
             let mut identity = Identity::create(disk, "warlock", node, incarnation, seed).unwrap();
-            key.into_iter().for_each(|key| identity.record_admission(node, key).unwrap());
+            key.into_iter()
+                .for_each(|key| identity.record_admission(node, key, Lineage::NONE).unwrap());
             Self { _place: place, identity }
         }
 

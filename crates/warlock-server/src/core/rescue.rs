@@ -15,11 +15,13 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::time::{MissedTickBehavior, interval};
 use warlock_node::{
-    Answer, Backup, Date, Fatal, Misfit, RecoveryOptions, Rejection, Shared, Survivor,
-    WRONG_CLUSTER, restore as restore_into,
+    Answer, Backup, Date, Fatal, Misfit, RecoveryOptions, Rejection, Reminder, Shared, Survivor,
+    WRONG_CLUSTER, lineage_after, restore as restore_into,
 };
 use warlock_paxos::{Incarnation, Member, Membership, NodeId, Seat, Slot};
-use warlock_wal::{Claim, ClusterKey, FsDisk, FsFile, Identity, Notes, Rivals, SnapshotReader};
+use warlock_wal::{
+    Claim, ClusterKey, FsDisk, FsFile, Identity, Lineage, Notes, Rivals, SnapshotReader,
+};
 
 use super::recovery::{open_directory, recovery_options};
 use super::router::Router;
@@ -45,21 +47,23 @@ pub fn restore(
     let backup = Backup::read(open()?).map_err(|error| format!("{}: {error}", file.display()))?;
     let options = recovery_options(settings)?;
     let in_directory = |reason| about_directory(settings, reason);
+    let reader = SnapshotReader::open(open()?, "the backup").map_err(|error| error.to_string())?;
+    let address = &settings.peer.advertise;
     if !forced {
-        refuse_beside_others(settings, is_copy)?;
+        refuse_beside_others(settings, &lineage_after(&reader, address, Claim::NONE), is_copy)?;
     }
     let claim = if is_copy { Claim::NONE } else { claim_against(Rivals::Anybody) };
     let disk = open_directory(&settings.data_dir, Durability::Fsync).map_err(in_directory)?;
-    let reader = SnapshotReader::open(open()?, "the backup").map_err(|error| error.to_string())?;
-    let address = &settings.peer.advertise;
     restore_into(disk, &options, address, reader, claim).map_err(in_directory)?;
     give_to_owner(&settings.data_dir);
     Ok(format!(
-        "{} keys of cluster {:?} as of {} are in {}\n{}",
+        "{} keys of cluster {:?} as of {} are in {}\nWhat has expired by the clock of this \
+         machine, which shows {}, is gone when the node starts.\n{}",
         backup.contents.keys,
         backup.meta.cluster,
         backup.date(),
         settings.data_dir.display(),
+        Date(clock::wall().date_micros()),
         next_steps(settings, options.node)
     ))
 }
@@ -258,8 +262,8 @@ impl<'a> Rescue<'a> {
         }
         if identity.notes().is_barred {
             return Some(
-                "the cluster had refused this directory, as an older or a second copy: what it has \
-                 may be old. If there is nothing better"
+                "this directory was shut out, as a copy or because another node was recovered: \
+                 what it has may be old. If there is nothing better"
                     .to_owned(),
             );
         }
@@ -347,7 +351,7 @@ impl fmt::Display for Rescue<'_> {
             writeln!(f, "  more may have been written here at the end: that is LOST")?;
         }
         if survivor.identity.notes().is_barred {
-            writeln!(f, "  the cluster had refused this directory, as an older or a second copy")?;
+            writeln!(f, "  it was shut out, as a copy or because another node was recovered")?;
         }
         for Other { member: Member { node, address, .. }, recorded, .. } in &self.others {
             match recorded {
@@ -375,12 +379,16 @@ fn claim_against(rivals: Rivals) -> Claim {
 }
 
 /// Refuses to begin a cluster while members of another one run to which this node belonged, as far
-/// as the settings name them or they look for it. A copy of that one may live beside it, but not at
-/// the address of a member.
-fn refuse_beside_others(settings: &Settings, is_copy: bool) -> Result<(), String> {
+/// as settings or backup name them or they look for it. A copy of that one may live beside it, but
+/// not at the address of a member.
+fn refuse_beside_others(
+    settings: &Settings,
+    lineage: &Lineage,
+    is_copy: bool,
+) -> Result<(), String> {
     let local = super::local_identity(settings, Incarnation::new(1));
     block_on(async {
-        for address in settings.places_of_others().into_iter().filter(|_| !is_copy) {
+        for address in places(settings, lineage).into_iter().filter(|_| !is_copy) {
             match peer::call(address, &local).await {
                 Ok(Answer::Taken) => return Err(beside(&format!("a node at {address} runs"))),
                 Err(why) if peer::may_run(&why) => {
@@ -397,6 +405,13 @@ fn refuse_beside_others(settings: &Settings, is_copy: bool) -> Result<(), String
             )))
         })
     })?
+}
+
+/// Where nodes may be that have the same state: settings may have been changed to name fewer.
+fn places<'a>(settings: &'a Settings, lineage: &'a Lineage) -> BTreeSet<&'a str> {
+    let mut places = settings.places_of_others();
+    places.extend(lineage.addresses().filter(|it| *it != settings.peer.advertise));
+    places
 }
 
 fn beside(who: &str) -> String {
@@ -431,9 +446,10 @@ pub(super) async fn refuse_contest(
     identity: &mut Identity<FsDisk>,
     membership: Option<&Membership>,
 ) -> Result<(), String> {
-    let is_alone = membership.is_none_or(|it| it.members().len() <= 1);
-    let former = identity.former().filter(|_| identity.is_contested() && is_alone).cloned();
-    let Some(former) = former else { return Ok(()) };
+    let is_alone = membership.map_or(identity.founding().is_some(), |it| it.members().len() <= 1);
+    let Some(former) = identity.lineage().ends().first().filter(|_| is_alone).cloned() else {
+        return Ok(());
+    };
     if identity.notes().is_barred {
         return Err(
             "others went on with what this one was begun with, and it has given way for good. \
@@ -462,19 +478,21 @@ async fn look_for_rivals(
     former: &ClusterKey,
 ) -> Result<(), String> {
     tracing::info!("looking for nodes that go on with what this cluster was begun with");
-    let Claim { rivals, since_micros } = identity.claim();
+    let Claim { rivals, since_micros } = identity.lineage().claim;
     let local = super::local_identity(settings, identity.incarnation());
     // Who is about to join this cluster belongs to it already.
     let cluster = identity.key().map(|key| key.id.to_string()).unwrap_or_default();
-    let is_rival = |why: &str| {
-        why == peer::GIVES_WAY || (rivals == Rivals::Anybody && !why.contains(&cluster))
+    let is_rival = |(address, why): &&(String, String)| {
+        // The address of a former member may have been given away long ago.
+        let is_named = settings.places_of_others().contains(address.as_str());
+        why == peer::GIVES_WAY || (rivals == Rivals::Anybody && is_named && !why.contains(&cluster))
     };
     let mut callers = Callers::default();
     // Others may start at the same time.
     for is_last in [false, true] {
-        let places = settings.places_of_others();
+        let places = places(settings, identity.lineage());
         let mut found = find_former(&places, &local, former, since_micros, |_| None).await;
-        let stranger = found.others.iter().find(|(_, why)| is_rival(why));
+        let stranger = found.others.iter().find(is_rival);
         if let Some((address, _)) = found.heir.as_ref().or(stranger) {
             return Err(contested(&format!("the node at {address} belongs to another cluster")));
         }
@@ -503,7 +521,7 @@ fn known(original: Original) -> Option<(Membership, Original)> {
     Some((membership, original))
 }
 
-/// Who is at the addresses that the settings name.
+/// Who is at the [`places`].
 #[derive(Default)]
 struct Found {
     originals: Originals,
@@ -563,20 +581,13 @@ pub(super) fn watch_former(
     shared: &Arc<Shared>,
     router: &Rc<Router>,
 ) {
-    let (formers, since, local) = {
-        let identity = identity.lock();
-        let formers = if identity.is_contested() { identity.formers() } else { &[] };
-        let local = super::local_identity(settings, identity.incarnation());
-        (formers.to_vec(), identity.claim().since_micros, local)
-    };
-    if formers.is_empty() {
-        return;
-    }
+    let local = super::local_identity(settings, identity.lock().incarnation());
     let (settings, identity) = (settings.clone(), Arc::clone(identity));
     let (starts, shared, router) = (Arc::clone(starts), Arc::clone(shared), Rc::clone(router));
     tokio::task::spawn_local(async move {
         let mut ticks = interval(LOOK_AGAIN);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut reminder = Reminder::default();
         loop {
             ticks.tick().await;
             let membership = shared.membership.lock().clone();
@@ -584,17 +595,22 @@ pub(super) fn watch_former(
                 continue;
             };
             let is_alone = membership.members().len() <= 1;
-            let mut places = settings.places_of_others();
+            // A node that joins has it once it is a member.
+            let lineage = starts.lineage();
+            if lineage.ends().is_empty() {
+                return;
+            }
+            let (mut places, since) = (places(&settings, &lineage), lineage.claim.since_micros);
             places.retain(|place| membership.members().iter().all(|it| it.address != *place));
             let ends = |original: &Original| {
-                // One that had removed this node has a better claim.
+                // One that had removed this node has a better claim, until others have joined.
                 let knows = Membership::from_charter(original.charter.clone())
                     .is_ok_and(|it| it.is_member(local.node));
-                let is_over = knows && !original.went_on_after(since);
+                let is_over = (knows || !is_alone) && !original.went_on_after(since);
                 is_over.then(|| Rejection { misfit: Misfit::Ended(own.clone()), is_final: true })
             };
             let mut reason = None;
-            for former in &formers {
+            for former in lineage.ends() {
                 let found = find_former(&places, &local, former, since, ends).await;
                 let heir = found.heir.map(|(address, _)| {
                     contested(&format!("the node at {address} belongs to another cluster"))
@@ -607,9 +623,16 @@ pub(super) fn watch_former(
                 Some((node, (address, told)))
             });
             let reason = reason.or_else(|| going_on(&rivals.collect(), since));
-            if let Some(reason) = reason.filter(|_| is_alone) {
-                let reason = give_way(&mut identity.lock()).err().unwrap_or(reason);
-                return router.fail(Fatal::Contested(reason));
+            match reason {
+                Some(reason) if is_alone => {
+                    let reason = give_way(&mut identity.lock()).err().unwrap_or(reason);
+                    return router.fail(Fatal::Contested(reason));
+                }
+                Some(reason) if reminder.lasts(clock::now()) => {
+                    let who = reason.split_once(". ").map_or(&reason[..], |(who, _)| who);
+                    tracing::error!("{who}: stop all nodes of one of them for good");
+                }
+                Some(_) | None => {}
             }
         }
     });

@@ -19,8 +19,8 @@ use warlock_wal::ClusterKey;
 use super::dial;
 use super::frame::FrameBuffer;
 use super::handshake::{
-    self, Accept, GIVES_WAY, HandshakeError, Hello, Knock, Lane, LocalIdentity, Original, Purpose,
-    Reply, Talk, Welcome,
+    self, Accept, Admission, GIVES_WAY, HandshakeError, Hello, Knock, Lane, LocalIdentity,
+    Original, Purpose, Reply, Talk, Welcome,
 };
 use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, STRANGERS_MAX, VERSION_MAX};
 use super::retry::LogGate;
@@ -221,7 +221,7 @@ impl Door {
                     *self.context.sought_by.lock() = Some(caller);
                 }
                 if let Some(former) = self.context.starts.former(knock.cluster) {
-                    return Err(self.tell_end(stream, former, &body, reason).await);
+                    return Err(self.tell_end(stream, &former, &body, reason).await);
                 }
                 let refusal =
                     Reply::Refuse { reason: reason.clone(), rejection: None, charter: None };
@@ -291,6 +291,9 @@ impl Door {
             talk.write(stream, welcome.encode()).await.map_err(text)?;
             let hello = Hello::decode(&talk.read(stream).await.map_err(text)?);
             let hello = hello.ok_or("malformed handshake")?;
+            if self.context.starts.is_sibling(&hello) {
+                return Ok(format!("{} is or was of this cluster", hello.identity.node));
+            }
             let alone = self.context.membership.lock().members().len() <= 1;
             let ends = self.context.starts.ends(&hello, alone);
             let misfit = Misfit::Ended(self.context.address());
@@ -353,7 +356,8 @@ impl Door {
                 let asked = self.context.inbox.send(PeerEvent::Join { wish, reply });
                 asked.map_err(|_| stopping)?;
                 let reply = answer.await.map_err(|_| stopping)?;
-                Ok(Reply::Join(reply, self.context.key()))
+                let lineage = self.context.starts.lineage().passed_on();
+                Ok(Reply::Join(reply, self.context.key().map(|key| Admission { key, lineage })))
             }
             Purpose::Found(statement) => {
                 let (reply, answer) = oneshot::channel();
@@ -440,7 +444,10 @@ impl Door {
             }
             let messages = match buffer.decode() {
                 Ok(messages) => messages,
-                Err(error) => return error.to_string(),
+                Err(error) => {
+                    self.log(&format!("{node} sends what cannot be read: {error}"), None);
+                    return error.to_string();
+                }
             };
             if messages.is_empty() || *newest.borrow() != number {
                 continue;

@@ -16,8 +16,8 @@ use warlock_paxos::{Incarnation, Life};
 use warlock_wal::{ClusterKey, Secret};
 
 use super::handshake::{
-    self, Accept, HandshakeError, Hello, Kin, Knock, LOST, Lane, LocalIdentity, Original, Purpose,
-    Reply, Talk, Welcome,
+    self, Accept, Admission, HandshakeError, Hello, Kin, Knock, LOST, Lane, LocalIdentity,
+    Original, Purpose, Reply, Talk, Welcome,
 };
 use super::limits::{
     CALL_TIME_MAX, HANDSHAKE_TIME_MAX, JOIN_TIME_MAX, RETRY_MAX, WRITE_FRAMES_MAX, WRITE_STALL_MAX,
@@ -368,7 +368,7 @@ pub(crate) async fn ask_to_join(
     local: &LocalIdentity,
     wish: &JoinWish,
     seed: &Secret,
-) -> Result<(JoinReply, Option<ClusterKey>), String> {
+) -> Result<(JoinReply, Option<Admission>), String> {
     let JoinWish { address: own, observer, .. } = wish.clone();
     let purpose = Purpose::Join { address: own, observer, seed: seed.clone() };
     match ask(address, local, None, purpose, JOIN_TIME_MAX).await? {

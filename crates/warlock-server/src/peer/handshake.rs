@@ -45,7 +45,7 @@ use warlock_paxos::{
     Charter, Durable, Incarnation, Life, Membership, NodeId, Span, Starts, decode_charter,
     encode_charter,
 };
-use warlock_wal::{ClusterId, ClusterKey, Secret};
+use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
 
 use super::limits::{HANDSHAKE_LENGTH_MAX, STRING_LENGTH_MAX, VERSION_MAX, VERSION_MIN};
 use super::lives::{put_life, put_rejection, take_life, take_rejection};
@@ -170,12 +170,22 @@ pub(super) enum Reply {
         charter: Option<Charter>,
     },
     /// To [`Purpose::Join`], with the key of the cluster once the dialler is part of it.
-    Join(JoinReply, Option<ClusterKey>),
+    Join(JoinReply, Option<Admission>),
     /// To [`Purpose::Found`] and [`Purpose::Call`].
     Found(Answer),
     /// To a node that has begun a cluster with the state of this one.
     GoesOn(Original),
 }
+
+/// What a node gets once it is a member.
+#[derive(Clone, Debug)]
+pub(crate) struct Admission {
+    pub(crate) key: ClusterKey,
+    pub(crate) lineage: Lineage,
+}
+
+// The other half is for the membership.
+const _: () = assert!(2 * Lineage::LENGTH_MAX <= HANDSHAKE_LENGTH_MAX);
 
 /// A member of a cluster with whose state another one has begun.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -581,7 +591,7 @@ fn take_charter(body: &mut &[u8]) -> Option<Charter> {
     decode_charter(bytes).ok()
 }
 
-fn put_join_reply(body: &mut Vec<u8>, reply: &JoinReply, key: Option<&ClusterKey>) {
+fn put_join_reply(body: &mut Vec<u8>, reply: &JoinReply, key: Option<&Admission>) {
     let (kind, text, membership) = match reply {
         JoinReply::Member(membership) => (0, "", Some(membership)),
         JoinReply::Elsewhere(address) => (1, address.as_str(), None),
@@ -590,19 +600,20 @@ fn put_join_reply(body: &mut Vec<u8>, reply: &JoinReply, key: Option<&ClusterKey
     };
     body.put_u8(kind);
     put_string(body, text);
-    if let Some((membership, key)) = membership.zip(key) {
+    if let Some((membership, Admission { key, lineage })) = membership.zip(key) {
         key.encode(body);
+        lineage.encode(body);
         put_charter(body, membership.charter());
     }
 }
 
-fn take_join_reply(body: &mut &[u8]) -> Option<(JoinReply, Option<ClusterKey>)> {
+fn take_join_reply(body: &mut &[u8]) -> Option<(JoinReply, Option<Admission>)> {
     let (kind, text) = (body.try_get_u8().ok()?, take_string(body)?);
     let admitted = match body.is_empty() {
         true => None,
         false => {
-            let key = ClusterKey::decode(body)?;
-            Some((key, Membership::from_charter(take_charter(body)?).ok()?))
+            let (key, lineage) = (ClusterKey::decode(body)?, Lineage::decode(body)?);
+            Some((Admission { key, lineage }, Membership::from_charter(take_charter(body)?).ok()?))
         }
     };
     let (key, membership) = admitted.unzip();
@@ -808,9 +819,12 @@ mod tests {
             Reply::Accept(accept),
             Reply::Refuse { reason: "because".into(), rejection: None, charter: None },
             Reply::Refuse { reason: "because".into(), rejection: None, charter },
-            Reply::Join(JoinReply::Member(membership.clone()), Some(key.clone())),
+            Reply::Join(
+                JoinReply::Member(membership.clone()),
+                Some(Admission { key: key.clone(), lineage: Lineage::NONE }),
+            ),
             Reply::Join(JoinReply::Elsewhere("a:1".into()), None),
-            Reply::Join(later(Some(membership)), Some(key)),
+            Reply::Join(later(Some(membership)), Some(Admission { key, lineage: Lineage::NONE })),
             Reply::Join(later(None), None),
             Reply::Join(JoinReply::Refused("no".into()), None),
             Reply::Found(Answer::Heard(Incarnation::new(5))),

@@ -50,7 +50,7 @@ use crate::metrics::{Metrics, PeerMetrics};
 pub(crate) use callers::{Callers, await_callers};
 pub(crate) use dial::{ask_former, ask_member, ask_to_join, call, may_run, state};
 pub(crate) use handshake::LocalIdentity;
-pub(crate) use handshake::{GIVES_WAY, Kin, Original};
+pub(crate) use handshake::{Admission, GIVES_WAY, Kin, Original};
 pub(crate) use limits::{FILES_MAX, SEEK_TIME, SEEK_TIME_MAX};
 pub(crate) use starts::StartBook;
 pub(crate) use streams::{ChunkSender, Streams};

@@ -12,7 +12,7 @@ use warlock_node::{Rejection, StartRegister};
 use warlock_paxos::{
     Durable, Instant, Life, LogTime, Membership, Message, Met, NodeId, Slot, Span, Start,
 };
-use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity};
+use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Lineage};
 
 use super::PeerEvent;
 use super::handshake::{Hello, Original};
@@ -33,12 +33,9 @@ pub(crate) struct StartBook {
     works: AtomicBool,
     /// Until when it did: a date, in microseconds.
     worked_until: AtomicU64,
-    /// The clusters that had ended when this one began with their state; none if it lives beside
-    /// them.
-    formers: Vec<ClusterKey>,
-    /// When that was.
-    since_micros: u64,
-    /// Members of that which went on later.
+    /// That of the identity, which may be locked while its disk hangs.
+    lineage: Mutex<Lineage>,
+    /// Members of former clusters that went on after this one had begun.
     rivals: Mutex<BTreeMap<NodeId, Original>>,
 }
 
@@ -50,11 +47,7 @@ impl StartBook {
     ) -> Self {
         let is_out = AtomicBool::new(register.is_barred());
         let (register, turn) = (Mutex::new(register), Arc::default());
-        let (formers, since_micros) = {
-            let identity = identity.lock();
-            let formers = if identity.is_contested() { identity.formers() } else { &[] };
-            (formers.to_vec(), identity.claim().since_micros)
-        };
+        let lineage = Mutex::new(identity.lock().lineage().clone());
         Self {
             register,
             identity,
@@ -64,8 +57,7 @@ impl StartBook {
             grants: None,
             works: AtomicBool::new(false),
             worked_until: AtomicU64::new(0),
-            formers,
-            since_micros,
+            lineage,
             rivals: Mutex::default(),
         }
     }
@@ -77,23 +69,38 @@ impl StartBook {
     }
 
     /// The key of the cluster with this id, if it had ended when this one began with its state.
-    pub(super) fn former(&self, id: Option<ClusterId>) -> Option<&ClusterKey> {
-        self.formers.iter().find(|key| Some(key.id) == id)
+    pub(super) fn former(&self, id: Option<ClusterId>) -> Option<ClusterKey> {
+        self.lineage.lock().ends().iter().find(|key| Some(key.id) == id).cloned()
     }
 
-    /// Hears a member of that cluster; says whether it is to end. It is not if it went on after
+    pub(crate) fn lineage(&self) -> Lineage {
+        self.lineage.lock().clone()
+    }
+
+    /// Takes over that of the cluster which this node has joined.
+    pub(crate) fn inherit(&self, lineage: Lineage) {
+        *self.lineage.lock() = lineage;
+    }
+
+    /// Whether somebody who asks about a former cluster has the very same claim as this node.
+    pub(super) fn is_sibling(&self, hello: &Hello) -> bool {
+        hello.charter.is_none() && hello.worked_until == self.lineage.lock().claim.since_micros
+    }
+
+    /// Hears a member of a former cluster; says whether it is to end. Not if it went on after
     /// this one had begun, as long as this node is `alone`: then nothing was lost for good, and
     /// this cluster was begun by mistake.
     pub(super) fn ends(&self, hello: &Hello, alone: bool) -> bool {
         if !alone {
             return true;
         }
+        let since_micros = self.lineage.lock().claim.since_micros;
         let Some(charter) = hello.charter.clone() else {
             // It has begun another one with the same state: the last to do so was meant.
-            return self.since_micros >= hello.worked_until;
+            return since_micros >= hello.worked_until;
         };
         let original = Original { worked_until: hello.worked_until, charter };
-        if !original.went_on_after(self.since_micros) {
+        if !original.went_on_after(since_micros) {
             return true;
         }
         self.rivals.lock().insert(hello.identity.node, original);

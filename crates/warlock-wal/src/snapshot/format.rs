@@ -6,13 +6,14 @@ use warlock_paxos::{Ballot, LogTime, NodeId, Rules, Slot, View};
 use super::SnapshotMeta;
 use crate::key::ClusterKey;
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, MEMBERSHIP_BYTES_MAX};
+use crate::lineage::Lineage;
 
 /// Newest version of the snapshot format that this program knows.
 pub(super) const VERSION: u32 = 1;
 
-/// Length of the header without membership and name in bytes.
+/// Length of the header without membership, name and lineage in bytes.
 pub(super) const HEADER_LENGTH: usize =
-    8 + 4 + 4 + 8 + 24 + LogTime::LENGTH + ClusterKey::LENGTH + 4 + 4;
+    8 + 4 + 4 + 8 + 24 + LogTime::LENGTH + ClusterKey::LENGTH + 4 + 4 + 4;
 /// Length and checksum before each chunk, in bytes.
 pub(super) const CHUNK_HEAD_LENGTH: usize = 4 + 4;
 /// Length of the footer in bytes.
@@ -73,8 +74,12 @@ impl Tally {
     }
 }
 
-/// The header of a snapshot, and the tally after it. `ended` is of the cluster whose state it is.
-pub(super) fn encode_header(meta: &SnapshotMeta, ended: &ClusterKey) -> (Vec<u8>, Tally) {
+/// The header of a snapshot, and the tally after it. End and lineage are those of its cluster.
+pub(super) fn encode_header(
+    meta: &SnapshotMeta,
+    ended: &ClusterKey,
+    lineage: &Lineage,
+) -> (Vec<u8>, Tally) {
     let SnapshotMeta { cluster, node, slot, ballot, log_time, rules, membership } = meta;
     assert!(
         membership.len() <= MEMBERSHIP_BYTES_MAX,
@@ -98,8 +103,12 @@ pub(super) fn encode_header(meta: &SnapshotMeta, ended: &ClusterKey) -> (Vec<u8>
     ended.encode(&mut header);
     header.put_u32_le(u32::try_from(membership.len()).expect("a membership is limited"));
     header.put_u32_le(u32::try_from(cluster.len()).expect("the name is limited"));
+    let mut past = Vec::new();
+    lineage.encode(&mut past);
+    header.put_u32_le(u32::try_from(past.len()).expect("a lineage is limited"));
     header.put_slice(membership);
     header.put_slice(cluster.as_bytes());
+    header.put_slice(&past);
     let checksum = header_checksum(&header);
     header[8..12].copy_from_slice(&checksum.to_le_bytes());
     let tally = Tally::new(header.len() as u64, checksum);
@@ -108,8 +117,8 @@ pub(super) fn encode_header(meta: &SnapshotMeta, ended: &ClusterKey) -> (Vec<u8>
 
 /// What the first bytes of a file are.
 pub(super) enum Header {
-    /// With the [end](ClusterKey::ended) of the cluster.
-    Good(Box<SnapshotMeta>, ClusterKey, Tally),
+    /// With the [end](ClusterKey::ended) and the lineage of the cluster.
+    Good(Box<SnapshotMeta>, (ClusterKey, Lineage), Tally),
     Newer(u32),
     Damaged,
 }
@@ -119,11 +128,12 @@ pub(super) fn header_length(fixed: &[u8]) -> Option<usize> {
     if fixed.len() < HEADER_LENGTH || fixed[..8] != MAGIC[..] {
         return None;
     }
-    let mut lengths = &fixed[HEADER_LENGTH - 8..];
-    let membership = usize::try_from(lengths.get_u32_le()).ok()?;
-    let cluster = usize::try_from(lengths.get_u32_le()).ok()?;
-    let is_limited = membership <= MEMBERSHIP_BYTES_MAX && cluster <= CLUSTER_NAME_BYTES_MAX;
-    is_limited.then(|| HEADER_LENGTH + membership + cluster)
+    let mut lengths = &fixed[HEADER_LENGTH - 12..];
+    let limits = [MEMBERSHIP_BYTES_MAX, CLUSTER_NAME_BYTES_MAX, Lineage::LENGTH_MAX];
+    limits.into_iter().try_fold(HEADER_LENGTH, |sum, most| {
+        let length = usize::try_from(lengths.get_u32_le()).ok()?;
+        (length <= most).then_some(sum + length)
+    })
 }
 
 /// Decodes a header of the right length.
@@ -147,15 +157,16 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
     let rules = Rules::new(from.get_u32_le());
     let log_time = LogTime::decode(&mut from);
     let Some(ended) = ClusterKey::decode(&mut from) else { return Header::Damaged };
-    let membership = from.get_u32_le() as usize;
-    from.advance(4);
-    let Some((membership, cluster)) = from.split_at_checked(membership) else {
+    let lengths = [(); 3].map(|()| from.get_u32_le() as usize);
+    let [Some(membership), Some(cluster), Some(mut past)] = lengths.map(|it| from.split_off(..it))
+    else {
         return Header::Damaged;
     };
     let Ok(cluster) = String::from_utf8(cluster.to_vec()) else { return Header::Damaged };
+    let Some(lineage) = Lineage::decode(&mut past) else { return Header::Damaged };
     let membership = membership.to_vec();
     let meta = SnapshotMeta { cluster, node, slot, ballot, log_time, rules, membership };
-    Header::Good(Box::new(meta), ended, Tally::new(header.len() as u64, checksum))
+    Header::Good(Box::new(meta), (ended, lineage), Tally::new(header.len() as u64, checksum))
 }
 
 fn header_checksum(header: &[u8]) -> u32 {

@@ -16,6 +16,7 @@ use crate::error::{Doing, IoError};
 use crate::identity::Owner;
 use crate::key::{ClusterId, ClusterKey};
 use crate::limits::SNAPSHOTS_KEPT;
+use crate::lineage::Lineage;
 
 pub use read::SnapshotReader;
 pub use write::{SnapshotReceiver, SnapshotWriter};
@@ -35,8 +36,8 @@ pub struct SnapshotMeta {
     pub log_time: LogTime,
     /// The rules in force after it.
     pub rules: Rules,
-    /// The membership in force, encoded by the host, or nothing while that is the one of the
-    /// settings, so that programs can read the snapshot that know no other; at most
+    /// The membership in force, encoded by the host, or nothing in the state that a cluster is
+    /// founded with; at most
     /// [`MEMBERSHIP_BYTES_MAX`](crate::limits::MEMBERSHIP_BYTES_MAX) long.
     pub membership: Vec<u8>,
 }
@@ -86,8 +87,9 @@ impl<D: Disk> Snapshots<D> {
         &self,
         meta: &SnapshotMeta,
         key: &ClusterKey,
+        lineage: &Lineage,
     ) -> Result<SnapshotWriter<D>, SnapshotError> {
-        SnapshotWriter::lay(self.clone(), meta, key)
+        SnapshotWriter::lay(self.clone(), meta, key, lineage)
     }
 
     /// Begins to receive the file of a peer's snapshot, which is `length` bytes long.

@@ -7,6 +7,7 @@ use super::{SnapshotError, SnapshotMeta};
 use crate::disk::DiskFile;
 use crate::error::Doing;
 use crate::key::ClusterKey;
+use crate::lineage::Lineage;
 
 /// An open snapshot.
 #[derive(Debug)]
@@ -49,7 +50,16 @@ impl<F: DiskFile> SnapshotReader<F> {
     /// Never: there is no reader of a file whose header is damaged.
     #[must_use]
     pub const fn ended(&self) -> &ClusterKey {
-        self.verifier.ended().expect("the header is verified")
+        &self.verifier.owner().expect("the header is verified").0
+    }
+
+    /// What that cluster goes back to.
+    ///
+    /// # Panics
+    /// As [`ended`](Self::ended).
+    #[must_use]
+    pub const fn lineage(&self) -> &Lineage {
+        &self.verifier.owner().expect("the header is verified").1
     }
 
     /// Length of the file in bytes.

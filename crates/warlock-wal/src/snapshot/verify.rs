@@ -6,6 +6,7 @@ use super::format::{self, CHUNK_HEAD_LENGTH, FOOTER_LENGTH, HEADER_LENGTH, Heade
 use super::{SnapshotError, SnapshotMeta};
 use crate::key::ClusterKey;
 use crate::limits::SNAPSHOT_CHUNK_BYTES_MAX;
+use crate::lineage::Lineage;
 
 /// Says how many bytes it needs next, takes them, and gives the chunks among them.
 #[derive(Debug)]
@@ -13,8 +14,7 @@ pub(super) struct Verifier {
     /// Length of the whole, in bytes.
     length: u64,
     meta: Option<SnapshotMeta>,
-    /// That of the cluster.
-    ended: Option<ClusterKey>,
+    owner: Option<(ClusterKey, Lineage)>,
     tally: Tally,
     next: Next,
 }
@@ -54,7 +54,7 @@ impl Verifier {
     /// For a snapshot of `length` bytes.
     pub(super) fn new(length: u64) -> Self {
         let next = Next::Header(Vec::with_capacity(HEADER_LENGTH));
-        Self { length, meta: None, ended: None, tally: Tally::new(0, 0), next }
+        Self { length, meta: None, owner: None, tally: Tally::new(0, 0), next }
     }
 
     /// What the snapshot says about itself, once its header is verified.
@@ -62,9 +62,9 @@ impl Verifier {
         self.meta.as_ref()
     }
 
-    /// The [end](ClusterKey::ended) of the cluster whose state it is, once the header is verified.
-    pub(super) const fn ended(&self) -> Option<&ClusterKey> {
-        self.ended.as_ref()
+    /// The [end](ClusterKey::ended) and the lineage of its cluster, once the header is verified.
+    pub(super) const fn owner(&self) -> Option<&(ClusterKey, Lineage)> {
+        self.owner.as_ref()
     }
 
     /// How far it is verified, in bytes.
@@ -129,8 +129,8 @@ impl Verifier {
         let Next::Header(part) = &self.next else { return Ok(()) };
         let length = format::header_length(part).ok_or(Flaw::Damaged(0))?;
         if part.len() == length {
-            (self.meta, self.ended, self.tally) = match format::decode_header(part) {
-                Header::Good(meta, ended, tally) => (Some(*meta), Some(ended), tally),
+            (self.meta, self.owner, self.tally) = match format::decode_header(part) {
+                Header::Good(meta, owner, tally) => (Some(*meta), Some(owner), tally),
                 Header::Newer(version) => return Err(Flaw::Newer(version)),
                 Header::Damaged => return Err(Flaw::Damaged(0)),
             };

@@ -14,6 +14,7 @@ use crate::foundation;
 use crate::identity::Owner;
 use crate::key::ClusterKey;
 use crate::limits::{SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
+use crate::lineage::Lineage;
 use crate::segment::TEMPORARY_SUFFIX;
 
 /// A snapshot being written. Until [`finish`](Self::finish) returned it does not exist; dropping
@@ -32,25 +33,28 @@ impl<D: Disk> SnapshotWriter<D> {
         snapshots: Snapshots<D>,
         meta: &SnapshotMeta,
     ) -> Result<Self, SnapshotError> {
-        let ended = Owner::load(snapshots.disk())?.ended;
-        Self::write_header(Temporary::create(snapshots, Origin::Own, meta.slot)?, meta, &ended)
+        let Owner { ended, lineage, .. } = Owner::load(snapshots.disk())?;
+        let temporary = Temporary::create(snapshots, Origin::Own, meta.slot)?;
+        Self::write_header(temporary, meta, &ended, &lineage)
     }
 
     pub(super) fn lay(
         snapshots: Snapshots<D>,
         meta: &SnapshotMeta,
         key: &ClusterKey,
+        lineage: &Lineage,
     ) -> Result<Self, SnapshotError> {
         let temporary = Temporary::create(snapshots, Origin::Foundation, meta.slot)?;
-        Self::write_header(temporary, meta, &key.ended())
+        Self::write_header(temporary, meta, &key.ended(), lineage)
     }
 
     fn write_header(
         temporary: Temporary<D>,
         meta: &SnapshotMeta,
         ended: &ClusterKey,
+        lineage: &Lineage,
     ) -> Result<Self, SnapshotError> {
-        let (header, tally) = format::encode_header(meta, ended);
+        let (header, tally) = format::encode_header(meta, ended, lineage);
         temporary.write(&mut [IoSlice::new(&header)], 0)?;
         Ok(Self { temporary, slot: meta.slot, tally, synced: 0 })
     }

@@ -170,7 +170,8 @@ fn snapshot_is_as_described() {
     let name = header.length() + membership.len();
     let length = name + "north".len();
     assert_eq!(header.slice("magic"), b"WLKsnaps");
-    assert_eq!(header.number("checksum"), header.checksum(length));
+    assert_eq!(header.number("checksum"), header.checksum(length + 11));
+    assert_eq!(header.number("lineage length"), 11);
     assert_eq!(header.number("version"), 1);
     assert_eq!(header.number("slot"), 2);
     assert_eq!(header.number("ballot round"), 4);

@@ -7,7 +7,7 @@ use warlock_paxos::{
 };
 use warlock_wal::{
     ClusterId, ClusterKey, Disk, DiskFile, Encounters, Failure, FaultyDisk, Identity,
-    IdentityError, Notes, Outcome, Secret,
+    IdentityError, Lineage, Notes, Outcome, Secret,
 };
 
 use crate::model::{load_or_create, open};
@@ -39,7 +39,7 @@ fn an_identity_survives_with_everything_in_it() {
     assert_eq!(identity.starts().count(), 0);
     identity.begin_start(1111, Span::from_millis(500)).unwrap();
     identity.begin_start(2222, Span::from_millis(500)).unwrap();
-    identity.record_admission(node(3), key()).unwrap();
+    identity.record_admission(node(3), key(), Lineage::NONE).unwrap();
     let met = Encounters::from([(node(2), (Start { count: 9, number: 99 }, memory(5)))]);
     let clocks = Some(LogTime::from_micros(99).dated(77));
     let notes = Notes { met, is_barred: false, clocks };
@@ -129,7 +129,7 @@ fn a_node_with_another_name_than_it_wished_for_starts_with_either() {
     let disk = FaultyDisk::new(1);
     let mut identity =
         Identity::create(disk.clone(), "c", node(2), incarnation(1), seed()).unwrap();
-    identity.record_admission(node(4), key()).unwrap();
+    identity.record_admission(node(4), key(), Lineage::NONE).unwrap();
     let identity = Identity::load(disk.restart(Outcome::Lost)).unwrap().unwrap();
     assert_eq!(identity.node(), node(4));
     for settings in [2, 4] {
@@ -156,7 +156,7 @@ fn the_length_of_the_name_is_limited() {
 fn any_flipped_bit_costs_at_most_one_copy() {
     let disk = FaultyDisk::new(1);
     let mut identity = load_or_create(&disk).unwrap();
-    identity.record_admission(node(9), key()).unwrap();
+    identity.record_admission(node(9), key(), Lineage::NONE).unwrap();
     let image = disk.image();
     for bit in 0..2 * 4096 * 8 {
         let disk = FaultyDisk::from_image(&image, 1);

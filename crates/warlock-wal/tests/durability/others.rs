@@ -4,8 +4,8 @@ use std::io::IoSlice;
 
 use warlock_paxos::{Incarnation, NodeId, Span};
 use warlock_wal::{
-    ClusterId, ClusterKey, Disk, DiskFile, FaultyDisk, Identity, Note, Secret, Snapshots, Wal,
-    WalOptions,
+    ClusterId, ClusterKey, Disk, DiskFile, FaultyDisk, Identity, Lineage, Note, Secret, Snapshots,
+    Wal, WalOptions,
 };
 
 use crate::model::{OPTIONS, accept, promise, write_snapshot};
@@ -17,7 +17,7 @@ fn directory(id: u128) -> FaultyDisk {
     let node = NodeId::new(1);
     let mut identity = Identity::create(disk.clone(), "c", node, incarnation, seed).unwrap();
     let key = ClusterKey { id: ClusterId::new(id), secret: Secret::new([5; 32]) };
-    identity.record_admission(node, key).unwrap();
+    identity.record_admission(node, key, Lineage::NONE).unwrap();
     disk
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use warlock_node::{Founding, compare_clusters};
 use warlock_paxos::{InForce, Membership, Message, NodeId};
+use warlock_wal::Lineage;
 
 use super::super::World;
 use super::super::queue::NodeIndex;
@@ -185,7 +186,7 @@ impl World {
         }
         let Some(process) = &mut self.sites[newcomer].process else { return false };
         let cluster = key.id;
-        if process.identity.record_admission(id, key).is_err() {
+        if process.identity.record_admission(id, key, Lineage::NONE).is_err() {
             self.stop_by_disk(newcomer);
             return false;
         }
