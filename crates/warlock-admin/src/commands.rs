@@ -142,7 +142,9 @@ async fn check(client: &Client, node: Option<u16>, output: &Output) -> Result<Ex
     let health = status.health();
     // While the membership changes, a majority of the new voters is needed too.
     let can_stop = health != Health::Stopped && !membership.transitional && status.can_spare(node);
-    let object = json!({ "health": health, "node": node, "can_stop": can_stop });
+    let verdict = status.verdict();
+    let object =
+        json!({ "health": health, "verdict": verdict, "node": node, "can_stop": can_stop });
     show(output, &object, || {
         let end = match (health, can_stop) {
             (Health::Stopped, _) => String::new(),
@@ -153,7 +155,7 @@ async fn check(client: &Client, node: Option<u16>, output: &Output) -> Result<Ex
                 format!("if n{node} stops, the cluster stops\n")
             }
         };
-        output.print(format!("{}\n{end}", status.verdict()).as_bytes());
+        output.print(format!("{verdict}\n{end}").as_bytes());
     });
     Ok(match health {
         Health::Stopped => ExitCode::from(STOPPED),

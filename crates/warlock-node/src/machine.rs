@@ -28,8 +28,8 @@ const REPLIED_MAX: usize = 64 * 1024 * 1024;
 const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
 
 /// In the place of a long reply for which there is no room: a command cannot be taken back.
-const LOST_REPLY: &str = "ERR the command was executed, but there is no room for its long reply: \
-                          other clients have not got theirs yet (client.memory_max)";
+const LOST_REPLY: &str = "ERR the command was executed, but there is no room for its long reply \
+                          beside those that wait to be sent (client.memory_max)";
 
 /// Replies to one worker.
 #[derive(Debug, Default)]

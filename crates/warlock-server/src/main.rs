@@ -213,6 +213,9 @@ fn main() -> ExitCode {
         Some(Action::CheckConfig { file }) => check_config(&file, flags),
         Some(Action::Restore(RestoreArguments { file, config, copy, force })) => {
             with_settings(config.or(cli.config), flags, |settings| {
+                if file.extension().is_some_and(|it| it == "unconfirmed") {
+                    complain(&"no master confirmed this backup: it may lack acknowledged writes");
+                }
                 if !force && file.is_file() {
                     complain(&LISTENING);
                 }
@@ -276,7 +279,11 @@ fn command() -> clap::Command {
     };
     let with_settings = |command: clap::Command| {
         let is_dev = command.get_name() == "dev";
-        let is_shown = |key: &Key| is_dev && !dev::OWN_SETTINGS.contains(&key.path);
+        let founds = ["restore", "recover"].contains(&command.get_name());
+        let is_shown = |key: &Key| {
+            (is_dev && !dev::OWN_SETTINGS.contains(&key.path))
+                || (founds && ["data_dir", "cluster.name"].contains(&key.path))
+        };
         command.args(keys().iter().map(|key| flag(key, is_shown(key))))
     };
     Cli::command().args(keys().iter().map(|key| flag(key, true))).mut_subcommands(with_settings)

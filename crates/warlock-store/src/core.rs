@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use warlock_resp::mutant;
+
 use crate::accounts::{Accounts, DatabaseAccount};
 use crate::deadline::Clock;
 use crate::image::{Image, Past, keep_first};
@@ -97,7 +99,7 @@ impl Core {
     /// The same for a whole database. The caller has locked all shards for writing.
     pub(crate) fn keep_flushed(&mut self, flushed: Flushed) {
         if let Some(undo) = &mut self.undo {
-            if !undo.has_flushed(flushed.table) {
+            if !undo.has_flushed(flushed.table) && !mutant!(FlushStays) {
                 undo.flushed.push(flushed);
             }
             return;

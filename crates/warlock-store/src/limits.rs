@@ -49,6 +49,13 @@ pub const STEP_WORK_MAX: u64 = 8 * 1024 * 1024;
 /// refused in the end and sent again and again.
 pub const TRANSACTION_WORK_MAX: u64 = STEP_WORK_MAX / 4;
 
+/// What a step holds while it works grows with the elements: about a quarter of the memory that the
+/// data may take if it looks at one for so many bytes of that. Transactions need no less.
+pub(crate) const MEMORY_PER_WORK: u64 = 256;
+
+/// So many bytes that a command copies or reads closely count as an element.
+pub(crate) const ELEMENT_BYTES: u64 = 32;
+
 /// Bytes by which values grow or shrink in the time that it takes to look at an element.
 pub(crate) const MOVED_BYTES: u64 = 512;
 

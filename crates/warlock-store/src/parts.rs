@@ -112,6 +112,7 @@ impl Applier {
         let limit = limit.and_then(|bytes| bytes.bytes().first_chunk().copied());
         drop(scope);
         self.core.memory_max = limit.map(u64::from_le_bytes);
+        self.shared.limit_work(self.core.memory_max);
     }
 
     /// Bytes that the data may take, if the log has said that.

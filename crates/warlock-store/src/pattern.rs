@@ -7,6 +7,8 @@
 
 use memchr::memmem::Finder;
 
+use crate::limits::ELEMENT_BYTES;
+
 /// Bytes of the longest pattern.
 const LENGTH_MAX: usize = 128 * 1024;
 
@@ -21,6 +23,8 @@ pub(crate) struct Pattern {
     middle: Vec<Stretch>,
     /// What stands behind the last `*`; `None` without any.
     tail: Option<Stretch>,
+    /// How often a byte of a text may be looked at.
+    tries: u64,
 }
 
 impl Pattern {
@@ -43,11 +47,17 @@ impl Pattern {
         let mut stretches = stretches.into_iter().map(Stretch::new);
         let (head, tail) = (stretches.next()?, stretches.next_back());
         let middle: Vec<Stretch> = stretches.filter(|stretch| stretch.length() > 0).collect();
-        let is_found = |stretch: &Stretch| match stretch {
-            Stretch::Bytes(_) => true,
-            Stretch::Mixed(elements) => elements.len() <= MIXED_MAX,
+        let tries = |stretch: &Stretch| match stretch {
+            Stretch::Bytes(_) => 1,
+            Stretch::Mixed(elements) => elements.len(),
         };
-        middle.iter().all(is_found).then_some(Self { head, middle, tail })
+        let tries = middle.iter().map(tries).max().unwrap_or(1);
+        (tries <= MIXED_MAX).then_some(Self { head, middle, tail, tries: tries as u64 })
+    }
+
+    /// What it may cost to match `text`, in elements that one could look at instead.
+    pub(crate) fn cost(&self, text: &[u8]) -> u64 {
+        text.len() as u64 * self.tries / (4 * ELEMENT_BYTES)
     }
 
     /// Whether the whole of `text` matches.

@@ -10,6 +10,7 @@ mod stream;
 use std::cell::Cell;
 
 use crc::{CRC_64_REDIS, Crc};
+use warlock_resp::mutant;
 
 use self::packed::{decompress, intset, listpack, ziplist};
 use crate::deadline::{Clock, Deadline};
@@ -204,7 +205,7 @@ impl Room {
     /// Pays for an element of so many bytes.
     fn take(&self, bytes: usize) -> Option<()> {
         self.0.set(self.left().saturating_sub(bytes.saturating_add(Self::ELEMENT)));
-        (self.left() > 0).then_some(())
+        (self.left() > 0 || mutant!(UnpacksAnything)).then_some(())
     }
 
     fn string(&self, bytes: &[u8]) -> Option<Vec<u8>> {
@@ -357,12 +358,20 @@ impl<'a> Input<'a> {
             kind::SORTED_SET => {
                 let count = self.count()?;
                 let member = |_| Some((self.string()?, f64::from_le_bytes(self.array()?)));
-                return sorted_set((0..count).map(member).collect::<Option<_>>()?, hasher);
+                return sorted_set(
+                    (0..count).map(member).collect::<Option<_>>()?,
+                    self.room,
+                    hasher,
+                );
             }
             kind::SORTED_SET_AS_TEXT => {
                 let count = self.count()?;
                 let member = |_| Some((self.string()?, self.score_as_text()?));
-                return sorted_set((0..count).map(member).collect::<Option<_>>()?, hasher);
+                return sorted_set(
+                    (0..count).map(member).collect::<Option<_>>()?,
+                    self.room,
+                    hasher,
+                );
             }
             kind::SORTED_SET_ZIPLIST => ziplist(&self.string()?, self.room)?,
             kind::SORTED_SET_LISTPACK => listpack(&self.string()?, self.room)?,
@@ -372,7 +381,7 @@ impl<'a> Input<'a> {
             let [member, score] = pair else { return None };
             Some((member.clone(), std::str::from_utf8(score).ok()?.parse().ok()?))
         });
-        sorted_set(members.collect::<Option<_>>()?, hasher)
+        sorted_set(members.collect::<Option<_>>()?, self.room, hasher)
     }
 
     fn score_as_text(&mut self) -> Option<f64> {
@@ -444,7 +453,13 @@ fn expiring(
     finished(hash).filter(|_| are_different)
 }
 
-fn sorted_set(members: Vec<(Vec<u8>, f64)>, hasher: Hasher) -> Option<(Encoding, Value<'static>)> {
+fn sorted_set(
+    members: Vec<(Vec<u8>, f64)>,
+    room: &Room,
+    hasher: Hasher,
+) -> Option<(Encoding, Value<'static>)> {
+    // Each is in two trees.
+    room.take(members.iter().map(|(name, _)| name.len()).sum())?;
     let mut names: Vec<&[u8]> = members.iter().map(|(name, _)| &name[..]).collect();
     names.sort_unstable();
     let are_different = names.windows(2).all(|pair| pair[0] != pair[1]);

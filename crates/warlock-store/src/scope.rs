@@ -21,7 +21,7 @@ use crate::core::{Core, Flushed, Undo};
 use crate::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
 use crate::image::Past;
 use crate::item::Item;
-use crate::limits::{FIELDS_EXPIRED, MOVED_BYTES, SHORT_READ, STEP_WORK_MAX};
+use crate::limits::{ELEMENT_BYTES, FIELDS_EXPIRED, MOVED_BYTES, SHORT_READ};
 use crate::placement::{Hasher, Key, ODD, Order};
 use crate::shared::Shared;
 use crate::storage::{Shard, Table};
@@ -123,7 +123,7 @@ impl<'a> Scope<'a> {
             moment,
             seed,
             first_due_us: Cell::new(u64::MAX),
-            budget: Budget::of(STEP_WORK_MAX),
+            budget: Budget::of(shared.work_max()),
             may_take_long: false,
             has_changed: false,
             role,
@@ -246,6 +246,16 @@ impl<'a> Scope<'a> {
         }
         let is_long = self.budget.spent > SHORT_READ && !self.locks.is_empty();
         if is_long { self.take_long() } else { Ok(()) }
+    }
+
+    /// The same for elements that are about to be copied, of which `each` costs so much unless it
+    /// is long. It goes through no more of them than the step may work on.
+    pub(crate) fn work_on<'e>(
+        &mut self,
+        mut elements: impl Iterator<Item = &'e [u8]>,
+        each: u64,
+    ) -> Result<(), CommandError> {
+        elements.try_for_each(|element| self.work(each.max(element.len() as u64 / ELEMENT_BYTES)))
     }
 
     /// A reader is about to hold up the applier.

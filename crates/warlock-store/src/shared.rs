@@ -8,7 +8,9 @@ use prefetch_index::prefetch_index;
 
 use crate::core::Core;
 use crate::deadline::Clock;
-use crate::limits::{REPLY_LENGTH_MAX, TABLES};
+use crate::limits::{
+    MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
+};
 use crate::placement::{Hasher, Order};
 use crate::storage::{Shard, Storage};
 
@@ -46,6 +48,8 @@ pub(crate) struct Shared {
     checkpoint: RwLock<Checkpoint>,
     counters: [Counters; TABLES],
     used_bytes: AtomicU64,
+    /// The work that one step may do; it follows from the state.
+    work_max: AtomicU64,
     /// Which table each database has.
     order: AtomicU64,
     /// Random choices that readers made; no part of the state.
@@ -80,6 +84,7 @@ impl Shared {
             counters: Default::default(),
             used_bytes: AtomicU64::new(0),
             order: AtomicU64::new(Order::default().0),
+            work_max: AtomicU64::new(STEP_WORK_MAX),
             draws: AtomicU64::new(0),
             long_reads: RwLock::new(()),
             reply_max: AtomicUsize::new(REPLY_LENGTH_MAX),
@@ -123,6 +128,16 @@ impl Shared {
     /// Bytes of the longest reply to a read.
     pub(crate) fn reply_max(&self) -> usize {
         self.reply_max.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn work_max(&self) -> u64 {
+        self.work_max.load(Ordering::Relaxed)
+    }
+
+    /// Has steps do no more than fits beside data of so many bytes.
+    pub(crate) fn limit_work(&self, memory_max: Option<u64>) {
+        let fitting = memory_max.unwrap_or(u64::MAX) / MEMORY_PER_WORK;
+        self.work_max.store(fitting.clamp(TRANSACTION_WORK_MAX, STEP_WORK_MAX), Ordering::Relaxed);
     }
 
     pub(crate) fn clock(&self) -> Clock {

@@ -672,11 +672,11 @@ const IN_USE: &str = "in use by another process";
 
 /// What makes a whole cluster of the node that there is now.
 fn next_steps(settings: &Settings, node: NodeId) -> String {
-    let address = &settings.peer.advertise;
+    let (address, name) = (&settings.peer.advertise, &settings.cluster.name);
     let mut text = format!(
-        "{node} is a new cluster of one node. Start it as always, before any other one; its \
-         settings may stay as they are.\nThen have the others join, each with an EMPTY data \
-         directory:\n  warlockd --config FILE --join {address}\n"
+        "{node} is a new cluster of one node, named {name:?}. Start it as always, before any other \
+         one; its settings may stay as they are.\nThen have the others join, each with an EMPTY \
+         data directory:\n  warlockd --config FILE --join {address}\n"
     );
     if !settings.cluster.initial_members.is_empty() {
         let _ = writeln!(

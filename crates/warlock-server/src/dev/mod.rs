@@ -351,7 +351,8 @@ impl Cluster {
         if self.restart && exit.may_pass() {
             self.child(exit.node).start_later();
         } else if io::stdout().is_terminal() && self.children.iter().any(Child::runs) {
-            say(&format!("  To have it back:\n    {}", self.child(exit.node).command_line()));
+            let line = self.child(exit.node).command_line();
+            say(&format!("  To have it back (--restart does that by itself):\n    {line}"));
         } else if self.children.iter().all(|child| !child.runs()) {
             return Err(DevError::Cluster("every node has exited".into()));
         }

@@ -106,6 +106,20 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     tested(
         "replica",
+        "FlushStays",
+        "a transaction that is taken back has emptied a database all the same",
+        "warlock-store",
+        &["--test", "store", "transactions::a_flush"],
+    ),
+    tested(
+        "replica",
+        "UnpacksAnything",
+        "a few bytes that are restored may fill the memory",
+        "warlock-store",
+        &["--test", "store", "dumps::a_name"],
+    ),
+    tested(
+        "replica",
         "HalfTransaction",
         "a transaction loses its second half when memory runs out",
         "warlock-store",

@@ -3,7 +3,6 @@
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH};
 use crate::command::{CommandSpec, read, write};
 use crate::deadline::Deadline;
-use crate::limits::STEP_WORK_MAX;
 use crate::rdb::{self, Malformed, Room};
 use crate::value::{Encoding, Value};
 
@@ -80,7 +79,7 @@ fn restore(step: &mut Step<'_, '_>) -> Outcome {
 /// The value that `RESTORE` was given.
 fn unpack(step: &mut Step<'_, '_>) -> Result<(Encoding, Value<'static>), CommandError> {
     let (bytes, scope) = (step.arg(3), &mut step.scope);
-    let elements = usize::try_from(STEP_WORK_MAX).unwrap_or(usize::MAX);
+    let elements = usize::try_from(scope.shared.work_max()).unwrap_or(usize::MAX);
     let most = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE)) * Room::ELEMENT;
     let room = Room::of(most);
     let value = rdb::read(bytes, &room, scope.hasher, scope.moment.log);

@@ -450,6 +450,7 @@ impl<'a> Search<'a> {
                     break;
                 }
                 if let Some(distance) = shape.distance(middle, Place::of(score)) {
+                    scope.work_on([member].into_iter(), 0)?;
                     found.push(Found { member: member.to_vec(), score, distance });
                 }
             }

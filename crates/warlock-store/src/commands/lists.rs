@@ -180,9 +180,10 @@ fn take(
     end: End,
     count: u64,
 ) -> Result<Vec<Vec<u8>>, CommandError> {
-    if count > 1 {
-        let length = step.scope.view::<List<'_>>(key)?.map_or(0, |list| list.len());
-        step.scope.work(count.min(length))?;
+    if count > 1
+        && let Some(list) = step.scope.copy::<List<'_>>(key)?
+    {
+        step.scope.work_on(list.iter_from(list.ends(end, count).start).take(limit(count)), 1)?;
     }
     step.scope.edit(key, |list: &mut List<'_>| {
         let range = list.ends(end, count);
@@ -269,14 +270,24 @@ fn lrem(step: &mut Step<'_, '_>) -> Outcome {
     let (count, element) = (step.integer(2)?, step.arg(3));
     let most = if count == 0 { usize::MAX } else { limit(count.unsigned_abs()) };
     note_search(step, step.key(1))?;
+    let list = step.scope.copy::<List<'_>>(step.key(1))?;
+    let found = list.iter().flat_map(|list| find(list, element, count < 0, usize::MAX));
+    let mut found = gathered(step, found.take(most))?;
+    drop(list);
+    found.sort_unstable();
     let removed = step.scope.edit(step.key(1), |list: &mut List<'_>| {
-        let found = find(list, element, count < 0, usize::MAX);
-        let mut found: Vec<u64> = found.take(most).collect();
-        found.sort_unstable();
         list.remove_all(&found);
         Ok(found.len())
     })?;
     step.count(removed)
+}
+
+/// The positions, unless they are more than a step may work on.
+fn gathered(
+    step: &mut Step<'_, '_>,
+    positions: impl Iterator<Item = u64>,
+) -> Result<Vec<u64>, CommandError> {
+    positions.map(|position| step.scope.work(1).map(|()| position)).collect()
 }
 
 /// Counts what it costs to compare all elements of a list, which is far less than to change them.
@@ -358,12 +369,8 @@ fn lpos(step: &mut Step<'_, '_>) -> Outcome {
     let wanted = if count == Some(0) { usize::MAX } else { count.unwrap_or(1) };
     let skipped = limit(rank.unsigned_abs() - 1);
     let most = if most == 0 { usize::MAX } else { most };
-    let found: Vec<u64> = list
-        .iter()
-        .flat_map(|list| find(list, element, rank < 0, most))
-        .skip(skipped)
-        .take(wanted)
-        .collect();
+    let found = list.iter().flat_map(|list| find(list, element, rank < 0, most));
+    let found = gathered(step, found.skip(skipped).take(wanted))?;
     if count.is_some() {
         step.reply.array(found.len());
         found.iter().for_each(|index| step.reply.integer(index.cast_signed()));

@@ -37,7 +37,6 @@ use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
 use self::args::Args;
 use crate::command::{Class, CommandSpec};
-use crate::limits::STEP_WORK_MAX;
 use crate::placement::Key;
 use crate::scope::{Budget, Scope};
 use crate::value::string::Text;
@@ -66,8 +65,8 @@ impl<'s, 'r> Step<'s, 'r> {
         request: Request<'s>,
         reply: &'s mut ReplyWriter<'r>,
     ) -> Self {
-        let reply_max = scope.shared.reply_max();
-        Self { scope, request, reply, reply_max, reads: Budget::of(STEP_WORK_MAX) }
+        let (reply_max, reads) = (scope.shared.reply_max(), Budget::of(scope.shared.work_max()));
+        Self { scope, request, reply, reply_max, reads }
     }
 
     /// Executes its request, which is in the log.
@@ -91,12 +90,13 @@ impl<'s, 'r> Step<'s, 'r> {
             self.reply.error(&error.text(spec));
         }
         if is_read {
-            mem::swap(&mut self.scope.budget, &mut self.reads);
             if self.reply.is_cut() {
                 // Others would not find room either, and only after as much work.
                 self.reply_max = 0;
+                self.scope.note_work(self.scope.shared.work_max() / CUT_REPLIES_MAX);
                 self.reply.refuse_if_cut(REPLY_TOO_LONG);
             }
+            mem::swap(&mut self.scope.budget, &mut self.reads);
         }
     }
 
@@ -190,6 +190,9 @@ pub(crate) enum Retry {
     Long,
     InLog,
 }
+
+/// After so many replies that were too long, the reads of a transaction are not even tried.
+const CUT_REPLIES_MAX: u64 = 16;
 
 const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or than \
                               client.memory_max leaves: ask for less";

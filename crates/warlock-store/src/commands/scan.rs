@@ -2,12 +2,15 @@
 //!
 //! Keys come in ascending order of their hashes, which is the same on every replica.
 
+use std::cell::Cell;
+
 use warlock_resp::{ReplyWriter, decimal};
 
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
 use crate::command::{CommandSpec, read};
 use crate::item::Item;
+use crate::limits::{MOVED_BYTES, TRANSACTION_WORK_MAX};
 use crate::pattern::Pattern;
 use crate::scope::Scope;
 use crate::value::View;
@@ -42,7 +45,7 @@ fn keys(step: &mut Step<'_, '_>) -> Outcome {
     step.scope.lock_all()?;
     let (mut found, mut looked_at): (Vec<&[u8]>, _) = (Vec::new(), 0);
     for item in step.scope.all_items() {
-        looked_at += 1;
+        looked_at += 1 + wanted.cost(item.key());
         if wanted.matches(item.key()) && step.scope.sees(item.deadline())? {
             found.push(item.key());
         }
@@ -76,7 +79,7 @@ fn scan(step: &mut Step<'_, '_>) -> Outcome {
     reply_cursor(if next > CURSOR_MAX { CURSOR_END } else { next }, step.reply);
     step.reply.array(page.keys.len());
     page.keys.iter().for_each(|key| step.reply.bulk(key));
-    step.scope.note_work(page.looked_at);
+    step.scope.note_work(page.looked_at + page.options.spent.get());
     Ok(())
 }
 
@@ -84,6 +87,7 @@ fn scan(step: &mut Step<'_, '_>) -> Outcome {
 /// before it is long, and some hardly ever.
 fn randomkey(step: &mut Step<'_, '_>) -> Outcome {
     let place = step.scope.hasher.hash(&step.scope.chance().to_le_bytes());
+    step.scope.note_work(step.scope.shared.shards() as u64);
     let mut index = step.scope.draw(NEAR);
     let mut found = key_behind(&mut step.scope, place, index)?;
     if let Err(keys @ 1..) = found {
@@ -165,18 +169,23 @@ pub(super) struct ScanOptions<'a> {
     count: u64,
     wanted: Option<Pattern>,
     kind: Option<&'a [u8]>,
+    /// What the names have cost that were looked at.
+    spent: Cell<u64>,
     /// Without what belongs to the names.
     pub(super) is_bare: bool,
 }
 
 impl<'a> ScanOptions<'a> {
     pub(super) fn parse(cursor: u64, mut args: Args<'a>) -> Result<Self, CommandError> {
-        let mut options = Self { cursor, count: COUNT, wanted: None, kind: None, is_bare: false };
+        let spent = Cell::new(0);
+        let mut options =
+            Self { cursor, count: COUNT, wanted: None, kind: None, spent, is_bare: false };
         while !args.is_empty() {
             match () {
                 () if args.takes("COUNT") => {
                     let count = u64::try_from(parse_integer(args.next()?)?).ok();
-                    options.count = count.filter(|n| *n > 0).ok_or(SYNTAX)?;
+                    options.count =
+                        count.filter(|n| *n > 0).ok_or(SYNTAX)?.min(TRANSACTION_WORK_MAX);
                 }
                 () if args.takes("MATCH") => {
                     let pattern = Pattern::parse(args.next()?);
@@ -192,6 +201,8 @@ impl<'a> ScanOptions<'a> {
 
     /// Whether the pattern, if there is one, is that of this name.
     pub(super) fn matches(&self, name: &[u8]) -> bool {
+        let matching = self.wanted.as_ref().map_or(0, |wanted| wanted.cost(name));
+        self.spent.update(|spent| spent + 1 + name.len() as u64 / MOVED_BYTES + matching);
         self.wanted.as_ref().is_none_or(|wanted| wanted.matches(name))
     }
 
@@ -240,7 +251,9 @@ pub(super) fn look<V: View<'static>>(
         return Ok(());
     };
     step.scope.release()?;
-    show(&value, &ScanOptions::parse(cursor, step.args(3))?, step.reply);
+    let options = ScanOptions::parse(cursor, step.args(3))?;
+    show(&value, &options, step.reply);
+    step.scope.note_work(options.spent.get());
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, positions};
 use crate::command::{CommandSpec, read, write};
 use crate::number::parse_double;
+use crate::scope::Scope;
 use crate::value::hash::Hash;
 use crate::value::list::{End, List};
 use crate::value::set::Set;
@@ -72,15 +73,14 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    /// What it costs to sort these, without what is found for them.
+    /// What the patterns cost for these, without what is found for them.
     fn cost(&self, elements: &[Vec<u8>]) -> u64 {
         let (count, bytes) = (elements.len() as u64, elements.iter().map(Vec::len).sum::<usize>());
         let patterns: Vec<_> = self.by.iter().chain(&self.get).collect();
         // Each makes a name for each element.
         let names = patterns.iter().map(|it| count.saturating_mul(it.len() as u64) + bytes as u64);
         let named = names.fold(0, u64::saturating_add) / NAMED_BYTES;
-        let looks = 1 + patterns.len() as u64;
-        count.saturating_mul(looks + COMPARED).saturating_add(named)
+        count.saturating_mul(patterns.len() as u64).saturating_add(named)
     }
 
     /// A pattern without a place for the element is the same for all: they stay as they are.
@@ -129,20 +129,20 @@ fn sort(step: &mut Step<'_, '_>) -> Outcome {
 fn elements(step: &mut Step<'_, '_>, options: &Options<'_>) -> Result<Vec<Vec<u8>>, CommandError> {
     let key = step.key(1);
     let kind = step.scope.get(key)?.map(|item| item.kind());
-    let mut elements: Vec<Vec<u8>> = match kind {
+    let scope = &mut step.scope;
+    let mut elements = match kind {
         None => Vec::new(),
         Some(Kind::List) => {
-            let list = step.scope.view::<List<'_>>(key)?;
-            list.iter().flat_map(|list| list.iter_from(0)).map(<[u8]>::to_vec).collect()
+            let list = scope.copy::<List<'_>>(key)?;
+            copied(scope, list.iter().flat_map(|list| list.iter_from(0)))?
         }
         Some(Kind::Set) => {
-            let set = step.scope.view::<Set<'_>>(key)?;
-            set.iter().flat_map(|set| set.iter_from(0)).map(<[u8]>::to_vec).collect()
+            let set = scope.copy::<Set<'_>>(key)?;
+            copied(scope, set.iter().flat_map(|set| set.iter_from(0)))?
         }
         Some(Kind::SortedSet) => {
-            let set = step.scope.view::<SortedSet<'_>>(key)?;
-            let members = set.iter().flat_map(|set| set.iter_from(0));
-            members.map(|(member, _)| member.to_vec()).collect()
+            let set = scope.copy::<SortedSet<'_>>(key)?;
+            copied(scope, set.iter().flat_map(|set| set.iter_from(0)).map(|(member, _)| member))?
         }
         Some(Kind::String | Kind::Hash | Kind::Stream) => return Err(CommandError::WrongType),
     };
@@ -160,6 +160,15 @@ fn elements(step: &mut Step<'_, '_>, options: &Options<'_>) -> Result<Vec<Vec<u8
         _ => {}
     }
     Ok(elements)
+}
+
+/// Each is paid for before it is copied, with what it costs to sort it.
+fn copied<'e>(
+    scope: &mut Scope<'_>,
+    elements: impl Iterator<Item = &'e [u8]>,
+) -> Result<Vec<Vec<u8>>, CommandError> {
+    let copy = |it: &[u8]| scope.work_on([it].into_iter(), 1 + COMPARED).map(|()| it.to_vec());
+    elements.map(copy).collect()
 }
 
 fn sorted(

@@ -313,9 +313,11 @@ fn take(
     extreme: Extreme,
     count: u64,
 ) -> Result<Vec<(Vec<u8>, f64)>, CommandError> {
-    if count > 1 {
-        let length = step.scope.view::<SortedSet<'_>>(key)?.map_or(0, |set| set.len());
-        step.scope.work(count.min(length) * REMOVED)?;
+    if count > 1
+        && let Some(set) = step.scope.copy::<SortedSet<'_>>(key)?
+    {
+        let first = if extreme == Extreme::Min { 0 } else { set.len().saturating_sub(count) };
+        step.scope.work_on(set.iter_from(first).zip(0..count).map(|((it, _), _)| it), REMOVED)?;
     }
     step.scope.edit(key, |set: &mut SortedSet<'_>| {
         let length = set.len();

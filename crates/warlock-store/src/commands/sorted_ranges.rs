@@ -316,7 +316,7 @@ fn zrangestore(step: &mut Step<'_, '_>) -> Outcome {
     let set = step.scope.copy::<SortedSet<'_>>(source)?;
     let members = set.as_ref().map_or(Vec::new(), |set| chosen(set, &selection, &ends));
     let count = members.len();
-    step.scope.work(count as u64 * STORED)?;
+    step.scope.work_on(members.iter().map(|(name, _)| *name), STORED)?;
     let members = members.into_iter().map(|(name, score)| (name.to_vec(), score)).collect();
     step.scope.store(target, collected(members, step.scope.hasher));
     step.count(count)

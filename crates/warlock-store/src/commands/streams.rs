@@ -122,6 +122,10 @@ pub(super) fn reply_id(id: Id, reply: &mut ReplyWriter<'_>) {
 }
 
 pub(super) fn reply_entry(id: Id, words: Words<'_>, reply: &mut ReplyWriter<'_>) {
+    if reply.is_for_nobody() || reply.is_cut() {
+        // One of very many fields may be named very often.
+        return;
+    }
     reply.array(2);
     reply_id(id, reply);
     reply.array(words.iter().count());

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use super::tree::{Iter, Leaves, Sequence, Tree};
 use super::{Value, packed};
+use crate::limits::ELEMENT_BYTES;
 
 /// Elements in their order.
 #[derive(Clone, Debug)]
@@ -62,6 +63,11 @@ impl<'a> Elements<'a> {
             Self::Packed(packed) => packed.len() as u64,
             Self::Tree(tree) => tree.summary().bytes,
         }
+    }
+
+    /// What it costs to put all of them together anew, in short elements.
+    pub(crate) fn rebuilding(&self) -> u64 {
+        self.len() + self.bytes() / ELEMENT_BYTES
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<&[u8]> {
@@ -177,7 +183,7 @@ impl<'a> Elements<'a> {
 
     /// Removes the elements at these positions, which ascend and are there.
     pub(crate) fn remove_all(&mut self, positions: &[u64]) {
-        if (positions.len() as u64) < self.len() / REBUILT_SHARE {
+        if positions.len() as u64 <= self.rebuilding() / REBUILT_SHARE {
             positions.iter().rev().for_each(|&index| self.remove(index..index + 1));
             return;
         }

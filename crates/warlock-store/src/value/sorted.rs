@@ -144,7 +144,8 @@ impl SortedSet<'_> {
 
     /// Removes the members at these positions, which are there.
     pub(crate) fn remove_range(&mut self, range: Range<u64>) {
-        if self.by_member.is_some() && range.end - range.start > self.len() / REBUILT_SHARE {
+        let is_much = range.end - range.start > self.by_score.rebuilding() / REBUILT_SHARE;
+        if self.by_member.is_some() && is_much {
             let left = self.iter_from(0).zip(0..range.start).map(|(member, _)| member);
             let left = left.chain(self.iter_from(range.end));
             let left = left.map(|(member, score)| (member.to_vec(), score)).collect();

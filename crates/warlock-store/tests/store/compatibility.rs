@@ -19,9 +19,11 @@ random commands: whatever is not named as different got the same replies, with a
 and RESP3.
 
 All nodes execute a write, and the log waits for it. So a command that would work on more than about
-8 million elements is refused, and a transaction at 2 million. Numbers are read strictly: `+1`,
-` 1` and `1e-400` are refused where Redis sometimes takes them. Of arguments near 2^32 and 2^63 the
-text of the error may differ.
+8 million elements is refused, and a transaction at 2 million. Long elements count as several. With
+a `backend.memory_max` below 2 GiB a command may do less, down to what a transaction may.
+
+Numbers are read strictly: `+1`, ` 1` and `1e-400` are refused where Redis sometimes takes them. Of
+arguments near 2^32 and 2^63 the text of the error may differ.
 
 `COMMAND DOCS` tells the same to programs.
 ";
@@ -80,7 +82,7 @@ const DIFFERENT: &[(&str, &str)] = &[
         "reads may be as old as a lease (`consensus.lease_ms`), after `READONLY ANY` as any copy",
     ),
     ("readwrite", "ends `READONLY`, also without cluster mode"),
-    ("restore", "takes what is at most 256 MiB when it is unpacked, with 32 bytes an element"),
+    ("restore", "each 32 bytes that it unpacks count as an element: 256 MiB at most"),
     ("role", "every node takes writes; what followers say is a setting"),
     ("save", "waits for a snapshot of the node that is asked; others are served meanwhile"),
     ("scan", PATTERN),

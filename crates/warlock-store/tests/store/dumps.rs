@@ -89,7 +89,7 @@ fn a_name_that_all_entries_share_counts_for_each() {
     };
     let mut replica = Replica::new(small());
     assert_eq!(restore(&mut replica, &stream(3)), "+OK\r\n");
-    assert!(restore(&mut replica, &stream(2000)).contains("too many elements"));
+    assert!(restore(&mut replica, &stream(600)).contains("too many elements"));
     assert_eq!(apply(&mut replica, "XLEN k"), ":3\r\n");
 }
 

@@ -223,6 +223,7 @@ fn what_a_few_words_do_again_and_again_has_an_end() {
         &["DEL copy", "BITFIELD copy SET u8 400000000 1"],
         &["GETEX text"],
         &["RPOPLPUSH long long"],
+        &["SORT long STORE copy"],
         &["ZRANGESTORE copy wide 0 -1"],
         &["COPY sorted copy REPLACE", "ZREMRANGEBYRANK copy 1 -1"],
         &["COPY sorted copy REPLACE", "ZPOPMIN copy 39999"],
@@ -258,6 +259,37 @@ fn reads_that_together_would_take_minutes_are_refused_from_some_point_on() {
     assert_eq!(replies.matches(":3999").count(), 17, "{replies}");
     assert_eq!(replies.matches("would work on too many elements").count(), 13, "{replies}");
     assert!(replies.ends_with("+OK\r\n"), "what it writes is the same on all nodes");
+}
+
+#[test]
+fn reads_of_long_names_count_by_their_length() {
+    let mut replica = Replica::new(small());
+    let long = vec![b'x'; 1 << 20];
+    replica.batch(|applier| applier.limit_memory(&100_000_000_u64.to_le_bytes()));
+    replica.reader.limit_replies(100_000);
+    replica.apply(&[b"SADD", b"set", &long]);
+    replica.apply(&[b"SET", &long, b"value"]);
+    for line in ["SSCAN set 0 MATCH *y???????*", "SCAN 0 MATCH *y???????*", "RANDOMKEY"] {
+        let mut transaction = Transaction::default();
+        (0..200).for_each(|_| push(&mut transaction, 0, line));
+        assert!(run(&mut replica, &transaction).contains("too many elements"), "{line}");
+    }
+}
+
+#[test]
+fn where_there_is_less_memory_a_step_works_on_less_also_after_a_restore() {
+    let mut replica = Replica::new(small());
+    let members: String = (0..5000).map(|member| format!(" 1 {member}")).collect();
+    apply(&mut replica, &format!("ZADD z{members}"));
+    let line = format!("ZDIFFSTORE none 1000{}", " z".repeat(1000));
+    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    assert_eq!(replica.apply(&words), b":0\r\n");
+    replica.batch(|applier| applier.limit_memory(&400_000_000_u64.to_le_bytes()));
+    let mut copy = Replica::new(small());
+    copy.restore(&replica.applier.snapshot().collect::<Vec<_>>()).unwrap();
+    for mut replica in [replica, copy] {
+        assert!(replica.apply(&words).starts_with(b"-ERR the command would work on too many"));
+    }
 }
 
 #[test]

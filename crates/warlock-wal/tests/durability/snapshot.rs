@@ -9,7 +9,8 @@ use warlock_wal::{
 use crate::model::{OPTIONS, chunks, meta, read_snapshot, write_snapshot};
 
 /// Length of a header without its membership, in bytes (FORMAT.md).
-const HEADER_LENGTH: usize = 142;
+/// With the lineage of a cluster that began with nothing.
+const HEADER_LENGTH: usize = 146 + 11;
 
 fn slot(position: u64) -> Slot {
     Slot::new(position)
