@@ -339,6 +339,9 @@ fn what_was_recovered_gives_way_to_one_node_that_went_on() {
         if left == "nil" { Ok(()) } else { Err(left) }
     });
     cluster.node_mut(2).terminate();
+    // It knows so from its log.
+    cluster.node_mut(3).terminate();
+    cluster.node_mut(3).start();
     let late = cluster.node_mut(1).start_and_fail();
     assert!(late.log.contains("goes on with the old cluster"), "{}", late.log);
     cluster.node_mut(2).start();
@@ -480,13 +483,8 @@ fn two_that_begin_with_one_state_find_each_other_whatever_the_settings_name() {
     }
 }
 
-/// The node that was recovered has left, and what is left of it is a backup of one that joined.
-#[test]
-fn whoever_has_the_state_tells_old_nodes_that_their_cluster_has_ended() {
-    let mut cluster = Cluster::builder().nodes(5).start();
-    let path = cluster.directory().join("backup");
-    let file = path.to_str().expect("a path in UTF-8");
-    cluster.nodes.iter_mut().for_each(Node::kill);
+/// The first node is recovered, the second one joins it, and the first one leaves.
+fn hand_on(cluster: &mut Cluster) {
     begin_anew(cluster.node(1), &["recover", "--yes"]);
     cluster.node_mut(1).start();
     fs::remove_dir_all(&cluster.node(2).data).expect("the directory is there");
@@ -496,6 +494,16 @@ fn whoever_has_the_state_tells_old_nodes_that_their_cluster_has_ended() {
     done(cluster.node(2), &["wait-ready"]);
     done(cluster.node(1), &["leave", "--yes"]);
     drop(cluster.node_mut(1).finish());
+}
+
+/// The node that was recovered has left, and what is left of it is a backup of one that joined.
+#[test]
+fn whoever_has_the_state_tells_old_nodes_that_their_cluster_has_ended() {
+    let mut cluster = Cluster::builder().nodes(5).start();
+    let path = cluster.directory().join("backup");
+    let file = path.to_str().expect("a path in UTF-8");
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    hand_on(&mut cluster);
     let comes_back = |cluster: &mut Cluster, id| {
         cluster.node_mut(id).start();
         cluster.node(id).await_log("the cluster of this data directory has ended");
@@ -509,4 +517,37 @@ fn whoever_has_the_state_tells_old_nodes_that_their_cluster_has_ended() {
     cluster.node_mut(2).start_with(&NOBODY);
     cluster.await_ready();
     comes_back(&mut cluster, 4);
+}
+
+#[test]
+fn a_cluster_that_others_have_joined_never_gives_way_again() {
+    let mut cluster = Cluster::builder().nodes(5).start();
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    hand_on(&mut cluster);
+    cluster.node(2).connect().ok(&["SET", "lock", "held"]);
+    cluster.node_mut(2).kill();
+    (3..=5).for_each(|id| cluster.node_mut(id).start());
+    eventually("nobody tells the old ones", || cluster.node(3).known_master());
+    cluster.node_mut(2).start();
+    cluster.node(3).await_log("the cluster of this data directory has ended");
+    eventually("it goes on", || cluster.node(2).known_master());
+    assert_eq!(cluster.node(2).connect().text(&["GET", "lock"]), "held");
+}
+
+#[test]
+fn a_cluster_that_gets_the_address_of_an_old_member_is_founded_and_ends_nobody() {
+    let mut cluster = Cluster::start();
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    begin_anew(cluster.node(1), &["recover", "--yes"]);
+    cluster.node_mut(1).start_with(&NOBODY);
+    eventually("it serves", || cluster.node(1).known_master());
+    fs::remove_dir_all(&cluster.node(2).data).expect("the directory is there");
+    let alone = format!("2={}", cluster.node(2).peer);
+    cluster.node_mut(2).start_with(&["--cluster.initial_members", &alone]);
+    eventually("the other one is founded", || cluster.node(2).known_master());
+    cluster.node_mut(1).kill();
+    let named = cluster.node_mut(1).start_and_fail();
+    assert!(named.log.contains("take the address out of the settings"), "{}", named.log);
+    cluster.node_mut(1).start_with(&NOBODY);
+    eventually("it serves again", || cluster.node(1).known_master());
 }

@@ -80,6 +80,8 @@ pub struct Recovery<D: Disk> {
     pub log_time: LogTime,
     /// The rules in force after it.
     pub rules: Rules,
+    /// Log time of the last batch on disk: until then at least the cluster has worked.
+    pub last_time: LogTime,
     /// Every slot below is on disk, decided or not.
     pub recorded: Slot,
     /// The log on disk counts from here on. If the snapshot that covers what is below cannot be
@@ -187,6 +189,7 @@ impl<D: Disk> Recovery<D> {
             reader,
             roles,
             log_time,
+            last_time: recovered.batches().pop_last().map_or(log_time, |it| it.1.stamp().log_time),
             rules,
             recorded,
             log_start,

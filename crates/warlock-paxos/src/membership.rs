@@ -265,6 +265,12 @@ impl Membership {
         Some(&members[index])
     }
 
+    /// Whether nobody but this node is a member, or ever was.
+    #[must_use]
+    pub fn has_only_had(&self, node: NodeId) -> bool {
+        *self.used_ids() == UsedIds::of([node])
+    }
+
     /// The ids that any node ever had (P7).
     #[must_use]
     pub fn used_ids(&self) -> &UsedIds {

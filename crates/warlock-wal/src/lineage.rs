@@ -66,15 +66,6 @@ impl Lineage {
         self
     }
 
-    /// The same for a node that joins: it has no quarrel with who is no relation.
-    #[must_use]
-    pub fn passed_on(mut self) -> Self {
-        if self.claim.rivals == Rivals::Anybody {
-            self.claim.rivals = Rivals::Former;
-        }
-        self
-    }
-
     /// Whether the cluster began with nothing.
     #[must_use]
     pub const fn is_empty(&self) -> bool {

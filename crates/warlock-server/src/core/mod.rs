@@ -253,8 +253,8 @@ impl Running {
         let options = host_options(settings, &membership, &recovery);
         let (incarnation, log_start) = (recovery.incarnation, options.log_start);
         let Recovery { wal, snapshots, applier, roles, rules, identity, life, .. } = recovery;
-        let key = identity.key().cloned();
-        let (identity, starts) = start_book(settings, life, identity, &roles, peer_inbox.clone());
+        let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
+        let (identity, starts) = start_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
             listeners.peer,
             local_identity(settings, incarnation),
@@ -399,7 +399,7 @@ fn start_book(
     settings: &Settings,
     life: Life,
     identity: warlock_wal::Identity<FsDisk>,
-    roles: &RoleStates,
+    worked_until_micros: u64,
     inbox: UnboundedSender<PeerEvent>,
 ) -> (Arc<Mutex<warlock_wal::Identity<FsDisk>>>, Arc<StartBook>) {
     let (patience, now) = (timing(settings).patience(), clock::now());
@@ -408,7 +408,7 @@ fn start_book(
     let own = timing(settings).grant();
     let earlier_end = now.after(identity.lock().longest_grant()).after(own);
     let starts = StartBook::new(register, Arc::clone(&identity), inbox).granting(own, earlier_end);
-    starts.note_work(Some(roles.leader.log_time.date_micros()));
+    starts.note_work(Some(worked_until_micros));
     (identity, Arc::new(starts))
 }
 

@@ -49,16 +49,18 @@ pub fn restore(
     let in_directory = |reason| about_directory(settings, reason);
     let reader = SnapshotReader::open(open()?, "the backup").map_err(|error| error.to_string())?;
     let address = &settings.peer.advertise;
+    let lineage = lineage_after(&reader, address, Claim::NONE);
     if !forced {
-        refuse_beside_others(settings, &lineage_after(&reader, address, Claim::NONE), is_copy)?;
+        refuse_beside_others(settings, &lineage, is_copy)?;
     }
+    let warning = if is_copy || lineage.addresses().next().is_some() { "" } else { ELSEWHERE };
     let claim = if is_copy { Claim::NONE } else { claim_against(Rivals::Anybody) };
     let disk = open_directory(&settings.data_dir, Durability::Fsync).map_err(in_directory)?;
     restore_into(disk, &options, address, reader, claim).map_err(in_directory)?;
     give_to_owner(&settings.data_dir);
     Ok(format!(
         "{} keys of cluster {:?} as of {} are in {}\nWhat has expired by the clock of this \
-         machine, which shows {}, is gone when the node starts.\n{}",
+         machine, which shows {}, is gone when the node starts.\n{warning}{}",
         backup.contents.keys,
         backup.meta.cluster,
         backup.date(),
@@ -67,6 +69,10 @@ pub fn restore(
         next_steps(settings, options.node)
     ))
 }
+
+const ELSEWHERE: &str = "No member had the address of this node, so nobody tells the old nodes \
+                         that their cluster has ended: if this is to replace it, stop them for \
+                         good.\n";
 
 /// What a node could found its cluster anew with, and what is known of the others.
 #[derive(Debug)]
@@ -414,6 +420,22 @@ fn places<'a>(settings: &'a Settings, lineage: &'a Lineage) -> BTreeSet<&'a str>
     places
 }
 
+/// Leaves out places that only the lineage names, and where no member of any cluster is: a new node
+/// that is asked about one would take that for its own, and found none (F1).
+async fn occupied<'a>(
+    mut places: BTreeSet<&'a str>,
+    settings: &Settings,
+    local: &LocalIdentity,
+) -> BTreeSet<&'a str> {
+    for place in places.clone() {
+        let is_named = settings.places_of_others().contains(place);
+        if !is_named && !matches!(peer::call(place, local).await, Ok(Answer::Taken)) {
+            places.remove(place);
+        }
+    }
+    places
+}
+
 fn beside(who: &str) -> String {
     format!(
         "{who} and belongs to a cluster. Clients would get each lock from both: stop all of its \
@@ -435,8 +457,8 @@ async fn await_callers(settings: &Settings, key: Option<&ClusterKey>) -> Result<
 }
 
 /// Makes sure that nobody goes on with what a cluster was restored or recovered with: others may
-/// have been started since, or been restored as well. A node that is alone looks at each start, and
-/// one that found somebody never serves again.
+/// have been started since, or been restored as well. A node that nobody has joined looks at each
+/// start, and one that found such a rival never serves again.
 ///
 /// # Errors
 /// Who does, and what to do.
@@ -446,7 +468,8 @@ pub(super) async fn refuse_contest(
     identity: &mut Identity<FsDisk>,
     membership: Option<&Membership>,
 ) -> Result<(), String> {
-    let is_alone = membership.map_or(identity.founding().is_some(), |it| it.members().len() <= 1);
+    let is_alone = identity.founding().is_some()
+        && membership.is_none_or(|it| it.has_only_had(identity.node()));
     let Some(former) = identity.lineage().ends().first().filter(|_| is_alone).cloned() else {
         return Ok(());
     };
@@ -462,7 +485,13 @@ pub(super) async fn refuse_contest(
     if found.is_err() {
         give_way(identity)?;
     }
-    found
+    found?.map_or(Ok(()), |address| {
+        Err(format!(
+            "the node at {address}, which the settings name, belongs to another cluster. If that \
+             has nothing to do with this one, take the address out of the settings. Else clients \
+             would get each lock from both: stop one of them for good"
+        ))
+    })
 }
 
 /// The others may only be down when this node starts again.
@@ -471,29 +500,32 @@ fn give_way(identity: &mut Identity<FsDisk>) -> Result<(), String> {
     identity.remember(notes).map_err(|error| error.to_string())
 }
 
+/// Fails if somebody is proven to have the same state, and a better claim. Else gives the address
+/// of a stranger who may have, if there is one.
 async fn look_for_rivals(
     settings: &Settings,
     listener: &TcpListener,
     identity: &Identity<FsDisk>,
     former: &ClusterKey,
-) -> Result<(), String> {
+) -> Result<Option<String>, String> {
     tracing::info!("looking for nodes that go on with what this cluster was begun with");
     let Claim { rivals, since_micros } = identity.lineage().claim;
     let local = super::local_identity(settings, identity.incarnation());
     // Who is about to join this cluster belongs to it already.
     let cluster = identity.key().map(|key| key.id.to_string()).unwrap_or_default();
-    let is_rival = |(address, why): &&(String, String)| {
+    let is_stranger = |(address, why): &&(String, String)| {
         // The address of a former member may have been given away long ago.
         let is_named = settings.places_of_others().contains(address.as_str());
-        why == peer::GIVES_WAY || (rivals == Rivals::Anybody && is_named && !why.contains(&cluster))
+        rivals == Rivals::Anybody && is_named && !why.contains(&cluster)
     };
-    let mut callers = Callers::default();
+    let (mut callers, mut stranger) = (Callers::default(), None);
     // Others may start at the same time.
     for is_last in [false, true] {
-        let places = places(settings, identity.lineage());
+        let places = occupied(places(settings, identity.lineage()), settings, &local).await;
         let mut found = find_former(&places, &local, former, since_micros, |_| None).await;
-        let stranger = found.others.iter().find(is_rival);
-        if let Some((address, _)) = found.heir.as_ref().or(stranger) {
+        stranger = found.others.iter().find(is_stranger).map(|(address, _)| address.clone());
+        let serving = found.others.iter().find(|(_, why)| why == peer::GIVES_WAY);
+        if let Some((address, _)) = found.heir.as_ref().or(serving) {
             return Err(contested(&format!("the node at {address} belongs to another cluster")));
         }
         if !is_last {
@@ -509,7 +541,7 @@ async fn look_for_rivals(
         found.originals.remove(&identity.node());
         going_on(&found.originals, since_micros).map_or(Ok(()), Err)?;
     }
-    Ok(())
+    Ok(stranger)
 }
 
 /// Nodes of the former cluster that run, with their addresses, the membership that is in force
@@ -594,7 +626,7 @@ pub(super) fn watch_former(
             let Some(own) = membership.member(local.node).map(|it| it.address.clone()) else {
                 continue;
             };
-            let is_alone = membership.members().len() <= 1;
+            let is_alone = membership.has_only_had(local.node);
             // A node that joins has it once it is a member.
             let lineage = starts.lineage();
             if lineage.ends().is_empty() {
@@ -602,11 +634,14 @@ pub(super) fn watch_former(
             }
             let (mut places, since) = (places(&settings, &lineage), lineage.claim.since_micros);
             places.retain(|place| membership.members().iter().all(|it| it.address != *place));
+            let places = occupied(places, &settings, &local).await;
+            // What was restored somewhere else may be a rehearsal, and ends nobody.
+            let is_in_place = lineage.addresses().next().is_some();
             let ends = |original: &Original| {
                 // One that had removed this node has a better claim, until others have joined.
                 let knows = Membership::from_charter(original.charter.clone())
                     .is_ok_and(|it| it.is_member(local.node));
-                let is_over = (knows || !is_alone) && !original.went_on_after(since);
+                let is_over = is_in_place && (knows || !is_alone) && !original.went_on_after(since);
                 is_over.then(|| Rejection { misfit: Misfit::Ended(own.clone()), is_final: true })
             };
             let mut reason = None;
@@ -623,16 +658,13 @@ pub(super) fn watch_former(
                 Some((node, (address, told)))
             });
             let reason = reason.or_else(|| going_on(&rivals.collect(), since));
-            match reason {
-                Some(reason) if is_alone => {
-                    let reason = give_way(&mut identity.lock()).err().unwrap_or(reason);
-                    return router.fail(Fatal::Contested(reason));
-                }
-                Some(reason) if reminder.lasts(clock::now()) => {
-                    let who = reason.split_once(". ").map_or(&reason[..], |(who, _)| who);
-                    tracing::error!("{who}: stop all nodes of one of them for good");
-                }
-                Some(_) | None => {}
+            let Some(reason) = reason else { continue };
+            if is_alone {
+                let reason = give_way(&mut identity.lock()).err().unwrap_or(reason);
+                return router.fail(Fatal::Contested(reason));
+            } else if reminder.lasts(clock::now()) {
+                let who = reason.split_once(". ").map_or(&reason[..], |(who, _)| who);
+                tracing::error!("{who}: stop all nodes of one of them for good");
             }
         }
     });

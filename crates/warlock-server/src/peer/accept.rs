@@ -294,7 +294,7 @@ impl Door {
             if self.context.starts.is_sibling(&hello) {
                 return Ok(format!("{} is or was of this cluster", hello.identity.node));
             }
-            let alone = self.context.membership.lock().members().len() <= 1;
+            let alone = self.context.membership.lock().has_only_had(self.context.local.node);
             let ends = self.context.starts.ends(&hello, alone);
             let misfit = Misfit::Ended(self.context.address());
             let rejection = Some(Rejection { misfit, is_final: true }).filter(|_| ends);
@@ -356,7 +356,7 @@ impl Door {
                 let asked = self.context.inbox.send(PeerEvent::Join { wish, reply });
                 asked.map_err(|_| stopping)?;
                 let reply = answer.await.map_err(|_| stopping)?;
-                let lineage = self.context.starts.lineage().passed_on();
+                let lineage = self.context.starts.lineage();
                 Ok(Reply::Join(reply, self.context.key().map(|key| Admission { key, lineage })))
             }
             Purpose::Found(statement) => {

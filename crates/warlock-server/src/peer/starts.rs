@@ -88,7 +88,7 @@ impl StartBook {
     }
 
     /// Hears a member of a former cluster; says whether it is to end. Not if it went on after
-    /// this one had begun, as long as this node is `alone`: then nothing was lost for good, and
+    /// this one had begun, if this node was always `alone`: then nothing was lost for good, and
     /// this cluster was begun by mistake.
     pub(super) fn ends(&self, hello: &Hello, alone: bool) -> bool {
         if !alone {
