@@ -34,11 +34,10 @@ pub fn compare_backups(count: u32, mut tell: impl FnMut(&str)) {
     let mut cluster = Cluster::builder().nodes(SPARE).founders(3).start();
     let file = cluster.directory().join("backup");
     let traffic = Traffic::start(3, &cluster.addresses()[..3]);
-    let witness = Witness::start(&cluster.addresses()[..3]);
     let mut compared = 0;
     for number in 1.. {
         traffic.await_acknowledged(SOME);
-        witness.forget();
+        let witness = Witness::start(&cluster.addresses()[..3]);
         let asked = cluster.node(1 + u16::try_from(number % 3).expect("less than three"));
         let path = file.to_str().expect("a path in UTF-8");
         let facts = done(asked, &["--json", "backup", path, "--overwrite"]);
@@ -46,6 +45,7 @@ pub fn compare_backups(count: u32, mut tell: impl FnMut(&str)) {
         assert_eq!(facts["confirmed"], true, "{facts}");
         // Nobody looked at that very slot if there is none; then it does not count.
         let seen = witness.digest(facts["applied"].as_u64().expect("a slot"));
+        drop(witness);
         if let Some(digest) = &seen {
             assert_eq!(facts["digest"], **digest, "the state of a node at that slot");
             compared += 1;
@@ -102,10 +102,6 @@ impl Witness {
         };
         let threads = nodes.iter().map(watch).collect();
         Self { seen, stop, threads }
-    }
-
-    fn forget(&self) {
-        locked(&self.seen).clear();
     }
 
     fn digest(&self, slot: u64) -> Option<String> {

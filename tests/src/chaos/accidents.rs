@@ -151,8 +151,10 @@ impl Arena {
     /// Starts the only node of another cluster where a node was, and waits until members dial it.
     fn start_stranger(&mut self, place: u16) -> Result<Process, String> {
         let peer = self.node(place).peer.to_string();
-        let founders = format!("{}={peer}", self.node(place).id);
-        let alone = ["--bootstrap", "--cluster.join", "", "--cluster.initial_members", &founders];
+        // The cluster may have given the node another id than its settings wish.
+        let id = self.node(place).id.to_string();
+        let founders = format!("--cluster.initial_members={id}={peer}");
+        let alone = ["--bootstrap", "--cluster.join", "", "--node_id", &id, &founders];
         // Nobody founds a cluster alone where members look for a node.
         let founder = self.start_elsewhere(place, &alone);
         await_output(&founder, "the cluster is founded")?;
