@@ -777,7 +777,6 @@ impl Host {
         out.extend(reserve.map(Effect::Snapshot));
         // The state may have come from a snapshot.
         self.weigh(now, out);
-        self.tell_limit(now, out);
         if self.memory.ends(self.shared.store.used_bytes()) {
             self.tell_room(now, out);
         }
@@ -828,6 +827,8 @@ impl Host {
     /// Submits commands, as long as there is a master and not too many are on their way through the
     /// log. A node that takes part in nothing need not wait for one to refuse them.
     fn admit(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        // Between two batches too: a busy state machine is never there at a tick.
+        self.tell_limit(now, out);
         let overview = &self.options.overview;
         let has_master = overview.master().is_some() || overview.is_misfit();
         let timeout = self.options.request_timeout;

@@ -233,6 +233,12 @@ impl<D: Disk> Survivor<D> {
         Date(self.machine.log_time().date_micros()).to_string()
     }
 
+    /// The same in microseconds since the Unix epoch.
+    #[must_use]
+    pub fn date_micros(&self) -> u64 {
+        self.machine.log_time().date_micros()
+    }
+
     /// How many keys have expired at this time, in microseconds since the Unix epoch.
     pub fn keys_due_at(&mut self, date_micros: u64) -> u64 {
         let ahead = self.machine.log_time().date_ahead();

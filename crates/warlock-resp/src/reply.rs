@@ -72,8 +72,10 @@ impl<'a> ReplyWriter<'a> {
         self.out.len()
     }
 
-    /// Takes back what was written since this was its [position](Self::position).
+    /// Takes back what was written since this was its [position](Self::position), where a whole
+    /// reply began: nothing of that counts as left out any more.
     pub fn take_back_to(&mut self, position: usize) {
+        self.is_out_of_bounds = false;
         self.out.truncate(position);
     }
 

@@ -273,6 +273,14 @@ impl<'a> Rescue<'a> {
                     .to_owned(),
             );
         }
+        let now = clock::wall().date_micros();
+        if now < self.survivor.date_micros() {
+            return Some(format!(
+                "the clock of this machine shows {}, which is before the last write: old nodes \
+                 would seem to have gone on after the recovery. Set it right. If it is",
+                Date(now)
+            ));
+        }
         let calls = |it: &Other| Some((it.member.node, it.calls.filter(|_| it.recorded.is_err())?));
         if let Some((node, from)) = self.others.iter().find_map(calls) {
             return Some(format!(

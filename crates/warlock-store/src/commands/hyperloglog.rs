@@ -137,7 +137,9 @@ const LOAD_WORK: u64 = 200;
 
 fn load(step: &mut Step<'_, '_>, key: Key<'_>) -> Result<Option<Registers>, CommandError> {
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
-    let registers = Registers::parse(&string.bytes());
+    // No register takes more than two bytes, however it is written.
+    let bytes = string.bytes_within(HEADER + 2 * REGISTERS);
+    let registers = bytes.and_then(|bytes| Registers::parse(&bytes));
     registers
         .map(Some)
         .ok_or(CommandError::refused("WRONGTYPE Key is not a valid HyperLogLog string value."))

@@ -65,7 +65,7 @@ fn add(step: &mut Step<'_, '_>, amount: i64) -> Outcome {
 fn incrbyfloat(step: &mut Step<'_, '_>) -> Outcome {
     let key = step.key(1);
     let old = match step.scope.string(key)? {
-        Some(string) => parse_float(&string.bytes())?,
+        Some(string) => parse_float(string.whole().ok_or(NOT_FLOAT)?)?,
         None => LongDouble::ZERO,
     };
     let sum = old.plus(parse_float(step.arg(2))?).ok_or(NOT_FINITE)?;

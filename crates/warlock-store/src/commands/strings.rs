@@ -279,6 +279,7 @@ fn lcs(step: &mut Step<'_, '_>) -> Outcome {
                 false => error,
             })?;
         *string = found.map_or(Vec::new(), |string| string.bytes().into_owned());
+        step.scope.note_work(string.len() as u64 / MOVED_BYTES);
     }
     step.scope.release()?;
     let options = LcsOptions::parse(step)?;

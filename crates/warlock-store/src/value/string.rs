@@ -74,6 +74,11 @@ impl Text<'_> {
         }
     }
 
+    /// The same, unless it is longer than so many bytes: then nothing is copied.
+    pub(crate) fn bytes_within(&self, most: usize) -> Option<Cow<'_, [u8]>> {
+        (self.len() <= most).then(|| self.bytes())
+    }
+
     /// Whether it is this one.
     pub(crate) fn is(&self, other: &[u8]) -> bool {
         let mut rest = other;

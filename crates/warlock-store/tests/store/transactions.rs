@@ -1,5 +1,6 @@
 //! Transactions: all of their commands or none, and none once a watched key was touched.
 
+use warlock_resp::{Protocol, ReplyWriter};
 use warlock_store::Transaction;
 use warlock_store::conformance::{Replica, with_request};
 use warlock_store::limits::SHARDS;
@@ -331,4 +332,31 @@ fn a_restored_replica_knows_what_was_touched() {
     transaction.watch(0, b"watched", slot);
     push(&mut transaction, 0, "SET watched mine");
     assert_eq!(run(&mut copy, &transaction), "*-1\r\n");
+}
+
+/// Whoever is told that there was no room for the reply is told that the command was executed.
+#[test]
+fn a_transaction_that_is_taken_back_says_so_however_long_its_reply_had_become() {
+    let mut replica = Replica::new(small());
+    apply(&mut replica, "SETRANGE text 50000000 x");
+    let mut transaction = Transaction::default();
+    (0..20).for_each(|_| push(&mut transaction, 0, "GETEX text"));
+    let mut out = Vec::new();
+    let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
+    reply.bound(1000);
+    with_request(&transaction.words().collect::<Vec<_>>(), |request| {
+        replica.batch(|applier| applier.apply(Transaction::DATABASE, request, &mut reply));
+    });
+    assert!(!reply.is_out_of_bounds());
+    assert!(out.ends_with(b"it was not executed\r\n"));
+}
+
+#[test]
+fn a_long_string_is_not_copied_to_find_that_it_is_something_else() {
+    let mut replica = Replica::new(small());
+    apply(&mut replica, "SETRANGE text 5000000 x");
+    for line in ["INCR text", "INCRBYFLOAT text 1", "PFADD text a", "PFMERGE all text"] {
+        let taken = allocation_counter::measure(|| apply(&mut replica, line));
+        assert!(taken.bytes_total < 100_000, "{line}: {taken:?}");
+    }
 }
