@@ -17,8 +17,8 @@ use warlock_wal::{
 const FILE: &str = "snapshot-000000000000002a.snap";
 const CHUNKS: [&[u8]; 3] = [b"one chunk", &[0; 300], b"the last"];
 const SLOT: Slot = Slot::new(42);
-/// Length of a header without membership and name, in bytes (FORMAT.md).
-const HEADER_LENGTH: usize = 72;
+/// Length of a header without membership and name, and with an empty lineage (FORMAT.md).
+const HEADER_LENGTH: usize = 146 + 11;
 
 fuzz_target!(|data: &[u8]| {
     let [selector, input @ ..] = data else { return };
@@ -104,7 +104,9 @@ fn with_header(input: &[u8]) -> Vec<u8> {
     content.resize(content.len().max(HEADER_LENGTH), 0);
     content[..8].copy_from_slice(b"WLKsnaps");
     content[12..16].copy_from_slice(&1u32.to_le_bytes());
-    content[HEADER_LENGTH - 8..HEADER_LENGTH].fill(0);
+    // The three lengths, and the lineage.
+    content[134..HEADER_LENGTH].fill(0);
+    content[142] = 11;
     let checksum =
         crc32c::crc32c_append(crc32c::crc32c(&content[..8]), &content[12..HEADER_LENGTH]);
     content[8..12].copy_from_slice(&checksum.to_le_bytes());
