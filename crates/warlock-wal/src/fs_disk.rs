@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rustix::fs::{Advice, FallocateFlags, FlockOperation, OFlags};
+use rustix::fs::{Advice, AtFlags, FallocateFlags, FlockOperation, OFlags, StatxFlags};
 use rustix::io::{Errno, retry_on_intr};
 
 use crate::disk::{Disk, DiskFile, removed};
@@ -340,7 +340,16 @@ impl FsFile {
             self.file.sync_data()?;
         }
         // Somebody may have removed it, or the whole directory, while this node runs.
-        if self.file.metadata()?.nlink() == 0 { Err(removed()) } else { Ok(()) }
+        if self.names()? == 0 { Err(removed()) } else { Ok(()) }
+    }
+
+    /// How many names the file has. It asks for nothing else: once somebody has seen the times of a
+    /// file, Linux gives it new ones with the next write, which costs an entry in the journal.
+    fn names(&self) -> io::Result<u64> {
+        match rustix::fs::statx(&self.file, c"", AtFlags::EMPTY_PATH, StatxFlags::NLINK) {
+            Ok(facts) => Ok(facts.stx_nlink.into()),
+            Err(_) => Ok(self.file.metadata()?.nlink()),
+        }
     }
 }
 
