@@ -49,6 +49,12 @@ impl Liveness {
         self.served.get_or_insert((node, now_ns));
     }
 
+    /// Only `nodes` must still come along: a change of the membership whose outcome was unknown
+    /// may be decided at any time.
+    pub fn observe_members(&mut self, nodes: &[NodeId]) {
+        self.nodes.retain(|node, _| nodes.contains(node));
+    }
+
     /// At `now_ns` `node` has applied all slots below `next`, and `digest` is that of its state.
     pub fn observe_applied(&mut self, node: NodeId, next: Slot, digest: u64, now_ns: u64) {
         if let Some(known) = self.nodes.get_mut(&node) {
@@ -162,6 +168,16 @@ mod tests {
         checker.observe_applied(N2, Slot::new(6), 9, 1002);
         checker.check(1300).unwrap();
         assert_eq!(checker.check(1301).unwrap_err().nodes, [N2]);
+    }
+
+    #[test]
+    fn a_node_that_was_removed_meanwhile_may_stay_behind() {
+        let mut checker = healed();
+        checker.observe_served(N1, 1001);
+        checker.observe_applied(N2, Slot::new(6), 8, 1002);
+        checker.observe_members(&[N1]);
+        checker.observe_applied(N1, Slot::new(7), 9, 1002);
+        assert!(checker.is_done());
     }
 
     #[test]

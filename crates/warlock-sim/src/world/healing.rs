@@ -152,6 +152,7 @@ impl World {
         liveness.observe_served(nodes.first().copied().unwrap_or(NodeId::new(1)), now);
         let end = self.time + CONVERGE;
         while !liveness.is_done() {
+            liveness.observe_members(&self.voting());
             for site in &self.sites {
                 if let Some(process) = &site.process {
                     let digest = process.shared.store.digest();
