@@ -1029,12 +1029,19 @@ impl Host {
         let most = self.options.memory_max;
         let is_master = self.options.overview.master().map(|it| it.node) == Some(self.options.node);
         let Some(machine) = self.machine.as_mut().filter(|_| is_master) else { return };
+        let lacks_room = self.shared.lacks_room.load(Ordering::Relaxed);
         let known = machine.applier().memory_max().unwrap_or(u64::MAX);
-        if known == most || self.limit_told.is_some_and(|told| now.since(told) < LIMIT_PATIENCE) {
+        if (known, machine.applier().lacks_room()) == (most, lacks_room) {
+            self.limit_told = None;
+            return;
+        }
+        if self.limit_told.is_some_and(|told| now.since(told) < LIMIT_PATIENCE) {
             return;
         }
         self.limit_told = Some(now);
-        let chunk = Chunk::of(Directive::Limit(&most.to_le_bytes()));
+        let limit: Vec<u8> =
+            most.to_le_bytes().into_iter().chain(lacks_room.then_some(1)).collect();
+        let chunk = Chunk::of(Directive::Limit(&limit));
         submit(&mut self.ledger, chunk, now.after(LIMIT_PATIENCE), out);
     }
 

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use warlock_paxos::{Batch, LogTime, NodeId, Origin, Proposal, Rules, Slot, Stamp};
 use warlock_resp::{ReplyWriter, Request, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
-use warlock_store::limits::LOOKED_AHEAD;
-use warlock_store::{Applier, Class, Directive, LOST_REPLY, Process};
+use warlock_store::limits::{LOOKED_AHEAD, TRIAL_FUEL};
+use warlock_store::{Applier, Class, Directive, Event, LOST_REPLY, Process};
 
 use crate::front::limits::REPLY_ALWAYS;
 use crate::host::Effect;
@@ -95,8 +95,7 @@ pub struct Work {
     pub(crate) decided: Decided,
     /// Log time before the batch.
     pub(crate) began: LogTime,
-    /// How many commands were executed.
-    pub(crate) commands: u64,
+    pub(crate) progress: Progress,
     /// What the owner of the host has to do then.
     pub(crate) effects: Vec<Effect>,
 }
@@ -104,13 +103,38 @@ pub struct Work {
 impl Work {
     pub(crate) const fn new(machine: Box<Machine>, decided: Decided) -> Self {
         let began = machine.log_time;
-        Self { machine, decided, began, commands: 0, effects: Vec::new() }
+        Self { machine, decided, began, progress: Progress::START, effects: Vec::new() }
     }
 
-    /// Applies the batch; to be called once.
+    /// Applies what is left of the batch; to be called once.
     pub fn run(&mut self) {
-        self.commands = self.machine.apply(&self.decided, &mut self.effects);
+        self.run_with(None);
     }
+
+    /// Applies the batch up to a script that takes long, if there is one; says whether that is all.
+    pub(crate) fn try_briefly(&mut self) -> bool {
+        self.run_with(Some(TRIAL_FUEL))
+    }
+
+    pub(crate) fn run_with(&mut self, fuel: Option<u64>) -> bool {
+        self.progress.fuel = fuel;
+        self.machine.go_on(&self.decided, &mut self.progress, &mut self.effects)
+    }
+}
+
+/// How far a batch is applied.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Progress {
+    /// The proposal, and the entry in that, with which to go on; `None` before the start.
+    next: Option<(usize, usize)>,
+    /// What scripts may still cost, if they must not take long.
+    fuel: Option<u64>,
+    /// How many commands were executed.
+    pub(crate) commands: u64,
+}
+
+impl Progress {
+    const START: Self = Self { next: None, fuel: None, commands: 0 };
 }
 
 /// The state machine, and replies on their way out of it.
@@ -181,7 +205,35 @@ impl Machine {
 
     /// Applies a decided batch (P5), answers the clients of this node, and counts the commands.
     pub(crate) fn apply(&mut self, decided: &Decided, out: &mut Vec<Effect>) -> u64 {
+        let mut progress = Progress::START;
+        self.go_on(decided, &mut progress, out);
+        progress.commands
+    }
+
+    /// Says whether it has come to the end of the batch.
+    fn go_on(&mut self, decided: &Decided, progress: &mut Progress, out: &mut Vec<Effect>) -> bool {
         let Decided { slot, batch, tickets, chunks } = decided;
+        if progress.next.is_none() {
+            self.begin(*slot, batch);
+        }
+        let (first, skipped) = progress.next.unwrap_or_default();
+        let mut waiting = tickets.iter().zip(chunks).peekable();
+        for (index, proposal) in batch.proposals().into_iter().enumerate() {
+            let chunk = waiting.next_if(|((waiting, _), _)| *waiting == index).map(|(_, it)| it);
+            let skipped = if index == first { skipped } else { 0 };
+            if index >= first
+                && let Some(entry) = self.apply_commands((&proposal, chunk), skipped, progress, out)
+            {
+                progress.next = Some((index, entry));
+                return false;
+            }
+        }
+        self.applier.end_batch();
+        self.hand_over(out);
+        true
+    }
+
+    fn begin(&mut self, slot: Slot, batch: &Batch) {
         let Stamp { log_time, seed, .. } = batch.stamp();
         self.rules = self.rules_of(batch);
         // A gap filled later may carry a later stamp than the recovered slots behind it.
@@ -195,15 +247,6 @@ impl Machine {
         self.applier.limit_events(self.room.max(REPLY_ALWAYS));
         self.applier.set_date_ahead(self.log_time.date_ahead());
         self.applier.begin_batch(slot.position(), self.log_time.micros(), seed);
-        let mut waiting = tickets.iter().zip(chunks).peekable();
-        let mut commands = 0;
-        for (index, proposal) in batch.proposals().into_iter().enumerate() {
-            let chunk = waiting.next_if(|((waiting, _), _)| *waiting == index);
-            commands += self.apply_commands(&proposal, chunk.map(|(_, chunk)| chunk), out);
-        }
-        self.applier.end_batch();
-        self.hand_over(out);
-        commands
     }
 
     /// Whether a node may forget its state that asked since the last call, if this one did.
@@ -248,13 +291,15 @@ impl Machine {
         self.rules = self.rules.max(rules);
     }
 
+    /// Applies the entries of a proposal but the first so many, up to one that takes too long;
+    /// gives the place of that.
     fn apply_commands(
         &mut self,
-        proposal: &Proposal,
-        chunk: Option<&Chunk>,
+        (proposal, chunk): (&Proposal, Option<&Chunk>),
+        skipped: usize,
+        progress: &mut Progress,
         out: &mut Vec<Effect>,
-    ) -> u64 {
-        let mut count = 0;
+    ) -> Option<usize> {
         let mut spans = mem::take(&mut self.spans);
         let mut entries = Entries::new(&proposal.commands);
         let mut calls = chunk.map(|chunk| (chunk.worker, chunk.calls.iter()));
@@ -272,31 +317,37 @@ impl Machine {
             let is_asked = directive.is_none_or(Directive::is_answered);
             let calls = calls.as_mut().filter(|_| is_asked);
             let call = calls.and_then(|(worker, calls)| Some((*worker, calls.next()?)));
-            count += u64::from(is_asked);
-            match directive {
-                Some(directive) if self.follow(directive, proposal.origin) => {}
+            let is_applied = match directive {
+                _ if index < skipped => continue,
+                Some(directive) if self.follow(directive, proposal.origin) => true,
                 Some(Directive::Run(names)) => {
-                    self.execute(call, out, |applier, reply| run(applier, names, reply));
+                    self.answer(call, out, |applier, reply| run(applier, names, reply))
                 }
                 // Whether a read waits must not depend on what this node has replied.
                 None if self.replied > REPLIED_MAX
                     && head.caller.is_none()
                     && is_read(&request) =>
                 {
-                    self.execute(call, out, |_, reply| reply.error(TOO_MANY_REPLIES));
+                    self.answer(call, out, |_, reply| reply.error(TOO_MANY_REPLIES))
                 }
-                None | Some(_) => {
-                    self.execute(call, out, |applier, reply| applier.apply(head, &request, reply));
-                }
+                None | Some(_) => match &mut progress.fuel {
+                    Some(fuel) => self
+                        .execute(call, out, |it, reply| it.try_apply(head, &request, reply, fuel)),
+                    None => self.answer(call, out, |it, reply| it.apply(head, &request, reply)),
+                },
+            };
+            if !is_applied {
+                return Some(index);
             }
+            progress.commands += u64::from(is_asked);
         }
         self.spans = spans;
         while let Some((worker, call)) =
             calls.as_mut().and_then(|(worker, calls)| Some((*worker, calls.next()?)))
         {
-            self.execute(Some((worker, call)), out, |_, reply| reply.error(MALFORMED));
+            self.answer(Some((worker, call)), out, |_, reply| reply.error(MALFORMED));
         }
-        count
+        None
     }
 
     /// Does what a directive wants of the node; says whether that is all.
@@ -317,13 +368,26 @@ impl Machine {
         true
     }
 
-    /// Executes something for which a client of this node may wait.
-    fn execute(
+    /// The same as [`execute`](Self::execute) for what is always done.
+    fn answer(
         &mut self,
         call: Option<(usize, &Caller)>,
         out: &mut Vec<Effect>,
         act: impl FnOnce(&mut Applier, &mut ReplyWriter<'_>),
-    ) {
+    ) -> bool {
+        self.execute(call, out, |applier, reply| {
+            act(applier, reply);
+            true
+        })
+    }
+
+    /// Executes something for which a client of this node may wait; says whether it was done.
+    fn execute(
+        &mut self,
+        call: Option<(usize, &Caller)>,
+        out: &mut Vec<Effect>,
+        act: impl FnOnce(&mut Applier, &mut ReplyWriter<'_>) -> bool,
+    ) -> bool {
         let Some((worker, &Caller { connection, protocol })) = call else {
             self.unheard.clear();
             // Nobody waits for it here, and it may be long.
@@ -335,7 +399,9 @@ impl Machine {
         let (before, events) = (outbox.bytes.len(), self.applier.events());
         let mut reply = ReplyWriter::new(&mut outbox.bytes, protocol);
         reply.bound(self.room.saturating_sub(self.replied).max(REPLY_ALWAYS));
-        act(&mut self.applier, &mut reply);
+        if !act(&mut self.applier, &mut reply) {
+            return false;
+        }
         if reply.is_out_of_bounds() {
             reply.take_back_to(before);
             reply.error(LOST_REPLY);
@@ -345,10 +411,16 @@ impl Machine {
         if outbox.bytes.len() >= REPLIES_BYTES {
             self.hand_over(out);
         }
+        true
     }
 
     fn hand_over(&mut self, out: &mut Vec<Effect>) {
         let events = Some(self.applier.take_events()).filter(|events| !events.is_empty());
+        for event in events.iter().flatten() {
+            if let Event::Logged(line) = event {
+                tracing::warn!(slot = self.applier.slot(), "{line}");
+            }
+        }
         let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered)));
         for (worker, outbox) in self.outboxes.iter_mut().enumerate() {
             outbox.hand_over(worker, events.clone(), out);

@@ -106,6 +106,12 @@ impl<'a> Request<'a> {
         self.arg(0).unwrap_or_default()
     }
 
+    /// The request that begins behind the first `count` arguments of this one.
+    #[must_use]
+    pub fn skip(self, count: usize) -> Self {
+        Self { spans: self.spans.get(count..).unwrap_or_default(), ..self }
+    }
+
     /// All arguments, the name first.
     pub fn args(self) -> impl ExactSizeIterator<Item = &'a [u8]> + DoubleEndedIterator + Clone {
         let bytes = self.bytes;

@@ -59,6 +59,12 @@ impl Deadlines {
         self.sets.as_flattened().iter().map(due).sum()
     }
 
+    /// The hash of a key that has this deadline.
+    pub(crate) fn any_at(&self, deadline: Deadline) -> Option<u64> {
+        let sets = self.sets.iter().map(|sets| &sets[usize::from(deadline.is_date())]);
+        sets.flat_map(|set| set.range((deadline, 0)..=(deadline, u64::MAX))).next().map(|it| it.1)
+    }
+
     /// Those of keys that are not pinned, for each of the two clocks.
     pub(crate) const fn unpinned(&self) -> &[BTreeSet<(Deadline, u64)>; 2] {
         &self.sets[0]

@@ -13,7 +13,7 @@ use crate::directive::Directive;
 use crate::entry::{Entries, Head, Kind, User};
 use crate::events::Event;
 use crate::image::Image;
-use crate::limits::{CLIENTS, DATABASES, EXPIRED_PER_BATCH, TABLES};
+use crate::limits::{CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, TABLES};
 use crate::memory::Memory;
 use crate::placement::ODD;
 use crate::prefetch;
@@ -128,11 +128,13 @@ impl Applier {
             (0..TABLES).for_each(|db| self.shared.publish_account(db, &self.core));
         }
         self.shared.publish_clock(clock);
+        self.core.scripts.spent = 0;
         self.expire(EXPIRED_PER_BATCH);
         if std::mem::take(&mut self.has_new_master) {
             self.doubt_nodes();
         }
         self.time_out(EXPIRED_PER_BATCH);
+        self.expire_locks(LOCKS_EXPIRED_PER_BATCH);
         self.serve_parked();
     }
 
@@ -150,6 +152,16 @@ impl Applier {
     /// # Panics
     /// P5: outside a batch.
     pub fn apply(&mut self, head: Head, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
+        self.execute(head, request, reply);
+        self.serve_parked();
+    }
+
+    pub(crate) fn execute(
+        &mut self,
+        head: Head,
+        request: &Request<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) {
         let batch = self.batch.as_mut().expect("P5: apply inside a batch");
         batch.commands += 1;
         self.core.caller = head.caller;
@@ -161,7 +173,11 @@ impl Applier {
             Kind::Directive => self.direct(Directive::parse(request), reply),
         }
         (self.core.caller, self.core.author) = (None, None);
-        self.serve_parked();
+    }
+
+    /// The last entry was taken back: it has the same place and seed when it comes again.
+    pub(crate) fn uncount(&mut self) {
+        self.batch.as_mut().expect("P5: entries are inside a batch").commands -= 1;
     }
 
     fn command(&mut self, head: Head, db: u8, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
@@ -191,7 +207,7 @@ impl Applier {
     ) -> Option<Box<Wait>> {
         let seed = self.seed();
         let Self { shared, core, .. } = self;
-        let scope = match spec.class {
+        let mut scope = match spec.class {
             Class::Write => Scope::of_writer(shared, db, core, seed),
             Class::Read => Scope::of_log(shared, db, core, seed),
             Class::Connection(_) => {
@@ -199,7 +215,7 @@ impl Applier {
                 return None;
             }
         };
-        let mut step = Step::new(scope, *request, reply);
+        let mut step = Step::new(&mut scope, *request, reply);
         step.patience = patience;
         step.run(spec);
         step.wait
@@ -222,6 +238,12 @@ impl Applier {
             (Directive::Absent(node), _) => self.note_absent(node),
             _ => reply.error("ERR the directive was damaged on its way into the log"),
         }
+    }
+
+    /// The slot of the batch that is being applied, or was last.
+    #[must_use]
+    pub const fn slot(&self) -> u64 {
+        self.core.slot
     }
 
     /// How many events there are that nobody has taken.
@@ -261,6 +283,7 @@ impl Applier {
         let Batch { slot, seed, commands } = self.batch.expect("P5: a batch ends that began");
         self.evict(seed, commands);
         self.serve_parked();
+        self.look_at_locks();
         self.batch = None;
         self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");
         self.shared.publish_audience(self.core.clients.audience());
@@ -272,14 +295,14 @@ impl Applier {
         self.core.replaced.take()
     }
 
-    /// When the next key expires or wait ends, in microseconds since the Unix epoch; in the past
+    /// When the next key, wait, lock or session ends, in microseconds since the Unix epoch; in the past
     /// while keys wait for their removal. A batch at or after this time makes it happen.
     #[must_use]
     pub fn next_deadline_us(&self) -> Option<u64> {
-        let Core { accounts, clients, clock, is_evicting, .. } = &self.core;
+        let Core { accounts, clients, clock, is_evicting, locks, .. } = &self.core;
         let key = accounts.first_deadline(*clock).map(|(deadline, ..)| clock.due_us(deadline));
         let eviction = is_evicting.then_some(clock.log_time_us);
-        [key, clients.next_deadline_us(), eviction].into_iter().flatten().min()
+        [key, clients.next_deadline_us(), locks.first_due_us, eviction].into_iter().flatten().min()
     }
 
     /// How many keys are due when log time is `log_time_us` and the date is so many microseconds
@@ -373,6 +396,7 @@ impl Applier {
         drop(guards);
         self.load_settings();
         self.load_clients();
+        self.look_at_locks();
         Replaced { tables, accounts: old.databases.into() }
     }
 

@@ -18,12 +18,14 @@
 //! 'S' node (2) connection (8) topic (1) name   nothing
 //! ```
 
+mod grants;
 mod parked;
 mod topics;
 
 use std::collections::BTreeMap;
 
 use warlock_resp::{ReplyWriter, mutant};
+use wincode::{SchemaRead, SchemaWrite};
 
 pub(crate) use self::parked::{Patience, Wait, Wanted};
 pub(crate) use self::topics::{Topic, Topics};
@@ -68,7 +70,7 @@ pub struct Audience {
 }
 
 /// A connection of the process that the state knows of its node.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
 pub(crate) struct Client {
     node: u16,
     connection: ConnectionId,
@@ -210,7 +212,7 @@ impl Applier {
     #[must_use]
     pub fn is_crowded(&self) -> bool {
         let clients = &self.core.clients;
-        clients.parked.tries() + clients.topics.tries() > CROWD
+        clients.parked.tries() + clients.topics.tries() + self.core.locks.waiting > CROWD
             || clients.nodes.values().any(|node| node.patience_end_us.is_some())
     }
 
@@ -239,6 +241,7 @@ impl Applier {
             let node = Node { start: origin.start, patience_end_us: None };
             self.scope(CLIENTS).put_node(origin.node, Some(node));
             self.core.clients.parked.reconsider(|client, _| client.node == origin.node);
+            self.core.clients.parked.call_all(origin.node);
         }
     }
 
@@ -349,13 +352,10 @@ impl Scope<'_> {
 
     /// Writes or removes an item of the hidden database.
     fn put_record(&mut self, key: &[u8], value: Option<&[u8]>) {
-        let (db, key) = (self.db, self.key(key));
-        self.select(CLIENTS);
-        match value {
-            Some(value) => self.put_string(key, value, None),
-            None => drop(self.remove(key)),
-        }
-        self.select(db);
+        self.within(CLIENTS, |scope| match value {
+            Some(value) => scope.put_string(scope.key(key), value, None),
+            None => drop(scope.remove(scope.key(key))),
+        });
     }
 }
 

@@ -11,7 +11,9 @@ use crate::entry::{Caller, ConnectionId};
 use crate::events::Events;
 use crate::image::{Image, Past};
 use crate::item::Item;
+use crate::locks::Outlook;
 use crate::placement::{Key, Order};
+use crate::scripts::Scripts;
 use crate::settings::Settings;
 use crate::storage::Holder;
 use crate::transaction::Touched;
@@ -29,11 +31,16 @@ pub(crate) struct Core {
     pub(crate) clock: Clock,
     /// Bytes that the data may take, if the log has said that.
     pub(crate) memory_max: Option<u64>,
+    /// Nodes refuse commands that need room. Of those in scripts they cannot know.
+    pub(crate) lacks_room: bool,
     pub(crate) settings: Settings,
     /// The last batch has evicted keys, and too few.
     pub(crate) is_evicting: bool,
     /// Who waits and listens.
     pub(crate) clients: Clients,
+    /// What the locks were like after the last batch.
+    pub(crate) locks: Outlook,
+    pub(crate) scripts: Scripts,
     /// Who sent the entry being applied, if it says that.
     pub(crate) caller: Option<Caller>,
     /// The connection of this node whose command is executed, if its entry names it.

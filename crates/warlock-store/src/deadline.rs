@@ -99,6 +99,11 @@ pub(crate) struct Moment {
 }
 
 impl Moment {
+    /// What log time would be now, in milliseconds that are rounded up.
+    pub(crate) const fn now_ms(self) -> u64 {
+        self.now.log_time_us.div_ceil(MICROSECONDS)
+    }
+
     /// Whether a key with this deadline is there.
     pub(crate) fn presence(self, deadline: Option<Deadline>) -> Presence {
         match deadline {

@@ -13,6 +13,7 @@
 use std::{fmt, mem};
 
 use warlock_resp::{Protocol, Request, RequestSpans};
+use wincode::{SchemaRead, SchemaWrite};
 
 use crate::value::packed::{append_number, element, number};
 
@@ -48,7 +49,7 @@ impl User {
 }
 
 /// Names a client connection; never reused while the process of its node runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, SchemaRead, SchemaWrite)]
 pub struct ConnectionId(pub u64);
 
 /// Who waits for the reply to a command.

@@ -45,6 +45,8 @@ pub enum Event {
     Flushed,
     /// A notification has not reached those who listen to patterns: to try all would take too long.
     PatternsUntried,
+    /// A line for the log of this node; no client is told.
+    Logged(String),
     /// A client would miss messages or changes from here on.
     Dismissed {
         /// The client; without one all that listen.
@@ -63,6 +65,7 @@ impl Event {
                 Self::Woken { reply: bytes, .. }
                 | Self::Message { push: bytes, .. }
                 | Self::Changed { key: bytes, .. } => bytes.capacity(),
+                Self::Logged(line) => line.capacity(),
                 Self::Subscribed { .. }
                 | Self::Flushed
                 | Self::PatternsUntried

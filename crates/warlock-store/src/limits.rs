@@ -9,8 +9,11 @@ pub(crate) const PARTS: usize = DATABASES;
 /// The database of clients that wait or listen; no client can select it either.
 pub(crate) const CLIENTS: usize = DATABASES + 1;
 
+/// The database of native locks and sessions.
+pub(crate) const LOCKS: usize = DATABASES + 2;
+
 /// All databases, the hidden ones included.
-pub(crate) const TABLES: usize = DATABASES + 2;
+pub(crate) const TABLES: usize = DATABASES + 3;
 
 /// Groups of keys of which the state knows when one was touched last, for `WATCH`: a transaction
 /// that takes a millisecond fails for no reason once in some hundred times beside 50,000 writes a
@@ -117,6 +120,62 @@ pub(crate) const CROWD: u64 = 1000;
 
 /// So many places in queues are given up in the time that one key is looked at for a command.
 pub(crate) const SEATS_PER_TRY: u64 = 8;
+
+/// Bytes of the source of a script, or of a library of functions.
+pub const SCRIPT_LENGTH_MAX: usize = 1024 * 1024;
+
+/// Scripts that stay known though only `EVAL` has brought them; the oldest is forgotten first.
+pub const EVALUATED_KEPT: u64 = 1000;
+
+/// What one script may cost, in the simplest instructions of Lua: about a second.
+pub const SCRIPT_FUEL: u64 = 200_000_000;
+
+/// What all scripts of a batch may cost. Those behind them get [`FUEL_ALWAYS`], which is enough for
+/// a lock: so a pipeline of endless loops keeps nobody waiting for minutes.
+pub(crate) const BATCH_FUEL: u64 = SCRIPT_FUEL + SCRIPT_FUEL / 2;
+pub(crate) const FUEL_ALWAYS: u64 = 100_000;
+
+/// What the scripts of a batch may cost where it must not take long: about two milliseconds.
+pub const TRIAL_FUEL: u64 = 500_000;
+
+/// What it costs a script that a command looks at an element.
+pub(crate) const FUEL_PER_WORK: u64 = 32;
+
+/// What it costs to compile a byte.
+pub(crate) const COMPILING_FUEL: usize = 32;
+
+/// A script may hold so many bytes for each element that a step may look at: 32 to 128 MiB.
+pub(crate) const MEMORY_PER_SCRIPT_WORK: u64 = 16;
+
+/// Bytes of compiled scripts at which a replica forgets them all.
+pub(crate) const COMPILED_BYTES: usize = 32 * 1024 * 1024;
+
+/// Lines that one script may write into the log of its node.
+pub(crate) const LOGGED_LINES: usize = 16;
+
+/// Bytes of such a line, and of the reason for which a lock is forced.
+pub const LOGGED_LENGTH: usize = 1024;
+
+/// Bytes of the name of a lock, and of the channel of its owner.
+pub const LOCK_NAME_MAX: usize = 1024;
+
+/// Bytes of the owner of a lock, and of the name of a session.
+pub const OWNER_MAX: usize = 256;
+
+/// Locks that can be taken at once.
+pub const NAMES_PER_CLAIM: usize = 32;
+
+/// Holders and waiters of one lock.
+pub const CLAIMS_PER_NAME: u64 = 10_000;
+
+/// Milliseconds that a lock or a session may be given to live: ten years.
+pub const LOCK_TTL_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
+
+/// Locks, sessions and keys of sessions that one batch removes when their time is up.
+pub const LOCKS_EXPIRED_PER_BATCH: usize = 250;
+
+/// The same for a session that is closed.
+pub(crate) const DISSOLVED_AT_ONCE: usize = 100_000;
 
 /// Bytes at which a chunk of a snapshot is full. A larger entry makes a larger chunk.
 pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;

@@ -172,6 +172,36 @@ pub(crate) fn read(
     hasher: Hasher,
     clock: Clock,
 ) -> Result<(Encoding, Value<'static>), Malformed> {
+    let mut input = Input { rest: unsealed(bytes)?, room };
+    let value = input.value(hasher, clock).filter(|_| input.rest.is_empty());
+    value.ok_or_else(|| room.blame())
+}
+
+/// Writes the sources of libraries of functions.
+pub(crate) fn write_libraries<'a>(sources: impl Iterator<Item = &'a Vec<u8>>) -> Vec<u8> {
+    let mut out = Vec::new();
+    for source in sources {
+        out.push(LIBRARY);
+        write_string(source, &mut out);
+    }
+    sealed(out, LIBRARIES_VERSION)
+}
+
+/// Reads them.
+pub(crate) fn read_libraries(bytes: &[u8], room: &Room) -> Result<Vec<Vec<u8>>, Malformed> {
+    let (mut input, mut sources) = (Input { rest: unsealed(bytes)?, room }, Vec::new());
+    while let Some(kind) = input.byte() {
+        sources.push(input.string().filter(|_| kind == LIBRARY).ok_or_else(|| room.blame())?);
+    }
+    Ok(sources)
+}
+
+/// What a library begins with, and the first version that has it.
+const LIBRARY: u8 = 245;
+const LIBRARIES_VERSION: u16 = 10;
+
+/// What is before version and checksum.
+fn unsealed(bytes: &[u8]) -> Result<&[u8], Malformed> {
     let split = bytes.len().checked_sub(FOOTER).ok_or(Malformed::Envelope)?;
     let (content, footer) = bytes.split_at(split);
     let (version, checksum) = footer.split_at(2);
@@ -180,9 +210,7 @@ pub(crate) fn read(
     if version > READ_MAX || CHECKSUM.checksum(&bytes[..split + 2]) != checksum {
         return Err(Malformed::Envelope);
     }
-    let mut input = Input { rest: content, room };
-    let value = input.value(hasher, clock).filter(|_| input.rest.is_empty());
-    value.ok_or(if room.left() == 0 { Malformed::TooLarge } else { Malformed::Content })
+    Ok(content)
 }
 
 /// Bytes that may still be made of what is read. Strings are compressed, numbers packed and names
@@ -196,6 +224,11 @@ impl Room {
 
     pub(crate) const fn of(bytes: usize) -> Self {
         Self(Cell::new(bytes))
+    }
+
+    /// Why something could not be read.
+    const fn blame(&self) -> Malformed {
+        if self.left() == 0 { Malformed::TooLarge } else { Malformed::Content }
     }
 
     pub(crate) const fn left(&self) -> usize {

@@ -21,6 +21,7 @@ use crate::commands::{CommandError, TOO_MUCH};
 use crate::core::Core;
 use crate::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
 use crate::events::Notification;
+use crate::eviction::Policy;
 use crate::item::Item;
 use crate::limits::{ELEMENT_BYTES, SHORT_READ};
 use crate::placement::{Hasher, Key, ODD, Order};
@@ -39,6 +40,10 @@ pub(crate) struct Budget {
 impl Budget {
     pub(crate) const fn of(most: u64) -> Self {
         Self { spent: 0, most }
+    }
+
+    pub(crate) const fn spent(self) -> u64 {
+        self.spent
     }
 }
 
@@ -65,6 +70,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) may_take_long: bool,
     /// What subscribers are told of the changes that it makes.
     pub(crate) notification: Notification,
+    /// The keys that it makes may be locks.
+    pub(crate) pins: bool,
     /// The step has changed something, or is about to.
     has_changed: bool,
     role: Role<'a>,
@@ -128,6 +135,7 @@ impl<'a> Scope<'a> {
             budget: Budget::of(shared.work_max()),
             may_take_long: false,
             notification: Notification::NONE,
+            pins: false,
             has_changed: false,
             role,
             locks: Locks::default(),
@@ -155,6 +163,14 @@ impl<'a> Scope<'a> {
     /// Whether the data takes far more memory than it may.
     pub(crate) fn is_overfull(&self) -> bool {
         matches!(&self.role, Role::Writer(core) if core.is_overfull())
+    }
+
+    /// Whether disks are full, or the data takes as much as it may and nothing is evicted.
+    pub(crate) fn lacks_room(&self) -> bool {
+        let core = self.core();
+        core.lacks_room
+            || core.is_overfull()
+            || (core.is_full() && core.settings.eviction == Policy::None)
     }
 
     /// How many keys are there.
@@ -303,6 +319,15 @@ impl<'a> Scope<'a> {
     pub(crate) fn select(&mut self, db: usize) {
         (self.db, self.table) = (db, self.order.table(db));
         self.touched |= 1 << self.table;
+    }
+
+    /// Does something in another database, and comes back.
+    pub(crate) fn within<T>(&mut self, db: usize, act: impl FnOnce(&mut Self) -> T) -> T {
+        let own = self.db;
+        self.select(db);
+        let result = act(self);
+        self.select(own);
+        result
     }
 
     /// Goes on in the database that has this table.

@@ -57,7 +57,8 @@ impl Settings {
 }
 
 impl Applier {
-    /// Has commands that need more memory refused from now on, once the data takes so many bytes.
+    /// Has commands that need more memory refused from now on, once the data takes so many bytes;
+    /// a ninth byte says that too many disks or memories are full already.
     ///
     /// # Panics
     /// P5: outside a batch.
@@ -69,6 +70,12 @@ impl Applier {
     #[must_use]
     pub const fn memory_max(&self) -> Option<u64> {
         self.core.memory_max
+    }
+
+    /// Whether the log has said that too many disks or memories are full.
+    #[must_use]
+    pub const fn lacks_room(&self) -> bool {
+        self.core.lacks_room
     }
 
     /// Changes settings: all of them or none.
@@ -89,6 +96,7 @@ impl Applier {
         });
         drop(scope);
         self.core.memory_max = limit.first_chunk().copied().map(u64::from_le_bytes);
+        self.core.lacks_room = limit.len() > size_of::<u64>();
         self.core.settings = Settings::default().changed(&settings).unwrap_or_default();
         self.shared.limit_work(self.core.memory_max);
         *self.shared.settings.write() = self.core.settings;

@@ -81,7 +81,7 @@ impl Applier {
         let Some((_, first, bytes)) = commands.first() else { return };
         scope.begin_changes();
         scope.budget = Budget::of(TRANSACTION_WORK_MAX);
-        let mut step = Step::new(scope, first.request(bytes), reply);
+        let mut step = Step::new(&mut scope, first.request(bytes), reply);
         for (index, (db, spans, bytes)) in (1..).zip(&commands) {
             step.request = spans.request(bytes);
             step.scope.select(usize::from(*db));
@@ -135,25 +135,31 @@ fn commands(bytes: &[u8]) -> Option<Vec<(u8, RequestSpans, &[u8])>> {
     }
 }
 
-fn execute(step: &mut Step<'_, '_>) {
+fn execute(step: &mut Step<'_, '_, '_>) {
     let spec = match check(&step.request) {
         Ok(spec) => spec,
         Err(text) => return step.reply.error(&text),
     };
-    match (spec.class, step.request.arg(1)) {
-        (Class::Read | Class::Write, _) => step.run(spec),
-        (Class::Connection(ConnectionCommand::Select), Some(text)) => match parse_database(text) {
-            Ok(_) => step.reply.simple("OK"),
+    match spec.class {
+        Class::Read | Class::Write => step.run(spec),
+        Class::Connection(command) => answer_here(step, command),
+    }
+}
+
+/// Answers one of the few commands about the connection that a transaction or a script may have.
+pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionCommand) {
+    match (command, step.request.arg(1)) {
+        (ConnectionCommand::Select, Some(text)) => match parse_database(text) {
+            Ok(db) => {
+                step.scope.select(db.into());
+                step.reply.simple("OK");
+            }
             Err(text) => step.reply.error(text),
         },
-        (Class::Connection(ConnectionCommand::Unwatch), _) => step.reply.simple("OK"),
-        (Class::Connection(ConnectionCommand::Ping), None) => step.reply.simple("PONG"),
-        (Class::Connection(ConnectionCommand::Ping | ConnectionCommand::Echo), Some(message)) => {
-            step.reply.bulk(message);
-        }
-        (Class::Connection(_), _) => {
-            step.reply.error("ERR command is not allowed in a transaction");
-        }
+        (ConnectionCommand::Unwatch, _) => step.reply.simple("OK"),
+        (ConnectionCommand::Ping, None) => step.reply.simple("PONG"),
+        (ConnectionCommand::Ping | ConnectionCommand::Echo, Some(text)) => step.reply.bulk(text),
+        _ => step.reply.error("ERR command is not allowed in a transaction"),
     }
 }
 

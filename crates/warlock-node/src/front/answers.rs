@@ -99,6 +99,7 @@ impl<C: Connections> Courier<'_, C> {
                 }
             }
             Event::Flushed => self.flush(),
+            Event::Logged(_) => {}
             Event::PatternsUntried => {
                 for id in self.bound() {
                     self.with(id, |it, turn| it.flow.on_patterns_untried(turn));

@@ -719,6 +719,7 @@ impl Flow {
         let head = self.head(EntryKind::Command(self.session.database), spec.bond(&request), turn);
         let weight = self.weight(spec, request, turn);
         self.is_long = weight > 0;
+        turn.unhurried += usize::from(spec.is_unhurried);
         let length = turn.submit(self.caller(), head, request.args(), weight);
         self.note_submitted(spec, length, spec.is_heavy(&request), turn);
     }

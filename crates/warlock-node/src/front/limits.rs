@@ -153,6 +153,9 @@ pub const CHUNK_HELD_LENGTH: usize = 16 * 1024;
 /// local network with a fast disk, and short beside a slow disk or an election.
 pub const CHUNK_HELD_MAX: Span = Span::from_millis(2);
 
+/// The same for a chunk that has nothing but renewals of sessions.
+pub(super) const UNHURRIED_HELD_MAX: Span = Span::from_millis(10);
+
 /// Commands that take long run for so long in one turn; then it is the turn of other connections,
 /// each of which runs one at least.
 pub const TURN_MAX: Span = Span::from_millis(5);

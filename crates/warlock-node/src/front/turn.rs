@@ -22,7 +22,7 @@ use super::Front;
 use super::limits::{
     BUFFER_RETAINED, CHUNK_COMMANDS, CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH,
     CHUNK_RESERVED, HEAVY_REPLY, PIPELINE_BYTES, PIPELINE_BYTES_MIN, REPLY_ALWAYS, ROOM_PAUSE,
-    TICKETS_IN_FLIGHT, TURN_MAX,
+    TICKETS_IN_FLIGHT, TURN_MAX, UNHURRIED_HELD_MAX,
 };
 use super::orders::Pause;
 use super::tally::Tally;
@@ -64,6 +64,8 @@ pub struct Turn {
     asks: Vec<Ask>,
     entries: Vec<u8>,
     calls: Vec<Caller>,
+    /// How many of them nobody is in a hurry for.
+    pub(super) unhurried: usize,
     /// Connections whose reads wait for a ticket that has not been asked for.
     unasked: Vec<ConnectionId>,
     tickets: Vec<Ticket>,
@@ -141,6 +143,7 @@ impl Turn {
             asks: Vec::new(),
             entries: Vec::new(),
             calls: Vec::new(),
+            unhurried: 0,
             unasked: Vec::new(),
             tickets: Vec::new(),
             next_ticket: 1,
@@ -286,7 +289,11 @@ impl Turn {
         if spec.rules_of(request) > self.rules {
             return Some(self.not_yet(spec, spec.rules_of(request)));
         }
-        if !self.lacks_room || !spec.has_flag("denyoom") || spec.renews(request) {
+        if !self.lacks_room {
+            return None;
+        }
+        let (spec, request) = spec.guarded(request).unwrap_or((spec, *request));
+        if !spec.has_flag("denyoom") || spec.renews(&request) {
             return None;
         }
         let status = Arc::clone(&self.shared.status.lock());
@@ -434,11 +441,15 @@ impl Turn {
     /// second group of clients that never meets the first, and each would pay for slots of its
     /// own. What waits is bounded in bytes and in time, so that pipelines still overlap, and slow
     /// disks too.
+    ///
+    /// Renewals of sessions wait longer, and for no answer: thousands a second that come one by one
+    /// would keep the log turning without a pause.
     #[must_use]
     pub fn held_until(&self) -> Option<Instant> {
-        let until = self.sent.after(CHUNK_HELD_MAX);
+        let is_unhurried = self.unhurried >= self.calls.len();
+        let until = self.sent.after(if is_unhurried { UNHURRIED_HELD_MAX } else { CHUNK_HELD_MAX });
         let holds = !self.calls.is_empty()
-            && self.unanswered > 0
+            && (self.unanswered > 0 || is_unhurried)
             && self.entries.len() < CHUNK_HELD_LENGTH
             && self.calls.len() < CHUNK_COMMANDS / 2
             && self.now < until;
@@ -580,7 +591,7 @@ impl Turn {
             cancelled: Vec::new(),
         };
         self.unanswered += chunk.calls.len();
-        self.sent = self.now;
+        (self.sent, self.unhurried) = (self.now, 0);
         self.probe.get_or_insert((self.now, self.unanswered));
         self.ask(Ask::Write(chunk));
     }

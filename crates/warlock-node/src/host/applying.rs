@@ -56,14 +56,16 @@ impl Host {
         let decided = Decided { slot, batch, tickets, chunks };
         let mut work = Work::new(machine, decided);
         // Before everything on disk is applied there is nothing that it could hold up.
-        if is_long && self.recovered.is_some() {
-            self.at_work = Some(now);
-            drop(short);
-            out.push(Effect::Apply(Box::new(work)));
-        } else {
-            work.run();
-            drop(short);
+        let is_applied = match self.recovered {
+            Some(_) => !is_long && work.try_briefly(),
+            None => work.run_with(None),
+        };
+        drop(short);
+        if is_applied {
             self.handle_applied(now, work, out);
+        } else {
+            self.at_work = Some(now);
+            out.push(Effect::Apply(Box::new(work)));
         }
     }
 
@@ -77,7 +79,7 @@ impl Host {
 
     /// Takes note of a batch that is applied, and the state machine back.
     pub fn handle_applied(&mut self, now: Instant, work: Work, out: &mut Vec<Effect>) {
-        let Work { mut machine, decided, began, commands, effects } = work;
+        let Work { mut machine, decided, began, progress, effects } = work;
         out.extend(effects);
         if let Some(since) = self.at_work.take() {
             self.snapshots.worked = self.snapshots.worked.plus(now.since(since));
@@ -88,7 +90,7 @@ impl Host {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         }
         self.shared.rules.store(machine.rules().number(), Ordering::Relaxed);
-        self.shared.counters.commands_applied.fetch_add(commands, Ordering::Relaxed);
+        self.shared.counters.commands_applied.fetch_add(progress.commands, Ordering::Relaxed);
         self.applied = decided.slot.next();
         count(&self.shared.counters.slots_decided);
         let span = |time: LogTime| time.micros() / DIGEST_INTERVAL;

@@ -52,6 +52,8 @@ pub(crate) enum Wanted {
     Entry,
     /// An entry for a group of consumers, or the end of that group.
     Delivery,
+    /// Nothing: the claim with this number has to be granted, before its session ends.
+    Grant { number: u64, session: Option<u64> },
 }
 
 /// Whether a command may wait.
@@ -125,6 +127,8 @@ pub(crate) struct Parked {
     deadlines: BTreeSet<(u64, Client)>,
     /// Databases and keys whose queues have to be looked at; none between two steps.
     ready: VecDeque<(usize, Vec<u8>)>,
+    /// The same for clients whose claims have to be looked at.
+    pub(crate) called: VecDeque<Client>,
     retried: u64,
 }
 
@@ -165,6 +169,21 @@ impl Parked {
         self.ready.extend(keys.into_iter().map(|(db, key)| (db, key.clone())));
     }
 
+    /// Has the claims of the clients of a node looked at again.
+    pub(super) fn call_all(&mut self, node: u16) {
+        self.called.extend(self.waiters.range(Client::all_of(node)).map(|(client, _)| *client));
+    }
+
+    /// The step was taken back, and has brought nothing for anybody.
+    pub(crate) fn forget_changes(&mut self) {
+        self.ready.clear();
+        self.called.clear();
+    }
+
+    pub(super) fn wanted(&self, client: Client) -> Option<Wanted> {
+        self.waiters.get(&client).map(|waiter| waiter.wanted)
+    }
+
     /// Whether somebody waits at a key.
     pub(crate) fn has_queue(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
         self.behind(Seat::front(db, key.hash, wanted)).is_some()
@@ -189,7 +208,7 @@ impl Parked {
     /// What one change may cost beyond what it brings, in keys that are looked at: some in vain,
     /// and who is served leaves the queues of all its keys.
     pub(super) fn tries(&self) -> u64 {
-        self.retried + (self.queues.len() - self.waiters.len()) as u64 / SEATS_PER_TRY
+        self.retried + self.queues.len().saturating_sub(self.waiters.len()) as u64 / SEATS_PER_TRY
     }
 
     pub(super) fn first_deadline(&self) -> Option<(u64, Client)> {
@@ -233,9 +252,7 @@ impl Applier {
         let seen = seen.into_iter().map(|id| [id.ms, id.sequence]).collect();
         let waiter = Waiter { place, deadline_us, db, wanted, keys, group, seen, entry };
         let mut scope = self.scope(CLIENTS);
-        let client = scope.enter(head.caller.expect("only who is named may wait"));
-        // Its node may have given up on an earlier command.
-        scope.leave_queues(client);
+        let client = scope.make_ready(head.caller.expect("only who is named may wait"));
         let record = wincode::serialize(&waiter).expect("limits keep a waiter small");
         scope.put_record(&client.key(PARKED), Some(&record));
         let hasher = scope.hasher;
@@ -245,6 +262,9 @@ impl Applier {
     /// Serves those for whom the last step has brought something.
     #[inline]
     pub(crate) fn serve_parked(&mut self) {
+        while let Some(client) = self.core.clients.parked.called.pop_front() {
+            self.serve_called(client);
+        }
         while let Some((db, key)) = self.core.clients.parked.ready.pop_front() {
             let key = self.shared.hasher().key(&key);
             for wanted in [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery] {
@@ -275,7 +295,7 @@ impl Applier {
             match wanted {
                 Wanted::Element | Wanted::Member if is_in_doubt => return,
                 Wanted::Delivery => drop(groups_served.insert(waiter.group.clone())),
-                Wanted::Element | Wanted::Member | Wanted::Entry => {}
+                Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Grant { .. } => {}
             }
         }
     }
@@ -301,7 +321,7 @@ impl Applier {
             Wanted::Element => kind == Some(Kind::List),
             Wanted::Member => kind == Some(Kind::SortedSet),
             Wanted::Entry => kind == Some(Kind::Stream),
-            Wanted::Delivery => true,
+            Wanted::Delivery | Wanted::Grant { .. } => true,
         }
     }
 
@@ -359,21 +379,33 @@ impl Applier {
 impl Scope<'_> {
     /// Answers a parked client with an error, or as if its time were up. Says whether it waited.
     pub(super) fn end_wait(&mut self, client: Client, error: Option<&str>) -> bool {
+        self.wake(client, |reply, wanted| match (error, wanted) {
+            (Some(text), _) => reply.error(text),
+            (None, Wanted::Grant { .. }) => reply.null(),
+            (None, _) => reply.null_array(),
+        })
+    }
+
+    /// Answers a parked client, who has waited for this. Says whether it did.
+    pub(super) fn wake(
+        &mut self,
+        client: Client,
+        answer: impl FnOnce(&mut ReplyWriter<'_>, Wanted),
+    ) -> bool {
         let Some(waiter) = self.leave_queues(client) else { return false };
         let mut spans = RequestSpans::default();
         let head = Entries::new(&waiter.entry).next(&mut spans).and_then(Result::ok);
         let protocol = head.and_then(|(head, _)| head.caller).map(|caller| caller.protocol);
         let mut bytes = Vec::new();
-        let mut reply = ReplyWriter::new(&mut bytes, protocol.unwrap_or(Protocol::Resp2));
-        match error {
-            Some(text) => reply.error(text),
-            None => reply.null_array(),
-        }
+        answer(
+            &mut ReplyWriter::new(&mut bytes, protocol.unwrap_or(Protocol::Resp2)),
+            waiter.wanted,
+        );
         self.tell(client, Event::Woken { connection: client.connection, reply: bytes });
         true
     }
 
-    fn leave_queues(&mut self, client: Client) -> Option<Arc<Waiter>> {
+    pub(super) fn leave_queues(&mut self, client: Client) -> Option<Arc<Waiter>> {
         let hasher = self.hasher;
         let clients = &mut self.core_mut().clients;
         let waiter = clients.parked.remove(client, hasher)?;
@@ -384,6 +416,9 @@ impl Scope<'_> {
             }
         }
         self.put_record(&client.key(PARKED), None);
+        if let Wanted::Grant { number, .. } = waiter.wanted {
+            self.withdraw(client, number);
+        }
         Some(waiter)
     }
 }

@@ -120,7 +120,7 @@ impl Topics {
 
     /// Whether any client of this process listens.
     #[inline]
-    pub(super) const fn has_own(&self) -> bool {
+    pub(crate) const fn has_own(&self) -> bool {
         self.own > 0
     }
 
@@ -209,8 +209,8 @@ const AROUND_WORD: usize = 16;
 impl Core {
     /// Publishes a keyspace notification to the subscribers of this process, if it is wanted.
     pub(crate) fn notify(&mut self, db: usize, key: &[u8], notification: Notification) {
-        let (notified, topics) = (self.settings.notified, &self.clients.topics);
-        if !notified.has(notification.class) || !topics.has_own() {
+        let notified = self.settings.notified;
+        if !notified.has(notification.class) || !self.clients.topics.has_own() {
             return;
         }
         let name = notification.name.as_bytes();
@@ -218,12 +218,18 @@ impl Core {
             [(Classes::KEYSPACE, "space", key, name), (Classes::KEYEVENT, "event", name, key)];
         for (_, way, about, message) in ways.into_iter().filter(|(it, ..)| notified.has(*it)) {
             let channel = [format!("__key{way}@{db}__:").as_bytes(), about].concat();
-            // A change cannot be refused for whoever listens.
-            let tries = topics.cost(about.len()) <= TRANSACTION_WORK_MAX;
-            topics.publish(Topic::Channel, tries, [&channel, message], &mut self.events);
-            if !tries {
-                self.events.push(Event::PatternsUntried);
-            }
+            self.announce(&channel, message);
+        }
+    }
+
+    /// Publishes what a step has done to the subscribers of this process. The step cannot be
+    /// refused for whoever listens.
+    pub(crate) fn announce(&mut self, channel: &[u8], message: &[u8]) {
+        let topics = &self.clients.topics;
+        let tries = topics.cost(channel.len()) <= TRANSACTION_WORK_MAX;
+        topics.publish(Topic::Channel, tries, [channel, message], &mut self.events);
+        if !tries {
+            self.events.push(Event::PatternsUntried);
         }
     }
 }

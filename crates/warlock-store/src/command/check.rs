@@ -33,12 +33,6 @@ pub(crate) fn wrong_arity(spec: &CommandSpec) -> String {
     format!("ERR wrong number of arguments for '{}' command", spec.name)
 }
 
-/// Commands of Redis that are missing, and what to do instead.
-const SCRIPTING: [&str; 8] =
-    ["eval", "eval_ro", "evalsha", "evalsha_ro", "script", "fcall", "fcall_ro", "function"];
-const NO_SCRIPTS: &str =
-    "(scripts are not supported yet: DELIFEQ key token releases a lock, SET ... IFEQ extends it)";
-
 fn unknown_command(request: &Request<'_>) -> String {
     let mut text = b"ERR unknown command '".to_vec();
     text.extend_from_slice(printed(request.name(), SHOWN_LENGTH));
@@ -52,10 +46,6 @@ fn unknown_command(request: &Request<'_>) -> String {
         text.push(b'\'');
         text.extend_from_slice(printed(arg, SHOWN_LENGTH - shown));
         text.extend_from_slice(b"' ");
-    }
-    let is_it = |name: &&str| request.name().eq_ignore_ascii_case(name.as_bytes());
-    if SCRIPTING.iter().any(is_it) {
-        text.extend_from_slice(NO_SCRIPTS.as_bytes());
     }
     one_line(&text)
 }

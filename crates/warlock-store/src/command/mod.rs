@@ -100,6 +100,10 @@ pub struct CommandSpec {
     returns_value: Option<&'static str>,
     /// It makes its client a part of the state, or does with this option.
     bond: Option<(Bond, &'static str)>,
+    /// Another command follows its first words.
+    is_guard: bool,
+    /// It may wait a moment for others to share its slot.
+    pub is_unhurried: bool,
     /// What subscribers are told of the keys that it changes.
     pub(crate) notification: Notification,
     /// What executes it, if that is a replica.
@@ -130,6 +134,9 @@ pub struct CommandSpec {
 }
 
 impl CommandSpec {
+    /// Words before the command that `LOCK.GUARD` executes.
+    pub(crate) const GUARD_LENGTH: usize = 3;
+
     /// It has this key.
     pub(crate) const fn key(self, flags: &'static str) -> Self {
         self.key_at(1, flags)
@@ -217,9 +224,32 @@ impl CommandSpec {
     /// Whether `request` may look at, or change, much more than its words name.
     #[must_use]
     pub fn is_heavy(&self, request: &Request<'_>) -> bool {
+        if let Some((spec, request)) = self.guarded(request) {
+            return !spec.is_guard && spec.is_heavy(&request);
+        }
         let is_long =
             |(place, bytes)| request.arg(place).is_some_and(|word: &[u8]| word.len() >= bytes);
         request.len() >= self.heavy_from || self.heavy_word.is_some_and(is_long)
+    }
+
+    /// It executes another command, and costs what that does.
+    pub(crate) const fn guards(mut self) -> Self {
+        self.is_guard = true;
+        self
+    }
+
+    /// The command that `request` is about to execute, if that is another one.
+    #[must_use]
+    #[inline]
+    pub fn guarded<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
+        let inner = self.is_guard.then(|| request.skip(Self::GUARD_LENGTH))?;
+        Some((lookup(inner.name())?, inner))
+    }
+
+    /// Nobody minds if it takes some milliseconds longer.
+    pub(crate) const fn unhurried(mut self) -> Self {
+        self.is_unhurried = true;
+        self
     }
 
     /// It changes a key and replies what that was, if an argument is this option; whatever the
@@ -290,7 +320,10 @@ impl CommandSpec {
     /// Whether it may bring a value of any size to a key at no cost.
     #[must_use]
     pub fn moves_value(&self) -> bool {
-        matches!(self.name, "copy" | "exec" | "move" | "rename" | "renamenx" | "swapdb")
+        matches!(
+            self.name,
+            "copy" | "exec" | "lock.guard" | "move" | "rename" | "renamenx" | "swapdb"
+        )
     }
 
     /// Whether `request` changes a key and replies what that was.
@@ -420,6 +453,8 @@ const fn command(
         heavy_word: None,
         returns_value: None,
         bond: None,
+        is_guard: false,
+        is_unhurried: false,
         notification: Notification::of_group(group, name),
         flags,
         categories: "",
@@ -446,16 +481,20 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::databases::COMMANDS,
     commands::dump::COMMANDS,
     commands::expiry::COMMANDS,
+    commands::functions::COMMANDS,
     commands::geo::COMMANDS,
     commands::hash_expiry::COMMANDS,
     commands::hashes::COMMANDS,
     commands::hyperloglog::COMMANDS,
     commands::keys::COMMANDS,
     commands::lists::COMMANDS,
+    commands::locks::COMMANDS,
     commands::memory::COMMANDS,
     commands::numbers::COMMANDS,
     commands::pubsub::COMMANDS,
     commands::scan::COMMANDS,
+    commands::scripting::COMMANDS,
+    commands::sessions::COMMANDS,
     commands::set::COMMANDS,
     commands::set_algebra::COMMANDS,
     commands::sets::COMMANDS,

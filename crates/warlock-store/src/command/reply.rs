@@ -176,7 +176,7 @@ impl CommandSpec {
     /// Words about how it behaves, in the order of Redis.
     fn all_flags(&self) -> impl Iterator<Item = &'static str> {
         let own = match self.class {
-            _ if !self.subcommands.is_empty() || self.group == "pubsub" => "",
+            _ if !self.subcommands.is_empty() || matches!(self.group, "pubsub" | "scripting") => "",
             Class::Read if self.group == "server" && !self.flags.is_empty() => "",
             Class::Read => "readonly",
             Class::Write => "write",

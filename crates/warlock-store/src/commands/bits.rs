@@ -78,14 +78,14 @@ fn byte(string: Option<&Text<'_>>, index: usize) -> u8 {
     byte.unwrap_or(0)
 }
 
-fn getbit(step: &mut Step<'_, '_>) -> Outcome {
+fn getbit(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, offset) = (step.key(1), parse_offset(step.arg(2))?);
     let byte = byte(step.scope.string(key)?.as_ref(), offset / BYTE);
     step.reply.integer(i64::from(byte >> (BYTE - 1 - offset % BYTE) & 1));
     Ok(())
 }
 
-fn setbit(step: &mut Step<'_, '_>) -> Outcome {
+fn setbit(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, offset) = (step.key(1), parse_offset(step.arg(2))?);
     let is_set = match step.arg(3) {
         b"0" => false,
@@ -109,7 +109,7 @@ fn setbit(step: &mut Step<'_, '_>) -> Outcome {
 }
 
 /// Takes into account that a string is about to have so many bytes at least.
-pub(super) fn grow(step: &mut Step<'_, '_>, key: Key<'_>, length: usize) -> Outcome {
+pub(super) fn grow(step: &mut Step<'_, '_, '_>, key: Key<'_>, length: usize) -> Outcome {
     let present = step.scope.string(key)?.map_or(0, |string| string.len());
     step.scope.work((length.saturating_sub(present) / MADE_BYTES) as u64)
 }
@@ -140,7 +140,7 @@ fn bits(
     }
 }
 
-fn bitcount(step: &mut Step<'_, '_>) -> Outcome {
+fn bitcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, mut args) = (step.key(1), step.args(2));
     let Some(string) = step.scope.copy::<Text<'_>>(key)? else { return step.count(0) };
     step.scope.release()?;
@@ -172,7 +172,7 @@ fn count_bits(string: &Text<'_>, bits: &Range<usize>) -> usize {
     whole + in_front(bits.end) - in_front(bits.start)
 }
 
-fn bitpos(step: &mut Step<'_, '_>) -> Outcome {
+fn bitpos(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, mut args) = (step.key(1), step.args(2));
     let wanted = match args.next_integer()? {
         0 => false,
@@ -220,7 +220,7 @@ fn find_bit(string: &Text<'_>, bits: &Range<usize>, wanted: bool) -> Option<usiz
     Some(position).filter(|position| bits.contains(position))
 }
 
-fn bitop(step: &mut Step<'_, '_>) -> Outcome {
+fn bitop(step: &mut Step<'_, '_, '_>) -> Outcome {
     fn each(sum: &mut [u8], part: &[u8], operation: impl Fn(u8, u8) -> u8) {
         sum.iter_mut().zip(part).for_each(|(sum, byte)| *sum = operation(*sum, *byte));
     }
@@ -333,7 +333,7 @@ struct FieldStep {
     overflow: Overflow,
 }
 
-fn bitfield(step: &mut Step<'_, '_>) -> Outcome {
+fn bitfield(step: &mut Step<'_, '_, '_>) -> Outcome {
     let steps = parse_steps(step.args(2), false)?;
     step.scope.work(steps.len() as u64)?;
     if steps.iter().all(|it| matches!(it.change, Change::Get)) {
@@ -362,12 +362,12 @@ fn bitfield(step: &mut Step<'_, '_>) -> Outcome {
     reply_fields(step, &replies)
 }
 
-fn bitfield_ro(step: &mut Step<'_, '_>) -> Outcome {
+fn bitfield_ro(step: &mut Step<'_, '_, '_>) -> Outcome {
     let steps = parse_steps(step.args(2), true)?;
     show_fields(step, &steps)
 }
 
-fn show_fields(step: &mut Step<'_, '_>, steps: &[FieldStep]) -> Outcome {
+fn show_fields(step: &mut Step<'_, '_, '_>, steps: &[FieldStep]) -> Outcome {
     let key = step.key(1);
     let string = step.scope.string(key)?;
     let values = steps.iter().map(|field| Some(number(string.as_ref(), field)));
@@ -375,7 +375,7 @@ fn show_fields(step: &mut Step<'_, '_>, steps: &[FieldStep]) -> Outcome {
     reply_fields(step, &values)
 }
 
-fn reply_fields(step: &mut Step<'_, '_>, values: &[Option<i128>]) -> Outcome {
+fn reply_fields(step: &mut Step<'_, '_, '_>, values: &[Option<i128>]) -> Outcome {
     step.reply.array(values.len());
     for value in values {
         match value.and_then(|value| i64::try_from(value).ok()) {

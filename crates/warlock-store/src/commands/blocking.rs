@@ -8,7 +8,7 @@ use crate::number::parse_double;
 use crate::placement::Key;
 use crate::value::Kind;
 
-impl<'s> Step<'s, '_> {
+impl<'s> Step<'s, '_, '_> {
     /// The first of these keys that has what is wanted, and may give it to this client.
     pub(super) fn first_filled(
         &mut self,

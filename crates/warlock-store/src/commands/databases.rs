@@ -33,22 +33,22 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 /// The keys that are there.
-fn dbsize(step: &mut Step<'_, '_>) -> Outcome {
+fn dbsize(step: &mut Step<'_, '_, '_>) -> Outcome {
     let keys = step.scope.keys()?;
     step.reply.integer(i64::try_from(keys).unwrap_or(i64::MAX));
     Ok(())
 }
 
-fn flushall(step: &mut Step<'_, '_>) -> Outcome {
+fn flushall(step: &mut Step<'_, '_, '_>) -> Outcome {
     flush(step, 0, DATABASES - 1)
 }
 
-fn flushdb(step: &mut Step<'_, '_>) -> Outcome {
+fn flushdb(step: &mut Step<'_, '_, '_>) -> Outcome {
     flush(step, step.scope.db, step.scope.db)
 }
 
 /// `ASYNC` and `SYNC` are accepted; both are atomic, and freeing the memory keeps nobody waiting.
-fn flush(step: &mut Step<'_, '_>, first: usize, last: usize) -> Outcome {
+fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
     let mut args = step.args(1);
     if !args.is_empty() && !args.takes("ASYNC") && !args.takes("SYNC") {
         return Err(SYNTAX);
@@ -65,7 +65,7 @@ pub(super) fn parse(text: &[u8]) -> Result<usize, CommandError> {
     number.filter(is_one).ok_or(CommandError::refused("ERR DB index is out of range"))
 }
 
-fn swapdb(step: &mut Step<'_, '_>) -> Outcome {
+fn swapdb(step: &mut Step<'_, '_, '_>) -> Outcome {
     let number = |text, which| parse_integer(text).map_err(|_| CommandError::refused(which));
     number(step.arg(1), "ERR invalid first DB index")?;
     number(step.arg(2), "ERR invalid second DB index")?;
@@ -80,7 +80,7 @@ fn swapdb(step: &mut Step<'_, '_>) -> Outcome {
 ///
 /// Nodes guess what the log clock shows between two batches, each a little differently. A client
 /// that asked one and then another would see time run back, so a guess is settled by the log.
-fn time(step: &mut Step<'_, '_>) -> Outcome {
+fn time(step: &mut Step<'_, '_, '_>) -> Outcome {
     let date_us = step.scope.decided_clock().ok_or(CommandError::Undecided)?.date_us();
     step.reply.array(2);
     for part in [date_us / MICROSECONDS, date_us % MICROSECONDS] {

@@ -24,7 +24,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 /// So many bytes are written, with their checksum, in the time that it takes to look an element up.
 const WRITTEN_BYTES: usize = 64;
 
-fn dump(step: &mut Step<'_, '_>) -> Outcome {
+fn dump(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, hasher) = (step.key(1), step.scope.hasher);
     let item = step.scope.get(key)?.cloned();
     step.scope.release()?;
@@ -37,7 +37,7 @@ fn dump(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn restore(step: &mut Step<'_, '_>) -> Outcome {
+fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(4);
     let (mut replaces, mut is_date) = (false, false);
     while !args.is_empty() {
@@ -78,20 +78,24 @@ fn restore(step: &mut Step<'_, '_>) -> Outcome {
 }
 
 /// The value that `RESTORE` was given.
-fn unpack(step: &mut Step<'_, '_>) -> Result<(Encoding, Value<'static>), CommandError> {
+fn unpack(step: &mut Step<'_, '_, '_>) -> Result<(Encoding, Value<'static>), CommandError> {
     let (bytes, scope) = (step.arg(3), &mut step.scope);
     let elements = usize::try_from(scope.shared.work_max()).unwrap_or(usize::MAX);
     let most = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE)) * Room::ELEMENT;
     let room = Room::of(most);
     let value = rdb::read(bytes, &room, scope.hasher, scope.moment.log);
     scope.work(((most - room.left()) / Room::ELEMENT) as u64)?;
-    value.map_err(|error| match error {
+    value.map_err(malformed)
+}
+
+pub(super) fn malformed(error: Malformed) -> CommandError {
+    match error {
         Malformed::Envelope => {
             CommandError::refused("ERR DUMP payload version or checksum are wrong")
         }
         Malformed::Content => CommandError::refused("ERR Bad data format"),
         Malformed::TooLarge => TOO_MUCH,
-    })
+    }
 }
 
 /// No byte stands for more elements, however well they are compressed: so a short request is light.

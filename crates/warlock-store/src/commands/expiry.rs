@@ -4,6 +4,7 @@ use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
 use crate::command::{CommandSpec, read, write};
 use crate::deadline::{Clock, Deadline};
+use crate::locks::Session;
 use crate::scope::Scope;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -98,25 +99,25 @@ impl<'a> Expiry<'a> {
     }
 }
 
-fn expire(step: &mut Step<'_, '_>) -> Outcome {
+fn expire(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_at(step, Unit::Seconds, false)
 }
 
-fn pexpire(step: &mut Step<'_, '_>) -> Outcome {
+fn pexpire(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_at(step, Unit::Milliseconds, false)
 }
 
-fn expireat(step: &mut Step<'_, '_>) -> Outcome {
+fn expireat(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_at(step, Unit::Seconds, true)
 }
 
-fn pexpireat(step: &mut Step<'_, '_>) -> Outcome {
+fn pexpireat(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_at(step, Unit::Milliseconds, true)
 }
 
-fn expire_at(step: &mut Step<'_, '_>, unit: Unit, is_date: bool) -> Outcome {
+fn expire_at(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
     let options = Options::parse(step.args(3))?;
-    let ms = Expiry { unit, is_date, amount: step.arg(2) }.ms(&step.scope)?;
+    let ms = Expiry { unit, is_date, amount: step.arg(2) }.ms(step.scope)?;
     let key = step.key(1);
     let clock = step.scope.moment.log;
     // A deadline before 1970 is as past as any other, and so is now.
@@ -135,7 +136,7 @@ fn expire_at(step: &mut Step<'_, '_>, unit: Unit, is_date: bool) -> Outcome {
     step.count(usize::from(is_allowed))
 }
 
-fn persist(step: &mut Step<'_, '_>) -> Outcome {
+fn persist(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let is_volatile = step.scope.deadline(key)?.is_some();
     if is_volatile {
@@ -144,26 +145,31 @@ fn persist(step: &mut Step<'_, '_>) -> Outcome {
     step.count(usize::from(is_volatile))
 }
 
-fn ttl(step: &mut Step<'_, '_>) -> Outcome {
+fn ttl(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| seconds(clock.remaining_ms(deadline)))
 }
 
-fn pttl(step: &mut Step<'_, '_>) -> Outcome {
+fn pttl(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, Clock::remaining_ms)
 }
 
-fn expiretime(step: &mut Step<'_, '_>) -> Outcome {
+fn expiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| seconds(clock.date_ms(deadline)))
 }
 
-fn pexpiretime(step: &mut Step<'_, '_>) -> Outcome {
+fn pexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, Clock::date_ms)
 }
 
 /// Shows something about the deadline of a key.
-fn show(step: &mut Step<'_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64) -> Outcome {
+fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64) -> Outcome {
     let (key, now) = (step.key(1), step.scope.moment.now);
-    let deadline = step.scope.get(key)?.map(|item| item.deadline());
+    let mut deadline = step.scope.get(key)?.map(|item| item.deadline());
+    if let Some(id) = deadline.flatten().and_then(Session::marked)
+        && let Some(session) = step.scope.locks(|locks| locks.session_record(id))?
+    {
+        deadline = Some(Some(Deadline::new(session.deadline_ms, false)));
+    }
     step.reply.integer(match deadline {
         None => NO_KEY,
         Some(None) => NO_DEADLINE,

@@ -208,7 +208,7 @@ fn parse_unit(args: &mut Args<'_>) -> Result<f64, CommandError> {
     }
 }
 
-fn geoadd(step: &mut Step<'_, '_>) -> Outcome {
+fn geoadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut args, mut rules) = (step.args(2), Rules::default());
     loop {
         match () {
@@ -229,13 +229,13 @@ fn geoadd(step: &mut Step<'_, '_>) -> Outcome {
 }
 
 /// The place of each member that the request names.
-fn places(step: &mut Step<'_, '_>) -> Result<Vec<Option<Place>>, CommandError> {
+fn places(step: &mut Step<'_, '_, '_>) -> Result<Vec<Option<Place>>, CommandError> {
     let (key, members) = (step.key(1), step.args(2).rest());
     let set = step.scope.view::<SortedSet<'_>>(key)?;
     Ok(members.map(|member| set.as_ref()?.score(member).map(Place::of)).collect())
 }
 
-fn geopos(step: &mut Step<'_, '_>) -> Outcome {
+fn geopos(step: &mut Step<'_, '_, '_>) -> Outcome {
     let places = places(step)?;
     step.reply.array(places.len());
     for place in places {
@@ -247,14 +247,14 @@ fn geopos(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn reply_place(step: &mut Step<'_, '_>, place: Place) {
+fn reply_place(step: &mut Step<'_, '_, '_>, place: Place) {
     step.reply.array(2);
     for degrees in [place.longitude, place.latitude] {
         step.reply.long_double(&LongDouble::from(degrees).to_decimal());
     }
 }
 
-fn geodist(step: &mut Step<'_, '_>) -> Outcome {
+fn geodist(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(4);
     let unit = if args.is_empty() { 1.0 } else { parse_unit(&mut args)? };
     args.end()?;
@@ -268,12 +268,12 @@ fn geodist(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn reply_distance(step: &mut Step<'_, '_>, distance: f64) {
+fn reply_distance(step: &mut Step<'_, '_, '_>, distance: f64) {
     step.reply.bulk(format!("{distance:.4}").as_bytes());
 }
 
 /// The usual geohashes: five bits a letter, from latitudes of 90 degrees.
-fn geohash(step: &mut Step<'_, '_>) -> Outcome {
+fn geohash(step: &mut Step<'_, '_, '_>) -> Outcome {
     const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
     let places = places(step)?;
     step.reply.array(places.len());
@@ -474,13 +474,13 @@ impl<'a> Search<'a> {
 /// To tell whether a place is within costs as much as to look at so many members.
 const MEASURED: u64 = 2;
 
-fn geosearch(step: &mut Step<'_, '_>) -> Outcome {
+fn geosearch(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<SortedSet<'_>>(step.key(1))?;
     let search = parse_search(step.args(2), set.as_ref(), false)?;
     answer(step, set.as_ref(), &search)
 }
 
-fn geosearchstore(step: &mut Step<'_, '_>) -> Outcome {
+fn geosearchstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<SortedSet<'_>>(step.key(2))?;
     let mut search = parse_search(step.args(3), set.as_ref(), true)?;
     search.target = Some(step.arg(1));
@@ -537,24 +537,24 @@ fn place_of(set: Option<&SortedSet<'_>>, member: &[u8]) -> Result<Option<Place>,
     set.score(member).map(|score| Some(Place::of(score))).ok_or(refusal)
 }
 
-fn georadius(step: &mut Step<'_, '_>) -> Outcome {
+fn georadius(step: &mut Step<'_, '_, '_>) -> Outcome {
     search_circle(step, false, true)
 }
 
-fn georadius_ro(step: &mut Step<'_, '_>) -> Outcome {
+fn georadius_ro(step: &mut Step<'_, '_, '_>) -> Outcome {
     search_circle(step, false, false)
 }
 
-fn georadiusbymember(step: &mut Step<'_, '_>) -> Outcome {
+fn georadiusbymember(step: &mut Step<'_, '_, '_>) -> Outcome {
     search_circle(step, true, true)
 }
 
-fn georadiusbymember_ro(step: &mut Step<'_, '_>) -> Outcome {
+fn georadiusbymember_ro(step: &mut Step<'_, '_, '_>) -> Outcome {
     search_circle(step, true, false)
 }
 
 /// The older commands: the middle and the radius stand in front of the options.
-fn search_circle(step: &mut Step<'_, '_>, by_member: bool, may_store: bool) -> Outcome {
+fn search_circle(step: &mut Step<'_, '_, '_>, by_member: bool, may_store: bool) -> Outcome {
     let set = step.scope.copy::<SortedSet<'_>>(step.key(1))?;
     let (mut args, mut search) = (step.args(2), Search::default());
     match by_member {
@@ -583,9 +583,13 @@ fn search_circle(step: &mut Step<'_, '_>, by_member: bool, may_store: bool) -> O
 }
 
 /// Replies or stores what is found.
-fn answer(step: &mut Step<'_, '_>, set: Option<&SortedSet<'_>>, search: &Search<'_>) -> Outcome {
+fn answer(
+    step: &mut Step<'_, '_, '_>,
+    set: Option<&SortedSet<'_>>,
+    search: &Search<'_>,
+) -> Outcome {
     let hasher = step.scope.hasher;
-    let found = set.map_or(Ok(Vec::new()), |set| search.run(set, &mut step.scope))?;
+    let found = set.map_or(Ok(Vec::new()), |set| search.run(set, step.scope))?;
     if let Some(target) = search.target {
         let count = found.len();
         step.scope.work(count as u64 * STORED)?;

@@ -85,24 +85,24 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ),
 ];
 
-fn hexpire(step: &mut Step<'_, '_>) -> Outcome {
+fn hexpire(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_fields(step, Unit::Seconds, false)
 }
 
-fn hpexpire(step: &mut Step<'_, '_>) -> Outcome {
+fn hpexpire(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_fields(step, Unit::Milliseconds, false)
 }
 
-fn hexpireat(step: &mut Step<'_, '_>) -> Outcome {
+fn hexpireat(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_fields(step, Unit::Seconds, true)
 }
 
-fn hpexpireat(step: &mut Step<'_, '_>) -> Outcome {
+fn hpexpireat(step: &mut Step<'_, '_, '_>) -> Outcome {
     expire_fields(step, Unit::Milliseconds, true)
 }
 
-fn expire_fields(step: &mut Step<'_, '_>, unit: Unit, is_date: bool) -> Outcome {
-    let life = Life::of(&Expiry { unit, is_date, amount: step.arg(2) }, &step.scope)?;
+fn expire_fields(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
+    let life = Life::of(&Expiry { unit, is_date, amount: step.arg(2) }, step.scope)?;
     let mut args = step.args(3);
     let options = Options::take_one(&mut args);
     let fields = fields(&mut args, 1, "ERR Parameter `numFields` should be greater than 0")?;
@@ -117,7 +117,7 @@ fn expire_fields(step: &mut Step<'_, '_>, unit: Unit, is_date: bool) -> Outcome 
     })
 }
 
-fn hpersist(step: &mut Step<'_, '_>) -> Outcome {
+fn hpersist(step: &mut Step<'_, '_, '_>) -> Outcome {
     let fields = fields(&mut step.args(2), 1, NOT_POSITIVE)?;
     each(step, &fields, |hash, field| {
         let had_one = hash.deadline(field).is_some();
@@ -128,7 +128,7 @@ fn hpersist(step: &mut Step<'_, '_>) -> Outcome {
 
 /// Replies what `change` says of each field that is there.
 fn each(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     fields: &[&[u8]],
     change: impl Fn(&mut Hash<'_>, &[u8]) -> i64,
 ) -> Outcome {
@@ -146,24 +146,24 @@ fn each(
     reply_numbers(step, &said)
 }
 
-fn httl(step: &mut Step<'_, '_>) -> Outcome {
+fn httl(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| clock.remaining_ms(deadline).div_ceil(SECOND))
 }
 
-fn hpttl(step: &mut Step<'_, '_>) -> Outcome {
+fn hpttl(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, Clock::remaining_ms)
 }
 
-fn hexpiretime(step: &mut Step<'_, '_>) -> Outcome {
+fn hexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| clock.date_ms(deadline).div_ceil(SECOND))
 }
 
-fn hpexpiretime(step: &mut Step<'_, '_>) -> Outcome {
+fn hpexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, Clock::date_ms)
 }
 
 /// Shows something about the deadline of each field.
-fn show(step: &mut Step<'_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> Outcome {
+fn show(step: &mut Step<'_, '_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> Outcome {
     let fields = fields(&mut step.args(2), 1, NOT_POSITIVE)?;
     let now = step.scope.moment.now;
     let hash = step.scope.view::<Hash<'_>>(step.key(1))?;
@@ -179,20 +179,20 @@ fn show(step: &mut Step<'_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> Outc
     reply_numbers(step, &said)
 }
 
-fn hgetdel(step: &mut Step<'_, '_>) -> Outcome {
+fn hgetdel(step: &mut Step<'_, '_, '_>) -> Outcome {
     let fields = fields(&mut step.args(2), 1, NOT_POSITIVE)?;
     get_and(step, &fields, Life::Over)
 }
 
-fn hgetex(step: &mut Step<'_, '_>) -> Outcome {
+fn hgetex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
-    let life = Life::take(&mut args, &step.scope, Life::Kept, ("PERSIST", Life::Endless))?;
+    let life = Life::take(&mut args, step.scope, Life::Kept, ("PERSIST", Life::Endless))?;
     let fields = fields(&mut args, 1, NOT_POSITIVE)?;
     get_and(step, &fields, life)
 }
 
 /// Replies the values of fields, and gives these another life.
-fn get_and(step: &mut Step<'_, '_>, fields: &[&[u8]], life: Life) -> Outcome {
+fn get_and(step: &mut Step<'_, '_, '_>, fields: &[&[u8]], life: Life) -> Outcome {
     let key = step.key(1);
     let hash = step.scope.view::<Hash<'_>>(key)?;
     step.reply.array(fields.len());
@@ -215,14 +215,14 @@ fn get_and(step: &mut Step<'_, '_>, fields: &[&[u8]], life: Life) -> Outcome {
     })
 }
 
-fn hsetex(step: &mut Step<'_, '_>) -> Outcome {
+fn hsetex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let wanted = match () {
         () if args.takes("FNX") => Some(false),
         () if args.takes("FXX") => Some(true),
         () => None,
     };
-    let life = Life::take(&mut args, &step.scope, Life::Endless, ("KEEPTTL", Life::Kept))?;
+    let life = Life::take(&mut args, step.scope, Life::Endless, ("KEEPTTL", Life::Kept))?;
     let words = fields(&mut args, 2, NOT_POSITIVE)?;
     let is_set = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
         let mut pairs = words.chunks_exact(2).map(|pair| (pair[0], pair[1]));
@@ -339,7 +339,7 @@ fn fields<'a>(
     Ok(args.rest().collect())
 }
 
-fn reply_numbers(step: &mut Step<'_, '_>, numbers: &[i64]) -> Outcome {
+fn reply_numbers(step: &mut Step<'_, '_, '_>, numbers: &[i64]) -> Outcome {
     step.reply.array(numbers.len());
     numbers.iter().for_each(|number| step.reply.integer(*number));
     Ok(())

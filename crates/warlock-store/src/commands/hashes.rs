@@ -93,18 +93,18 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key cursor [MATCH pattern] [COUNT count]"),
 ];
 
-fn hset(step: &mut Step<'_, '_>) -> Outcome {
+fn hset(step: &mut Step<'_, '_, '_>) -> Outcome {
     let new = set_fields(step)?;
     step.count(new)
 }
 
-fn hmset(step: &mut Step<'_, '_>) -> Outcome {
+fn hmset(step: &mut Step<'_, '_, '_>) -> Outcome {
     set_fields(step)?;
     step.ok()
 }
 
 /// Sets the fields that the request names; says how many are new.
-fn set_fields(step: &mut Step<'_, '_>) -> Result<usize, CommandError> {
+fn set_fields(step: &mut Step<'_, '_, '_>) -> Result<usize, CommandError> {
     if !step.request.len().is_multiple_of(2) {
         return Err(CommandError::Arity);
     }
@@ -114,7 +114,7 @@ fn set_fields(step: &mut Step<'_, '_>) -> Result<usize, CommandError> {
     })
 }
 
-fn hsetnx(step: &mut Step<'_, '_>) -> Outcome {
+fn hsetnx(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (field, value) = (step.arg(2), step.arg(3));
     let is_new = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
         Ok(hash.get(field).is_none() && hash.put(field, value))
@@ -122,7 +122,7 @@ fn hsetnx(step: &mut Step<'_, '_>) -> Outcome {
     step.count(usize::from(is_new))
 }
 
-fn hget(step: &mut Step<'_, '_>) -> Outcome {
+fn hget(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let hash = step.scope.view::<Hash<'_>>(key)?;
     let value = hash.as_ref().and_then(|hash| hash.get(&step.request[2]));
@@ -130,7 +130,7 @@ fn hget(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn hmget(step: &mut Step<'_, '_>) -> Outcome {
+fn hmget(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let hash = step.scope.view::<Hash<'_>>(key)?;
     step.reply.array(step.request.len() - 2);
@@ -140,7 +140,7 @@ fn hmget(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn hdel(step: &mut Step<'_, '_>) -> Outcome {
+fn hdel(step: &mut Step<'_, '_, '_>) -> Outcome {
     let fields = step.args(2).rest();
     let removed = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
         Ok(fields.filter(|field| hash.remove(field)).count())
@@ -148,41 +148,41 @@ fn hdel(step: &mut Step<'_, '_>) -> Outcome {
     step.count(removed)
 }
 
-fn hlen(step: &mut Step<'_, '_>) -> Outcome {
+fn hlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<Hash<'_>>(key)?.map_or(0, |hash| hash.len());
     step.reply.integer(length.cast_signed());
     Ok(())
 }
 
-fn hexists(step: &mut Step<'_, '_>) -> Outcome {
+fn hexists(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, field) = (step.key(1), step.arg(2));
     let hash = step.scope.view::<Hash<'_>>(key)?;
     let is_there = hash.is_some_and(|hash| hash.get(field).is_some());
     step.count(usize::from(is_there))
 }
 
-fn hstrlen(step: &mut Step<'_, '_>) -> Outcome {
+fn hstrlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, field) = (step.key(1), step.arg(2));
     let hash = step.scope.view::<Hash<'_>>(key)?;
     let length = hash.and_then(|hash| hash.get(field).map(<[u8]>::len));
     step.count(length.unwrap_or(0))
 }
 
-fn hkeys(step: &mut Step<'_, '_>) -> Outcome {
+fn hkeys(step: &mut Step<'_, '_, '_>) -> Outcome {
     list(step, true, false)
 }
 
-fn hvals(step: &mut Step<'_, '_>) -> Outcome {
+fn hvals(step: &mut Step<'_, '_, '_>) -> Outcome {
     list(step, false, true)
 }
 
-fn hgetall(step: &mut Step<'_, '_>) -> Outcome {
+fn hgetall(step: &mut Step<'_, '_, '_>) -> Outcome {
     list(step, true, true)
 }
 
 /// All fields, all values, or both.
-fn list(step: &mut Step<'_, '_>, names: bool, values: bool) -> Outcome {
+fn list(step: &mut Step<'_, '_, '_>, names: bool, values: bool) -> Outcome {
     let hash = step.scope.copy::<Hash<'_>>(step.key(1))?;
     step.scope.release()?;
     let length = hash.as_ref().map_or(0, |hash| hash.len());
@@ -205,7 +205,7 @@ fn list(step: &mut Step<'_, '_>, names: bool, values: bool) -> Outcome {
     Ok(())
 }
 
-fn hincrby(step: &mut Step<'_, '_>) -> Outcome {
+fn hincrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (field, amount) = (step.arg(2), step.integer(3)?);
     let sum = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
         let old = match hash.get(field) {
@@ -221,7 +221,7 @@ fn hincrby(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn hincrbyfloat(step: &mut Step<'_, '_>) -> Outcome {
+fn hincrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (field, amount) = (step.arg(2), parse_float(step.arg(3)));
     let is_infinite = amount == Err(NOT_FINITE);
     let amount = amount.map_err(|error| if is_infinite { INFINITE } else { error })?;
@@ -241,7 +241,7 @@ fn hincrbyfloat(step: &mut Step<'_, '_>) -> Outcome {
 
 const INFINITE: CommandError = CommandError::refused("ERR value is NaN or Infinity");
 
-fn hrandfield(step: &mut Step<'_, '_>) -> Outcome {
+fn hrandfield(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let key = step.key(1);
     if args.is_empty() {
@@ -283,7 +283,7 @@ fn hrandfield(step: &mut Step<'_, '_>) -> Outcome {
 
 /// A copy of the hash in which every field has a place among those that are there.
 fn copy_to_draw_from(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     key: Key<'_>,
 ) -> Result<Option<Hash<'static>>, CommandError> {
     let mut hash = step.scope.copy::<Hash<'_>>(key)?;
@@ -294,7 +294,7 @@ fn copy_to_draw_from(
     Ok(hash)
 }
 
-fn hscan(step: &mut Step<'_, '_>) -> Outcome {
+fn hscan(step: &mut Step<'_, '_, '_>) -> Outcome {
     scan::look(step, |hash: &Hash<'_>, options, reply| {
         let (next, mut found) = options.page(hash.fields());
         found.retain(|[field, _]| hash.shows(field));

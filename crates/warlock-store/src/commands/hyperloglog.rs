@@ -95,7 +95,7 @@ impl Registers {
     }
 }
 
-fn pfadd(step: &mut Step<'_, '_>) -> Outcome {
+fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, elements) = (step.key(1), step.args(2).rest());
     step.scope.work(LOAD_WORK)?;
     let known = load(step, key)?;
@@ -108,21 +108,21 @@ fn pfadd(step: &mut Step<'_, '_>) -> Outcome {
     step.count(usize::from(changes > 0 || is_new))
 }
 
-fn pfcount(step: &mut Step<'_, '_>) -> Outcome {
+fn pfcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     let all = union(step)?;
     step.scope.release()?;
     step.reply.integer(all.count().cast_signed());
     Ok(())
 }
 
-fn pfmerge(step: &mut Step<'_, '_>) -> Outcome {
+fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
     let all = union(step)?;
     save(step, step.key(1), &all)?;
     step.ok()
 }
 
 /// The registers of all keys together.
-fn union(step: &mut Step<'_, '_>) -> Result<Registers, CommandError> {
+fn union(step: &mut Step<'_, '_, '_>) -> Result<Registers, CommandError> {
     step.scope.work(LOAD_WORK * step.keys(1).count() as u64)?;
     let mut all = Registers::new();
     for key in step.keys(1) {
@@ -136,7 +136,7 @@ fn union(step: &mut Step<'_, '_>) -> Result<Registers, CommandError> {
 /// What it costs to unpack the registers, in elements that one could look at instead.
 const LOAD_WORK: u64 = 200;
 
-fn load(step: &mut Step<'_, '_>, key: Key<'_>) -> Result<Option<Registers>, CommandError> {
+fn load(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Result<Option<Registers>, CommandError> {
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
     // No register takes more than two bytes, however it is written.
     let bytes = string.bytes_within(HEADER + 2 * REGISTERS);
@@ -146,7 +146,7 @@ fn load(step: &mut Step<'_, '_>, key: Key<'_>) -> Result<Option<Registers>, Comm
         .ok_or(CommandError::refused("WRONGTYPE Key is not a valid HyperLogLog string value."))
 }
 
-fn save(step: &mut Step<'_, '_>, key: Key<'_>, registers: &Registers) -> Outcome {
+fn save(step: &mut Step<'_, '_, '_>, key: Key<'_>, registers: &Registers) -> Outcome {
     let deadline = step.scope.deadline(key)?;
     let bytes = registers.to_bytes();
     step.scope.put(key, Encoding::EditedString, value_of(&bytes), deadline);

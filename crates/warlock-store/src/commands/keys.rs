@@ -89,13 +89,13 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ]),
 ];
 
-fn del(step: &mut Step<'_, '_>) -> Outcome {
+fn del(step: &mut Step<'_, '_, '_>) -> Outcome {
     let removed = step.keys(1).filter(|key| step.scope.remove(*key)).count();
     step.count(removed)
 }
 
 /// Counts a key as often as it is named. `TOUCH` does no more, as nobody knows when keys were used.
-fn exists(step: &mut Step<'_, '_>) -> Outcome {
+fn exists(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut present = 0;
     for key in step.keys(1) {
         present += usize::from(step.scope.get(key)?.is_some());
@@ -103,14 +103,14 @@ fn exists(step: &mut Step<'_, '_>) -> Outcome {
     step.count(present)
 }
 
-fn kind(step: &mut Step<'_, '_>) -> Outcome {
+fn kind(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let kind = step.scope.get(key)?.map_or("none", |item| item.kind().name());
     step.reply.simple(kind);
     Ok(())
 }
 
-fn rename(step: &mut Step<'_, '_>) -> Outcome {
+fn rename(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (source, target) = (step.key(1), step.key(2));
     step.scope.get(source)?.ok_or(NO_SUCH_KEY)?;
     if source.bytes != target.bytes {
@@ -122,7 +122,7 @@ fn rename(step: &mut Step<'_, '_>) -> Outcome {
 /// What subscribers are told of the old key, and of the new one.
 const RENAMED: [&str; 2] = ["rename_from", "rename_to"];
 
-fn renamenx(step: &mut Step<'_, '_>) -> Outcome {
+fn renamenx(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (source, target) = (step.key(1), step.key(2));
     step.scope.get(source)?.ok_or(NO_SUCH_KEY)?;
     let is_free = step.scope.get(target)?.is_none();
@@ -132,7 +132,7 @@ fn renamenx(step: &mut Step<'_, '_>) -> Outcome {
     step.count(usize::from(is_free))
 }
 
-fn copy(step: &mut Step<'_, '_>) -> Outcome {
+fn copy(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (source, target) = (step.key(1), step.key(2));
     let own = step.scope.db;
     let (mut db, mut replaces) = (own, false);
@@ -157,7 +157,7 @@ fn copy(step: &mut Step<'_, '_>) -> Outcome {
     step.count(usize::from(is_free))
 }
 
-fn move_key(step: &mut Step<'_, '_>) -> Outcome {
+fn move_key(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, own) = (step.key(1), step.scope.db);
     let db = databases::parse(step.arg(2))?;
     if db == own {
@@ -178,7 +178,7 @@ fn move_key(step: &mut Step<'_, '_>) -> Outcome {
 const SAME_OBJECT: CommandError =
     CommandError::refused("ERR source and destination objects are the same");
 
-fn object(step: &mut Step<'_, '_>) -> Outcome {
+fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
         help_reply(lookup(b"object").expect("it is this command"), step.reply);

@@ -154,23 +154,23 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"),
 ];
 
-fn lpush(step: &mut Step<'_, '_>) -> Outcome {
+fn lpush(step: &mut Step<'_, '_, '_>) -> Outcome {
     push(step, End::Left, true)
 }
 
-fn rpush(step: &mut Step<'_, '_>) -> Outcome {
+fn rpush(step: &mut Step<'_, '_, '_>) -> Outcome {
     push(step, End::Right, true)
 }
 
-fn lpushx(step: &mut Step<'_, '_>) -> Outcome {
+fn lpushx(step: &mut Step<'_, '_, '_>) -> Outcome {
     push(step, End::Left, false)
 }
 
-fn rpushx(step: &mut Step<'_, '_>) -> Outcome {
+fn rpushx(step: &mut Step<'_, '_, '_>) -> Outcome {
     push(step, End::Right, false)
 }
 
-fn push(step: &mut Step<'_, '_>, end: End, may_create: bool) -> Outcome {
+fn push(step: &mut Step<'_, '_, '_>, end: End, may_create: bool) -> Outcome {
     let (key, elements) = (step.key(1), step.args(2).rest());
     if !may_create && step.scope.view::<List<'_>>(key)?.is_none() {
         return step.count(0);
@@ -183,15 +183,15 @@ fn push(step: &mut Step<'_, '_>, end: End, may_create: bool) -> Outcome {
     Ok(())
 }
 
-fn lpop(step: &mut Step<'_, '_>) -> Outcome {
+fn lpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop(step, End::Left)
 }
 
-fn rpop(step: &mut Step<'_, '_>) -> Outcome {
+fn rpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop(step, End::Right)
 }
 
-fn pop(step: &mut Step<'_, '_>, end: End) -> Outcome {
+fn pop(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {
     let mut args = step.args(2);
     if args.is_empty() {
         return step.scope.edit(step.key(1), |list: &mut List<'_>| {
@@ -217,7 +217,7 @@ fn pop(step: &mut Step<'_, '_>, end: End) -> Outcome {
 
 /// Takes elements out of a list, from one end on.
 fn take(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     key: Key<'_>,
     end: End,
     count: u64,
@@ -241,14 +241,14 @@ fn take(
     })
 }
 
-fn llen(step: &mut Step<'_, '_>) -> Outcome {
+fn llen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<List<'_>>(key)?.map_or(0, |list| list.len());
     step.reply.integer(length.cast_signed());
     Ok(())
 }
 
-fn lindex(step: &mut Step<'_, '_>) -> Outcome {
+fn lindex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, index) = (step.key(1), step.integer(2));
     let Some(list) = step.scope.view::<List<'_>>(key)? else {
         step.reply.null();
@@ -267,7 +267,7 @@ fn place(index: i64, length: u64) -> Option<u64> {
     }
 }
 
-fn lset(step: &mut Step<'_, '_>) -> Outcome {
+fn lset(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, index, element) = (step.key(1), step.integer(2), step.arg(3));
     let length = step.scope.view::<List<'_>>(key)?.ok_or(NO_SUCH_KEY)?.len();
     let place = place(index?, length).ok_or(CommandError::refused("ERR index out of range"))?;
@@ -278,7 +278,7 @@ fn lset(step: &mut Step<'_, '_>) -> Outcome {
     step.ok()
 }
 
-fn lrange(step: &mut Step<'_, '_>) -> Outcome {
+fn lrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (start, end) = (step.integer(2)?, step.integer(3)?);
     let Some(list) = step.scope.copy::<List<'_>>(step.key(1))? else {
         step.reply.array(0);
@@ -297,7 +297,7 @@ fn lrange(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn ltrim(step: &mut Step<'_, '_>) -> Outcome {
+fn ltrim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (start, end) = (step.integer(2)?, step.integer(3)?);
     step.scope.edit(step.key(1), |list: &mut List<'_>| {
         let kept = positions(start, end, list.len());
@@ -309,7 +309,7 @@ fn ltrim(step: &mut Step<'_, '_>) -> Outcome {
 }
 
 /// Removes from the end if the number is negative, and all if it is 0.
-fn lrem(step: &mut Step<'_, '_>) -> Outcome {
+fn lrem(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (count, element) = (step.integer(2)?, step.arg(3));
     let most = if count == 0 { usize::MAX } else { limit(count.unsigned_abs()) };
     note_search(step, step.key(1))?;
@@ -327,14 +327,14 @@ fn lrem(step: &mut Step<'_, '_>) -> Outcome {
 
 /// The positions, unless they are more than a step may work on.
 fn gathered(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     positions: impl Iterator<Item = u64>,
 ) -> Result<Vec<u64>, CommandError> {
     positions.map(|position| step.scope.work(1).map(|()| position)).collect()
 }
 
 /// Counts what it costs to compare all elements of a list, which is far less than to change them.
-fn note_search(step: &mut Step<'_, '_>, key: Key<'_>) -> Outcome {
+fn note_search(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
     let length = step.scope.view::<List<'_>>(key)?.map_or(0, |list| list.len());
     step.scope.work(length / SEARCHED)
 }
@@ -371,7 +371,7 @@ fn find<'l>(
     }
 }
 
-fn linsert(step: &mut Step<'_, '_>) -> Outcome {
+fn linsert(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let is_before = args.takes("BEFORE");
     if !is_before && !args.takes("AFTER") {
@@ -391,7 +391,7 @@ fn linsert(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn lpos(step: &mut Step<'_, '_>) -> Outcome {
+fn lpos(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (element, mut args) = (step.arg(2), step.args(3));
     let (mut rank, mut count, mut most): (i64, Option<usize>, usize) = (1, None, 0);
     while !args.is_empty() {
@@ -438,7 +438,7 @@ fn parse_rank(args: &mut Args<'_>) -> Result<i64, CommandError> {
     }
 }
 
-fn lmove(step: &mut Step<'_, '_>) -> Outcome {
+fn lmove(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(3);
     let (from, to) = (parse_end(&mut args)?, parse_end(&mut args)?);
     move_element(step, from, to)
@@ -452,21 +452,21 @@ fn parse_end(args: &mut Args<'_>) -> Result<End, CommandError> {
     }
 }
 
-fn rpoplpush(step: &mut Step<'_, '_>) -> Outcome {
+fn rpoplpush(step: &mut Step<'_, '_, '_>) -> Outcome {
     move_element(step, End::Right, End::Left)
 }
 
-fn blmove(step: &mut Step<'_, '_>) -> Outcome {
+fn blmove(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(3);
     let (from, to) = (parse_end(&mut args)?, parse_end(&mut args)?);
     move_or_wait(step, from, to, parse_seconds(args.next()?)?)
 }
 
-fn brpoplpush(step: &mut Step<'_, '_>) -> Outcome {
+fn brpoplpush(step: &mut Step<'_, '_, '_>) -> Outcome {
     move_or_wait(step, End::Right, End::Left, parse_seconds(step.arg(3))?)
 }
 
-fn move_or_wait(step: &mut Step<'_, '_>, from: End, to: End, timeout_ms: u64) -> Outcome {
+fn move_or_wait(step: &mut Step<'_, '_, '_>, from: End, to: End, timeout_ms: u64) -> Outcome {
     let source = [step.arg(1)];
     let may_wait = !matches!(step.patience, Patience::None);
     match step.first_filled(&source, Wanted::Element)? {
@@ -476,7 +476,7 @@ fn move_or_wait(step: &mut Step<'_, '_>, from: End, to: End, timeout_ms: u64) ->
 }
 
 /// The element arrives before it leaves, so that a list which is only turned keeps its deadline.
-fn move_element(step: &mut Step<'_, '_>, from: End, to: End) -> Outcome {
+fn move_element(step: &mut Step<'_, '_, '_>, from: End, to: End) -> Outcome {
     let (source, target) = (step.key(1), step.key(2));
     let list = step.scope.view::<List<'_>>(source)?;
     let element = list.and_then(|list| list.get(list.ends(from, 1).start).map(<[u8]>::to_vec));
@@ -494,15 +494,15 @@ fn move_element(step: &mut Step<'_, '_>, from: End, to: End) -> Outcome {
     Ok(())
 }
 
-fn blpop(step: &mut Step<'_, '_>) -> Outcome {
+fn blpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_or_wait(step, End::Left)
 }
 
-fn brpop(step: &mut Step<'_, '_>) -> Outcome {
+fn brpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_or_wait(step, End::Right)
 }
 
-fn pop_or_wait(step: &mut Step<'_, '_>, end: End) -> Outcome {
+fn pop_or_wait(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {
     let (names, timeout_ms) = step.keys_and_timeout()?;
     let Some(key) = step.first_filled(&names, Wanted::Element)? else {
         return step.wait_at(&names, Wanted::Element, timeout_ms);
@@ -514,16 +514,16 @@ fn pop_or_wait(step: &mut Step<'_, '_>, end: End) -> Outcome {
     Ok(())
 }
 
-fn lmpop(step: &mut Step<'_, '_>) -> Outcome {
+fn lmpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_many(step, step.args(1).pops(parse_end)?, 0)
 }
 
-fn blmpop(step: &mut Step<'_, '_>) -> Outcome {
+fn blmpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_many(step, step.args(2).pops(parse_end)?, parse_seconds(step.arg(1))?)
 }
 
 fn pop_many<'s>(
-    step: &mut Step<'s, '_>,
+    step: &mut Step<'s, '_, '_>,
     (names, end, count): (Vec<&'s [u8]>, End, u64),
     timeout_ms: u64,
 ) -> Outcome {

@@ -40,7 +40,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "ser
     ])];
 
 /// The account is exact, so that there is nothing to estimate from samples.
-fn usage(step: &mut Step<'_, '_>) -> Outcome {
+fn usage(step: &mut Step<'_, '_, '_>) -> Outcome {
     if !step.arg(1).eq_ignore_ascii_case(b"USAGE") {
         return Err(CommandError::refused("ERR only a node can answer this, and not the log"));
     }

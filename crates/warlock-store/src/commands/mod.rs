@@ -10,17 +10,21 @@ pub(crate) mod databases;
 mod distinct;
 pub(crate) mod dump;
 pub(crate) mod expiry;
+pub(crate) mod functions;
 pub(crate) mod geo;
 pub(crate) mod hash_expiry;
 pub(crate) mod hashes;
 pub(crate) mod hyperloglog;
 pub(crate) mod keys;
 pub(crate) mod lists;
+pub(crate) mod locks;
 pub(crate) mod memory;
 pub(crate) mod numbers;
 pub(crate) mod pubsub;
 mod random;
 pub(crate) mod scan;
+pub(crate) mod scripting;
+pub(crate) mod sessions;
 pub(crate) mod set;
 pub(crate) mod set_algebra;
 pub(crate) mod sets;
@@ -46,14 +50,14 @@ use crate::scope::{Budget, Scope};
 use crate::value::string::Text;
 
 /// What executes a command.
-pub(crate) type Function = fn(&mut Step<'_, '_>) -> Outcome;
+pub(crate) type Function = fn(&mut Step<'_, '_, '_>) -> Outcome;
 
 pub(crate) type Outcome = Result<(), CommandError>;
 
 /// A command being executed: the keys in its reach, its words, and where the reply goes.
 #[derive(Debug)]
-pub(crate) struct Step<'s, 'r> {
-    pub(crate) scope: Scope<'s>,
+pub(crate) struct Step<'s, 'a, 'r> {
+    pub(crate) scope: &'s mut Scope<'a>,
     pub(crate) request: Request<'s>,
     pub(crate) reply: &'s mut ReplyWriter<'r>,
     /// Bytes that the reply to a read may have.
@@ -67,9 +71,9 @@ pub(crate) struct Step<'s, 'r> {
     pub(crate) wait: Option<Box<Wait>>,
 }
 
-impl<'s, 'r> Step<'s, 'r> {
+impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     pub(crate) fn new(
-        scope: Scope<'s>,
+        scope: &'s mut Scope<'a>,
         request: Request<'s>,
         reply: &'s mut ReplyWriter<'r>,
     ) -> Self {
@@ -89,15 +93,13 @@ impl<'s, 'r> Step<'s, 'r> {
             return self.reply.error(OVERFULL);
         }
         self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
-        let function = spec.function.expect("the log has commands on data");
         if is_read {
             mem::swap(&mut self.scope.budget, &mut self.reads);
         }
         // Each of many reads in a transaction may be long.
-        let has_time = !is_read || !self.scope.is_exhausted() || mutant!(AnyAmountOfWork);
-        if let Err(error) = if has_time { function(self) } else { Err(TOO_MUCH) } {
-            self.reply.take_back();
-            self.reply.error(&error.text(spec));
+        match is_read && self.scope.is_exhausted() && !mutant!(AnyAmountOfWork) {
+            true => self.reply.error(&TOO_MUCH.text(spec)),
+            false => self.execute(spec),
         }
         if is_read {
             if self.reply.is_cut() {
@@ -107,6 +109,15 @@ impl<'s, 'r> Step<'s, 'r> {
                 self.reply.refuse_if_cut(REPLY_TOO_LONG);
             }
             mem::swap(&mut self.scope.budget, &mut self.reads);
+        }
+    }
+
+    /// Calls the function of its request, and replies its error.
+    #[inline]
+    pub(crate) fn execute(&mut self, spec: &CommandSpec) {
+        if let Err(error) = spec.function.expect("the log has commands on data")(self) {
+            self.reply.take_back();
+            self.reply.error(&error.text(spec));
         }
     }
 
@@ -159,12 +170,12 @@ impl<'s, 'r> Step<'s, 'r> {
 /// Executes a command that changes nothing, beside the applier.
 pub(crate) fn look<'s>(
     spec: &CommandSpec,
-    scope: Scope<'s>,
+    mut scope: Scope<'_>,
     request: &Request<'s>,
     reply: &'s mut ReplyWriter<'_>,
 ) -> Result<(), Retry> {
     let function = spec.function.expect("a command that reads data");
-    let mut step = Step::new(scope, *request, reply);
+    let mut step = Step::new(&mut scope, *request, reply);
     step.reply.limit(step.reply_max);
     let retry = match function(&mut step) {
         Err(CommandError::Undecided) => Some(Retry::InLog),

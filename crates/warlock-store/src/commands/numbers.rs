@@ -33,25 +33,25 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key increment"),
 ];
 
-fn incr(step: &mut Step<'_, '_>) -> Outcome {
+fn incr(step: &mut Step<'_, '_, '_>) -> Outcome {
     add(step, 1)
 }
 
-fn incrby(step: &mut Step<'_, '_>) -> Outcome {
+fn incrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     let amount = step.integer(2)?;
     add(step, amount)
 }
 
-fn decr(step: &mut Step<'_, '_>) -> Outcome {
+fn decr(step: &mut Step<'_, '_, '_>) -> Outcome {
     add(step, -1)
 }
 
-fn decrby(step: &mut Step<'_, '_>) -> Outcome {
+fn decrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     let amount = step.integer(2)?.checked_neg();
     add(step, amount.ok_or(CommandError::refused("ERR decrement would overflow"))?)
 }
 
-fn add(step: &mut Step<'_, '_>, amount: i64) -> Outcome {
+fn add(step: &mut Step<'_, '_, '_>, amount: i64) -> Outcome {
     let key = step.key(1);
     let item = step.scope.of_kind(key, Kind::String)?;
     let old = match item.map(Item::value) {
@@ -65,7 +65,7 @@ fn add(step: &mut Step<'_, '_>, amount: i64) -> Outcome {
     Ok(())
 }
 
-fn incrbyfloat(step: &mut Step<'_, '_>) -> Outcome {
+fn incrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let old = match step.scope.string(key)? {
         Some(string) => parse_float(string.whole().ok_or(NOT_FLOAT)?)?,

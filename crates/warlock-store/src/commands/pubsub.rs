@@ -78,19 +78,19 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ]),
 ];
 
-fn subscribe(step: &mut Step<'_, '_>) -> Outcome {
+fn subscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
     begin(step, Topic::Channel, "subscribe")
 }
 
-fn psubscribe(step: &mut Step<'_, '_>) -> Outcome {
+fn psubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
     begin(step, Topic::Pattern, "psubscribe")
 }
 
-fn ssubscribe(step: &mut Step<'_, '_>) -> Outcome {
+fn ssubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
     begin(step, Topic::ShardChannel, "ssubscribe")
 }
 
-fn begin(step: &mut Step<'_, '_>, topic: Topic, word: &str) -> Outcome {
+fn begin(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     let (caller, names) = (subscriber(step)?, step.args(1).rest());
     step.scope.admit(topic, names.clone())?;
     for name in names {
@@ -101,20 +101,20 @@ fn begin(step: &mut Step<'_, '_>, topic: Topic, word: &str) -> Outcome {
     Ok(())
 }
 
-fn unsubscribe(step: &mut Step<'_, '_>) -> Outcome {
+fn unsubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
     end(step, Topic::Channel, "unsubscribe")
 }
 
-fn punsubscribe(step: &mut Step<'_, '_>) -> Outcome {
+fn punsubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
     end(step, Topic::Pattern, "punsubscribe")
 }
 
-fn sunsubscribe(step: &mut Step<'_, '_>) -> Outcome {
+fn sunsubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
     end(step, Topic::ShardChannel, "sunsubscribe")
 }
 
 /// Without names all subscriptions of the kind end.
-fn end(step: &mut Step<'_, '_>, topic: Topic, word: &str) -> Outcome {
+fn end(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     let (caller, named) = (subscriber(step)?, step.args(1));
     let all = if named.is_empty() { step.scope.subscriptions(caller, topic) } else { Vec::new() };
     for name in all.iter().map(|name| &**name).chain(named.rest()) {
@@ -128,13 +128,13 @@ fn end(step: &mut Step<'_, '_>, topic: Topic, word: &str) -> Outcome {
     Ok(())
 }
 
-fn subscriber(step: &Step<'_, '_>) -> Result<Caller, CommandError> {
+fn subscriber(step: &Step<'_, '_, '_>) -> Result<Caller, CommandError> {
     step.caller().ok_or(CommandError::refused("ERR Command not allowed inside a transaction"))
 }
 
 /// Shard channels are counted by themselves.
 fn confirm(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     (topic, word): (Topic, &str),
     name: Option<&[u8]>,
     [channels, patterns, shard_channels]: [usize; 3],
@@ -146,21 +146,21 @@ fn confirm(
     step.reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
 }
 
-fn publish(step: &mut Step<'_, '_>) -> Outcome {
+fn publish(step: &mut Step<'_, '_, '_>) -> Outcome {
     send(step, Topic::Channel)
 }
 
-fn spublish(step: &mut Step<'_, '_>) -> Outcome {
+fn spublish(step: &mut Step<'_, '_, '_>) -> Outcome {
     send(step, Topic::ShardChannel)
 }
 
-fn send(step: &mut Step<'_, '_>, topic: Topic) -> Outcome {
+fn send(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
     let count = step.scope.publish(topic, step.arg(1), step.arg(2))?;
     step.reply.integer(count.cast_signed());
     Ok(())
 }
 
-fn pubsub(step: &mut Step<'_, '_>) -> Outcome {
+fn pubsub(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
         help_reply(lookup(b"pubsub").expect("it is this command"), step.reply);
@@ -184,7 +184,7 @@ fn pubsub(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn list(step: &mut Step<'_, '_>, topic: Topic) -> Outcome {
+fn list(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
     let mut args = step.args(2);
     let pattern = Pattern::parse(if args.is_empty() { b"*" } else { args.next()? });
     let pattern = pattern.ok_or(SYNTAX)?;

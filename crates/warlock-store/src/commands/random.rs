@@ -23,7 +23,7 @@ impl Sample {
     }
 }
 
-impl Step<'_, '_> {
+impl Step<'_, '_, '_> {
     /// Positions among so many elements, at random.
     pub(super) fn sample(&mut self, sample: Sample, length: u64) -> Result<Vec<u64>, CommandError> {
         if length == 0 {

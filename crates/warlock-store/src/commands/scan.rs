@@ -40,7 +40,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 /// With every shard locked: what it lists was there at one moment.
-fn keys(step: &mut Step<'_, '_>) -> Outcome {
+fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     let wanted = Pattern::parse(step.arg(1)).ok_or(PATTERN_TOO_LONG)?;
     step.scope.lock_all()?;
     let (mut found, mut looked_at): (Vec<&[u8]>, _) = (Vec::new(), 0);
@@ -59,7 +59,7 @@ fn keys(step: &mut Step<'_, '_>) -> Outcome {
 /// A cursor is the upper 53 bits of the smallest hash that was not looked at, so it holds no state
 /// anywhere, stays valid on another replica, and every key that is there from the first call to
 /// the last is returned. The shards of one page stay locked together.
-fn scan(step: &mut Step<'_, '_>) -> Outcome {
+fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
     let options = ScanOptions::parse(parse_cursor(step.arg(1))?, step.args(2))?;
     if options.cursor > CURSOR_MAX {
         // Not one of ours. Redis, too, ends such a scan instead of complaining.
@@ -70,7 +70,7 @@ fn scan(step: &mut Step<'_, '_>) -> Outcome {
     let from = options.cursor << CURSOR_SHIFT;
     let mut page = Page { options, looked_at: 0, last: 0, is_full: false, keys: Vec::new() };
     for shard in step.scope.hasher.shard(from)..step.scope.shared.shards() {
-        page.take(&mut step.scope, shard, from)?;
+        page.take(step.scope, shard, from)?;
         if page.is_full {
             break;
         }
@@ -85,14 +85,14 @@ fn scan(step: &mut Step<'_, '_>) -> Outcome {
 
 /// A key near a random place. The first one there would come as often as its distance to the one
 /// before it is long, and some hardly ever.
-fn randomkey(step: &mut Step<'_, '_>) -> Outcome {
+fn randomkey(step: &mut Step<'_, '_, '_>) -> Outcome {
     let place = step.scope.hasher.hash(&step.scope.chance().to_le_bytes());
     step.scope.note_work(step.scope.shared.shards() as u64);
     let mut index = step.scope.draw(NEAR);
-    let mut found = key_behind(&mut step.scope, place, index)?;
+    let mut found = key_behind(step.scope, place, index)?;
     if let Err(keys @ 1..) = found {
         index %= keys;
-        found = key_behind(&mut step.scope, place, index)?;
+        found = key_behind(step.scope, place, index)?;
     }
     match found {
         Ok(key) => step.reply.bulk(&key),
@@ -241,7 +241,7 @@ fn parse_cursor(text: &[u8]) -> Result<u64, CommandError> {
 /// Looks at a part of what a key holds: the cursor and the options are behind the key. Without a
 /// key the options do not matter.
 pub(super) fn look<V: View<'static>>(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     show: impl FnOnce(&V, &ScanOptions<'_>, &mut ReplyWriter<'_>),
 ) -> Outcome {
     let cursor = parse_cursor(step.arg(2))?;

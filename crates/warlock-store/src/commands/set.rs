@@ -2,9 +2,10 @@
 
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
-use super::{CommandError, Outcome, SYNTAX, Step, reply_string};
+use super::{CommandError, Outcome, SYNTAX, Step, reply_string, sessions};
 use crate::command::{CommandSpec, write};
 use crate::events::Notification;
+use crate::locks::Session;
 use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -15,7 +16,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(1)", "Set the string value of a key")
         .usage(
             "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value] [GET] [EX seconds | PX \
-             milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+             milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL | \
+             SESSION session-id]",
         ),
     write("setnx", 3, setnx, "denyoom fast", "string")
         .notifies("set")
@@ -44,11 +46,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ),
 ];
 
-fn set(step: &mut Step<'_, '_>) -> Outcome {
+fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let options = Options::parse(step.args(3))?;
     let mut deadline = match &options.life {
-        Life::Until(expiry) => Some(expiry.deadline(&step.scope)?),
+        Life::Until(expiry) => Some(expiry.deadline(step.scope)?),
+        Life::Session(id) => Some(Session::mark(sessions::named(step, id)?.0)),
         Life::Unsaid | Life::Keep => None,
     };
     if options.looks_at_old() {
@@ -72,7 +75,9 @@ fn set(step: &mut Step<'_, '_>) -> Outcome {
         step.scope.remove(key);
     } else {
         step.scope.put_string(key, step.arg(2), deadline);
-        if matches!(options.condition, Condition::Absent) {
+        if matches!(options.condition, Condition::Absent)
+            || matches!(options.life, Life::Session(_))
+        {
             step.scope.pin(key);
         }
         if matches!(options.life, Life::Until(_)) {
@@ -85,7 +90,7 @@ fn set(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn setnx(step: &mut Step<'_, '_>) -> Outcome {
+fn setnx(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let is_free = step.scope.get(key)?.is_none();
     if is_free {
@@ -95,17 +100,17 @@ fn setnx(step: &mut Step<'_, '_>) -> Outcome {
     step.count(usize::from(is_free))
 }
 
-fn setex(step: &mut Step<'_, '_>) -> Outcome {
+fn setex(step: &mut Step<'_, '_, '_>) -> Outcome {
     set_for(step, Unit::Seconds)
 }
 
-fn psetex(step: &mut Step<'_, '_>) -> Outcome {
+fn psetex(step: &mut Step<'_, '_, '_>) -> Outcome {
     set_for(step, Unit::Milliseconds)
 }
 
-fn set_for(step: &mut Step<'_, '_>, unit: Unit) -> Outcome {
+fn set_for(step: &mut Step<'_, '_, '_>, unit: Unit) -> Outcome {
     let expiry = Expiry { unit, is_date: false, amount: step.arg(2) };
-    let deadline = expiry.deadline(&step.scope)?;
+    let deadline = expiry.deadline(step.scope)?;
     step.scope.put_string(step.key(1), step.arg(3), Some(deadline));
     step.scope.notify(step.key(1), Notification::EXPIRE);
     step.ok()
@@ -114,7 +119,7 @@ fn set_for(step: &mut Step<'_, '_>, unit: Unit) -> Outcome {
 /// So many bytes of a reply cost as much as to look at an element.
 const COPIED_BYTES: usize = 128;
 
-fn getex(step: &mut Step<'_, '_>) -> Outcome {
+fn getex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let (mut expiry, mut is_endless) = (None, false);
     while !args.is_empty() {
@@ -133,7 +138,7 @@ fn getex(step: &mut Step<'_, '_>) -> Outcome {
     reply_string(Some(&string), step.reply);
     step.scope.note_work((length / COPIED_BYTES) as u64);
     // As in Redis, a wrong time is an error only for a key that exists.
-    let deadline = expiry.map(|expiry| expiry.deadline(&step.scope)).transpose()?;
+    let deadline = expiry.map(|expiry| expiry.deadline(step.scope)).transpose()?;
     if deadline.is_some_and(|deadline| step.scope.moment.log.is_due(deadline)) {
         step.scope.remove(key);
     } else if deadline.is_some() || is_endless {
@@ -168,6 +173,8 @@ enum Life<'a> {
     Unsaid,
     Keep,
     Until(Expiry<'a>),
+    /// As long as the session with this id.
+    Session(&'a [u8]),
 }
 
 impl Condition<'_> {
@@ -194,13 +201,16 @@ impl<'a> Options<'a> {
                 () if args.takes("IFNE") => options.only(Condition::NotEqual(args.next()?))?,
                 () if args.takes("KEEPTTL") => match options.life {
                     Life::Unsaid | Life::Keep => options.life = Life::Keep,
-                    Life::Until(_) => return Err(SYNTAX),
+                    Life::Until(_) | Life::Session(_) => return Err(SYNTAX),
                 },
+                () if matches!(options.life, Life::Unsaid) && args.takes("SESSION") => {
+                    options.life = Life::Session(args.next()?);
+                }
                 () => {
                     let mut expiry = match options.life {
                         Life::Unsaid => None,
                         Life::Until(expiry) => Some(expiry),
-                        Life::Keep => return Err(SYNTAX),
+                        Life::Keep | Life::Session(_) => return Err(SYNTAX),
                     };
                     Expiry::take(&mut args, &mut expiry)?;
                     options.life = expiry.map_or(Life::Unsaid, Life::Until);

@@ -104,19 +104,19 @@ pub(super) fn cost(operation: Operation, mut sizes: impl ExactSizeIterator<Item 
     looked_up.map_or(0, Size::work).saturating_mul(sets)
 }
 
-fn sunion(step: &mut Step<'_, '_>) -> Outcome {
+fn sunion(step: &mut Step<'_, '_, '_>) -> Outcome {
     reply(step, Operation::Union)
 }
 
-fn sinter(step: &mut Step<'_, '_>) -> Outcome {
+fn sinter(step: &mut Step<'_, '_, '_>) -> Outcome {
     reply(step, Operation::Intersection)
 }
 
-fn sdiff(step: &mut Step<'_, '_>) -> Outcome {
+fn sdiff(step: &mut Step<'_, '_, '_>) -> Outcome {
     reply(step, Operation::Difference)
 }
 
-fn reply(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
+fn reply(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let sets = copies(step, step.keys(1), operation)?;
     let members = members(&sets, operation, usize::MAX, step.scope.hasher);
     step.reply.set(members.len());
@@ -129,19 +129,19 @@ fn reply(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
     Ok(())
 }
 
-fn sunionstore(step: &mut Step<'_, '_>) -> Outcome {
+fn sunionstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     store(step, Operation::Union)
 }
 
-fn sinterstore(step: &mut Step<'_, '_>) -> Outcome {
+fn sinterstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     store(step, Operation::Intersection)
 }
 
-fn sdiffstore(step: &mut Step<'_, '_>) -> Outcome {
+fn sdiffstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     store(step, Operation::Difference)
 }
 
-fn store(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
+fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let sets = copies(step, step.keys(2), operation)?;
     let members = members(&sets, operation, usize::MAX, step.scope.hasher);
     let set = Set::collected(&members, step.scope.hasher);
@@ -149,7 +149,7 @@ fn store(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
     step.count(members.len())
 }
 
-fn sintercard(step: &mut Step<'_, '_>) -> Outcome {
+fn sintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
     let keys = args.counted()?;
     let mut limit = 0;
@@ -169,7 +169,7 @@ fn sintercard(step: &mut Step<'_, '_>) -> Outcome {
 /// The sets that these keys hold, for an operation that costs no more than it may; an empty one
 /// where there is none. Behind the first, a set that is named again adds nothing.
 fn copies<'k>(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     mut keys: impl Iterator<Item = Key<'k>>,
     operation: Operation,
 ) -> Result<Vec<Set<'static>>, CommandError> {

@@ -60,7 +60,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key cursor [MATCH pattern] [COUNT count]"),
 ];
 
-fn sadd(step: &mut Step<'_, '_>) -> Outcome {
+fn sadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let members = step.args(2).rest();
     let added = step.scope.edit(step.key(1), |set: &mut Set<'_>| {
         Ok(members.filter(|member| set.add(member)).count())
@@ -68,7 +68,7 @@ fn sadd(step: &mut Step<'_, '_>) -> Outcome {
     step.count(added)
 }
 
-fn srem(step: &mut Step<'_, '_>) -> Outcome {
+fn srem(step: &mut Step<'_, '_, '_>) -> Outcome {
     let members = step.args(2).rest();
     let removed = step.scope.edit(step.key(1), |set: &mut Set<'_>| {
         Ok(members.filter(|member| set.remove(member)).count())
@@ -76,20 +76,20 @@ fn srem(step: &mut Step<'_, '_>) -> Outcome {
     step.count(removed)
 }
 
-fn scard(step: &mut Step<'_, '_>) -> Outcome {
+fn scard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<Set<'_>>(key)?.map_or(0, |set| set.members().len());
     step.reply.integer(length.cast_signed());
     Ok(())
 }
 
-fn sismember(step: &mut Step<'_, '_>) -> Outcome {
+fn sismember(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, member) = (step.key(1), step.arg(2));
     let is_member = step.scope.view::<Set<'_>>(key)?.is_some_and(|set| set.contains(member));
     step.count(usize::from(is_member))
 }
 
-fn smismember(step: &mut Step<'_, '_>) -> Outcome {
+fn smismember(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, members) = (step.key(1), step.args(2).rest());
     let set = step.scope.view::<Set<'_>>(key)?;
     step.reply.array(members.len());
@@ -100,7 +100,7 @@ fn smismember(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn smembers(step: &mut Step<'_, '_>) -> Outcome {
+fn smembers(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<Set<'_>>(step.key(1))?;
     step.scope.release()?;
     step.reply.set(length(set.as_ref()));
@@ -121,7 +121,7 @@ fn length(set: Option<&Set<'_>>) -> usize {
 /// To remove an element costs as much as to look at so many.
 pub(super) const REMOVED: u64 = 4;
 
-fn spop(step: &mut Step<'_, '_>) -> Outcome {
+fn spop(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut args, key) = (step.args(2), step.key(1));
     let count = if args.is_empty() { None } else { Some(parse_count(args.next()?)?) };
     if !args.is_empty() {
@@ -152,7 +152,7 @@ fn spop(step: &mut Step<'_, '_>) -> Outcome {
     })
 }
 
-fn srandmember(step: &mut Step<'_, '_>) -> Outcome {
+fn srandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut args, key) = (step.args(2), step.key(1));
     let sample = if args.is_empty() { None } else { Some(Sample::parse(args.next()?)?) };
     args.end()?;
@@ -174,7 +174,7 @@ fn srandmember(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn smove(step: &mut Step<'_, '_>) -> Outcome {
+fn smove(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (source, target, member) = (step.key(1), step.key(2), step.arg(3));
     let Some(set) = step.scope.view::<Set<'_>>(source)? else { return step.count(0) };
     let is_member = set.contains(member);
@@ -188,7 +188,7 @@ fn smove(step: &mut Step<'_, '_>) -> Outcome {
     step.count(usize::from(is_member))
 }
 
-fn sscan(step: &mut Step<'_, '_>) -> Outcome {
+fn sscan(step: &mut Step<'_, '_, '_>) -> Outcome {
     scan::look(step, |set: &Set<'_>, options, reply| {
         let (next, found) = options.page(set.members());
         reply_cursor(next, reply);

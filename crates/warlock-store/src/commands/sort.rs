@@ -97,7 +97,7 @@ enum Weight {
     Text(Option<Vec<u8>>),
 }
 
-fn sort(step: &mut Step<'_, '_>) -> Outcome {
+fn sort(step: &mut Step<'_, '_, '_>) -> Outcome {
     let may_store = step.request.name().len() == "sort".len();
     let options = Options::parse(step.args(2), may_store)?;
     let elements = elements(step, &options)?;
@@ -127,7 +127,10 @@ fn sort(step: &mut Step<'_, '_>) -> Outcome {
 }
 
 /// The elements in the order that they have.
-fn elements(step: &mut Step<'_, '_>, options: &Options<'_>) -> Result<Vec<Vec<u8>>, CommandError> {
+fn elements(
+    step: &mut Step<'_, '_, '_>,
+    options: &Options<'_>,
+) -> Result<Vec<Vec<u8>>, CommandError> {
     let key = step.key(1);
     let kind = step.scope.get(key)?.map(|item| item.kind());
     let scope = &mut step.scope;
@@ -173,7 +176,7 @@ fn copied<'e>(
 }
 
 fn sorted(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     options: &Options<'_>,
     elements: Vec<Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>, CommandError> {
@@ -227,7 +230,7 @@ fn limited(options: &Options<'_>, elements: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
 
 /// What a pattern means for an element: itself, the string of a key, or a field of a hash.
 fn look_up(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     pattern: &[u8],
     element: &[u8],
 ) -> Result<Option<Vec<u8>>, CommandError> {

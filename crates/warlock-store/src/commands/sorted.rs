@@ -190,18 +190,18 @@ impl Rules {
     }
 }
 
-fn zadd(step: &mut Step<'_, '_>) -> Outcome {
+fn zadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let rules = Rules::parse(&mut args)?;
     add(step, &args, &rules)
 }
 
-fn zincrby(step: &mut Step<'_, '_>) -> Outcome {
+fn zincrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     add(step, &step.args(2), &Rules { is_increment: true, ..Rules::default() })
 }
 
 /// Gives members scores, which stand in front of them.
-fn add(step: &mut Step<'_, '_>, args: &Args<'_>, rules: &Rules) -> Outcome {
+fn add(step: &mut Step<'_, '_, '_>, args: &Args<'_>, rules: &Rules) -> Outcome {
     let (mut args, mut members) = (args.clone(), SmallVec::<[_; 2]>::new());
     while !args.is_empty() {
         members.push((parse_double(args.next()?).ok_or(NOT_FLOAT)?, args.next()?));
@@ -209,7 +209,11 @@ fn add(step: &mut Step<'_, '_>, args: &Args<'_>, rules: &Rules) -> Outcome {
     put_all(step, &members, rules)
 }
 
-pub(super) fn put_all(step: &mut Step<'_, '_>, members: &[(f64, &[u8])], rules: &Rules) -> Outcome {
+pub(super) fn put_all(
+    step: &mut Step<'_, '_, '_>,
+    members: &[(f64, &[u8])],
+    rules: &Rules,
+) -> Outcome {
     let (mut added, mut changed, mut last) = (0, 0, None);
     step.scope.call_it(if rules.is_increment { "zincr" } else { "zadd" });
     step.scope.edit(step.key(1), |set: &mut SortedSet<'_>| {
@@ -235,7 +239,7 @@ pub(super) fn put_all(step: &mut Step<'_, '_>, members: &[(f64, &[u8])], rules: 
     Ok(())
 }
 
-fn zrem(step: &mut Step<'_, '_>) -> Outcome {
+fn zrem(step: &mut Step<'_, '_, '_>) -> Outcome {
     let members = step.args(2).rest();
     let removed = step.scope.edit(step.key(1), |set: &mut SortedSet<'_>| {
         Ok(members.filter(|member| set.remove(member)).count())
@@ -243,21 +247,21 @@ fn zrem(step: &mut Step<'_, '_>) -> Outcome {
     step.count(removed)
 }
 
-fn zcard(step: &mut Step<'_, '_>) -> Outcome {
+fn zcard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<SortedSet<'_>>(key)?.map_or(0, |set| set.len());
     step.reply.integer(length.cast_signed());
     Ok(())
 }
 
-fn zscore(step: &mut Step<'_, '_>) -> Outcome {
+fn zscore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, member) = (step.key(1), step.arg(2));
     let set = step.scope.view::<SortedSet<'_>>(key)?;
     reply_score(set.and_then(|set| set.score(member)), step.reply);
     Ok(())
 }
 
-fn zmscore(step: &mut Step<'_, '_>) -> Outcome {
+fn zmscore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, members) = (step.key(1), step.args(2).rest());
     let set = step.scope.view::<SortedSet<'_>>(key)?;
     step.reply.array(members.len());
@@ -274,15 +278,15 @@ fn reply_score(score: Option<f64>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-fn zrank(step: &mut Step<'_, '_>) -> Outcome {
+fn zrank(step: &mut Step<'_, '_, '_>) -> Outcome {
     rank(step, false)
 }
 
-fn zrevrank(step: &mut Step<'_, '_>) -> Outcome {
+fn zrevrank(step: &mut Step<'_, '_, '_>) -> Outcome {
     rank(step, true)
 }
 
-fn rank(step: &mut Step<'_, '_>, is_reversed: bool) -> Outcome {
+fn rank(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     let (key, member, mut args) = (step.key(1), step.arg(2), step.args(3));
     let with_score = args.takes("WITHSCORE");
     args.end()?;
@@ -312,15 +316,15 @@ enum Extreme {
     Max,
 }
 
-fn zpopmin(step: &mut Step<'_, '_>) -> Outcome {
+fn zpopmin(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop(step, Extreme::Min)
 }
 
-fn zpopmax(step: &mut Step<'_, '_>) -> Outcome {
+fn zpopmax(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop(step, Extreme::Max)
 }
 
-fn pop(step: &mut Step<'_, '_>, extreme: Extreme) -> Outcome {
+fn pop(step: &mut Step<'_, '_, '_>, extreme: Extreme) -> Outcome {
     let mut args = step.args(2);
     let count = if args.is_empty() { None } else { Some(parse_count(args.next()?)?) };
     args.end()?;
@@ -331,7 +335,7 @@ fn pop(step: &mut Step<'_, '_>, extreme: Extreme) -> Outcome {
 
 /// Takes members out of a sorted set, from one end on.
 fn take(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     key: Key<'_>,
     extreme: Extreme,
     count: u64,
@@ -385,15 +389,15 @@ pub(super) fn reply_members(
     }
 }
 
-fn bzpopmin(step: &mut Step<'_, '_>) -> Outcome {
+fn bzpopmin(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_or_wait(step, Extreme::Min)
 }
 
-fn bzpopmax(step: &mut Step<'_, '_>) -> Outcome {
+fn bzpopmax(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_or_wait(step, Extreme::Max)
 }
 
-fn pop_or_wait(step: &mut Step<'_, '_>, extreme: Extreme) -> Outcome {
+fn pop_or_wait(step: &mut Step<'_, '_, '_>, extreme: Extreme) -> Outcome {
     let (names, timeout_ms) = step.keys_and_timeout()?;
     let Some(key) = step.first_filled(&names, Wanted::Member)? else {
         return step.wait_at(&names, Wanted::Member, timeout_ms);
@@ -407,11 +411,11 @@ fn pop_or_wait(step: &mut Step<'_, '_>, extreme: Extreme) -> Outcome {
     Ok(())
 }
 
-fn zmpop(step: &mut Step<'_, '_>) -> Outcome {
+fn zmpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_many(step, step.args(1).pops(parse_extreme)?, 0)
 }
 
-fn bzmpop(step: &mut Step<'_, '_>) -> Outcome {
+fn bzmpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_many(step, step.args(2).pops(parse_extreme)?, parse_seconds(step.arg(1))?)
 }
 
@@ -424,7 +428,7 @@ fn parse_extreme(args: &mut Args<'_>) -> Result<Extreme, CommandError> {
 }
 
 fn pop_many<'s>(
-    step: &mut Step<'s, '_>,
+    step: &mut Step<'s, '_, '_>,
     (names, extreme, count): (Vec<&'s [u8]>, Extreme, u64),
     timeout_ms: u64,
 ) -> Outcome {
@@ -443,7 +447,7 @@ fn pop_many<'s>(
     Ok(())
 }
 
-fn zrandmember(step: &mut Step<'_, '_>) -> Outcome {
+fn zrandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let sample = if args.is_empty() { None } else { Some(Sample::parse(args.next()?)?) };
     let with_scores = args.takes("WITHSCORES");
@@ -462,7 +466,7 @@ fn zrandmember(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn zscan(step: &mut Step<'_, '_>) -> Outcome {
+fn zscan(step: &mut Step<'_, '_, '_>) -> Outcome {
     scan::look(step, |set: &SortedSet<'_>, options, reply| {
         let (next, found): (u64, Vec<(&[u8], f64)>) = match set.by_member() {
             Some(by_member) => {

@@ -156,7 +156,7 @@ struct Work {
 impl Work {
     /// `args` begins with the number of keys.
     fn parse(
-        step: &mut Step<'_, '_>,
+        step: &mut Step<'_, '_, '_>,
         operation: Operation,
         mut args: Args<'_>,
         may_show: bool,
@@ -249,7 +249,10 @@ fn size(source: Option<&Source>) -> Size {
 }
 
 /// The keys behind their number.
-fn counted<'a>(step: &Step<'_, '_>, args: &mut Args<'a>) -> Result<Vec<&'a [u8]>, CommandError> {
+fn counted<'a>(
+    step: &Step<'_, '_, '_>,
+    args: &mut Args<'a>,
+) -> Result<Vec<&'a [u8]>, CommandError> {
     let count = args.clone().next_integer()?;
     if count < 1 {
         let name = String::from_utf8_lossy(step.request.name()).to_ascii_lowercase();
@@ -259,7 +262,7 @@ fn counted<'a>(step: &Step<'_, '_>, args: &mut Args<'a>) -> Result<Vec<&'a [u8]>
     args.counted_before_more()
 }
 
-fn source(step: &mut Step<'_, '_>, name: &[u8]) -> Result<Option<Source>, CommandError> {
+fn source(step: &mut Step<'_, '_, '_>, name: &[u8]) -> Result<Option<Source>, CommandError> {
     let key = step.scope.hasher.key(name);
     let kind = step.scope.get(key)?.map(|item| item.kind());
     Ok(match kind {
@@ -268,19 +271,19 @@ fn source(step: &mut Step<'_, '_>, name: &[u8]) -> Result<Option<Source>, Comman
     })
 }
 
-fn zunion(step: &mut Step<'_, '_>) -> Outcome {
+fn zunion(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, Operation::Union)
 }
 
-fn zinter(step: &mut Step<'_, '_>) -> Outcome {
+fn zinter(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, Operation::Intersection)
 }
 
-fn zdiff(step: &mut Step<'_, '_>) -> Outcome {
+fn zdiff(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, Operation::Difference)
 }
 
-fn show(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
+fn show(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let work = Work::parse(step, operation, step.args(1), true)?;
     step.scope.release()?;
     step.scope.work(work.cost())?;
@@ -291,19 +294,19 @@ fn show(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
     Ok(())
 }
 
-fn zunionstore(step: &mut Step<'_, '_>) -> Outcome {
+fn zunionstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     store(step, Operation::Union)
 }
 
-fn zinterstore(step: &mut Step<'_, '_>) -> Outcome {
+fn zinterstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     store(step, Operation::Intersection)
 }
 
-fn zdiffstore(step: &mut Step<'_, '_>) -> Outcome {
+fn zdiffstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     store(step, Operation::Difference)
 }
 
-fn store(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
+fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let work = Work::parse(step, operation, step.args(2), false)?;
     step.scope.release()?;
     step.scope.work(work.cost())?;
@@ -313,7 +316,7 @@ fn store(step: &mut Step<'_, '_>, operation: Operation) -> Outcome {
     step.count(count)
 }
 
-fn zintercard(step: &mut Step<'_, '_>) -> Outcome {
+fn zintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
     let keys = counted(step, &mut args)?;
     let mut sources = Vec::new();

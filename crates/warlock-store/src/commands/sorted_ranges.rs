@@ -248,39 +248,39 @@ impl Name<'_> {
     }
 }
 
-fn zrange(step: &mut Step<'_, '_>) -> Outcome {
+fn zrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let selection = Selection::new(By::Rank, false, &mut args)?.with_options(args, true)?;
     show(step, &selection)
 }
 
-fn zrevrange(step: &mut Step<'_, '_>) -> Outcome {
+fn zrevrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     show_by(step, By::Rank, true)
 }
 
-fn zrangebyscore(step: &mut Step<'_, '_>) -> Outcome {
+fn zrangebyscore(step: &mut Step<'_, '_, '_>) -> Outcome {
     show_by(step, By::Score, false)
 }
 
-fn zrevrangebyscore(step: &mut Step<'_, '_>) -> Outcome {
+fn zrevrangebyscore(step: &mut Step<'_, '_, '_>) -> Outcome {
     show_by(step, By::Score, true)
 }
 
-fn zrangebylex(step: &mut Step<'_, '_>) -> Outcome {
+fn zrangebylex(step: &mut Step<'_, '_, '_>) -> Outcome {
     show_by(step, By::Name, false)
 }
 
-fn zrevrangebylex(step: &mut Step<'_, '_>) -> Outcome {
+fn zrevrangebylex(step: &mut Step<'_, '_, '_>) -> Outcome {
     show_by(step, By::Name, true)
 }
 
-fn show_by(step: &mut Step<'_, '_>, by: By, is_reversed: bool) -> Outcome {
+fn show_by(step: &mut Step<'_, '_, '_>, by: By, is_reversed: bool) -> Outcome {
     let mut args = step.args(2);
     let selection = Selection::new(by, is_reversed, &mut args)?.with_options(args, false)?;
     show(step, &selection)
 }
 
-fn show(step: &mut Step<'_, '_>, selection: &Selection<'_>) -> Outcome {
+fn show(step: &mut Step<'_, '_, '_>, selection: &Selection<'_>) -> Outcome {
     let ends = selection.parse()?;
     let set = step.scope.copy::<SortedSet<'_>>(step.key(1))?;
     step.scope.release()?;
@@ -305,7 +305,7 @@ fn chosen<'s>(
 /// To store a member costs as much as to look at so many.
 pub(super) const STORED: u64 = 2;
 
-fn zrangestore(step: &mut Step<'_, '_>) -> Outcome {
+fn zrangestore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(3);
     let selection = Selection::new(By::Rank, false, &mut args)?.with_options(args, true)?;
     if selection.with_scores {
@@ -322,15 +322,15 @@ fn zrangestore(step: &mut Step<'_, '_>) -> Outcome {
     step.count(count)
 }
 
-fn zcount(step: &mut Step<'_, '_>) -> Outcome {
+fn zcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     count(step, By::Score)
 }
 
-fn zlexcount(step: &mut Step<'_, '_>) -> Outcome {
+fn zlexcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     count(step, By::Name)
 }
 
-fn count(step: &mut Step<'_, '_>, by: By) -> Outcome {
+fn count(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
     let (key, selection) = (step.key(1), Selection::new(by, false, &mut step.args(2))?);
     let ends = selection.parse()?;
     let set = step.scope.view::<SortedSet<'_>>(key)?;
@@ -339,19 +339,19 @@ fn count(step: &mut Step<'_, '_>, by: By) -> Outcome {
     Ok(())
 }
 
-fn zremrangebyrank(step: &mut Step<'_, '_>) -> Outcome {
+fn zremrangebyrank(step: &mut Step<'_, '_, '_>) -> Outcome {
     remove(step, By::Rank)
 }
 
-fn zremrangebyscore(step: &mut Step<'_, '_>) -> Outcome {
+fn zremrangebyscore(step: &mut Step<'_, '_, '_>) -> Outcome {
     remove(step, By::Score)
 }
 
-fn zremrangebylex(step: &mut Step<'_, '_>) -> Outcome {
+fn zremrangebylex(step: &mut Step<'_, '_, '_>) -> Outcome {
     remove(step, By::Name)
 }
 
-fn remove(step: &mut Step<'_, '_>, by: By) -> Outcome {
+fn remove(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
     let selection = Selection::new(by, false, &mut step.args(2))?;
     let (key, ends) = (step.key(1), selection.parse()?);
     let range = step.scope.view::<SortedSet<'_>>(key)?.map(|set| selection.range(&ends, &set));

@@ -120,7 +120,7 @@ fn checked(name: &[u8]) -> Result<&[u8], CommandError> {
     Ok(name)
 }
 
-fn xgroup(step: &mut Step<'_, '_>) -> Outcome {
+fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
         help_reply(lookup(b"xgroup").expect("it is this command"), step.reply);
@@ -198,7 +198,7 @@ fn group_notification(word: &[u8]) -> Notification {
 }
 
 /// Tells subscribers of a consumer that a command is about to bring into its group.
-fn introduce(step: &mut Step<'_, '_>, key: Key<'_>, group: &[u8], consumer: &[u8]) -> Outcome {
+fn introduce(step: &mut Step<'_, '_, '_>, key: Key<'_>, group: &[u8], consumer: &[u8]) -> Outcome {
     let stream = step.scope.view::<Stream<'_>>(key)?;
     if stream.is_some_and(|stream| stream.consumer(group, consumer).is_none()) {
         step.scope.notify(key, group_notification(b"createconsumer"));
@@ -207,7 +207,10 @@ fn introduce(step: &mut Step<'_, '_>, key: Key<'_>, group: &[u8], consumer: &[u8
 }
 
 /// Whether `XGROUP CREATE` or `XGROUP SETID` makes the stream, and how much the group has read.
-fn group_options(step: &Step<'_, '_>, word: &[u8]) -> Result<(bool, Option<u64>), CommandError> {
+fn group_options(
+    step: &Step<'_, '_, '_>,
+    word: &[u8],
+) -> Result<(bool, Option<u64>), CommandError> {
     let (mut args, mut creates, mut read) = (step.args(5), false, None);
     while !args.is_empty() {
         match () {
@@ -233,7 +236,7 @@ fn group_options(step: &Step<'_, '_>, word: &[u8]) -> Result<(bool, Option<u64>)
     Ok((creates, read))
 }
 
-fn put_group(step: &mut Step<'_, '_>, key: Key<'_>, name: &[u8], group: Group) -> Outcome {
+fn put_group(step: &mut Step<'_, '_, '_>, key: Key<'_>, name: &[u8], group: Group) -> Outcome {
     step.scope.edit(key, |stream: &mut Stream<'_>| {
         // A new stream is there from now on.
         let head = stream.head();
@@ -251,7 +254,7 @@ fn see(stream: &mut Stream<'_>, group: &[u8], name: &[u8], now_ms: u64, is_activ
     stream.put_consumer(group, name, Consumer { seen_ms: now_ms, active_ms });
 }
 
-fn xreadgroup(step: &mut Step<'_, '_>) -> Outcome {
+fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let reading = Reading::parse(step.args(1), true)?;
     let (group, consumer) =
         reading.group.ok_or(CommandError::refused("ERR Missing GROUP option for XREADGROUP"))?;
@@ -297,7 +300,7 @@ fn xreadgroup(step: &mut Step<'_, '_>) -> Outcome {
 
 /// Gives a consumer what is new in each stream, or what it has behind an id.
 fn give(
-    step: &mut Step<'_, '_>,
+    step: &mut Step<'_, '_, '_>,
     reading: &Reading<'_>,
     wanted: Vec<(Key<'_>, Option<Id>)>,
     now_ms: u64,
@@ -397,7 +400,7 @@ fn give_again(
     ids
 }
 
-fn xack(step: &mut Step<'_, '_>) -> Outcome {
+fn xack(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, group) = (step.key(1), step.arg(2));
     let stream = step.scope.view::<Stream<'_>>(key)?;
     if stream.and_then(|stream| stream.group(group)).is_none() {
@@ -411,7 +414,7 @@ fn xack(step: &mut Step<'_, '_>) -> Outcome {
     step.count(confirmed)
 }
 
-fn xpending(step: &mut Step<'_, '_>) -> Outcome {
+fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (group, mut args) = (step.arg(2), step.args(3));
     let mut range = None;
     if !args.is_empty() {
@@ -529,7 +532,7 @@ fn min_idle(text: &[u8], refusal: &'static str) -> Result<u64, CommandError> {
     Ok(u64::try_from(idle).unwrap_or(0))
 }
 
-fn xclaim(step: &mut Step<'_, '_>) -> Outcome {
+fn xclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, group, consumer) = (step.key(1), step.arg(2), checked(step.arg(3))?);
     let known = step.scope.view::<Stream<'_>>(key)?.and_then(|stream| stream.group(group));
     let mut found = known.ok_or_else(|| no_group(key.bytes, group))?;
@@ -579,7 +582,12 @@ fn xclaim(step: &mut Step<'_, '_>) -> Outcome {
     reply_claimed(step, key, &claimed, claim.only_ids)
 }
 
-fn reply_claimed(step: &mut Step<'_, '_>, key: Key<'_>, claimed: &[Id], only_ids: bool) -> Outcome {
+fn reply_claimed(
+    step: &mut Step<'_, '_, '_>,
+    key: Key<'_>,
+    claimed: &[Id],
+    only_ids: bool,
+) -> Outcome {
     let stream = step.scope.view::<Stream<'_>>(key)?;
     for id in claimed {
         match only_ids {
@@ -590,7 +598,7 @@ fn reply_claimed(step: &mut Step<'_, '_>, key: Key<'_>, claimed: &[Id], only_ids
     Ok(())
 }
 
-fn xautoclaim(step: &mut Step<'_, '_>) -> Outcome {
+fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, group, consumer) = (step.key(1), step.arg(2), checked(step.arg(3))?);
     let idle_ms = min_idle(step.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
     let (start, mut args) = (parse_end(step.arg(5), true)?, step.args(6));
@@ -651,7 +659,7 @@ fn xautoclaim(step: &mut Step<'_, '_>) -> Outcome {
 }
 
 /// `XINFO GROUPS`
-pub(super) fn show_groups(step: &mut Step<'_, '_>, stream: &Stream<'_>) -> Outcome {
+pub(super) fn show_groups(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     let groups = stream.groups();
     step.reply.array(groups.len());
     for (name, group) in groups {
@@ -681,7 +689,7 @@ fn reply_progress(stream: &Stream<'_>, group: Group, reply: &mut ReplyWriter<'_>
 }
 
 /// `XINFO CONSUMERS`
-pub(super) fn show_consumers(step: &mut Step<'_, '_>, stream: &Stream<'_>) -> Outcome {
+pub(super) fn show_consumers(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     let (key, group, now_ms) = (step.arg(2), step.arg(3), step.date_ms()?);
     if stream.group(group).is_none() {
         return Err(no_group_in(key, group));

@@ -250,7 +250,7 @@ impl Wish {
 const EXHAUSTED: &str =
     "ERR The stream has exhausted the last possible ID, unable to add more items";
 
-fn xadd(step: &mut Step<'_, '_>) -> Outcome {
+fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut args, mut creates, mut trim) = (step.args(2), true, None);
     loop {
         match Trim::parse(&mut args)? {
@@ -290,7 +290,7 @@ fn xadd(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-impl Step<'_, '_> {
+impl Step<'_, '_, '_> {
     /// The date of the log, in milliseconds since the Unix epoch.
     pub(super) fn date_ms(&self) -> Result<u64, CommandError> {
         let now = self.scope.moment.now;
@@ -300,22 +300,22 @@ impl Step<'_, '_> {
     }
 }
 
-fn xlen(step: &mut Step<'_, '_>) -> Outcome {
+fn xlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<Stream<'_>>(key)?.map_or(0, |stream| stream.len());
     step.reply.integer(length.cast_signed());
     Ok(())
 }
 
-fn xrange(step: &mut Step<'_, '_>) -> Outcome {
+fn xrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     show_range(step, false)
 }
 
-fn xrevrange(step: &mut Step<'_, '_>) -> Outcome {
+fn xrevrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     show_range(step, true)
 }
 
-fn show_range(step: &mut Step<'_, '_>, is_reversed: bool) -> Outcome {
+fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     let (first, last) = if is_reversed { (3, 2) } else { (2, 3) };
     let start = parse_end(step.arg(first), true)?;
     let end = parse_end(step.arg(last), false)?;
@@ -434,7 +434,7 @@ pub(super) fn reply_stream(name: &[u8], entries: usize, reply: &mut ReplyWriter<
     reply.array(entries);
 }
 
-fn xread(step: &mut Step<'_, '_>) -> Outcome {
+fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
     let reading = Reading::parse(step.args(1), false)?;
     let hasher = step.scope.hasher;
     let (mut found, mut ids) = (Vec::new(), Vec::new());
@@ -478,7 +478,7 @@ fn xread(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn xdel(step: &mut Step<'_, '_>) -> Outcome {
+fn xdel(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     if step.scope.view::<Stream<'_>>(key)?.is_none() {
         return step.count(0);
@@ -491,7 +491,7 @@ fn xdel(step: &mut Step<'_, '_>) -> Outcome {
     step.count(removed)
 }
 
-fn xtrim(step: &mut Step<'_, '_>) -> Outcome {
+fn xtrim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let trim = Trim::parse(&mut args)?.ok_or(SYNTAX)?;
     args.end()?;
@@ -505,7 +505,7 @@ fn xtrim(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn xsetid(step: &mut Step<'_, '_>) -> Outcome {
+fn xsetid(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (last, mut args) = (parse_id(step.arg(2), 0)?, step.args(3));
     let (mut added, mut deleted) = (None, None);
     while !args.is_empty() {
@@ -554,7 +554,7 @@ const TOO_LOW_FOR_DELETED: CommandError = CommandError::refused(
     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
 );
 
-fn xinfo(step: &mut Step<'_, '_>) -> Outcome {
+fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
         help_reply(lookup(b"xinfo").expect("it is this command"), step.reply);
@@ -570,7 +570,7 @@ fn xinfo(step: &mut Step<'_, '_>) -> Outcome {
     }
 }
 
-fn show_stream(step: &mut Step<'_, '_>, stream: &Stream<'_>) -> Outcome {
+fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     let (mut args, mut most) = (step.args(3), 10);
     let is_full = args.takes("FULL");
     if is_full && args.len() > 1 && args.takes("COUNT") {

@@ -95,13 +95,13 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key value"),
 ];
 
-fn get(step: &mut Step<'_, '_>) -> Outcome {
+fn get(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     reply_string(step.scope.string(key)?.as_ref(), step.reply);
     Ok(())
 }
 
-fn mget(step: &mut Step<'_, '_>) -> Outcome {
+fn mget(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.array(step.request.len() - 1);
     for key in step.keys(1) {
         match step.scope.string(key) {
@@ -115,26 +115,26 @@ fn mget(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn strlen(step: &mut Step<'_, '_>) -> Outcome {
+fn strlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.string(key)?.map_or(0, |string| string.len());
     step.count(length)
 }
 
-fn getset(step: &mut Step<'_, '_>) -> Outcome {
+fn getset(step: &mut Step<'_, '_, '_>) -> Outcome {
     get(step)?;
     step.scope.put_string(step.key(1), step.arg(2), None);
     Ok(())
 }
 
-fn getdel(step: &mut Step<'_, '_>) -> Outcome {
+fn getdel(step: &mut Step<'_, '_, '_>) -> Outcome {
     get(step)?;
     step.scope.remove(step.key(1));
     Ok(())
 }
 
 /// `SUBSTR` has the same words.
-fn getrange(step: &mut Step<'_, '_>) -> Outcome {
+fn getrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (start, end) = (step.integer(2)?, step.integer(3)?);
     let key = step.key(1);
     let Some(string) = step.scope.string(key)? else {
@@ -164,7 +164,7 @@ fn index(position: u64) -> usize {
     usize::try_from(position).expect("a string fits into memory")
 }
 
-fn setrange(step: &mut Step<'_, '_>) -> Outcome {
+fn setrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let offset = step.integer(2)?;
     let Ok(offset) = usize::try_from(offset) else {
         return Err(CommandError::refused("ERR offset is out of range"));
@@ -189,7 +189,7 @@ pub(super) fn checked_length(offset: usize, bytes: usize) -> Result<usize, Comma
     length.ok_or(TOO_LONG)
 }
 
-fn append(step: &mut Step<'_, '_>) -> Outcome {
+fn append(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, tail) = (step.key(1), step.arg(2));
     let Some(length) = step.scope.string(key)?.map(|string| string.len()) else {
         step.scope.put_string(key, tail, None);
@@ -203,7 +203,7 @@ fn append(step: &mut Step<'_, '_>) -> Outcome {
     step.count(length)
 }
 
-fn delex(step: &mut Step<'_, '_>) -> Outcome {
+fn delex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let condition = match () {
         () if args.is_empty() => None,
@@ -215,13 +215,13 @@ fn delex(step: &mut Step<'_, '_>) -> Outcome {
     delete_if(step, condition)
 }
 
-fn delifeq(step: &mut Step<'_, '_>) -> Outcome {
+fn delifeq(step: &mut Step<'_, '_, '_>) -> Outcome {
     delete_if(step, Some((step.arg(2), true)))
 }
 
 /// Deletes a key if its string is, or is not, the one given: what releases a lock only if it is
 /// still held.
-fn delete_if(step: &mut Step<'_, '_>, condition: Option<(&[u8], bool)>) -> Outcome {
+fn delete_if(step: &mut Step<'_, '_, '_>, condition: Option<(&[u8], bool)>) -> Outcome {
     let key = step.key(1);
     let may_go = match condition {
         None => true,
@@ -233,7 +233,7 @@ fn delete_if(step: &mut Step<'_, '_>, condition: Option<(&[u8], bool)>) -> Outco
     step.count(usize::from(is_gone))
 }
 
-fn digest(step: &mut Step<'_, '_>) -> Outcome {
+fn digest(step: &mut Step<'_, '_, '_>) -> Outcome {
     let Some(string) = step.scope.copy::<Text<'_>>(step.key(1))? else {
         step.reply.null();
         return Ok(());
@@ -246,12 +246,12 @@ fn digest(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn mset(step: &mut Step<'_, '_>) -> Outcome {
+fn mset(step: &mut Step<'_, '_, '_>) -> Outcome {
     put_all(step)?;
     step.ok()
 }
 
-fn msetnx(step: &mut Step<'_, '_>) -> Outcome {
+fn msetnx(step: &mut Step<'_, '_, '_>) -> Outcome {
     check_pairs(step)?;
     for key in step.keys(1).step_by(2) {
         if step.scope.get(key)?.is_some() {
@@ -264,7 +264,7 @@ fn msetnx(step: &mut Step<'_, '_>) -> Outcome {
 }
 
 /// Sets keys to the values behind them.
-fn put_all(step: &mut Step<'_, '_>) -> Outcome {
+fn put_all(step: &mut Step<'_, '_, '_>) -> Outcome {
     check_pairs(step)?;
     prefetch::keys(step.scope.shared, step.scope.db, step.args(1).rest().step_by(2));
     for (key, value) in step.args(1).pairs() {
@@ -273,12 +273,12 @@ fn put_all(step: &mut Step<'_, '_>) -> Outcome {
     Ok(())
 }
 
-fn check_pairs(step: &Step<'_, '_>) -> Outcome {
+fn check_pairs(step: &Step<'_, '_, '_>) -> Outcome {
     if step.request.len().is_multiple_of(2) { Err(CommandError::Arity) } else { Ok(()) }
 }
 
 /// The length of the longest common subsequence, or that itself, or where it is.
-fn lcs(step: &mut Step<'_, '_>) -> Outcome {
+fn lcs(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut strings = [const { Vec::new() }; 2];
     for (string, key) in strings.iter_mut().zip(step.keys(1)) {
         let found =
@@ -342,7 +342,7 @@ struct LcsOptions {
 }
 
 impl LcsOptions {
-    fn parse(step: &Step<'_, '_>) -> Result<Self, CommandError> {
+    fn parse(step: &Step<'_, '_, '_>) -> Result<Self, CommandError> {
         let (mut options, mut args) = (Self::default(), step.args(3));
         while !args.is_empty() {
             match () {

@@ -332,7 +332,7 @@ impl Scope<'_> {
         key: Key<'_>,
         edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
     ) -> Change {
-        let (db, hasher, clock) = (self.table, self.hasher, self.moment.log);
+        let (db, hasher, clock, pins) = (self.table, self.hasher, self.moment.log, self.pins);
         let (table, core) = self.parts(key.hash);
         if db < DATABASES {
             core.touched.note(db, key.hash, core.slot);
@@ -344,7 +344,7 @@ impl Scope<'_> {
         if let Some(item) = present.as_deref_mut().filter(|_| has_expired) {
             item.set_pinned(false);
         }
-        let is_pinned = present.as_deref().is_some_and(Item::is_pinned);
+        let is_pinned = present.as_deref().filter(|_| !has_expired).map_or(pins, Item::is_pinned);
         let share = |item: &mut Item| {
             if is_pinned {
                 item.set_pinned(true);

@@ -1,0 +1,383 @@
+//! `FUNCTION` and `FCALL`: libraries of named scripts.
+//!
+//! They are two hashes in a hidden database: the source of each library, and what is known of each
+//! function, by its name in lower case.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use warlock_resp::ReplyWriter;
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS, refused};
+use super::{CommandError, OVERFULL, Outcome, SYNTAX, Step, reply_bytes};
+use crate::command::{CommandSpec, help_reply, lookup, write};
+use crate::limits::{PARTS, SCRIPT_LENGTH_MAX};
+use crate::lua::{Chunk, Flags, Invocation, is_name};
+use crate::pattern::Pattern;
+use crate::rdb::{self, Room};
+use crate::scope::Scope;
+use crate::scripts::{Call, Sha};
+use crate::value::hash::Hash;
+
+const EVERYWHERE: &str = "request_policy:all_shards response_policy:all_succeeded";
+const ALL: &str = "O(N) for N functions";
+
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    write("fcall", -3, |step| call(step, false), RUNS, "scripting")
+        .light()
+        .keys_counted(2, "RW access update")
+        .docs("7.0.0", DEPENDS, "Call a function")
+        .usage("function numkeys [key [key ...]] [arg [arg ...]]"),
+    write("fcall_ro", -3, |step| call(step, true), READS, "scripting")
+        .light()
+        .keys_counted(2, "RO access")
+        .docs("7.0.0", DEPENDS, "Call a function that changes nothing")
+        .usage("function numkeys [key [key ...]] [arg [arg ...]]"),
+    write("function", -2, function, "", "scripting")
+        .docs("7.0.0", "Depends on the subcommand", "Manage libraries of functions")
+        .subcommands(&[
+            write("function|delete", 3, function, "write noscript", "scripting")
+                .tips(EVERYWHERE)
+                .docs("7.0.0", ALL, "Delete a library")
+                .usage("library-name"),
+            write("function|dump", 2, function, "noscript", "scripting").docs(
+                "7.0.0",
+                ALL,
+                "Get all libraries in the format of Redis",
+            ),
+            write("function|flush", -2, function, "write noscript", "scripting")
+                .tips(EVERYWHERE)
+                .docs("7.0.0", ALL, "Delete all libraries")
+                .usage("[ASYNC | SYNC]"),
+            write("function|help", 2, function, "loading stale", "scripting").docs(
+                "7.0.0",
+                "O(1)",
+                "Show helpful text about the different subcommands",
+            ),
+            write("function|kill", 2, function, "noscript allow_busy", "scripting")
+                .tips("request_policy:all_shards response_policy:one_succeeded")
+                .docs("7.0.0", "O(1)", "Wait for the function that runs: each ends by itself"),
+            write("function|list", -2, function, "noscript", "scripting")
+                .tips("nondeterministic_output_order")
+                .docs("7.0.0", ALL, "Describe libraries and their functions")
+                .usage("[LIBRARYNAME library-name-pattern] [WITHCODE]"),
+            write("function|load", -3, function, "write denyoom noscript", "scripting")
+                .tips(EVERYWHERE)
+                .docs("7.0.0", ALL, "Add a library")
+                .usage("[REPLACE] function-code"),
+            write("function|restore", -3, function, "write denyoom noscript", "scripting")
+                .tips(EVERYWHERE)
+                .docs("7.0.0", ALL, "Add the libraries that FUNCTION DUMP returned")
+                .usage("serialized-value [FLUSH | APPEND | REPLACE]"),
+            write("function|stats", 2, function, "noscript allow_busy", "scripting")
+                .tips("nondeterministic_output request_policy:all_shards response_policy:special")
+                .docs("7.0.0", ALL, "Count libraries and functions"),
+        ]),
+];
+
+/// What is known of a function.
+#[derive(Debug, SchemaRead, SchemaWrite)]
+struct Function {
+    name: String,
+    description: Option<Vec<u8>>,
+    flags: u8,
+    library: Vec<u8>,
+    /// Of the source of the library, and its length in bytes.
+    sha: [u8; 40],
+    length: usize,
+}
+
+/// All libraries, while they are being changed.
+#[derive(Debug, Default)]
+struct Libraries {
+    sources: BTreeMap<Vec<u8>, Vec<u8>>,
+    functions: BTreeMap<Vec<u8>, Function>,
+}
+
+fn call(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
+    let name = step.arg(1).to_ascii_lowercase();
+    let found = field(step.scope, FUNCTIONS, &name)?.as_deref().and_then(decode);
+    let function = found.ok_or(CommandError::refused("ERR Function not found"))?;
+    step.integer(2).map_err(|_| CommandError::refused("ERR Bad number of keys provided"))?;
+    let (words, keys) = scripting::keys_and_arguments(step)?;
+    let chunk = match step.compiled(Sha(function.sha), function.length)? {
+        Some(chunk) => chunk,
+        None => {
+            let source = field(step.scope, LIBRARIES, &function.library)?.unwrap_or_default();
+            compile(step, Sha(function.sha), &source)?
+        }
+    };
+    let (keys, arguments) = words.split_at(keys);
+    let invocation = Invocation { chunk: &chunk, function: Some(&name), keys, arguments };
+    let flags = Some(Flags::from_byte(function.flags));
+    step.run_script(Call { invocation, name: function.name.as_bytes(), flags, only_reads })
+}
+
+fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let word = step.arg(1).to_ascii_lowercase();
+    let mut all = Libraries::read(step.scope)?;
+    match &word[..] {
+        b"load" | b"restore" if step.scope.lacks_room() => Err(CommandError::refused(OVERFULL)),
+        b"load" => load(step, all),
+        b"restore" => restore(step, all),
+        b"delete" if !all.remove(step.arg(2)) => {
+            Err(CommandError::refused("ERR Library not found"))
+        }
+        b"delete" => all.write(step.scope).and_then(|()| step.ok()),
+        b"flush" if step.request.len() > 3 => Err(wrong_length("flush")),
+        b"flush" => {
+            let mut args = step.args(2);
+            let _ = args.takes("ASYNC") || args.takes("SYNC");
+            let refusal = "ERR FUNCTION FLUSH only supports SYNC|ASYNC option";
+            args.end().map_err(|_| CommandError::refused(refusal))?;
+            Libraries::default().write(step.scope).and_then(|()| step.ok())
+        }
+        b"list" => list(step, &all),
+        b"kill" => Err(NOT_BUSY),
+        other => {
+            match other {
+                b"dump" => step.reply.bulk(&rdb::write_libraries(all.sources.values())),
+                b"stats" => count(&all, step.reply),
+                _ => help_reply(lookup(b"function").expect("it is this command"), step.reply),
+            }
+            Ok(())
+        }
+    }
+}
+
+fn load(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
+    let mut args = step.args(2);
+    let replaces = args.len() > 1 && args.takes("REPLACE");
+    let source = args.next()?;
+    if !args.is_empty() {
+        return Err(refused(format!("ERR Unknown option given: {}", shown(source))));
+    }
+    let name = all.add(step, source, replaces)?;
+    all.write(step.scope)?;
+    step.reply.bulk(&name);
+    Ok(())
+}
+
+fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
+    let policy = step.request.arg(3).unwrap_or(b"APPEND").to_ascii_uppercase();
+    match &policy[..] {
+        _ if step.request.len() > 4 => return Err(wrong_length("restore")),
+        b"FLUSH" => all = Libraries::default(),
+        b"APPEND" | b"REPLACE" => {}
+        _ => {
+            return Err(CommandError::refused(
+                "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
+            ));
+        }
+    }
+    let sources = rdb::read_libraries(step.arg(2), &Room::of(RESTORED_MAX));
+    for source in sources.map_err(super::dump::malformed)? {
+        all.add(step, &source, policy == b"REPLACE")?;
+    }
+    all.write(step.scope).and_then(|()| step.ok())
+}
+
+fn list(step: &mut Step<'_, '_, '_>, all: &Libraries) -> Outcome {
+    let (mut args, mut has_code, mut pattern) = (step.args(2), false, None);
+    while !args.is_empty() {
+        if !has_code && args.takes("WITHCODE") {
+            has_code = true;
+        } else if pattern.is_none() && args.takes("LIBRARYNAME") {
+            let missing = CommandError::refused("ERR library name argument was not given");
+            let given = args.next().map_err(|_| missing)?.to_ascii_lowercase();
+            pattern = Some(Pattern::parse(&given).ok_or(SYNTAX)?);
+        } else {
+            return Err(refused(format!("ERR Unknown argument {}", shown(args.next()?))));
+        }
+    }
+    let is_meant =
+        |name: &[u8]| pattern.as_ref().is_none_or(|it| it.matches(&name.to_ascii_lowercase()));
+    let mut listed: BTreeMap<&[u8], Vec<&Function>> = BTreeMap::new();
+    for function in all.functions.values().filter(|it| is_meant(&it.library)) {
+        listed.entry(&function.library).or_default().push(function);
+    }
+    step.reply.array(listed.len());
+    for (name, functions) in listed {
+        step.reply.map(3 + usize::from(has_code));
+        for word in [b"library_name", name, b"engine", b"LUA", b"functions"] {
+            step.reply.bulk(word);
+        }
+        step.reply.array(functions.len());
+        functions.into_iter().for_each(|function| describe(function, step.reply));
+        if has_code {
+            step.reply.bulk(b"library_code");
+            step.reply.bulk(&all.sources[name]);
+        }
+    }
+    Ok(())
+}
+
+fn describe(function: &Function, reply: &mut ReplyWriter<'_>) {
+    reply.map(3);
+    [b"name", function.name.as_bytes(), b"description"].into_iter().for_each(|it| reply.bulk(it));
+    reply_bytes(function.description.as_deref(), reply);
+    reply.bulk(b"flags");
+    let flags = Flags::from_byte(function.flags);
+    reply.set(flags.names().count());
+    flags.names().for_each(|name| reply.simple(name));
+}
+
+fn count(all: &Libraries, reply: &mut ReplyWriter<'_>) {
+    reply.map(2);
+    reply.bulk(b"running_script");
+    reply.null();
+    reply.bulk(b"engines");
+    reply.map(1);
+    reply.bulk(b"LUA");
+    reply.map(2);
+    for (name, count) in
+        [("libraries_count", all.sources.len()), ("functions_count", all.functions.len())]
+    {
+        reply.bulk(name.as_bytes());
+        reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+}
+
+impl Libraries {
+    fn read(scope: &mut Scope<'_>) -> Result<Self, CommandError> {
+        let mut pairs = |key| {
+            let hash = scope.within(PARTS, |scope| scope.copy::<Hash<'_>>(scope.key(key)))?;
+            let pairs = || hash.iter().flat_map(Hash::iter);
+            scope.work_on(pairs().map(|(_, value)| value), 4)?;
+            Ok(pairs().map(|(name, value)| (name.to_vec(), value.to_vec())).collect::<Vec<_>>())
+        };
+        let (sources, functions) = (pairs(LIBRARIES)?, pairs(FUNCTIONS)?);
+        let functions = functions.into_iter().filter_map(|(name, it)| Some((name, decode(&it)?)));
+        Ok(Self { sources: sources.into_iter().collect(), functions: functions.collect() })
+    }
+
+    /// Adds a library, and gives its name.
+    fn add(
+        &mut self,
+        step: &mut Step<'_, '_, '_>,
+        source: &[u8],
+        replaces: bool,
+    ) -> Result<Vec<u8>, CommandError> {
+        let (sha, library) = (scripting::name_of(source)?, parse_name(source)?.to_vec());
+        if self.remove(&library) && !replaces {
+            return Err(refused(format!("ERR Library '{}' already exists", shown(&library))));
+        }
+        let chunk = step.compiled(sha, source.len())?;
+        let chunk = chunk.map_or_else(|| compile(step, sha, source), Ok)?;
+        let registered = step.register(&chunk)?;
+        step.scope.work(self.functions.len() as u64)?;
+        if registered.is_empty() {
+            return Err(CommandError::refused("ERR No functions registered"));
+        }
+        let length = source.len();
+        for it in registered {
+            let (name, description, flags) = (it.name, it.description, it.flags.to_byte());
+            let key = name.to_ascii_lowercase().into_bytes();
+            let function =
+                Function { name, description, flags, library: library.clone(), sha: sha.0, length };
+            if let Some(Function { name, .. }) = self.functions.insert(key, function) {
+                return Err(refused(format!("ERR Function {name} already exists")));
+            }
+        }
+        self.sources.insert(library.clone(), source.to_vec());
+        let bytes = self.sources.values().map(Vec::len).sum::<usize>();
+        if bytes > RESTORED_MAX / 2 || self.functions.len() > FUNCTIONS_MAX {
+            let most = RESTORED_MAX / 2;
+            return Err(refused(format!(
+                "ERR all libraries together have at most {FUNCTIONS_MAX} functions and {most} bytes"
+            )));
+        }
+        Ok(library)
+    }
+
+    /// Says whether there was such a library.
+    fn remove(&mut self, name: &[u8]) -> bool {
+        self.functions.retain(|_, function| function.library != name);
+        self.sources.remove(name).is_some()
+    }
+
+    fn write(&self, scope: &mut Scope<'_>) -> Outcome {
+        scripting::forget(scope, [LIBRARIES, FUNCTIONS]);
+        scope.within(PARTS, |scope| {
+            scope.edit(scope.key(LIBRARIES), |hash: &mut Hash<'_>| {
+                self.sources.iter().for_each(|(name, source)| _ = hash.put(name, source));
+                Ok(())
+            })?;
+            scope.edit(scope.key(FUNCTIONS), |hash: &mut Hash<'_>| {
+                for (name, function) in &self.functions {
+                    hash.put(name, &wincode::serialize(function).expect("its parts are short"));
+                }
+                Ok(())
+            })
+        })
+    }
+}
+
+/// The name that a library gives itself in its first line: `#!lua name=...`.
+fn parse_name(source: &[u8]) -> Result<&[u8], CommandError> {
+    if !source.starts_with(b"#!") {
+        return Err(CommandError::refused("ERR Missing library metadata"));
+    }
+    let words = scripting::first_words(source);
+    let mut words = words.ok_or(CommandError::refused("ERR Invalid library metadata"))?;
+    let (engine, mut name) = (words.next().map_or(&[][..], |word| &word[2..]), None);
+    for word in words {
+        let given = word.split_at_checked(5).filter(|(key, _)| key.eq_ignore_ascii_case(b"name="));
+        let wrong = || refused(format!("ERR Invalid metadata value given: {}", shown(word)));
+        let given = given.ok_or_else(wrong)?.1;
+        let unquoted = given.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\""));
+        if name.replace(unquoted.unwrap_or(given)).is_some() {
+            return Err(CommandError::refused(
+                "ERR Invalid metadata value, name argument was given multiple times",
+            ));
+        }
+    }
+    match name {
+        None => Err(CommandError::refused("ERR Library name was not given")),
+        Some(name) if !is_name(name) => Err(CommandError::refused(
+            "ERR Library names can only contain letters, numbers, or underscores(_) and must be at \
+             least one character long",
+        )),
+        Some(name) if engine.eq_ignore_ascii_case(b"lua") => Ok(name),
+        Some(_) => Err(refused(format!("ERR Engine '{}' not found", shown(engine)))),
+    }
+}
+
+fn compile(
+    step: &mut Step<'_, '_, '_>,
+    sha: Sha,
+    source: &[u8],
+) -> Result<Arc<Chunk>, CommandError> {
+    let chunk = step.compile(sha, "user_function", source);
+    chunk.map_err(|text| refused(format!("ERR Error compiling function: {text}")))
+}
+
+fn field(scope: &mut Scope<'_>, key: &[u8], name: &[u8]) -> Result<Option<Vec<u8>>, CommandError> {
+    scope.within(PARTS, |scope| {
+        let hash = scope.view::<Hash<'_>>(scope.key(key))?;
+        Ok(hash.as_ref().and_then(|hash| hash.get(name)).map(<[u8]>::to_vec))
+    })
+}
+
+fn decode(bytes: &[u8]) -> Option<Function> {
+    wincode::deserialize_exact(bytes).ok()
+}
+
+fn wrong_length(word: &str) -> CommandError {
+    refused(format!(
+        "ERR unknown subcommand or wrong number of arguments for '{word}'. Try FUNCTION HELP."
+    ))
+}
+
+fn shown(word: &[u8]) -> impl std::fmt::Display {
+    word[..word.len().min(128)].escape_ascii()
+}
+
+/// Keys of the hidden database.
+const LIBRARIES: &[u8] = b"LIBRARIES";
+const FUNCTIONS: &[u8] = b"FUNCTIONS";
+
+/// Bytes that a dump may stand for: twice what all libraries may have.
+const RESTORED_MAX: usize = 32 * SCRIPT_LENGTH_MAX;
+const FUNCTIONS_MAX: usize = 10_000;

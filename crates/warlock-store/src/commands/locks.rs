@@ -1,0 +1,397 @@
+//! Commands on native locks. `LOCKS.md` tells users what they promise.
+
+use warlock_resp::{ReplyWriter, mutant};
+
+use super::args::Args;
+use super::blocking::parse_milliseconds;
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
+use crate::clients::{Client, Patience, Wait};
+use crate::command::{Class, CommandSpec, check, read, write};
+use crate::events::Event;
+use crate::limits::{LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX};
+use crate::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED};
+use crate::pattern::Pattern;
+
+pub(super) const SINCE: &str = "0.1.0";
+pub(super) const LOGARITHMIC: &str = "O(log(N)) for N locks and sessions";
+const CLAIMS: &str = "O(N) for N holders and waiters";
+
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    write("lock.acquire", -5, acquire, "denyoom fast", "lock")
+        .waits("BLOCK")
+        .docs(SINCE, LOGARITHMIC, "Take a lock, and get its fencing token")
+        .usage(
+            "name owner [PX milliseconds] [SESSION session-id] [SHARED | PERMITS count] [BLOCK \
+             timeout | QUEUE timeout] [NOTIFY channel] [ALSO name [name ...]]",
+        ),
+    write("lock.extend", 4, extend, "fast", "lock")
+        .docs(SINCE, LOGARITHMIC, "Keep a lock for at least so long from now")
+        .usage("name token milliseconds"),
+    write("lock.release", 3, release, "fast", "lock")
+        .docs(SINCE, LOGARITHMIC, "Give a lock back")
+        .usage("name token"),
+    write("lock.cancel", 3, cancel, "fast", "lock")
+        .docs(SINCE, LOGARITHMIC, "Stop waiting for a lock, or get the token if it is granted")
+        .usage("name owner"),
+    write("lock.force", 3, force, "admin", "lock")
+        .categories("admin dangerous")
+        .docs(SINCE, CLAIMS, "Take a lock from all who hold it, and log why")
+        .usage("name reason"),
+    write("lock.guard", -4, guard, "noscript", "lock")
+        .guards()
+        .docs(SINCE, "That of the command", "Execute a command only while a token holds a lock")
+        .usage("name token command [arg [arg ...]]"),
+    read("lock.check", 3, check_token, "fast", "lock")
+        .docs(SINCE, "O(1)", "Find out whether a token holds a lock, and for how long")
+        .usage("name token"),
+    read("lock.info", 2, info, "", "lock")
+        .docs(SINCE, CLAIMS, "Describe who holds a lock, and who waits")
+        .usage("name"),
+    read("lock.list", -1, list, "", "lock")
+        .docs(SINCE, "O(N) for N locks and sessions", "List the locks that are held or waited for")
+        .usage("[pattern]"),
+];
+
+/// What a claim does that cannot be granted at once; for so many milliseconds, or for ever if 0.
+#[derive(Clone, Copy, Debug)]
+enum Waiting {
+    None,
+    /// Its client is parked.
+    Block(u64),
+    /// It stands in line without a client.
+    Queue(u64),
+}
+
+/// What came of a claim.
+enum Acquired {
+    Token(u64),
+    Waits(u64),
+    Nothing,
+}
+
+fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (mut claim, mut waiting) = parse_claim(step.args(1))?;
+    claim.since_ms = step.scope.now_ms();
+    match (waiting, step.caller()) {
+        (Waiting::Block(_), Some(caller)) => claim.client = Some(step.scope.make_ready(caller)),
+        (Waiting::Block(_), None) => waiting = Waiting::None,
+        (Waiting::Queue(ms @ 1..), _) => claim.deadline_ms = Some(claim.since_ms + ms),
+        (Waiting::Queue(_) | Waiting::None, _) => {}
+    }
+    let (session, may_wait) = (claim.session, !matches!(waiting, Waiting::None));
+    match (step.scope.locks(|locks| make(locks, claim, may_wait))?, waiting) {
+        (Acquired::Token(token), _) => step.reply.integer(token.cast_signed()),
+        (Acquired::Waits(number), Waiting::Block(ms)) => {
+            return step.park(Wait::for_grant(number, session, ms));
+        }
+        (Acquired::Waits(_), _) => step.reply.simple("QUEUED"),
+        (Acquired::Nothing, _) => step.reply.null(),
+    }
+    Ok(())
+}
+
+fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Result<Acquired, CommandError> {
+    if let Some(id) = claim.session {
+        locks.session(id)?.ok_or(CommandError::refused(NO_SESSION))?;
+    }
+    for name in &claim.names {
+        let Some((number, old)) = locks.claim_of(name, &claim.owner)? else { continue };
+        if locks.lasts(&old)? {
+            return repeat(locks, (number, old), claim, may_wait);
+        }
+        locks.end(number, &old, EXPIRED)?;
+    }
+    locks.has_room(&claim)?;
+    Ok(match locks.take(&claim)? {
+        Some(token) => Acquired::Token(token),
+        None if may_wait => Acquired::Waits(locks.enqueue(claim)?),
+        None => Acquired::Nothing,
+    })
+}
+
+/// An owner that does not know what became of its claim asks again: it keeps its grant, or its
+/// place in line.
+fn repeat(
+    locks: &mut Locks<'_, '_>,
+    (number, old): (u64, Claim),
+    new: Claim,
+    may_wait: bool,
+) -> Result<Acquired, CommandError> {
+    let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
+    if old.names != new.names || terms(&old) != terms(&new) {
+        return Err(CommandError::refused(
+            "ERR this owner holds the lock, or waits for it, on other terms",
+        ));
+    }
+    let (client, missing, since_ms) = (old.client, old.missing, old.since_ms);
+    if missing.is_none() {
+        locks.extend(number, Claim { channel: new.channel, ..old }, new.ttl_ms.unwrap_or(0))?;
+        return Ok(Acquired::Token(number));
+    }
+    if missing != Some(0) && !may_wait {
+        return Ok(Acquired::Nothing);
+    }
+    locks.call(client.filter(|client: &Client| Some(*client) != new.client));
+    let claim = Claim { missing, since_ms, ..new };
+    match missing {
+        Some(0) => locks.grant(Some(number), claim).map(Acquired::Token),
+        _ => locks.put_claim(number, &claim).map(|()| Acquired::Waits(number)),
+    }
+}
+
+fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
+    let (mut names, owner) = (vec![args.next()?], args.next()?);
+    let (mut ttl_ms, mut session, mut permits, mut channel) = (None, None, None, None);
+    let mut waiting = None;
+    let timeout = |args: &mut Args<'_>| Ok(parse_milliseconds(args.next()?)?.min(LOCK_TTL_MS_MAX));
+    while !args.is_empty() {
+        let is_repeated = match () {
+            () if args.takes("PX") => ttl_ms.replace(parse_ttl(args.next()?)?).is_some(),
+            () if args.takes("SESSION") => session.replace(parse_number(args.next()?)?).is_some(),
+            () if args.takes("SHARED") => permits.replace(SHARED).is_some(),
+            () if args.takes("PERMITS") => {
+                let count = u32::try_from(args.next_positive()?).unwrap_or(SHARED);
+                permits.replace(count).is_some()
+            }
+            () if args.takes("BLOCK") => {
+                waiting.replace(Waiting::Block(timeout(&mut args)?)).is_some()
+            }
+            () if args.takes("QUEUE") => {
+                waiting.replace(Waiting::Queue(timeout(&mut args)?)).is_some()
+            }
+            () if args.takes("NOTIFY") => channel.replace(args.next()?).is_some(),
+            () if args.len() > 1 && args.takes("ALSO") => {
+                names.extend(args.rest().take(NAMES_PER_CLAIM));
+                break;
+            }
+            () => true,
+        };
+        if is_repeated {
+            return Err(SYNTAX);
+        }
+    }
+    let refusal = if ttl_ms.is_none() && session.is_none() {
+        "ERR a lock needs PX or SESSION, or it would outlast its owner".to_owned()
+    } else if !(1..=OWNER_MAX).contains(&owner.len()) || !owner.iter().all(u8::is_ascii_graphic) {
+        format!("ERR an owner has 1 to {OWNER_MAX} printable characters, and no spaces")
+    } else if names.len() > NAMES_PER_CLAIM {
+        format!("ERR at most {NAMES_PER_CLAIM} locks can be taken at once")
+    } else if names.iter().chain(&channel).any(|name| name.len() > LOCK_NAME_MAX) {
+        format!("ERR the name of a lock, or of its channel, has at most {LOCK_NAME_MAX} bytes")
+    } else {
+        names.sort_unstable();
+        names.dedup();
+        let claim = Claim {
+            owner: owner.to_vec(),
+            names: names.into_iter().map(<[u8]>::to_vec).collect(),
+            permits: permits.unwrap_or(1),
+            ttl_ms,
+            session,
+            channel: channel.map(<[u8]>::to_vec),
+            since_ms: 0,
+            deadline_ms: None,
+            missing: None,
+            client: None,
+        };
+        return Ok((claim, waiting.unwrap_or(Waiting::None)));
+    };
+    Err(CommandError::Refused(refusal.into()))
+}
+
+fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (ms, (token, claim)) = (parse_ttl(step.arg(3))?, held(step)?);
+    step.scope.locks(|locks| locks.extend(token, claim, ms))?;
+    step.ok()
+}
+
+fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (token, claim) = held(step)?;
+    step.scope.locks(|locks| locks.end(token, &claim, "released"))?;
+    step.ok()
+}
+
+fn cancel(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (name, owner) = (step.arg(1), step.arg(2));
+    let token = step.scope.locks(|locks| match locks.claim_of(name, owner)? {
+        Some((token, claim)) if claim.missing.is_none() && locks.lasts(&claim)? => Ok(Some(token)),
+        Some((number, claim)) => locks.end(number, &claim, EXPIRED).map(|()| None),
+        None => Ok(None),
+    })?;
+    reply_number(token, step.reply);
+    Ok(())
+}
+
+fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (name, reason) = (step.arg(1), step.arg(2));
+    if reason.is_empty() || reason.len() > LOGGED_LENGTH {
+        let text = format!("ERR say why, in 1 to {LOGGED_LENGTH} bytes: the log will have it");
+        return Err(CommandError::Refused(text.into()));
+    }
+    let [holders, _] = step.scope.locks(|locks| claims(locks, name))?;
+    for (token, claim) in &holders {
+        step.scope.locks(|locks| locks.end(*token, claim, "forced"))?;
+    }
+    if let Some((token, claim)) = holders.first() {
+        let [name, owner, reason] = [name, &claim.owner, reason].map(<[u8]>::escape_ascii);
+        let others = if holders.len() > 1 {
+            format!(" and {} others", holders.len() - 1)
+        } else {
+            String::new()
+        };
+        let line =
+            format!("lock \"{name}\" was taken from {owner} (token {token}){others}: {reason}");
+        step.scope.core_mut().events.push(Event::Logged(line));
+    }
+    step.count(holders.len())
+}
+
+fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let request = step.request.skip(CommandSpec::GUARD_LENGTH);
+    let spec = check(&request).map_err(|text| CommandError::Refused(text.into()))?;
+    let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
+    if !is_on_data || spec.is_subscription() || spec.guarded(&request).is_some() {
+        return Err(CommandError::refused("ERR this command cannot be guarded"));
+    }
+    if !mutant!(GuardAsksNothing) {
+        held(step)?;
+    }
+    (step.request, step.patience) = (request, Patience::None);
+    step.run(spec);
+    Ok(())
+}
+
+fn check_token(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (_, claim) = held(step)?;
+    let left_ms = step.scope.locks(|locks| left_ms(locks, &claim))?;
+    reply_number(left_ms, step.reply);
+    Ok(())
+}
+
+fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let name = step.arg(1);
+    let [holders, waiters] = step.scope.locks(|locks| claims(locks, name))?;
+    step.reply.map(2);
+    step.reply.bulk(b"holders");
+    describe(step, &holders)?;
+    step.reply.bulk(b"waiters");
+    describe(step, &waiters)
+}
+
+fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let mut args = step.args(1);
+    let pattern =
+        Pattern::parse(if args.is_empty() { b"*" } else { args.next()? }).ok_or(SYNTAX)?;
+    args.end()?;
+    let mut names = step.scope.locks(|locks| locks.names())?;
+    step.scope.work(names.iter().map(|name| 1 + pattern.cost(name)).sum())?;
+    names.retain(|name| pattern.matches(name));
+    step.reply.array(names.len());
+    names.iter().for_each(|name| step.reply.bulk(name));
+    Ok(())
+}
+
+/// The token that a command names behind a lock, with its claim, if it holds that lock.
+fn held(step: &mut Step<'_, '_, '_>) -> Result<(u64, Claim), CommandError> {
+    let (name, token) = (step.arg(1), parse_number(step.arg(2))?);
+    step.scope.locks(|locks| {
+        let holding = |locks: &mut Locks<'_, '_>, token| -> Result<Option<Claim>, CommandError> {
+            let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
+            let claim = claim.filter(|it| it.names.iter().any(|it| it == name));
+            Ok(match claim {
+                Some(claim) if locks.lasts(&claim)? => Some(claim),
+                Some(_) | None => None,
+            })
+        };
+        if let Some(claim) = holding(locks, token)? {
+            return Ok((token, claim));
+        }
+        const LOOKED_AT: usize = 16;
+        for other in locks.numbers(name, LOOKED_AT)? {
+            if let Some(Claim { owner, .. }) = holding(locks, other)? {
+                let owner = owner.escape_ascii();
+                return Err(fenced(token, &format!("{owner} does, with token {other}")));
+            }
+        }
+        Err(fenced(token, "nobody does"))
+    })
+}
+
+fn fenced(token: u64, holder: &str) -> CommandError {
+    CommandError::Refused(format!("FENCED token {token} does not hold the lock; {holder}").into())
+}
+
+/// Those who hold a lock and those who wait for it, each with their numbers and in that order.
+fn claims(locks: &mut Locks<'_, '_>, name: &[u8]) -> Result<[Vec<(u64, Claim)>; 2], CommandError> {
+    let mut numbers = locks.numbers(name, usize::MAX)?;
+    numbers.sort_unstable();
+    let (holders, waiters) =
+        lasting(locks, numbers)?.into_iter().partition(|it| it.1.missing.is_none());
+    Ok([holders, waiters])
+}
+
+/// The claims with these numbers whose time is not up.
+pub(super) fn lasting(
+    locks: &mut Locks<'_, '_>,
+    numbers: Vec<u64>,
+) -> Result<Vec<(u64, Claim)>, CommandError> {
+    let mut claims = Vec::new();
+    for number in numbers {
+        let Some(claim) = locks.claim(number)? else { continue };
+        locks.scope.work_on(claim.names.iter().map(Vec::as_slice), 8)?;
+        if locks.lasts(&claim)? {
+            claims.push((number, claim));
+        }
+    }
+    Ok(claims)
+}
+
+pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> Outcome {
+    step.reply.array(claims.len());
+    for (number, claim) in claims {
+        let left_ms = step.scope.locks(|locks| left_ms(locks, claim))?;
+        let numbers = [
+            ("token", Some(*number).filter(|_| claim.missing.is_none())),
+            ("permits", Some(claim.permits.into()).filter(|_| claim.permits != SHARED)),
+            ("session", claim.session),
+            ("age", Some(age_ms(step, claim.since_ms))),
+            ("ttl", left_ms),
+        ];
+        step.reply.map(2 + numbers.len());
+        step.reply.bulk(b"owner");
+        reply_bytes(Some(&claim.owner), step.reply);
+        for (name, number) in numbers {
+            step.reply.bulk(name.as_bytes());
+            reply_number(number, step.reply);
+        }
+        step.reply.bulk(b"names");
+        step.reply.array(claim.names.len());
+        claim.names.iter().for_each(|name| step.reply.bulk(name));
+    }
+    Ok(())
+}
+
+fn left_ms(locks: &mut Locks<'_, '_>, claim: &Claim) -> Result<Option<u64>, CommandError> {
+    Ok(locks.end_ms(claim)?.map(|end_ms| end_ms.saturating_sub(locks.scope.moment.now_ms())))
+}
+
+pub(super) fn age_ms(step: &Step<'_, '_, '_>, since_ms: u64) -> u64 {
+    step.scope.moment.now_ms().saturating_sub(since_ms)
+}
+
+fn reply_number(number: Option<u64>, reply: &mut ReplyWriter<'_>) {
+    match number {
+        Some(number) => reply.integer(number.cast_signed()),
+        None => reply.null(),
+    }
+}
+
+/// A token, or the number of a session.
+pub(super) fn parse_number(word: &[u8]) -> Result<u64, CommandError> {
+    super::parse_count(word).map_err(|_| super::NOT_INTEGER)
+}
+
+/// A time to live in milliseconds.
+pub(super) fn parse_ttl(word: &[u8]) -> Result<u64, CommandError> {
+    let ms = u64::try_from(parse_integer(word)?).ok();
+    ms.filter(|ms| (1..=LOCK_TTL_MS_MAX).contains(ms)).ok_or(CommandError::ExpireTime)
+}

@@ -1,0 +1,264 @@
+//! `EVAL` and its kin, and the scripts that the cluster knows by their SHA-1.
+//!
+//! These are part of the state: a hash in a hidden database. What only `EVAL` has brought is also in
+//! a sorted set, by age, and makes room for newer ones.
+
+use std::sync::Arc;
+
+use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS};
+use crate::command::{CommandSpec, help_reply, lookup, write};
+use crate::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
+use crate::lua::{Chunk, Flags, Invocation, sha1_hex};
+use crate::scope::Scope;
+use crate::scripts::{Call, Sha};
+use crate::value::hash::Hash;
+use crate::value::sorted::SortedSet;
+
+pub(super) const RUNS: &str = "noscript stale skip_monitor no_mandatory_keys movablekeys";
+pub(super) const READS: &str = "readonly noscript stale skip_monitor no_mandatory_keys movablekeys";
+pub(super) const DEPENDS: &str = "Depends on the script";
+const EVERYWHERE: &str = "request_policy:all_nodes response_policy:all_succeeded";
+
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    write("eval", -3, |step| evaluate(step, false), RUNS, "scripting")
+        .light()
+        .keys_counted(2, "RW access update")
+        .docs("2.6.0", DEPENDS, "Execute a Lua script")
+        .usage("script numkeys [key [key ...]] [arg [arg ...]]"),
+    write("eval_ro", -3, |step| evaluate(step, true), READS, "scripting")
+        .light()
+        .keys_counted(2, "RO access")
+        .docs("7.0.0", DEPENDS, "Execute a Lua script that changes nothing")
+        .usage("script numkeys [key [key ...]] [arg [arg ...]]"),
+    write("evalsha", -3, |step| evaluate_known(step, false), RUNS, "scripting")
+        .light()
+        .keys_counted(2, "RW access update")
+        .docs("2.6.0", DEPENDS, "Execute a Lua script that the cluster knows")
+        .usage("sha1 numkeys [key [key ...]] [arg [arg ...]]"),
+    write("evalsha_ro", -3, |step| evaluate_known(step, true), READS, "scripting")
+        .light()
+        .keys_counted(2, "RO access")
+        .docs("7.0.0", DEPENDS, "Execute a known Lua script that changes nothing")
+        .usage("sha1 numkeys [key [key ...]] [arg [arg ...]]"),
+    write("script", -2, script, "", "scripting")
+        .docs("2.6.0", "Depends on the subcommand", "Manage the scripts that the cluster knows")
+        .subcommands(&[
+            write("script|debug", 3, script, "noscript", "scripting")
+                .docs("3.2.0", "O(1)", "Refused: a script that waits would stop the cluster")
+                .usage("<YES | SYNC | NO>"),
+            write("script|exists", -3, script, "noscript", "scripting")
+                .tips("request_policy:all_shards response_policy:agg_logical_and")
+                .docs("2.6.0", "O(N) for N scripts", "Find out whether scripts are known")
+                .usage("sha1 [sha1 ...]"),
+            write("script|flush", -2, script, "noscript", "scripting")
+                .tips(EVERYWHERE)
+                .docs("2.6.0", "O(N) for N scripts", "Forget all scripts")
+                .usage("[ASYNC | SYNC]"),
+            write("script|help", 2, script, "loading stale", "scripting").docs(
+                "5.0.0",
+                "O(1)",
+                "Show helpful text about the different subcommands",
+            ),
+            write("script|kill", 2, script, "noscript allow_busy", "scripting")
+                .tips("request_policy:all_shards response_policy:one_succeeded")
+                .docs("2.6.0", "O(1)", "Wait for the script that runs: each ends by itself"),
+            write("script|load", 3, script, "noscript stale", "scripting")
+                .tips(EVERYWHERE)
+                .docs("2.6.0", "O(N) for N bytes", "Make a script known, and get its SHA-1")
+                .usage("script"),
+        ]),
+];
+
+fn evaluate(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
+    let (source, words) = (step.arg(1), keys_and_arguments(step)?);
+    let (sha, chunk, flags) = prepare(step, source)?;
+    if !step.scope.lacks_room() {
+        step.scope.within(PARTS, |scope| keep(scope, sha, source, false))?;
+    }
+    run(step, (sha, &chunk, flags), &words, only_reads)
+}
+
+fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
+    let sha = parse_sha(step.arg(1)).ok_or(UNKNOWN)?;
+    let words = keys_and_arguments(step)?;
+    let known = with_source(step.scope, sha, |source| (source.len(), parse_flags(source)))?;
+    let (length, flags) = known.ok_or(UNKNOWN)?;
+    let chunk = match step.compiled(sha, length)? {
+        Some(chunk) => chunk,
+        None => {
+            let source = with_source(step.scope, sha, <[u8]>::to_vec)?.ok_or(UNKNOWN)?;
+            compile(step, sha, &source)?
+        }
+    };
+    run(step, (sha, &chunk, flags?), &words, only_reads)
+}
+
+fn run(
+    step: &mut Step<'_, '_, '_>,
+    (sha, chunk, flags): (Sha, &Arc<Chunk>, Option<Flags>),
+    (words, keys): &(Vec<&[u8]>, usize),
+    only_reads: bool,
+) -> Outcome {
+    let (keys, arguments) = words.split_at(*keys);
+    let invocation = Invocation { chunk, function: None, keys, arguments };
+    step.run_script(Call { invocation, name: &sha.0, flags, only_reads })
+}
+
+/// The words behind the number of keys, and that number.
+pub(super) fn keys_and_arguments<'s>(
+    step: &Step<'s, '_, '_>,
+) -> Result<(Vec<&'s [u8]>, usize), CommandError> {
+    let words: Vec<&[u8]> = step.args(3).rest().collect();
+    match usize::try_from(step.integer(2)?) {
+        Ok(keys) if keys <= words.len() => Ok((words, keys)),
+        Ok(_) => Err(TOO_MANY_KEYS),
+        Err(_) => Err(CommandError::refused("ERR Number of keys can't be negative")),
+    }
+}
+
+fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
+    match &step.arg(1).to_ascii_lowercase()[..] {
+        b"load" if step.scope.is_overfull() => return Err(CommandError::refused(OVERFULL)),
+        b"load" => {
+            let source = step.arg(2);
+            let (sha, ..) = prepare(step, source)?;
+            step.scope.within(PARTS, |scope| keep(scope, sha, source, true))?;
+            step.reply.bulk(&sha.0);
+        }
+        b"exists" => {
+            step.reply.array(step.request.len() - 2);
+            for sha in step.args(2).rest().map(parse_sha) {
+                let known = sha.map(|sha| with_source(step.scope, sha, |_| ())).transpose()?;
+                step.reply.integer(known.flatten().is_some().into());
+            }
+        }
+        b"flush" => {
+            let mut args = step.args(2);
+            let _ = args.takes("ASYNC") || args.takes("SYNC");
+            let refusal = CommandError::refused("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+            args.end().map_err(|_| refusal)?;
+            forget(step.scope, [SCRIPTS, EVALUATED]);
+            step.reply.simple("OK");
+        }
+        b"kill" => return Err(NOT_BUSY),
+        b"debug" if step.arg(2).eq_ignore_ascii_case(b"NO") => step.reply.simple("OK"),
+        b"debug" => return Err(CommandError::refused("ERR scripts cannot be debugged here")),
+        _ => help_reply(lookup(b"script").expect("it is this command"), step.reply),
+    }
+    Ok(())
+}
+
+/// The name of a script, its code, and what it says of itself.
+fn prepare(
+    step: &mut Step<'_, '_, '_>,
+    source: &[u8],
+) -> Result<(Sha, Arc<Chunk>, Option<Flags>), CommandError> {
+    let (sha, flags) = (name_of(source)?, parse_flags(source)?);
+    let chunk = step.compiled(sha, source.len())?;
+    Ok((sha, chunk.map_or_else(|| compile(step, sha, source), Ok)?, flags))
+}
+
+pub(super) fn name_of(source: &[u8]) -> Result<Sha, CommandError> {
+    match source.len() > SCRIPT_LENGTH_MAX {
+        true => Err(refused(format!("ERR a script has at most {SCRIPT_LENGTH_MAX} bytes"))),
+        false => Ok(Sha(sha1_hex(source))),
+    }
+}
+
+fn compile(
+    step: &mut Step<'_, '_, '_>,
+    sha: Sha,
+    source: &[u8],
+) -> Result<Arc<Chunk>, CommandError> {
+    let chunk = step.compile(sha, "user_script", source);
+    chunk.map_err(|text| refused(format!("ERR Error compiling script (new function): {text}")))
+}
+
+/// Makes a script known: until it is flushed if it `is_loaded`.
+fn keep(scope: &mut Scope<'_>, sha: Sha, source: &[u8], is_loaded: bool) -> Outcome {
+    let (scripts, evaluated) = (scope.key(SCRIPTS), scope.key(EVALUATED));
+    let is_new = with_source(scope, sha, |_| ())?.is_none();
+    if is_new {
+        scope.edit(scripts, |scripts: &mut Hash<'_>| Ok(scripts.put(&sha.0, source)))?;
+    } else if !is_loaded {
+        return Ok(());
+    }
+    let oldest = scope.edit(evaluated, |ages: &mut SortedSet<'_>| {
+        let newest = ages.iter_back(ages.len()).next().map_or(0.0, |(_, age)| age);
+        match is_loaded {
+            true => _ = ages.remove(&sha.0),
+            false => _ = ages.put(&sha.0, newest + 1.0),
+        }
+        let oldest = ages.iter_from(0).next().filter(|_| ages.len() > EVALUATED_KEPT);
+        Ok(oldest.map(|(sha, _)| sha.to_vec()).filter(|sha| ages.remove(sha)))
+    })?;
+    match oldest {
+        Some(sha) => scope.edit(scripts, |scripts: &mut Hash<'_>| Ok(_ = scripts.remove(&sha))),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn forget(scope: &mut Scope<'_>, keys: [&[u8]; 2]) {
+    scope.within(PARTS, |scope| keys.map(|key| scope.remove(scope.key(key))));
+}
+
+fn with_source<T>(
+    scope: &mut Scope<'_>,
+    sha: Sha,
+    look: impl FnOnce(&[u8]) -> T,
+) -> Result<Option<T>, CommandError> {
+    scope.within(PARTS, |scope| {
+        let scripts = scope.view::<Hash<'_>>(scope.key(SCRIPTS))?;
+        Ok(scripts.as_ref().and_then(|scripts| scripts.get(&sha.0)).map(look))
+    })
+}
+
+fn parse_sha(word: &[u8]) -> Option<Sha> {
+    let digits: [u8; 40] = word.try_into().ok()?;
+    Some(Sha(digits.map(|digit| digit.to_ascii_lowercase())))
+}
+
+/// What a first line such as `#!lua flags=no-writes` says, if there is one.
+fn parse_flags(source: &[u8]) -> Result<Option<Flags>, CommandError> {
+    if !source.starts_with(b"#!") {
+        return Ok(None);
+    }
+    let mut words =
+        first_words(source).ok_or(CommandError::refused("ERR Invalid script shebang"))?;
+    let refusal = |text: &str, word: &[u8]| refused(format!("ERR {text}: {}", word.escape_ascii()));
+    if let Some(engine) = words.next().filter(|engine| *engine != b"#!lua") {
+        return Err(refusal("Unexpected engine in script shebang", engine));
+    }
+    let mut flags = Flags::default();
+    for word in words {
+        let names = word.strip_prefix(b"flags=");
+        let names = names.ok_or_else(|| refusal("Unknown lua shebang option", word))?;
+        for name in names.split(|byte| *byte == b',').filter(|name| !name.is_empty()) {
+            let more = flags.with(name);
+            flags = more.ok_or_else(|| refusal("Unexpected flag in script shebang", name))?;
+        }
+    }
+    Ok(Some(flags))
+}
+
+/// The words of the first line, if that ends soon.
+pub(super) fn first_words(source: &[u8]) -> Option<impl Iterator<Item = &[u8]>> {
+    const LENGTH_MAX: usize = 1024;
+    let line = &source[..source.iter().take(LENGTH_MAX).position(|byte| *byte == b'\n')?];
+    Some(line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()))
+}
+
+pub(super) fn refused(text: String) -> CommandError {
+    CommandError::Refused(text.into())
+}
+
+/// This has passed the log, so every script before it has ended.
+pub(super) const NOT_BUSY: CommandError =
+    CommandError::refused("NOTBUSY No scripts in execution right now.");
+
+const UNKNOWN: CommandError =
+    CommandError::refused("NOSCRIPT No matching script. Please use EVAL.");
+
+/// Keys of the hidden database.
+const SCRIPTS: &[u8] = b"SCRIPTS";
+const EVALUATED: &[u8] = b"EVALUATED";

@@ -1,0 +1,95 @@
+//! Commands on sessions.
+
+use super::locks::{LOGARITHMIC, SINCE, age_ms, describe, lasting, parse_number, parse_ttl};
+use super::{CommandError, Outcome, Step};
+use crate::command::{CommandSpec, read, write};
+use crate::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
+use crate::locks::{NO_SESSION, Session};
+
+const BELONGINGS: &str = "O(N) for N locks and keys of the session";
+
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    write("session.open", -2, open, "denyoom fast", "lock")
+        .docs(SINCE, LOGARITHMIC, "Begin a session with a time to live, and get its id")
+        .usage("milliseconds [NAME name]"),
+    write("session.renew", 2, renew, "fast", "lock")
+        .unhurried()
+        .docs(SINCE, LOGARITHMIC, "Have a session last for its whole time to live from now")
+        .usage("session-id"),
+    write("session.close", 2, close, "", "lock")
+        .docs(SINCE, BELONGINGS, "End a session: free its locks and delete its keys")
+        .usage("session-id"),
+    read("session.info", 2, info, "", "lock")
+        .docs(SINCE, BELONGINGS, "Describe a session, and the locks that it holds or waits for")
+        .usage("session-id"),
+    read("session.list", 1, list, "", "lock").docs(
+        SINCE,
+        "O(N) for N locks and sessions",
+        "List the ids of all sessions",
+    ),
+];
+
+fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (ttl_ms, mut args) = (parse_ttl(step.arg(1))?, step.args(2));
+    let name = if args.takes("NAME") { args.next()? } else { b"" };
+    args.end()?;
+    if name.len() > OWNER_MAX {
+        let text = format!("ERR the name of a session has at most {OWNER_MAX} bytes");
+        return Err(CommandError::Refused(text.into()));
+    }
+    let id = step.scope.locks(|locks| locks.open(name, ttl_ms))?;
+    step.reply.integer(id.cast_signed());
+    Ok(())
+}
+
+fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (id, session) = named(step, step.arg(1))?;
+    step.scope.locks(|locks| locks.renew(id, session))?;
+    step.ok()
+}
+
+/// What is left of a very large session goes with the next batches.
+fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let id = parse_number(step.arg(1))?;
+    let was_open = step.scope.locks(|locks| match locks.session(id)? {
+        Some(_) => locks.dissolve(id, "released", &mut { DISSOLVED_AT_ONCE }).map(|()| true),
+        None => Ok(false),
+    })?;
+    step.count(was_open.into())
+}
+
+fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (id, session) = named(step, step.arg(1))?;
+    let claims = step
+        .scope
+        .locks(|locks| locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it)))?;
+    let left_ms = session.deadline_ms.saturating_sub(step.scope.moment.now_ms());
+    step.reply.map(5);
+    step.reply.bulk(b"name");
+    step.reply.bulk(&session.name);
+    for (name, ms) in
+        [("timeout", session.ttl_ms), ("age", age_ms(step, session.since_ms)), ("ttl", left_ms)]
+    {
+        step.reply.bulk(name.as_bytes());
+        step.reply.integer(ms.cast_signed());
+    }
+    step.reply.bulk(b"locks");
+    describe(step, &claims)
+}
+
+fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let ids = step.scope.locks(|locks| locks.sessions())?;
+    step.reply.array(ids.len());
+    ids.into_iter().for_each(|id| step.reply.integer(id.cast_signed()));
+    Ok(())
+}
+
+/// The session that a word names, with its number, unless it is over.
+pub(super) fn named(
+    step: &mut Step<'_, '_, '_>,
+    word: &[u8],
+) -> Result<(u64, Session), CommandError> {
+    let id = parse_number(word)?;
+    let session = step.scope.locks(|locks| locks.session(id))?;
+    Ok((id, session.ok_or(CommandError::refused(NO_SESSION))?))
+}

@@ -1,0 +1,143 @@
+//! Replies of commands become values, and what a script returns becomes a reply.
+
+use warlock_resp::{Protocol, ReplyWriter};
+
+use super::heap::{DIGITS_FUEL, OBJECT_BYTES};
+use super::library::DEPTH_MAX;
+use super::number;
+use super::value::{Id, Value};
+use super::vm::{Fault, Vm};
+
+/// Takes a reply that a command of this store has written.
+pub(super) fn read(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Value, Fault> {
+    vm.heap.spend(8)?;
+    let line = take(rest, memchr::memchr(b'\r', rest).expect("a reply is whole"));
+    let (kind, text) = (line[0], &line[1..]);
+    let length = || std::str::from_utf8(text).ok()?.parse::<usize>().ok();
+    Ok(match (kind, length()) {
+        (b'+', _) => vm.new_record("ok", text)?,
+        (b'-', _) => vm.new_record("err", text)?,
+        (b'(', _) => vm.new_record("big_number", text)?,
+        (b':', _) => Value::Number(number::parse(text).unwrap_or_default()),
+        (b',', _) => {
+            vm.new_wrapper("double", Value::Number(number::parse(text).unwrap_or_default()))?
+        }
+        (b'#', _) => Value::Boolean(text == b"t"),
+        (b'_', _) => Value::Nil,
+        (_, None) => Value::Boolean(false),
+        (b'$' | b'=', Some(length)) => vm.heap.new_string(take(rest, length))?,
+        (b'%' | b'~', Some(length)) => {
+            let table = vm.heap.new_table(Vec::new())?;
+            for _ in 0..length {
+                let key = read(vm, rest)?;
+                let value = if kind == b'%' { read(vm, rest)? } else { Value::Boolean(true) };
+                vm.set_raw(table, key, value)?;
+            }
+            vm.new_wrapper(if kind == b'%' { "map" } else { "set" }, Value::Table(table))?
+        }
+        (_, Some(length)) => {
+            let elements = (0..length).map(|_| read(vm, rest)).collect::<Result<_, _>>()?;
+            Value::Table(vm.heap.new_table(elements)?)
+        }
+    })
+}
+
+/// So many bytes, and the end of the line behind them.
+fn take<'r>(rest: &mut &'r [u8], length: usize) -> &'r [u8] {
+    let taken = &rest[..length];
+    *rest = &rest[length + 2..];
+    taken
+}
+
+/// Writes a value. That costs the same whoever gets the reply, and in whatever protocol.
+pub(super) fn write(
+    vm: &mut Vm<'_>,
+    value: Value,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), Fault> {
+    Writer { vm, reply }.value(value, 0)
+}
+
+struct Writer<'a, 'v, 'r> {
+    vm: &'a mut Vm<'v>,
+    reply: &'a mut ReplyWriter<'r>,
+}
+
+impl Writer<'_, '_, '_> {
+    fn value(&mut self, value: Value, depth: usize) -> Result<(), Fault> {
+        self.vm.heap.allocate(OBJECT_BYTES / 2)?;
+        match value {
+            Value::Boolean(boolean) if self.vm.scratch.protocol == Protocol::Resp3 => {
+                self.reply.boolean(boolean);
+            }
+            Value::Boolean(true) => self.reply.integer(1),
+            Value::Number(number) => self.reply.integer(number::truncate(number)),
+            Value::String(string) => {
+                self.vm.heap.allocate(self.vm.heap.strings[string].bytes.len())?;
+                self.reply.bulk(&self.vm.heap.strings[string].bytes);
+            }
+            Value::Table(_) if depth == DEPTH_MAX => {
+                self.reply.error("ERR reached lua stack limit");
+            }
+            Value::Table(table) if self.record(table, depth + 1)? => {}
+            Value::Table(table) => {
+                let element = |vm: &Vm<'_>, index| vm.heap.get(table, Value::count(index));
+                let length = (1..).take_while(|index| !element(self.vm, *index).is_nil()).count();
+                self.vm.heap.spend(length)?;
+                self.reply.array(length);
+                (1..=length)
+                    .try_for_each(|index| self.value(element(self.vm, index), depth + 1))?;
+            }
+            Value::Function(_) | Value::Thread(_) | Value::Cell(_) => self.reply.null(),
+            Value::Nil | Value::Null | Value::Boolean(false) => self.reply.null(),
+        }
+        Ok(())
+    }
+
+    /// Writes a table that stands for another type than an array; says whether it is one.
+    fn record(&mut self, table: Id, depth: usize) -> Result<bool, Fault> {
+        self.vm.heap.spend(24)?;
+        if let Some(text) = self.line(table, "err")? {
+            self.reply.error(&text);
+        } else if let Some(text) = self.line(table, "ok")? {
+            self.reply.simple(&text);
+        } else if let Value::Number(number) = self.vm.heap.field(table, "double") {
+            self.vm.heap.spend(DIGITS_FUEL)?;
+            self.reply.double(number);
+        } else if let Some(digits) = self.line(table, "big_number")? {
+            self.reply.big_number(&digits);
+        } else if let Value::Table(verbatim) = self.vm.heap.field(table, "verbatim_string")
+            && let Some(format) = self.line(verbatim, "format")?
+            && let Some(text) = self.vm.heap.coerced(self.vm.heap.field(verbatim, "string"))
+        {
+            self.vm.heap.allocate(text.len())?;
+            self.reply.verbatim(&format, &text);
+        } else if let Value::Table(map) = self.vm.heap.field(table, "map") {
+            self.reply.map(self.vm.heap.count(map)?);
+            self.entries(map, 2, depth)?;
+        } else if let Value::Table(set) = self.vm.heap.field(table, "set") {
+            self.reply.set(self.vm.heap.count(set)?);
+            self.entries(set, 1, depth)?;
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Writes the keys of a table, with their values if each entry has two `parts`.
+    fn entries(&mut self, table: Id, parts: usize, depth: usize) -> Result<(), Fault> {
+        let mut position = 0;
+        while let Some(pair) = self.vm.heap.next(table, &mut position)? {
+            pair.into_iter().take(parts).try_for_each(|value| self.value(value, depth))?;
+        }
+        Ok(())
+    }
+
+    /// A field that is a string, as a line.
+    fn line(&mut self, table: Id, name: &str) -> Result<Option<String>, Fault> {
+        let Value::String(string) = self.vm.heap.field(table, name) else { return Ok(None) };
+        self.vm.heap.allocate(3 * self.vm.heap.strings[string].bytes.len())?;
+        let bytes = &self.vm.heap.strings[string].bytes;
+        Ok(Some(String::from_utf8_lossy(bytes).replace(['\r', '\n'], " ")))
+    }
+}
