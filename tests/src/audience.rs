@@ -53,7 +53,12 @@ impl Audience {
         let stage = Arc::new(Stage { nodes: nodes.to_vec(), began, journal, is_over });
         stage.journal().phase = phase;
         stage.journal().hides_places = true;
-        let roles = [Role::of_queues(QUIET_PER_MILLE), Role::of_messages(), vec![Role::Closer]];
+        let roles = [
+            Role::of_queues(QUIET_PER_MILLE),
+            Role::of_messages(),
+            Role::of_locks(),
+            vec![Role::Closer],
+        ];
         let threads = roles.concat().into_iter().enumerate().map(|(number, role)| {
             let stage = Arc::clone(&stage);
             thread::spawn(move || stage.play(Actor::new(number, role, PACE, seed), number))

@@ -18,6 +18,9 @@ use crate::survey::{SETTLING_MAX, survey};
 /// Pause between two looks at what is under way.
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// How long the clients of a node that leaves are given to move.
+const DRAIN_PATIENCE: Duration = Duration::from_secs(1);
+
 /// How often the mastership is moved at most to have a certain node lead: for longer than a node is
 /// silent after its start.
 const TRANSFERS_MAX: usize = 12;
@@ -241,7 +244,21 @@ impl<'a> Operator<'a> {
             self.ask_for_change(&words, true, seen).await?;
             self.hand_over(None, node).await?;
         }
+        if !consent.dry_run {
+            self.ask_for_change(&words, true, seen).await?;
+            self.drain().await?;
+        }
         self.carry_out(&words, consent, seen).await
+    }
+
+    /// Gives the clients a moment that move to other nodes when they are asked to.
+    async fn drain(&self) -> Result<(), Failure> {
+        let end = Instant::now() + DRAIN_PATIENCE;
+        let command = Command::new("WARLOCK").arg("DRAIN");
+        while self.ask(&command).await? != Value::Integer(0) && Instant::now() < end {
+            self.pause("clients move to other nodes").await?;
+        }
+        Ok(())
     }
 
     /// Makes another node the master.

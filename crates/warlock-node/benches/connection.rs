@@ -98,7 +98,7 @@ fn turn() -> Turn {
         settings_file: None,
         run_id: String::new(),
         started: Instant::from_nanos(0),
-        is_always_master: false,
+        pose: warlock_node::front::Pose::Own,
     };
     let clock = Box::new(Clock(time::Instant::now()));
     Turn::new(0, Arc::new(Front::new(Limits::DEFAULT, identity, 6379, 1, clock)), shared)

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use warlock_paxos::{Batch, LogTime, NodeId, Origin, Proposal, Rules, Slot, Stamp};
 use warlock_resp::{ReplyWriter, Request, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
-use warlock_store::limits::{LOOKED_AHEAD, TRIAL_FUEL};
+use warlock_store::limits::LOOKED_AHEAD;
 use warlock_store::{Applier, Class, Directive, Event, LOST_REPLY, Process};
 
 use crate::front::limits::REPLY_ALWAYS;
@@ -111,11 +111,7 @@ impl Work {
         self.run_with(None);
     }
 
-    /// Applies the batch up to a script that takes long, if there is one; says whether that is all.
-    pub(crate) fn try_briefly(&mut self) -> bool {
-        self.run_with(Some(TRIAL_FUEL))
-    }
-
+    /// Applies the batch up to a script that needs more than `fuel`; says whether that is all.
     pub(crate) fn run_with(&mut self, fuel: Option<u64>) -> bool {
         self.progress.fuel = fuel;
         self.machine.go_on(&self.decided, &mut self.progress, &mut self.effects)

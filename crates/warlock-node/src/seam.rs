@@ -37,6 +37,11 @@ impl Chunk {
     pub(crate) fn of(directive: Directive<'_>) -> Self {
         let mut entries = Vec::new();
         directive.encode(&mut entries);
+        Self::unanswered(entries)
+    }
+
+    /// The same for any entries.
+    pub(crate) const fn unanswered(entries: Vec<u8>) -> Self {
         Self { worker: 0, entries, calls: Vec::new(), weight: 0, cancelled: Vec::new() }
     }
 }
@@ -139,6 +144,8 @@ pub enum Bulletin {
     },
     /// The line that `MONITOR` shows for a command.
     Monitored(Vec<u8>),
+    /// For clients that have asked to be told.
+    Maintenance(Maintenance),
     /// This node does not know what the log has for its clients.
     Interrupted {
         /// Why.
@@ -146,6 +153,17 @@ pub enum Bulletin {
         /// Connections that are known to be parked still, in ascending order.
         parked: Vec<ConnectionId>,
     },
+}
+
+/// What clients may want to prepare for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Maintenance {
+    /// There is no master, and this counts how often that was so.
+    FailingOver(u64),
+    /// There is one again.
+    FailedOver(u64),
+    /// This node is about to end.
+    Moving,
 }
 
 /// Replies to commands of [`Ask::Write`]; for one connection in the order of its commands.

@@ -126,6 +126,8 @@ pub struct Shared {
     pub stopping: AtomicBool,
     /// A client of this node has waited or listened since its start.
     pub has_audience: AtomicBool,
+    /// Client connections that are told of maintenance.
+    pub notified: AtomicU64,
     /// Commands answered by this node's front end since its start.
     pub commands_total: AtomicU64,
     /// Client connections accepted since the start.
@@ -201,6 +203,7 @@ impl Shared {
             lacks_room: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             has_audience: AtomicBool::new(false),
+            notified: AtomicU64::new(0),
             commands_total: AtomicU64::new(0),
             connections_total: AtomicU64::new(0),
             connections: AtomicU64::new(0),

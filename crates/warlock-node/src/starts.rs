@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use warlock_paxos::{
-    Durable, Horizon, Instant, Life, LogTime, Membership, Message, Met, MetMember, NodeId, Span,
-    Start, Starts,
+    Ballot, Durable, Horizon, Instant, Life, LogTime, Membership, Message, Met, MetMember, NodeId,
+    Span, Start, Starts,
     limits::{WALL_AHEAD_ERROR_MICROS, WALL_CLOCK_MICROS},
     mutant,
 };
@@ -160,6 +160,10 @@ struct Acquaintance {
     since: Instant,
     /// The last sign of life.
     heard: Option<Instant>,
+    /// The ballot for which it has asked for the lease last.
+    led: Option<Ballot>,
+    /// Its process has ended.
+    has_died: bool,
     /// Messages of it are taken.
     counts: bool,
     /// They may have been taken here or elsewhere, so that no other start can take its place.
@@ -318,7 +322,7 @@ impl StartRegister {
     pub fn takes(&self, from: NodeId, start: Start) -> bool {
         let known = self.members.get(&from);
         let is_known = |known: &Acquaintance| known.start == start || mutant!(AnyStartSpeaks);
-        known.is_some_and(|known| known.counts && is_known(known))
+        known.is_some_and(|known| known.counts && !known.has_died && is_known(known))
             && !self.is_barred
             && self.rejections.is_empty()
     }
@@ -343,12 +347,22 @@ impl StartRegister {
         let (asked, promised, slot) = match message {
             Message::P1b(p1b) => (p1b.asked, p1b.promised, slot),
             Message::P2b(p2b) => (p2b.asked, p2b.promised, p2b.slot),
+            Message::Heartbeat(beat) if beat.lease => return known.led = Some(beat.ballot),
             Message::Ack(ack) => return known.memory.note_below(ack.held),
             _ => return,
         };
         if asked == promised {
             known.memory.raise(&Durable { ballot: asked, slot });
         }
+    }
+
+    /// Handles the proof that the process of a start has ended; nothing of it is taken any more.
+    /// Gives the ballot of the lease that this very start has asked for, which is over then (L6).
+    pub fn handle_death(&mut self, node: NodeId, start: Start) -> Option<Ballot> {
+        let is_meant = |known: &&mut Acquaintance| known.start == start || mutant!(AnyStartDies);
+        let known = self.members.get_mut(&node).filter(is_meant)?;
+        (known.has_died, known.heard) = (known.start == start, None);
+        known.led.take().filter(|ballot| ballot.node == node)
     }
 
     /// Handles what a start of a member says of the others. If it says something new of one that
@@ -597,6 +611,8 @@ impl Acquaintance {
             address: "another address".to_owned(),
             since,
             heard: None,
+            led: None,
+            has_died: false,
             counts: false,
             counted: false,
             told: BTreeMap::new(),

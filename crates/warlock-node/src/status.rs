@@ -33,6 +33,12 @@ pub struct Status {
 }
 
 impl Status {
+    /// What clients of Redis Sentinel may call the cluster: its name, and that of all examples.
+    pub fn master_names(&self) -> impl Iterator<Item = &str> {
+        const USUAL: &str = "mymaster";
+        [USUAL].into_iter().chain(Some(self.cluster.as_str()).filter(|name| *name != USUAL))
+    }
+
     /// What is wrong with the node that says all this, if anything is.
     #[must_use]
     pub fn own_trouble(&self) -> Option<&Trouble> {

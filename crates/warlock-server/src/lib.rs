@@ -12,6 +12,7 @@ mod priority;
 mod service;
 pub mod settings;
 mod shutdown;
+mod watcher;
 
 /// Exit status of a node that is of no use to start again: it was removed, or is too old.
 pub const USELESS: u8 = 3;
@@ -19,3 +20,4 @@ pub const USELESS: u8 = 3;
 pub use core::{Rescue, RunError, Start, restore, run};
 pub use peer::frame;
 pub use warlock_node::status;
+pub use watcher::{WATCH_FLAG, Watcher, watch};

@@ -22,7 +22,7 @@ use warlock_paxos::Slot;
 use warlock_server::dev::{self, DevError, DevOptions};
 use warlock_server::log::Log;
 use warlock_server::settings::{ClusterStart, Key, Layers, Problems, Settings, counterpart, keys};
-use warlock_server::{Rescue, RunError, Start, USELESS};
+use warlock_server::{Rescue, RunError, Start, USELESS, WATCH_FLAG, Watcher};
 use warlock_wal::holds_membership;
 
 #[cfg(warlock_mutants)]
@@ -198,6 +198,11 @@ struct RecoverArguments {
 }
 
 fn main() -> ExitCode {
+    let first = std::env::args_os().nth(1);
+    if let Some(id) = first.and_then(|it| it.to_str()?.strip_prefix(WATCH_FLAG)?.parse().ok()) {
+        return warlock_server::watch(id)
+            .map_or_else(|error| failed(&error), |()| ExitCode::SUCCESS);
+    }
     let matches = match command().try_get_matches() {
         Ok(matches) => matches,
         Err(error) => return wrong_usage(&with_counterpart(error)),
@@ -335,7 +340,7 @@ fn run_node(
     if exit_with_stdin && let Err(error) = hold_lifeline() {
         return failed(&error);
     }
-    let outcome = warlock_server::run(settings, file, start);
+    let outcome = warlock_server::run(settings, file, start, Watcher::start());
     drop(log);
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,4 +1,4 @@
-//! Clients that wait, listen and cache, and those that give them something to.
+//! Clients that wait, listen, cache and lock, and those that give them something to.
 //!
 //! An [`Actor`] is one connection after the other, without sockets or clocks: it says what to send
 //! and when, is given what comes back, and writes what that means into a [`Journal`], which
@@ -9,10 +9,12 @@
 //! client is given says where it came from.
 
 mod actor;
+mod contender;
 mod journal;
 mod roles;
 
 pub use actor::{Actor, Pace, Step};
+pub use contender::{Claim, Effort, Move};
 pub use journal::{Deed, DeedId, Fate, Heard, Hearing, Journal, Phase, Queue, Tally, What};
 pub use roles::Role;
 

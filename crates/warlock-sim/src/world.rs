@@ -288,6 +288,7 @@ impl World {
             Event::Frame { link, epoch, frame } => self.frame(link, epoch, &frame),
             Event::Dial { link, start } => self.dial(link, start),
             Event::Broken { link, epoch, start } => self.broken(link, epoch, start),
+            Event::Obituary { node, dead, start } => self.hear_obituary(node, dead, start),
             Event::Unacknowledged { link, epoch } => self.unacknowledged(link, epoch),
             Event::Timer { node } => self.timer(node),
             Event::Work { node, .. } => self.work(node),
@@ -323,7 +324,7 @@ impl World {
     fn addressee(&self, event: &Event) -> Option<(NodeIndex, Option<u32>)> {
         match event {
             Event::Frame { link, .. } => Some((self.network.ends(*link).1, None)),
-            Event::Timer { node } => Some((*node, None)),
+            Event::Timer { node } | Event::Obituary { node, .. } => Some((*node, None)),
             Event::Work { node, start }
             | Event::LogDone { node, start }
             | Event::JobDone { node, start }

@@ -55,7 +55,7 @@ pub use applier::{Applier, new};
 pub use clients::{Audience, Presence, Process};
 pub use command::{
     Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, RULES, check, command_reply,
-    help_reply, is_heavy, lookup, usage,
+    help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use directive::Directive;
 pub use events::{Event, LOST_REPLY};

@@ -135,9 +135,6 @@ pub const SCRIPT_FUEL: u64 = 200_000_000;
 pub(crate) const BATCH_FUEL: u64 = SCRIPT_FUEL + SCRIPT_FUEL / 2;
 pub(crate) const FUEL_ALWAYS: u64 = 100_000;
 
-/// What the scripts of a batch may cost where it must not take long: about two milliseconds.
-pub const TRIAL_FUEL: u64 = 500_000;
-
 /// What it costs a script that a command looks at an element.
 pub(crate) const FUEL_PER_WORK: u64 = 32;
 

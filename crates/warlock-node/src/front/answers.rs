@@ -122,6 +122,14 @@ impl<C: Connections> Courier<'_, C> {
                     self.with(id, |it, turn| it.flow.on_monitored(line, turn));
                 }
             }
+            Bulletin::Maintenance(notice) => {
+                let pushes =
+                    [false, true].map(|has_address| self.turn.notice(*notice, has_address));
+                for (id, wants_address) in self.turn.notified.clone() {
+                    let push = &pushes[usize::from(wants_address)];
+                    self.with(id, |it, turn| it.flow.on_maintenance(push, turn));
+                }
+            }
             Bulletin::Interrupted { reason, parked } => {
                 for id in self.bound() {
                     if parked.binary_search(&id).is_err() {

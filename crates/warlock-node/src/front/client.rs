@@ -40,8 +40,7 @@ pub(super) fn run(
                 Err(text) => reply.error(&text),
             }
         }
-        // A client that asks for notices of maintenance must cope with there being none.
-        "maint_notifications" => reply.simple("OK"),
+        "maint_notifications" => answer(super::maintenance::ask(session, turn, request), reply),
         // No connection is evicted and no access time is kept, as the client wants it.
         "no-evict" | "no-touch" => answer(parse_switch(&request[2]), reply),
         "reply" => match parse_replies(&request[2]) {

@@ -21,7 +21,6 @@ use crate::seam::ConnectionId;
 use crate::shared::{LeaseHeld, Shared};
 
 use self::bonds::Bonds;
-use super::Front;
 use super::held::{Held, HeldKind};
 use super::in_flight::InFlight;
 use super::limits::{READS_THROUGH_LOG, TOO_MANY_CONNECTIONS};
@@ -30,6 +29,7 @@ use super::parameters;
 use super::registry::Client;
 use super::session::{self, After, ReadLevel, Session};
 use super::turn::Turn;
+use super::{Front, Pose, discovery};
 use crate::limits::WEIGHT_MAX;
 
 /// Commands and replies of one connection.
@@ -152,7 +152,8 @@ enum Kind {
     Read,
     /// `WARLOCK READY`: a read that needs no store.
     Ready,
-    /// `WATCH`, or `CONFIG GET` of a setting of the cluster: it looks at the state as a read would.
+    /// `WATCH`, `CONFIG GET` of a setting of the cluster, or a question for the master: it waits as
+    /// a read would.
     Watch,
     Wait,
     /// A `WARLOCK` that only the core can answer.
@@ -174,7 +175,9 @@ impl Kind {
             Class::Connection(ConnectionCommand::Wait | ConnectionCommand::WaitAof) => Self::Wait,
             Class::Connection(ConnectionCommand::Save) => Self::Operate,
             Class::Connection(ConnectionCommand::Exec) => Self::Transact,
-            Class::Connection(ConnectionCommand::Watch) => Self::Watch,
+            Class::Connection(
+                ConnectionCommand::Watch | ConnectionCommand::Sentinel | ConnectionCommand::Cluster,
+            ) => Self::Watch,
             Class::Connection(ConnectionCommand::Warlock) if is_ready(request) => Self::Ready,
             Class::Connection(ConnectionCommand::Warlock)
                 if Operation::parse(request).is_some() =>
@@ -712,7 +715,10 @@ impl Flow {
     /// Finds the command, and refuses what may not run at all, or not now.
     fn check(&self, request: Request<'_>, turn: &Turn) -> Result<&'static CommandSpec, String> {
         let spec = session::check(&self.session, request, turn.loading)?;
-        turn.refusal(spec, &request).map_or(Ok(spec), Err)
+        let stays = turn.front.identity.pose != Pose::Cluster
+            || (spec.class == Class::Read && self.session.reads != ReadLevel::Linearizable);
+        let moved = if stays { None } else { discovery::redirection(turn, spec, &request) };
+        moved.or_else(|| turn.refusal(spec, &request)).map_or(Ok(spec), Err)
     }
 
     fn submit(&mut self, spec: &'static CommandSpec, request: Request<'_>, turn: &mut Turn) {

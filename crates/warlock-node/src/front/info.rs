@@ -31,7 +31,9 @@ const SECTIONS: &[Section] = &[
     ("Modules", |_, _| ()),
     (COMMAND_STATS, command_stats),
     ("Errorstats", error_stats),
-    ("Cluster", |_, page| page.line("cluster_enabled", 0)),
+    ("Cluster", |turn, page| {
+        page.line("cluster_enabled", u8::from(topology::mode(turn) == "cluster"));
+    }),
     ("Keyspace", keyspace),
     ("Warlock", warlock),
 ];
@@ -87,7 +89,7 @@ fn server(turn: &Turn, page: &mut Page) {
     let file = identity.settings_file.as_ref().map(|path| path.display().to_string());
     page.line("redis_version", REDIS_VERSION);
     page.line("warlock_version", &identity.version);
-    page.line("redis_mode", "standalone");
+    page.line("redis_mode", topology::mode(turn));
     page.line("os", format_args!("{} {}", std::env::consts::OS, std::env::consts::ARCH));
     page.line("arch_bits", usize::BITS);
     page.line("monotonic_clock", "POSIX clock_gettime");

@@ -13,11 +13,13 @@
 mod answers;
 mod client;
 mod connection;
+mod discovery;
 mod flow;
 mod held;
 mod in_flight;
 mod info;
 pub mod limits;
+mod maintenance;
 mod memory;
 mod monitor;
 mod orders;
@@ -47,6 +49,7 @@ use warlock_paxos::{Instant, LogTime};
 pub use answers::Connections;
 pub use connection::Connection;
 pub use registry::Client;
+pub(crate) use topology::split_address;
 pub use turn::Turn;
 
 use limits::{Limits, REQUEST_LENGTH_MAX};
@@ -103,8 +106,19 @@ pub struct Identity {
     pub run_id: String,
     /// When the process started.
     pub started: Instant,
-    /// Clients are told that this node is a master whatever it is: it takes writes all the same.
-    pub is_always_master: bool,
+    /// What clients are told that it is.
+    pub pose: Pose,
+}
+
+/// What a node tells clients that it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pose {
+    /// A master or a replica, as it is. It takes every command all the same.
+    Own,
+    /// A master, whatever it is.
+    Master,
+    /// A node of a Redis Cluster: unless it is the master it sends clients there.
+    Cluster,
 }
 
 /// What the workers and connections of a node share.

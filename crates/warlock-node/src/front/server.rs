@@ -96,9 +96,6 @@ fn help(name: &[u8], reply: &mut ReplyWriter<'_>) {
 /// The refusal of `DEBUG`.
 pub(super) const NO_DEBUG: &str = "ERR DEBUG command not allowed: there are no debug commands";
 
-/// The refusal of `CLUSTER` and `ASKING`, by which clients know that one node has all keys.
-pub(super) const NO_CLUSTER_MODE: &str = "ERR This instance has cluster support disabled";
-
 /// The refusal of `SHUTDOWN`.
 pub(super) const NO_SHUTDOWN: &str = "ERR clients cannot stop this node: stop its process, such as \
                                       with systemctl stop warlockd; warlock-admin leave takes it \

@@ -13,7 +13,7 @@ use super::registry::{Client, Standing};
 use super::tracking::Tracking;
 use super::transaction::{self, Transactions};
 use super::turn::Turn;
-use super::{client, info, memory, parameters, server, slow_log, topology, users};
+use super::{client, discovery, info, memory, parameters, server, slow_log, topology, users};
 
 /// Settings of one connection.
 #[derive(Debug)]
@@ -265,9 +265,9 @@ fn answer(
         ConnectionCommand::SlowLog => slow_log::run(&turn.front, request, reply),
         ConnectionCommand::Debug => reply.error(server::NO_DEBUG),
         ConnectionCommand::Shutdown => reply.error(server::NO_SHUTDOWN),
-        ConnectionCommand::Asking | ConnectionCommand::Cluster => {
-            reply.error(server::NO_CLUSTER_MODE);
-        }
+        ConnectionCommand::Asking => reply.simple("OK"),
+        ConnectionCommand::Cluster => discovery::cluster(session, turn, spec, request, reply),
+        ConnectionCommand::Sentinel => discovery::sentinel(turn, spec, request, reply),
         ConnectionCommand::Info => info::run(turn, request, reply),
         ConnectionCommand::Role => topology::role(turn, reply),
         ConnectionCommand::Warlock => topology::run(turn, request, reply),
@@ -486,7 +486,7 @@ fn hello(session: &mut Session, turn: &Turn, request: Request<'_>, out: &mut Vec
     reply.bulk(b"id");
     reply.integer(i64::try_from(session.client.id()).unwrap_or(i64::MAX));
     reply.bulk(b"mode");
-    reply.bulk(b"standalone");
+    reply.bulk(topology::mode(turn).as_bytes());
     reply.bulk(b"role");
     reply.bulk(if topology::poses_as_master(turn) { b"master" } else { b"replica" });
     reply.bulk(b"modules");

@@ -7,8 +7,10 @@ use serde::Serialize;
 use warlock_resp::{ReplyWriter, Request};
 
 use crate::operations::MembershipFacts;
+use crate::seam::{Bulletin, Maintenance};
 use crate::status::{NodeStatus, State, Status};
 
+use super::Pose;
 use super::turn::Turn;
 
 /// The cluster as the core last described it.
@@ -19,7 +21,12 @@ pub(super) fn status(turn: &Turn) -> Arc<Status> {
 /// Whether clients are told that this node is a master.
 pub(super) fn poses_as_master(turn: &Turn) -> bool {
     let status = status(turn);
-    status.master == Some(status.local) || turn.front.identity.is_always_master
+    status.master == Some(status.local) || turn.front.identity.pose == Pose::Master
+}
+
+/// What Redis calls the way in which this node works.
+pub(super) fn mode(turn: &Turn) -> &'static str {
+    if turn.front.identity.pose == Pose::Cluster { "cluster" } else { "standalone" }
 }
 
 /// Nodes other than this one that answer, with their client address: what a master calls its
@@ -74,7 +81,7 @@ pub(super) fn role(turn: &Turn, reply: &mut ReplyWriter<'_>) {
 
 /// Answers `WARLOCK`, except for `READY`, which needs a proof and not an opinion, and for what
 /// changes the cluster.
-pub(super) fn run(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
+pub(super) fn run(turn: &mut Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
     let word = request.arg(1).unwrap_or_default().to_ascii_uppercase();
     match word.as_slice() {
         b"STATUS" => json(&*status(turn), reply),
@@ -96,6 +103,10 @@ pub(super) fn run(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>
         b"SNAPSHOT" => {
             turn.shared.snapshot_wanted.store(true, Ordering::Relaxed);
             reply.simple("OK");
+        }
+        b"DRAIN" => {
+            turn.tell(Bulletin::Maintenance(Maintenance::Moving));
+            reply.integer(integer(turn.shared.notified.load(Ordering::Relaxed)));
         }
         b"VERSION" => reply.bulk(turn.front.identity.version.as_bytes()),
         b"HELP" => {
@@ -120,7 +131,7 @@ fn json(value: &impl Serialize, reply: &mut ReplyWriter<'_>) {
 }
 
 /// Host and port of `address`; an IPv6 host loses its brackets, as Redis clients expect.
-fn split_address(address: &str) -> (&str, u16) {
+pub(crate) fn split_address(address: &str) -> (&str, u16) {
     let Some((host, port)) = address.rsplit_once(':') else { return (address, 0) };
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     (host, port.parse().unwrap_or(0))

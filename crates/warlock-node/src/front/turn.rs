@@ -1,7 +1,7 @@
 //! What one turn of a worker's loop gathers: the chunk for the log, and the reads without a lease.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -99,6 +99,8 @@ pub struct Turn {
     pub(super) bound: BTreeSet<ConnectionId>,
     /// Connections in `MONITOR`.
     pub(super) monitors: BTreeSet<ConnectionId>,
+    /// Connections that are told of maintenance, and whether they want addresses.
+    pub(super) notified: BTreeMap<ConnectionId, bool>,
     pub(super) tracked: Tracked,
     /// What connections may still get unasked, in bytes.
     push_room: usize,
@@ -160,6 +162,7 @@ impl Turn {
             pause: None,
             bound: BTreeSet::new(),
             monitors: BTreeSet::new(),
+            notified: BTreeMap::new(),
             tracked: Tracked::default(),
             push_room: usize::MAX,
             bulletins: Vec::new(),

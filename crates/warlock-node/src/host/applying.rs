@@ -22,6 +22,9 @@ const SLOW_BATCH: Span = Span::from_millis(5);
 /// For how long after one all batches are taken for long.
 const SLOW_LASTS: Span = Span::from_millis(1000);
 
+/// Scripts get so much fuel for each byte that a short batch may have: about two milliseconds.
+const FUEL_PER_BYTE: u64 = 2;
+
 impl Host {
     /// Has a decided batch applied: at once, or beside the roles if that may take long.
     pub(super) fn apply(
@@ -57,7 +60,9 @@ impl Host {
         let mut work = Work::new(machine, decided);
         // Before everything on disk is applied there is nothing that it could hold up.
         let is_applied = match self.recovered {
-            Some(_) => !is_long && work.try_briefly(),
+            Some(_) => {
+                !is_long && work.run_with(Some(FUEL_PER_BYTE.saturating_mul(long_batch as u64)))
+            }
             None => work.run_with(None),
         };
         drop(short);

@@ -132,7 +132,7 @@ fn identity() -> Identity {
         settings_file: None,
         run_id: "0".repeat(40),
         started: Instant::from_nanos(0),
-        is_always_master: false,
+        pose: warlock_node::front::Pose::Own,
     }
 }
 

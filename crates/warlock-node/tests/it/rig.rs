@@ -413,7 +413,7 @@ fn front(clock: Clock) -> Arc<Front> {
         settings_file: None,
         run_id: "0".repeat(40),
         started: clock.now(),
-        is_always_master: false,
+        pose: warlock_node::front::Pose::Own,
     };
     Arc::new(Front::new(Limits::DEFAULT, identity, 6379, 1, Box::new(clock)))
 }

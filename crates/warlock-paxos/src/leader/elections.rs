@@ -131,6 +131,8 @@ impl Leader {
 
     /// Handles a closed connection: a hint that the node is gone.
     pub fn handle_peer_down(&mut self, now: Instant, node: NodeId, out: &mut Vec<Output>) {
+        let master = self.master(now).filter(|it| it.node == node && mutant!(ClosedIsDead));
+        master.into_iter().for_each(|ballot| self.handle_death(now, ballot, out));
         self.surroundings.note_down(node);
         self.wall_clocks.forget(node);
         self.tell_mastership(now, out);

@@ -28,6 +28,25 @@ impl Leader {
         }
     }
 
+    /// Handles the proof that the process has ended which led with `ballot`: it has left without
+    /// naming a successor, and the voter with the lowest id among those that can goes on (L6).
+    pub fn handle_death(&mut self, now: Instant, ballot: Ballot, out: &mut Vec<Output>) {
+        self.surroundings.note_down(ballot.node);
+        self.surroundings.note_released(ballot);
+        let is_fit = |node: &&NodeId| {
+            let may_promise = **node == self.node || self.surroundings.may_promise(**node);
+            may_promise && self.surroundings.is_well(now, **node)
+        };
+        let is_successor = self.membership.voters().iter().filter(is_fit).min() == Some(&self.node);
+        if is_successor && self.surroundings.is_quorum_connected(now, &self.membership) {
+            return self.handle_hand_over(now, &HandOver { ballot }, out);
+        }
+        out.push(Output::Send { to: self.node, message: Message::Release(Release { ballot }) });
+        self.tell_mastership(now, out);
+        self.announce_change(now, out);
+        self.consider_scouting(now, out);
+    }
+
     /// Handles the host's wish to leave: a master stops serving, waits for what is in flight, gives
     /// its lease up and asks `to`, or of the nodes that may promise the one that holds most, to
     /// lead. Answers with [`Notice::HandedOver`] when that node leads, after a lease at most.

@@ -51,6 +51,7 @@ use crate::peer::{self, LocalIdentity, PeerEvent, StartBook, Streams, Transport}
 use crate::service::{Manager, Reporter, StartWatch, announce_readiness};
 use crate::settings::Settings;
 use crate::shutdown::Shutdown;
+use crate::watcher::Watcher;
 
 use disk::DiskEvent;
 use founding::{Founder, Said};
@@ -167,13 +168,14 @@ pub fn run(
     settings: Settings,
     settings_file: Option<PathBuf>,
     start: Start,
+    watcher: Watcher,
 ) -> Result<(), RunError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(RunError::System)?;
     let manager = Manager::of_this_process();
-    let node = run_node(settings, settings_file, start, &manager);
+    let node = run_node(settings, settings_file, start, watcher, &manager);
     LocalSet::new().block_on(&runtime, node).inspect_err(|error| manager.tell_failure(error))
 }
 
@@ -181,6 +183,7 @@ async fn run_node(
     mut settings: Settings,
     settings_file: Option<PathBuf>,
     start: Start,
+    watcher: Watcher,
     manager: &Manager,
 ) -> Result<(), RunError> {
     let shutdown = Shutdown::install().and_then(Shutdown::without_terminal);
@@ -197,6 +200,7 @@ async fn run_node(
     settings.node_id = recovery.identity.node();
     crate::log::name(settings.node_id);
     let mut node = Running::start(&settings, settings_file, listeners, recovery, manager)?;
+    node.router.transport.be_watched(watcher);
     let node_removed = node.removed.take();
     let fatal = tokio::select! {
         () = shutdown.requested() => None,
@@ -317,6 +321,7 @@ impl Running {
             let _ = tokio::time::timeout(STOP_PATIENCE, hand_overs.recv()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, succession(&router)).await;
+            let _ = tokio::time::timeout(STOP_PATIENCE, drain(&router, &shared)).await;
         }
         shared.lease.publish(None);
         // Role tasks still run meanwhile, so that commands already taken get their replies.
@@ -339,6 +344,14 @@ impl Running {
 async fn succession(router: &Router) {
     while !router.with_host(|host, _, _| host.is_succeeded()) {
         tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+/// Returns when the clients have gone to other nodes that do so when they are asked.
+async fn drain(router: &Router, shared: &Shared) {
+    router.with_host(|host, _, out| host.drain(out));
+    while shared.notified.load(Ordering::Relaxed) > 0 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
@@ -503,7 +516,7 @@ fn front_identity(
         settings_file,
         run_id: format!("{incarnation}{:08x}", started.nanos() & 0xffff_ffff),
         started,
-        is_always_master: settings.client.is_always_master,
+        pose: settings.client.pose,
     }
 }
 
@@ -608,6 +621,10 @@ async fn run_peers(
             }
             PeerEvent::Refused { node, reason } => {
                 router.with_host(|host, now, _| host.note_refusal(now, node, reason));
+            }
+            PeerEvent::Died { node, start } => {
+                let ballot = router.starts.handle_death(node, start);
+                ballot.inspect(|ballot| router.leader.push(LeaderItem::Died(*ballot)));
             }
             PeerEvent::Down { node } => {
                 router.starts.handle_down(node);

@@ -45,6 +45,8 @@ pub(super) enum LeaderItem {
     Input(Input),
     /// A connection closed.
     PeerDown(NodeId),
+    /// The process has ended that led with this ballot.
+    Died(Ballot),
     /// The node stops, or an operator wants another master.
     Leave(Option<NodeId>),
     /// The earliest expiry changed.

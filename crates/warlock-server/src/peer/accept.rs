@@ -24,7 +24,7 @@ use super::handshake::{
 };
 use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, STRANGERS_MAX, VERSION_MAX};
 use super::retry::LogGate;
-use super::{Context, Link, PeerEvent, tune};
+use super::{Context, Link, PeerEvent, obituary, tune};
 
 /// After a failed `accept`, usually for want of file descriptors, others get time to end.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -210,8 +210,13 @@ impl Door {
     async fn welcome(&self, stream: &mut TcpStream) -> Result<(Talk, Hello), String> {
         let text = |error: HandshakeError| error.to_string();
         let body = handshake::read_body(stream).await.map_err(text)?;
-        let knock = Knock::decode(&body).ok_or("malformed handshake")?;
         let key = self.context.key();
+        if let Some((node, start)) = key.as_ref().and_then(|key| obituary::read(key, &body)) {
+            // Nobody takes events any more if the node is stopping.
+            let _ = self.context.inbox.send(PeerEvent::Died { node, start });
+            return Err(format!("the watcher of {node} says that its process has ended"));
+        }
+        let knock = Knock::decode(&body).ok_or("malformed handshake")?;
         let version = match knock.judge(key.as_ref().map(|key| key.id)) {
             Ok(version) => version,
             Err(reason) => {

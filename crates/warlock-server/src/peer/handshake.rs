@@ -722,7 +722,7 @@ pub(super) async fn write(
     Ok(())
 }
 
-fn envelope(body: &[u8]) -> Vec<u8> {
+pub(super) fn envelope(body: &[u8]) -> Vec<u8> {
     assert!(body.len() <= HANDSHAKE_LENGTH_MAX, "strings are cut so that every body fits");
     let length = u16::try_from(body.len()).expect("the limit of handshakes is below 64 KiB");
     let mut bytes = Vec::with_capacity(MAGIC.len() + 2 + body.len() + 4);

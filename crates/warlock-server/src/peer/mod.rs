@@ -23,6 +23,7 @@ pub mod frame;
 mod handshake;
 mod limits;
 mod lives;
+mod obituary;
 mod outbox;
 mod queue;
 mod retry;
@@ -46,6 +47,7 @@ use warlock_paxos::{Charter, InForce, Incarnation, Membership, Message, NodeId, 
 use warlock_wal::ClusterKey;
 
 use crate::metrics::{Metrics, PeerMetrics};
+use crate::watcher::Watcher;
 
 pub(crate) use callers::{Callers, await_callers};
 pub(crate) use dial::{ask_former, ask_member, ask_to_join, call, may_run, state};
@@ -111,6 +113,13 @@ pub(crate) enum PeerEvent {
         /// Why not.
         reason: String,
     },
+    /// The process of a node has ended.
+    Died {
+        /// The node.
+        node: NodeId,
+        /// Which start of its directory it was.
+        start: Start,
+    },
     /// Messages cannot be sent to the node for now; those that waited are lost.
     Down {
         /// The node.
@@ -129,6 +138,7 @@ pub(crate) struct Transport {
     diallers: RefCell<BTreeMap<NodeId, [AbortHandle; 2]>>,
     /// Nodes that are no members any more, and when their connections end.
     leaving: RefCell<BTreeMap<NodeId, Instant>>,
+    watcher: RefCell<Watcher>,
     /// Ends with the transport.
     _streams: Streams,
 }
@@ -307,6 +317,7 @@ impl Transport {
             door: tokio::spawn(door.run()).abort_handle(),
             diallers: RefCell::default(),
             leaving: RefCell::default(),
+            watcher: RefCell::default(),
             _streams: streams,
         }
     }
@@ -314,6 +325,21 @@ impl Transport {
     /// From now on this node can prove that it belongs to a cluster.
     pub(crate) fn belong(&self, key: ClusterKey) {
         *self.context.key.lock() = Some(key);
+        self.brief_watcher();
+    }
+
+    /// Has the peers told when this process has ended.
+    pub(crate) fn be_watched(&self, watcher: Watcher) {
+        self.watcher.replace(watcher);
+        self.brief_watcher();
+    }
+
+    fn brief_watcher(&self) {
+        let (key, start) = (self.context.key(), self.context.starts.life().starts.newest());
+        let (Some(key), Some(start)) = (key, start) else { return };
+        let obituary = handshake::envelope(&obituary::write(&key, self.context.local.node, start));
+        let links = self.links.borrow();
+        self.watcher.borrow().entrust(&obituary, links.values().flat_map(|link| &link.addresses));
     }
 
     /// Who called this node as a member of its cluster while it belonged to none.
@@ -329,6 +355,7 @@ impl Transport {
         for member in membership.members() {
             self.connect(member.node, &member.address, addresses.get(&member.node));
         }
+        self.brief_watcher();
         let mut leaving = self.leaving.borrow_mut();
         leaving.retain(|node, _| !membership.is_member(*node));
         let gone = self.diallers.borrow();

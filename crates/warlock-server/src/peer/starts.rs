@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, mpsc, oneshot};
 use warlock_node::{Rejection, StartRegister};
 use warlock_paxos::{
-    Durable, Instant, Life, LogTime, Membership, Message, Met, NodeId, Slot, Span, Start,
+    Ballot, Durable, Instant, Life, LogTime, Membership, Message, Met, NodeId, Slot, Span, Start,
 };
 use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Lineage};
 
@@ -258,6 +258,11 @@ impl StartBook {
     /// Handles what a start of a peer said of others; then [`write`](Self::write) is due.
     pub(crate) fn handle_met(&self, from: NodeId, start: Start, met: &Met) {
         self.register.lock().handle_met(clock::now(), from, start, met);
+    }
+
+    /// Gives the ballot of the lease that ends with a start.
+    pub(crate) fn handle_death(&self, node: NodeId, start: Start) -> Option<Ballot> {
+        self.register.lock().handle_death(node, start)
     }
 
     pub(crate) fn handle_down(&self, node: NodeId) {

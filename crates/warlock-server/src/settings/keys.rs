@@ -196,8 +196,8 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.role",
-        comment: "What clients hear: own, or master on all nodes, if they get one address for all.",
-        kind: Kind::Choice(&["own", "master"]),
+        comment: "What clients hear: own; master, behind one address for all; cluster, with -MOVED.",
+        kind: Kind::Choice(&["own", "master", "cluster"]),
         standard: Standard::Default("\"own\""),
     },
     Key {

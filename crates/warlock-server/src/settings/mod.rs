@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use warlock_node::front::Pose;
 use warlock_paxos::{NodeId, Span};
 
 pub use keys::{Key, keys, sample};
@@ -90,8 +91,8 @@ pub struct ClientSettings {
     pub listen: SocketAddr,
     /// The address for clients that other nodes and `status` show, `host:port`.
     pub advertise: String,
-    /// Clients are told that this node is a master whatever it is.
-    pub is_always_master: bool,
+    /// What clients are told that this node is.
+    pub pose: Pose,
     /// Most client connections at the same time.
     pub connections_max: usize,
     /// I/O threads.
@@ -305,7 +306,11 @@ fn client_settings(values: &Values) -> ClientSettings {
     ClientSettings {
         listen,
         advertise: given_or(values.text("client.advertise"), listen.to_string()),
-        is_always_master: values.text("client.role") == "master",
+        pose: match values.text("client.role") {
+            "master" => Pose::Master,
+            "cluster" => Pose::Cluster,
+            _ => Pose::Own,
+        },
         connections_max: values.size("client.connections_max"),
         workers: given_or_else(values, "client.workers", machine::workers),
         request_bytes_max: values.size("client.request_bytes_max"),

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
+use super::contender::Contest;
 use super::roles::Closing;
 use super::{CACHED_KEYS, DeedId, Fate, Heard, Hearing, Journal, Phase, Role, What};
 use crate::random::Random;
@@ -39,6 +40,7 @@ pub struct Actor {
     pub(super) role: Role,
     pub(super) random: Random,
     pub(super) closing: Closing,
+    pub(super) contest: Contest,
     pace: Pace,
     /// When it asks the next thing, or gives up on the last.
     due_ns: u64,
@@ -81,6 +83,8 @@ pub(super) enum Expected {
     Made(DeedId),
     /// That a deed has removed what there was.
     Removed(DeedId),
+    /// What came of a [`Move`](super::Move).
+    Verdict(DeedId),
     /// The value of the cached key with this number.
     Value(usize),
 }
@@ -91,7 +95,16 @@ impl Actor {
     pub fn new(number: usize, role: Role, pace: Pace, seed: u64) -> Self {
         let random = Random::new(Random::new(seed).bits() ^ number as u64);
         let (closing, connection) = (Closing::default(), Connection::none());
-        Self { number, role, random, closing, pace, due_ns: 0, connection }
+        Self {
+            number,
+            role,
+            random,
+            closing,
+            contest: Contest::default(),
+            pace,
+            due_ns: 0,
+            connection,
+        }
     }
 
     /// Does what is due.
@@ -121,7 +134,10 @@ impl Actor {
 
     /// It has a connection with this node now.
     pub fn connected(&mut self, node: u16, now_ns: u64) -> Step {
-        let is_bound = matches!(self.role, Role::Consumer(_) | Role::Subscriber | Role::Tracker);
+        let is_bound = matches!(
+            self.role,
+            Role::Consumer(_) | Role::Subscriber | Role::Tracker | Role::Contender
+        );
         let stay_ns = if is_bound { self.random.around(self.pace.stay_ns) } else { u64::MAX };
         let (node, left_ns) = (Some(node), now_ns.saturating_add(stay_ns));
         self.connection = Connection { node, opened_ns: now_ns, left_ns, ..Connection::none() };
@@ -210,7 +226,7 @@ impl Actor {
             return self.wonder(&format!("{value:?} unasked"), journal);
         };
         let goes_on = if let Value::Error(text) = value
-            && !text.starts_with("BUSYGROUP")
+            && !VERDICTS.iter().any(|verdict| text.starts_with(verdict))
         {
             self.take_error(expected, text, now_ns, journal)
         } else {
@@ -220,9 +236,7 @@ impl Actor {
         let next = self.connection.expected.front().and_then(|next| next.deed());
         if self.connection.expected.is_empty() {
             self.think(now_ns);
-        } else if let Some(What::Pop { timeout_ms: Some(_), .. }) =
-            next.map(|id| journal.deed(id).what)
-        {
+        } else if next.is_some_and(|id| journal.waits(id)) {
             // It is for the node to end a wait, whatever has become of its cluster.
             self.due_ns = u64::MAX;
         }
@@ -250,6 +264,17 @@ impl Actor {
                 journal.end(id, Fate::Done((*reply != Value::Null).then_some(id)), at_ns);
             }
             Expected::Removed(id) => journal.end(id, Fate::Done(None), at_ns),
+            Expected::Verdict(id) => {
+                if matches!(reply, Value::Error(text) if text.starts_with("NOSESSION")) {
+                    self.lose_session();
+                }
+                let fate = if let Value::Integer(number) = reply {
+                    Fate::Number(number.unsigned_abs())
+                } else {
+                    Fate::Done(matches!(reply, Value::Simple(_)).then_some(id))
+                };
+                journal.end(id, fate, at_ns);
+            }
             Expected::Value(key) => {
                 self.hear(Heard::Value { key, value: named(reply), at_ns }, journal);
             }
@@ -338,7 +363,7 @@ impl Expected {
     /// The deed that it ends.
     const fn deed(self) -> Option<DeedId> {
         match self {
-            Self::Found(id) | Self::Made(id) | Self::Removed(id) => Some(id),
+            Self::Found(id) | Self::Made(id) | Self::Removed(id) | Self::Verdict(id) => Some(id),
             Self::Aside | Self::Subscribed | Self::Placed(_) | Self::Clients | Self::Value(_) => {
                 None
             }
@@ -346,8 +371,11 @@ impl Expected {
     }
 }
 
+/// How errors begin that say what a command has found.
+const VERDICTS: [&str; 4] = ["BUSYGROUP", "FENCED", "NOSESSION", "ERR the script"];
+
 /// Codes of errors after which a command has had no effect.
-const REFUSALS: [&str; 5] = ["CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];
+const REFUSALS: [&str; 6] = ["BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];
 
 /// The pops of those clients that are parked, by the reply to `CLIENT LIST`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other value has a text in it")]

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use super::{Claim, Move};
+
 /// Everything that the actors of a run have noted, and how far the run is.
 #[derive(Debug, Default)]
 pub struct Journal {
@@ -76,6 +78,8 @@ pub enum What {
     Witness(usize),
     /// Take the one lock, and never give it back.
     Lock,
+    /// Something with a native lock, a session or a script.
+    Contend(Move),
 }
 
 /// Where elements wait for consumers.
@@ -98,6 +102,8 @@ pub enum Fate {
     Open,
     /// It was executed, and took, found or made this; or nothing.
     Done(Option<DeedId>),
+    /// It was executed, and this was the reply.
+    Number(u64),
     /// It had no effect and never will.
     Refused,
     /// It may have had an effect, or still will.
@@ -157,6 +163,14 @@ pub struct Tally {
     pub invalidations: u64,
     /// Connections that were told that they would miss messages.
     pub dismissed: u64,
+    /// Replies with the token of a native lock.
+    pub grants: u64,
+    /// Uses of a token that were refused.
+    pub fenced: u64,
+    /// Scripts that ran to their end.
+    pub scripts: u64,
+    /// Scripts that were beyond their budget.
+    pub scripts_undone: u64,
 }
 
 impl Journal {
@@ -190,13 +204,16 @@ impl Journal {
         let deed = &mut self.deeds[id.0];
         (deed.fate, deed.ended_ns) = (fate, now_ns);
         self.open.remove(&id);
+        if let What::Contend(made) = deed.what {
+            self.tally.count(made, fate);
+        }
         let What::Pop { queues, timeout_ms } = deed.what else { return };
         match fate {
             Fate::Done(Some(_)) if queues == [Queue::Stream] => self.tally.delivered += 1,
             Fate::Done(Some(_)) => self.tally.popped += 1,
             Fate::Done(None) => self.tally.timed_out += u64::from(timeout_ms.is_some()),
             Fate::Unknown => self.tally.uncertain += 1,
-            Fate::Open | Fate::Refused => {}
+            Fate::Open | Fate::Number(_) | Fate::Refused => {}
         }
     }
 
@@ -231,6 +248,35 @@ impl Journal {
         self.deeds.iter().enumerate().map(|(place, deed)| (DeedId(place), deed))
     }
 
+    /// The deeds of contenders and scripters.
+    pub(crate) fn moves(&self) -> impl Iterator<Item = (DeedId, &Deed, Move)> {
+        self.iter().filter_map(|(id, deed)| {
+            if let What::Contend(made) = deed.what { Some((id, deed, made)) } else { None }
+        })
+    }
+
+    /// What a deed asks for, if that is a lock.
+    pub(crate) fn claim_of(&self, id: DeedId) -> Option<&Claim> {
+        if let What::Contend(Move::Take(claim)) = &self.deed(id).what { Some(claim) } else { None }
+    }
+
+    pub(crate) fn claim(&self, take: DeedId) -> &Claim {
+        self.claim_of(take).expect("moves name the request for their lock")
+    }
+
+    /// The time to live of what a deed opens, if that is a session.
+    pub(crate) fn timeout_ms(&self, id: DeedId) -> Option<u64> {
+        if let What::Contend(Move::Open(ms)) = self.deed(id).what { Some(ms) } else { None }
+    }
+
+    /// Whether the reply to a deed may wait for what others do.
+    pub(crate) fn waits(&self, id: DeedId) -> bool {
+        let what = self.deed(id).what;
+        let take = if let What::Contend(Move::Retake(take)) = what { take } else { id };
+        matches!(what, What::Pop { timeout_ms: Some(_), .. })
+            || self.claim_of(take).is_some_and(|claim| matches!(claim.wait, Some(("BLOCK", _))))
+    }
+
     /// A deed, for a person.
     pub(crate) fn describe(&self, id: DeedId) -> String {
         let Some(deed) = self.deeds.get(id.0) else { return format!("{id} (of nobody)") };
@@ -239,6 +285,7 @@ impl Journal {
             Fate::Open => String::from("open"),
             Fate::Done(Some(got)) => format!("{got} at {}", Millis(ended_ns)),
             Fate::Done(None) => format!("nil at {}", Millis(ended_ns)),
+            Fate::Number(number) => format!("{number} at {}", Millis(ended_ns)),
             Fate::Refused => format!("refused at {}", Millis(ended_ns)),
             Fate::Unknown => format!("unknown at {}", Millis(ended_ns)),
         };
@@ -249,7 +296,7 @@ impl Journal {
 impl Deed {
     /// Whether it was executed for certain.
     pub(crate) const fn is_done(&self) -> bool {
-        matches!(self.fate, Fate::Done(_))
+        matches!(self.fate, Fate::Done(_) | Fate::Number(_))
     }
 
     /// The element that it took, if it is a pop.
@@ -257,6 +304,26 @@ impl Deed {
         match (self.what, self.fate) {
             (What::Pop { .. }, Fate::Done(element)) => element,
             _ => None,
+        }
+    }
+}
+
+impl Fate {
+    pub(crate) const fn number(self) -> Option<u64> {
+        if let Self::Number(number) = self { Some(number) } else { None }
+    }
+}
+
+impl Tally {
+    const fn count(&mut self, made: Move, fate: Fate) {
+        match (made, fate) {
+            (Move::Take(_) | Move::Retake(_) | Move::Cancel(_), Fate::Number(_)) => {
+                self.grants += 1;
+            }
+            (Move::Use(_), Fate::Done(None)) => self.fenced += 1,
+            (Move::Run(_), Fate::Number(_)) => self.scripts += 1,
+            (Move::Run(_), Fate::Done(None)) => self.scripts_undone += 1,
+            _ => {}
         }
     }
 }
@@ -298,12 +365,12 @@ impl fmt::Display for Hearing {
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { popped, delivered, timed_out, unblocked, uncertain, .. } = self;
-        let Self { placed, messages, invalidations, dismissed, .. } = self;
+        let Self { placed, messages, invalidations, dismissed, grants, scripts, .. } = self;
         write!(
             f,
             "{popped} popped, {placed} placed, {delivered} delivered, {timed_out} timed out, \
              {unblocked} unblocked, {uncertain} uncertain, {messages} messages, {invalidations} \
-             invalidations, {dismissed} dismissed"
+             invalidations, {dismissed} dismissed, {grants} grants, {scripts} scripts"
         )
     }
 }

@@ -20,6 +20,10 @@ pub enum Role {
     Tracker,
     /// Fills the memory with keys that may be evicted, and takes a lock that may not.
     Hoarder,
+    /// Takes native locks in all their ways, uses them, and gives them back or forgets them.
+    Contender,
+    /// Runs scripts.
+    Scripter,
     /// At the end feeds all who wait, empties the queues, and has the last word.
     Closer,
 }
@@ -30,6 +34,12 @@ impl Role {
     pub fn of_queues(quiet_per_mille: u64) -> Vec<Self> {
         let queues = [Queue::ALL, Queue::ALL].concat().into_iter().chain([Queue::Quiet]);
         queues.map(Self::Consumer).chain([Self::Producer(quiet_per_mille); 2]).collect()
+    }
+
+    /// Those that use locks, sessions and scripts.
+    #[must_use]
+    pub fn of_locks() -> Vec<Self> {
+        [&[Self::Contender; 6][..], &[Self::Scripter]].concat()
     }
 
     /// Those that use messages and caches.
@@ -86,7 +96,11 @@ impl Actor {
             Role::Tracker => &[SELECT_CACHED, &format!("CLIENT TRACKING {tracking}")],
             Role::Hoarder => &[&format!("CONFIG SET maxmemory-policy {policy}")],
             Role::Closer => &[CREATE_GROUP],
-            Role::Producer(_) | Role::Consumer(_) | Role::Subscriber => &[],
+            Role::Producer(_)
+            | Role::Consumer(_)
+            | Role::Subscriber
+            | Role::Contender
+            | Role::Scripter => &[],
         };
         commands.iter().for_each(|command| self.ask(command, Expected::Aside));
         if matches!(self.role, Role::Subscriber | Role::Tracker) {
@@ -112,6 +126,8 @@ impl Actor {
             Role::Writer => self.write(now_ns, journal),
             Role::Tracker => self.read(),
             Role::Hoarder => self.hoard(now_ns, journal),
+            Role::Contender => self.contend(now_ns, journal),
+            Role::Scripter => self.run_script(now_ns, journal),
             Role::Closer => self.close(now_ns, journal),
         }
     }

@@ -4,8 +4,11 @@ mod caches;
 mod elements;
 mod endless;
 mod fairness;
+mod grants;
+mod lifetimes;
 mod locks;
 mod messages;
+mod scripts;
 #[cfg(test)]
 mod story;
 mod timeouts;
@@ -23,6 +26,10 @@ use crate::audience::Journal;
 /// | messages | subscribers get all, once, and in one order, which is that of the writes |
 /// | caches | an invalidation comes before anything that is behind its change in the log |
 /// | eviction | no lock is evicted |
+/// | tokens | they only grow, and who excludes another holder is used in their order |
+/// | one holder | no two hold a lock that exclude each other, and no more than it has permits |
+/// | lifetimes | locks and sessions last as long as was asked for, and what is over stays over |
+/// | scripts | each happens once and whole, or not at all if it is beyond its budget |
 /// | endless waits | in the end all who wait are served, and all who listen hear |
 ///
 /// # Errors
@@ -37,6 +44,11 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     messages::one_order(journal)?;
     caches::never_stale(journal)?;
     locks::never_evicted(journal, bound)?;
+    grants::tokens_grow(journal)?;
+    grants::holders_get_along(journal)?;
+    grants::nobody_overtaken(journal)?;
+    lifetimes::as_long_as_asked(journal, bound)?;
+    scripts::whole_or_not_at_all(journal)?;
     endless::nobody_left(journal)?;
     elements::none_lost(journal)
 }

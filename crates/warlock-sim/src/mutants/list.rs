@@ -58,6 +58,7 @@ const fn stored(
     tested(origin, name, breaks, "warlock-store", arguments)
 }
 
+const LOCKS: &[&str] = &["--test", "store", "locks::"];
 const PARKED: &[&str] = &["--test", "store", "parked::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
 
@@ -383,6 +384,19 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     simulated("eviction", "EvictionByNode", "each node draws for itself which keys go"),
     simulated("eviction", "LockEvicted", "a key made by SET NX is evicted like any other"),
+    simulated("scripts", "HalfScript", "a script beyond its budget keeps what it has done"),
+    simulated("scripts", "TrialIsFinal", "a script ends with the fuel that it was tried on"),
+    simulated("scripts", "ScriptChanceOfNode", "each node draws for itself in a script"),
+    simulated("locks", "LineJumped", "a newcomer takes a lock that others stand in line for"),
+    simulated("locks", "TokenOfRequest", "a token is drawn when its lock is asked for"),
+    simulated("locks", "TokenOfClock", "a token is the time, and nothing else"),
+    simulated("locks", "OnePermitTooMany", "one more holds a lock than it has permits"),
+    simulated("locks", "GuardAsksNothing", "a guarded command runs with any token"),
+    stored("locks", "LocksOutliveSession", "the end of a session frees nothing", LOCKS),
+    stored("locks", "DeadWaiterGranted", "a waiter is granted whose session is over", LOCKS),
+    simulated("L6", "PausedIsDead", "a watcher announces the death of a process that pauses"),
+    simulated("L6", "ClosedIsDead", "a closed connection ends the lease"),
+    simulated("L6", "AnyStartDies", "the death of a start ends the lease of the next one"),
 ];
 
 /// Leaves `count` of those `mutants` that the simulator finds, chosen by `seed`. The others need

@@ -29,6 +29,7 @@ const CLOSE: u64 = 30 * SECOND;
 pub(super) struct Cast {
     pub(super) has_queues: bool,
     has_messages: bool,
+    has_locks: bool,
     pub(super) has_eviction: bool,
     /// A node that lags needs a snapshot, and has it before it gives its clients up.
     pub(super) has_short_log: bool,
@@ -70,11 +71,12 @@ impl Cast {
         Self {
             has_queues: kind < 6,
             has_messages: (4..10).contains(&kind),
+            has_locks: (10..22).contains(&kind),
             has_eviction: (8..10).contains(&kind),
             quiet_per_mille,
             think: random.pick(&[60, 150, 150, 400]) * MILLISECOND,
             stay: random.pick(&[1, 4, 60]) * SECOND,
-            has_short_log: kind < 10 && !random.chance(600),
+            has_short_log: kind < 22 && !random.chance(600),
         }
     }
 
@@ -89,6 +91,9 @@ impl Cast {
         }
         if self.has_messages {
             roles.extend(Role::of_messages());
+        }
+        if self.has_locks {
+            roles.extend(Role::of_locks());
         }
         roles.extend(self.has_eviction.then_some(Role::Hoarder));
         roles.extend((!roles.is_empty()).then_some(Role::Closer));
@@ -261,6 +266,8 @@ impl World {
         counters.messages_heard = tally.messages;
         counters.invalidations = tally.invalidations;
         counters.listener_dismissed = tally.dismissed;
+        (counters.grants, counters.fenced) = (tally.grants, tally.fenced);
+        (counters.scripts, counters.scripts_undone) = (tally.scripts, tally.scripts_undone);
         let processes = self.sites.iter().filter_map(|site| site.process.as_ref());
         counters.evicted = processes.map(|it| it.shared.store.evicted()).max().unwrap_or(0);
     }

@@ -225,6 +225,8 @@ counters! {
     not_taken,
     /// Starts of processes.
     starts,
+    /// Leases that an acceptor ended because their holder was proven dead.
+    proven_deaths,
     /// Elections begun.
     elections,
     /// Master leases held for the first time.
@@ -265,6 +267,14 @@ counters! {
     listener_dismissed,
     /// Keys evicted, by the node that has counted most.
     evicted,
+    /// Native locks that were granted.
+    grants,
+    /// Commands that were refused because their token or session was over.
+    fenced,
+    /// Scripts that ran to their end.
+    scripts,
+    /// Scripts that ran out of their budget.
+    scripts_undone,
     /// Events of the simulation.
     events,
 }

@@ -17,8 +17,9 @@ use crate::check::{Refusal, Violation, lease_cover, may_elect};
 use crate::history::{OpId, Outcome};
 
 /// After this time under one master commands that were asked before are done: its node was dialled
-/// again after a pause, and they were sent again after a lease.
-const SETTLED: u64 = 2 * SECOND;
+/// again after a pause, a commander has asked again after four leases, and what then was too much
+/// for a disk at once was sent again after another one.
+const SETTLED: u64 = 3 * SECOND;
 
 /// Log clocks that are no further apart, in microseconds, are of one time: so far they may come
 /// apart by their errors while a node is cut off.

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 use bytes::Bytes;
+use warlock_paxos::{NodeId, Start};
 
 /// Index of a node in the world, from 0.
 pub(super) type NodeIndex = usize;
@@ -17,6 +18,8 @@ pub(super) enum Event {
     Dial { link: usize, start: u32 },
     /// A node notices that its connection with a peer is gone.
     Broken { link: usize, epoch: u32, start: u32 },
+    /// The watcher of a node tells another one that a start has ended.
+    Obituary { node: NodeIndex, dead: NodeId, start: Start },
     /// A clogged link has nothing been acknowledged on for too long.
     Unacknowledged { link: usize, epoch: u32 },
     /// Something that a node asked to be woken for may be due.

@@ -1,8 +1,8 @@
 //! Commands about the connection itself, answered by the front end.
 
 use super::ConnectionCommand::{
-    Asking, Auth, Client, Cluster, Discard, Echo, Exec, Hello, Multi, Ping, Quit, ReadOnly,
-    ReadWrite, Reset, Select, Unwatch, Watch,
+    Auth, Client, Discard, Echo, Exec, Hello, Multi, Ping, Quit, ReadOnly, ReadWrite, Reset,
+    Select, Unwatch, Watch,
 };
 use super::{CommandSpec, connection};
 
@@ -26,14 +26,6 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     connection("readwrite", 1, ReadWrite, "loading stale fast", "cluster")
         .categories("connection")
         .docs("3.0.0", "O(1)", "End what READONLY began"),
-    connection("asking", 1, Asking, "fast", "cluster").categories("connection").docs(
-        "3.0.0",
-        "O(1)",
-        "Refused, as by a Redis without cluster mode",
-    ),
-    connection("cluster", -2, Cluster, "loading stale", "cluster")
-        .docs("3.0.0", "O(1)", "Refused, as by a Redis without cluster mode")
-        .usage("subcommand [arg [arg ...]]"),
     connection("select", 2, Select, "loading stale fast", "connection")
         .docs("1.0.0", "O(1)", "Change the selected database for the current connection")
         .usage("index"),

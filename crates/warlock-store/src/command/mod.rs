@@ -7,6 +7,7 @@
 mod check;
 mod connection;
 mod diagnostics;
+mod discovery;
 mod reply;
 mod server;
 pub mod usage;
@@ -23,6 +24,7 @@ use crate::placement::ODD;
 
 pub use check::check;
 pub(crate) use check::wrong_arity;
+pub use discovery::key_slot;
 pub use reply::{CATEGORIES, command_reply, help_reply};
 
 /// A command that the front end executes.
@@ -32,7 +34,7 @@ pub use reply::{CATEGORIES, command_reply, help_reply};
 pub enum ConnectionCommand {
     Acl, Asking, Auth, BgRewriteAof, BgSave, Client, Cluster, Command, Config, Debug, Discard, Echo,
     Exec, Hello, Info, LastSave, Latency, Lolwut, Memory, Module, Monitor, Multi, Ping, Quit,
-    ReadOnly, ReadWrite, Reset, Role, Save, Select, Shutdown, SlowLog, Unwatch, Wait, WaitAof,
+    ReadOnly, ReadWrite, Reset, Role, Save, Select, Sentinel, Shutdown, SlowLog, Unwatch, Wait, WaitAof,
     Warlock, Watch,
 }
 
@@ -474,6 +476,7 @@ const fn command(
 const GROUPS: &[&[CommandSpec]] = &[
     connection::COMMANDS,
     diagnostics::COMMANDS,
+    discovery::COMMANDS,
     server::COMMANDS,
     users::COMMANDS,
     warlock::COMMANDS,

@@ -34,6 +34,10 @@ pub(super) const COMMANDS: &[CommandSpec] =
                 "warlock|reset",
                 "Have this node forget its data and get it from the others",
             ),
+            subcommand(
+                "warlock|drain",
+                "Ask the clients of this node to move, and count those told",
+            ),
             subcommand("warlock|version", "Return the version of this node"),
             subcommand("warlock|help", "Print this help"),
         ])];

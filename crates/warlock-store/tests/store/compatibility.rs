@@ -34,13 +34,17 @@ const CLIENT: &str = "`LIST`, `KILL`, `PAUSE`, `UNBLOCK` and `REDIRECT` know the
                       more: a change that a read has seen already, `SWAPDB`, one of a group; \
                       `UNBLOCK` ends no `WAIT` and no pause; no `CACHING` within a transaction";
 const PATTERN: &str = "between two `*`, a pattern with `?` or `[]` has at most 64 places";
+const SCRIPT: &str = "has at most 1 MiB. Beyond about a second of work or 32 to 128 MiB it is stopped \
+                      and has no effect. `pairs` goes in the order of insertion; no `string.dump`, \
+                      `cjson.new` or debugger; only commands on data, `SELECT`, `PING` and `ECHO`. \
+                      So with its family";
 const REPEATED: &str = "returns at most 2,097,152 elements at a time";
 
 /// What a client may notice, and why it is so.
 const DIFFERENT: &[(&str, &str)] = &[
     ("acl", "there is one user, `default`, who may do everything"),
     ("append", LONGEST),
-    ("asking", "refused, as by a Redis without cluster mode"),
+    ("asking", "is not needed, as no slot ever moves"),
     ("bgrewriteaof", "a snapshot takes the place of the log, so it is the same as `BGSAVE`"),
     ("bgsave", "takes a snapshot of the node that is asked; there is no file for Redis"),
     (
@@ -51,7 +55,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ),
     ("bitfield", LONGEST),
     ("client", CLIENT),
-    ("cluster", "refused, as by a Redis without cluster mode"),
+    ("cluster", "one shard with all slots, led by the master; `-MOVED` only with `client.role`"),
     (
         "config",
         "`notify-keyspace-events` and `maxmemory-policy` are set for the whole cluster, for good; \
@@ -69,7 +73,10 @@ const DIFFERENT: &[(&str, &str)] = &[
         "Redis 5 to 7.2 read it, but a hash whose fields have times to live only 7.4 and later; \
          the bytes may be others than those of Redis, and do not tell when a consumer was active",
     ),
+    ("eval", SCRIPT),
     ("exec", "commands on data, `SELECT`, `PING`, `ECHO` and `UNWATCH` may be in a transaction"),
+    ("fcall", "as `EVAL`; a library is run anew for each call, so its variables keep nothing"),
+    ("function", "`KILL` finds nothing to do: a script ends by its budget"),
     (
         "hexpire",
         "what is due is gone with the next batch of the log, a moment later; so with its family",
@@ -100,7 +107,12 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("role", "every node takes writes; what followers say is a setting"),
     ("save", "waits for a snapshot of the node that is asked; others are served meanwhile"),
     ("scan", PATTERN),
-    ("set", "also has `IFEQ` and `IFNE` of Redis 8.4; a date in the past is notified as `del`"),
+    ("script", "all nodes have the same cache, also after a restart; `KILL` as in `FUNCTION`"),
+    ("sentinel", "any node answers, for `mymaster` or the name of the cluster; it only tells"),
+    (
+        "set",
+        "also has `SESSION`, and `IFEQ` and `IFNE` of Redis 8.4; a date in the past is notified as `del`",
+    ),
     ("setbit", LONGEST),
     ("setrange", LONGEST),
     ("srandmember", REPEATED),

@@ -46,6 +46,8 @@ fn random_commands_get_the_replies_of_redis() {
         .iter()
         .filter(|spec| !matches!(spec.class, Class::Connection(_)))
         .filter(|spec| !spec.name.ends_with("subscribe"))
+        // Random words are no scripts, and Redis has no locks: both have tests of their own.
+        .filter(|spec| !["scripting", "lock"].contains(&spec.group))
         .filter(|spec| !UNCOMPARED.iter().any(|(name, _)| *name == spec.name))
         .filter(|spec| {
             only.is_empty() || only.split(',').any(|it| it == spec.name || it == spec.group)
@@ -111,7 +113,7 @@ pub(crate) const UNCOMPARED: &[(&str, &str)] = &[
 ];
 
 /// Options that came after the Redis of the test, and one that makes sense for few sets.
-const LEFT_OUT: &[&str] = &["*", "~", "IFEQ", "IFNE", "NOVALUES", "WITHSCORE", "BYLEX"];
+const LEFT_OUT: &[&str] = &["*", "~", "IFEQ", "IFNE", "NOVALUES", "SESSION", "WITHSCORE", "BYLEX"];
 
 /// Sorted sets whose scores are all equal.
 const LEXICAL: &[&str] = &["lexical0", "lexical1"];
@@ -411,15 +413,15 @@ fn sorted(values: &[Value], order: Order) -> Vec<Value> {
 }
 
 /// Chance, always the same.
-struct Draw(u64);
+pub(crate) struct Draw(pub(crate) u64);
 
 impl Draw {
-    fn below(&mut self, limit: usize) -> usize {
+    pub(crate) fn below(&mut self, limit: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963);
         usize::try_from(self.0 >> 33).unwrap() % limit
     }
 
-    fn one<T: Copy>(&mut self, of: &[T]) -> T {
+    pub(crate) fn one<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.below(of.len())]
     }
 

@@ -70,7 +70,7 @@ impl Trio {
             Event::Message { to, push } => {
                 to.iter().map(|to| format!("{} {}", to.0, show(&push))).collect()
             }
-            Event::Subscribed { .. } => Vec::new(),
+            Event::Subscribed { .. } | Event::Logged { .. } => Vec::new(),
             Event::Changed { key, .. } => vec![format!("changed {}", key.escape_ascii())],
             Event::PatternsUntried => vec!["patterns untried".to_owned()],
             Event::Flushed => vec!["flushed".to_owned()],

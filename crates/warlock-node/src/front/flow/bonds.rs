@@ -207,6 +207,12 @@ impl Flow {
         }
     }
 
+    pub(in crate::front) fn on_maintenance(&mut self, push: &[u8], turn: &mut Turn) {
+        if self.session.protocol == Protocol::Resp3 {
+            self.on_monitored(push, turn);
+        }
+    }
+
     pub(in crate::front) fn on_monitored(&mut self, line: &[u8], turn: &mut Turn) {
         if self.has_room(line.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
             self.output.buffer().extend_from_slice(line);
@@ -325,6 +331,7 @@ impl Flow {
         }
         self.stop_listening(turn);
         turn.bound.remove(&self.id);
+        turn.stop_notifying(self.id);
     }
 
     /// A command was run or, if it `is_in_log`, sent there: monitors see it, and its keys may be

@@ -165,7 +165,7 @@ impl Node {
                 settings_file: None,
                 run_id: "0".repeat(40),
                 started: clock::now(),
-                is_always_master: false,
+                pose: warlock_node::front::Pose::Own,
             },
         };
         let (asks, receiver) = unbounded_channel();

@@ -1,11 +1,10 @@
 //! Once the faults are over nobody waits beside an element, and no connection stays open and deaf.
 
-use crate::audience::{Journal, What};
+use crate::audience::Journal;
 use crate::check::Violation;
 
 pub(super) fn nobody_left(journal: &Journal) -> Result<(), Violation> {
-    let is_wait = |what| matches!(what, What::Pop { timeout_ms: Some(_), .. });
-    let wait = journal.open.iter().find(|id| is_wait(journal.deed(**id).what));
+    let wait = journal.open.iter().find(|id| journal.waits(**id));
     let sentence = if let Some(id) = wait {
         format!("{} is never answered", journal.describe(*id))
     } else if let Some(hearing) = journal.unreached().next() {
@@ -23,7 +22,7 @@ pub(super) fn nobody_left(journal: &Journal) -> Result<(), Violation> {
 mod tests {
     use super::super::story::assert_says;
     use super::*;
-    use crate::audience::{Heard, Queue};
+    use crate::audience::{Heard, Queue, What};
 
     #[test]
     fn whoever_is_left_behind_is_found() {

@@ -2,12 +2,19 @@
 
 use std::ops::Range;
 
-use crate::audience::{DeedId, Fate, Heard, Hearing, Journal, Queue, What};
+use crate::audience::{Claim, DeedId, Fate, Heard, Hearing, Journal, Move, Queue, What};
 use crate::check::Violation;
 
 pub(super) const MILLISECOND: u64 = 1_000_000;
 
+pub(super) const EXCLUSIVE: Claim =
+    Claim { names: &["la"], permits: Some(1), ttl_ms: Some(100), session: None, wait: None };
+
 impl Journal {
+    pub(super) fn moved(&mut self, made: Move, during: Range<u64>, fate: Fate) -> DeedId {
+        self.did(What::Contend(made), during, fate)
+    }
+
     /// A deed of an actor of its own, on the first node.
     pub(super) fn did(&mut self, what: What, during: Range<u64>, fate: Fate) -> DeedId {
         let id = self.begin(self.deeds.len(), 1, what, during.start * MILLISECOND);

@@ -78,6 +78,9 @@ impl World {
             return;
         }
         self.counters.pause += 1;
+        if mutant!(PausedIsDead) {
+            self.send_obituaries(index);
+        }
         let leases = self.random.pick(&[1, 5, 9, 10, 11, 20, 100]);
         let lease = Self::TIMING.lease().nanos();
         let span = self.random.between(lease / 100, lease * leases / 10);

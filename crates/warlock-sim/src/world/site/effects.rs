@@ -2,12 +2,13 @@
 
 use warlock_node::{Effect, Fatal, SnapshotJob, Work};
 use warlock_paxos::{
-    Event as RoleEvent, LogTime, Node, NodeEffect, NodeId, Notice, PValue, Record, Slot,
+    Event as RoleEvent, LogTime, Node, NodeEffect, NodeId, Notice, PValue, Record, Slot, Start,
 };
 
 use super::super::World;
 use super::super::queue::{Event, NodeIndex};
 use super::super::weather::MILLISECOND;
+use super::Site;
 use super::log::LogOp;
 
 /// Local deliveries at one moment, after which something is wrong.
@@ -274,6 +275,30 @@ impl World {
         if let Record::Promise { ballot } | Record::Accept(PValue { ballot, .. }) = record {
             process.ballot = process.ballot.max(*ballot);
         }
+    }
+
+    /// The watcher of a process says that it has ended. Some nodes never hear it, and some when the
+    /// next process of that node leads.
+    pub(in super::super) fn send_obituaries(&mut self, index: NodeIndex) {
+        let Site { id: dead, process: Some(process), .. } = &self.sites[index] else { return };
+        let (dead, Some(start)) = (*dead, process.starts.life().starts.newest()) else { return };
+        for node in (0..self.sites.len()).filter(|node| *node != index) {
+            let latest = self.random.pick(&[0, 1, 1, 1, 20, 5000]) * MILLISECOND;
+            if latest > 0 {
+                let at = self.time + self.random.between(1, latest);
+                self.queue.push(at, Event::Obituary { node, dead, start });
+            }
+        }
+    }
+
+    pub(in super::super) fn hear_obituary(&mut self, index: NodeIndex, dead: NodeId, start: Start) {
+        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(ballot) = process.starts.handle_death(dead, start) else { return };
+        self.counters.proven_deaths += 1;
+        self.trace_site(index, || format!("hears that {dead} has died"));
+        self.act(index, |node: &mut Node, now| {
+            node.with_leader(now.boot, |leader, out| leader.handle_death(now.boot, ballot, out));
+        });
     }
 
     /// Tells the roles that a connection with a peer is gone.

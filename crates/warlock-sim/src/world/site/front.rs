@@ -86,7 +86,7 @@ impl Front {
             settings_file: None,
             run_id: "0".repeat(40),
             started: now,
-            is_always_master: false,
+            pose: warlock_node::front::Pose::Own,
         };
         let surroundings = Box::new(watch.clone());
         let sessions = Sessions::new(limits, identity, 0, 1, surroundings);

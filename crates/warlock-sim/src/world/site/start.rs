@@ -253,6 +253,9 @@ impl World {
         }
         self.observe_end(index);
         self.trace_site(index, || String::from(if power { "loses power" } else { "ends" }));
+        if !power {
+            self.send_obituaries(index);
+        }
         let Some(process) = self.sites[index].process.take() else { return };
         let clients = process.front.clients();
         drop(process);

@@ -1,0 +1,105 @@
+//! The small process beside a node that tells its peers when it has died, so that they need not
+//! wait for the end of its lease (PROTOCOL.md, "Proven death").
+//!
+//! The node gives it, on standard input, a line whenever there is news: its obituary in hexadecimal
+//! digits, and the addresses of its peers. The watcher knows no secret and no protocol. It sends
+//! these bytes when the kernel says that the process is gone, and at no other time.
+
+use std::cell::RefCell;
+use std::io::{self, BufRead as _, Write as _};
+use std::os::unix::process::CommandExt as _;
+use std::process::{ChildStdin, Command, Stdio};
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, PidfdFlags, getppid, pidfd_open};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::shutdown::Shutdown;
+
+/// The flag that makes the program a watcher, before the id of the process.
+pub const WATCH_FLAG: &str = "--watch=";
+
+/// A process that has closed its files is gone a moment later; one that is not has become another
+/// start of its node, with a watcher of its own.
+const END_PATIENCE: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
+
+/// After so long the lease is over anyway.
+const TELLING_PATIENCE: Duration = Duration::from_secs(1);
+
+/// A node's end of its watcher.
+#[derive(Debug, Default)]
+pub struct Watcher(RefCell<Option<ChildStdin>>);
+
+impl Watcher {
+    /// Starts this program once more, with [`WATCH_FLAG`]. A node can do without.
+    #[must_use]
+    pub fn start() -> Self {
+        let mut command = Command::new("/proc/self/exe");
+        command.arg0("warlock-watcher").arg(format!("{WATCH_FLAG}{}", std::process::id()));
+        let child =
+            command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        let input = child.and_then(|child| {
+            let input = child.stdin.ok_or(io::ErrorKind::BrokenPipe)?;
+            rustix::io::ioctl_fionbio(&input, true)?;
+            Ok(input)
+        });
+        Self(RefCell::new(input.inspect_err(complain).ok()))
+    }
+
+    /// Has these bytes sent to these addresses when this process has ended.
+    pub(crate) fn entrust<'a>(&self, obituary: &[u8], addresses: impl Iterator<Item = &'a String>) {
+        let mut line: String = obituary.iter().map(|byte| format!("{byte:02x}")).collect();
+        line.extend(addresses.map(|address| format!(" {address}")).chain(["\n".to_owned()]));
+        let has_failed = |input: &mut ChildStdin| {
+            input.write_all(line.as_bytes()).inspect_err(complain).is_err()
+        };
+        self.0.borrow_mut().take_if(has_failed);
+    }
+}
+
+fn complain(error: &io::Error) {
+    tracing::warn!(%error, "no watcher: if this process dies as master, clients wait for a lease");
+}
+
+/// Is the watcher of the process with this id, which has started this one.
+///
+/// # Errors
+/// The process cannot be watched.
+pub fn watch(id: i32) -> io::Result<()> {
+    let parent = Pid::from_raw(id).ok_or(io::ErrorKind::InvalidInput)?;
+    let process = pidfd_open(parent, PidfdFlags::empty())?;
+    if getppid() != Some(parent) {
+        // The id may be that of another process by now.
+        return Err(io::ErrorKind::NotFound.into());
+    }
+    rustix::thread::set_name(c"warlock-watcher")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        // A service manager stops what is left of a service; this ends by itself.
+        let _ignored = Shutdown::install().and_then(Shutdown::without_terminal)?;
+        let line = io::stdin().lock().lines().last().transpose()?.unwrap_or_default();
+        let mut end = [PollFd::new(&process, PollFlags::IN)];
+        rustix::io::retry_on_intr(|| poll(&mut end, Some(&END_PATIENCE)))?;
+        if end[0].revents().contains(PollFlags::IN) {
+            tell(&line).await;
+        }
+        Ok(())
+    })
+}
+
+async fn tell(line: &str) {
+    let mut words = line.split(' ');
+    let digits = words.next().unwrap_or_default();
+    let byte = |place: usize| u8::from_str_radix(digits.get(place..place + 2)?, 16).ok();
+    let obituary: Vec<u8> = (0..).step_by(2).map_while(byte).collect();
+    let mut tasks = JoinSet::new();
+    for address in words.map(str::to_owned) {
+        let obituary = obituary.clone();
+        tasks.spawn(async move { TcpStream::connect(address).await?.write_all(&obituary).await });
+    }
+    let _ = timeout(TELLING_PATIENCE, tasks.join_all()).await;
+}

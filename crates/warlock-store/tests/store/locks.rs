@@ -1,0 +1,182 @@
+//! Native locks and sessions: against a model that knows one rule, and at their edges.
+
+use warlock_store::Directive;
+use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH};
+
+use crate::differential::Draw;
+use crate::trio::{NOTHING, Trio};
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+
+/// A request in the model, which keeps them in the order in which they came.
+#[derive(Debug)]
+struct Request {
+    owner: String,
+    names: Vec<&'static str>,
+    /// 0 for any number.
+    permits: usize,
+    session: Option<String>,
+}
+
+/// A request holds its names unless earlier ones conflict with it.
+fn holds(requests: &[Request], place: usize) -> bool {
+    let Request { names, permits, .. } = &requests[place];
+    names.iter().all(|name| {
+        let mut earlier = requests[..place].iter().filter(|it| it.names.contains(name));
+        (*permits == 0 || earlier.clone().count() < *permits)
+            && earlier.all(|it| it.permits == *permits)
+    })
+}
+
+/// The owners that hold a name, each with its token, and those that wait for it.
+fn line(trio: &mut Trio, name: &str) -> (Vec<(String, String)>, Vec<String>) {
+    let info = trio.ask(11, &format!("LOCK.INFO {name}")).replace(['[', ']'], "");
+    let fields = |text: &str, field: &str| -> Vec<String> {
+        let words: Vec<&str> = text.split(' ').collect();
+        words.windows(2).filter(|pair| pair[0] == field).map(|pair| pair[1].to_owned()).collect()
+    };
+    let (holders, waiters) = info.split_once("waiters").unwrap();
+    let holders = fields(holders, "owner").into_iter().zip(fields(holders, "token"));
+    (holders.collect(), fields(waiters, "owner"))
+}
+
+fn acquire(trio: &mut Trio, draw: &mut Draw, owner: String, sessions: &[String]) -> Request {
+    let mut names = vec![draw.one(&NAMES), draw.one(&NAMES)];
+    names.truncate(draw.one(&[1, 1, 2]));
+    names.dedup();
+    let (permits, session) =
+        (draw.one(&[0, 0, 1, 1, 2, 2, 3]), sessions.get(draw.below(6)).cloned());
+    let mode = if permits == 0 { "SHARED".to_owned() } else { format!("PERMITS {permits}") };
+    let life = session.as_ref().map_or("PX 900000".to_owned(), |id| format!("SESSION {id}"));
+    let also = names.get(1).map_or(String::new(), |name| format!(" ALSO {name}"));
+    trio.ask(21, &format!("LOCK.ACQUIRE {} {owner} {mode} {life} QUEUE 0{also}", names[0]));
+    Request { owner, names, permits, session }
+}
+
+#[test]
+fn a_request_waits_behind_every_earlier_one_that_it_conflicts_with_and_no_other() {
+    let (mut trio, mut draw, mut requests) = (Trio::new(), Draw(1), Vec::<Request>::new());
+    let mut sessions: Vec<String> = (0..3).map(|_| trio.ask(11, "SESSION.OPEN 900000")).collect();
+    for round in 0..4000 {
+        match draw.below(20) {
+            0 => trio.restore(),
+            1 => {
+                let over = sessions.remove(0);
+                assert_eq!(trio.ask(31, &format!("SESSION.CLOSE {over}")), "1");
+                requests.retain(|it| it.session.as_ref() != Some(&over));
+                sessions.push(trio.ask(11, "SESSION.OPEN 900000"));
+            }
+            2..11 if !requests.is_empty() => {
+                let Request { owner, names, .. } = requests.remove(draw.below(requests.len()));
+                let token = trio.ask(31, &format!("LOCK.CANCEL {} {owner}", names[0]));
+                if token != "nil" {
+                    assert_eq!(trio.ask(31, &format!("LOCK.RELEASE {} {token}", names[0])), "OK");
+                }
+            }
+            _ => requests.push(acquire(&mut trio, &mut draw, format!("o{round}"), &sessions)),
+        }
+        for name in NAMES {
+            let of_name = (0..requests.len()).filter(|it| requests[*it].names.contains(&name));
+            let (held, waiting): (Vec<_>, Vec<_>) = of_name.partition(|it| holds(&requests, *it));
+            let owners = |all: Vec<usize>| all.into_iter().map(|it| requests[it].owner.clone());
+            let (holders, waiters) = line(&mut trio, name);
+            let (mut held, mut holders): (Vec<_>, Vec<_>) =
+                (owners(held).collect(), holders.into_iter().map(|(owner, _)| owner).collect());
+            held.sort();
+            holders.sort();
+            assert_eq!(
+                (holders, waiters),
+                (held, owners(waiting).collect()),
+                "{name}: {requests:#?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn who_blocks_is_granted_in_turn_with_growing_tokens_also_after_a_snapshot() {
+    let mut trio = Trio::new();
+    let mut token: u64 = trio.ask(11, "LOCK.ACQUIRE a first PX 100").parse().unwrap();
+    for who in [31, 12, 21] {
+        assert_eq!(trio.ask(who, &format!("LOCK.ACQUIRE a o{who} PX 100 BLOCK 0")), "");
+    }
+    trio.restore();
+    for who in [31, 12, 21] {
+        trio.pass(99);
+        assert_eq!(trio.told(), NOTHING);
+        trio.pass(2);
+        let [told] = &trio.told()[..] else { panic!("one at a time") };
+        let next = told.strip_prefix(&format!("{who} ")).unwrap().parse().unwrap();
+        assert!(std::mem::replace(&mut token, next) < next);
+    }
+}
+
+#[test]
+fn who_has_gone_or_whose_time_is_up_holds_nobody_up() {
+    let mut trio = Trio::new();
+    trio.ask(11, "LOCK.ACQUIRE a reader PX 9000 SHARED");
+    trio.ask(21, "LOCK.ACQUIRE a gone PX 9000 BLOCK 0");
+    trio.ask(22, "LOCK.ACQUIRE a hasty PX 9000 BLOCK 50");
+    trio.ask(31, "LOCK.ACQUIRE a second PX 9000 SHARED BLOCK 0");
+    trio.direct(20, Directive::Cancel(&21_u64.to_le_bytes()));
+    trio.told();
+    trio.pass(51);
+    let told = trio.told();
+    assert!(told[0] == "22 nil" && told[1].starts_with("31 1"), "{told:?}");
+}
+
+#[test]
+fn a_waiter_whose_session_is_over_is_not_granted_before_that_is_swept_up() {
+    let mut trio = Trio::new();
+    let token = trio.ask(11, "LOCK.ACQUIRE a first PX 9000");
+    trio.ask(31, "SUBSCRIBE __lock__:a");
+    (0..3 * LOCKS_EXPIRED_PER_BATCH).for_each(|_| _ = trio.ask(11, "SESSION.OPEN 50"));
+    let session = trio.ask(11, "SESSION.OPEN 60");
+    trio.ask(21, &format!("LOCK.ACQUIRE a late SESSION {session} QUEUE 0"));
+    trio.pass(100);
+    trio.ask(11, &format!("LOCK.RELEASE a {token}"));
+    let told = trio.told().concat();
+    assert!(told.contains("released") && !told.contains("granted"), "{told}");
+}
+
+#[test]
+fn the_keys_of_a_session_are_gone_before_anybody_gets_its_lock() {
+    let mut trio = Trio::new();
+    let session = trio.ask(11, "SESSION.OPEN 100");
+    trio.ask(11, &format!("SET address here SESSION {session}"));
+    trio.ask(11, &format!("LOCK.ACQUIRE leader old SESSION {session}"));
+    trio.ask(21, "LOCK.ACQUIRE leader new PX 9000 BLOCK 0");
+    trio.pass(90);
+    assert_eq!(trio.ask(11, &format!("SESSION.RENEW {session}")), "OK");
+    trio.restore();
+    trio.pass(99);
+    assert_eq!((trio.ask(31, "GET address"), trio.told()), ("here".to_owned(), vec![]));
+    trio.pass(2);
+    assert_eq!((trio.told().len(), trio.ask(31, "GET address")), (1, "nil".to_owned()));
+}
+
+#[test]
+fn tokens_grow_in_a_state_that_has_lost_its_counter() {
+    let (mut old, mut restored) = (Trio::new(), Trio::new());
+    let last = (0..100).map(|it| old.ask(11, &format!("LOCK.ACQUIRE n{it} me PX 9"))).last();
+    restored.pass(1);
+    let [last, next] = [last.unwrap(), restored.ask(11, "LOCK.ACQUIRE n me PX 9")]
+        .map(|it| it.parse::<u64>().unwrap());
+    assert!(last < next && next < 1 << 53, "{last} {next}");
+}
+
+#[test]
+fn a_line_has_an_end_and_leaves_nothing_behind() {
+    let mut trio = Trio::new();
+    trio.ask(11, "LOCK.ACQUIRE a first PX 1");
+    trio.pass(2);
+    let empty = trio.replicas[0].reader.checkpoint();
+    let session = trio.ask(11, "SESSION.OPEN 100");
+    for number in 0..=CLAIMS_PER_NAME {
+        let reply = trio.ask(11, &format!("LOCK.ACQUIRE a o{number} SESSION {session} QUEUE 0"));
+        assert_eq!(reply == "-ERR", number == CLAIMS_PER_NAME);
+    }
+    (0..100).for_each(|_| trio.pass(10));
+    assert_eq!([trio.ask(11, "LOCK.LIST"), trio.ask(11, "SESSION.LIST")], ["[]", "[]"]);
+    assert_ne!(trio.replicas[0].reader.checkpoint(), empty, "the counter is in the digest");
+}
