@@ -16,6 +16,7 @@ mod hostile;
 mod http;
 mod import;
 mod largest;
+mod locking;
 mod membership;
 mod memory;
 mod mutants;

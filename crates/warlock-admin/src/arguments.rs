@@ -6,6 +6,8 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 
+use crate::locks::LockAction;
+
 /// Deadline of a command that names none.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Deadline of `wait-ready` without `--timeout`.
@@ -23,6 +25,7 @@ Examples:
   warlock-admin remove n3 --dry-run             what a change would lead to
   warlock-admin --addr new:6379 join n1:7379    a node that was just started joins
   warlock-admin exec SET greeting \"hello\"       any command of the Redis protocol
+  warlock-admin lock nightly -- ./report.sh     a program, one run at a time
   warlock-admin backup monday.backup            everything, while the cluster works
   warlock-admin import redis://old:6379         everything that a Redis holds
 
@@ -33,7 +36,8 @@ Exit status:
   3  no node can be reached; nothing was changed
   4  timed out, or it is unknown whether the command took effect
   5  to 8: see `warlock-admin check --help`
-  9  and 10: see `warlock-admin import --help`";
+  9  and 10: see `warlock-admin import --help`
+  11 and 12: see `warlock-admin lock --help`";
 
 const CHECK_EXAMPLES: &str = "\
 Exit status:
@@ -249,6 +253,8 @@ pub(crate) enum Action {
     /// waits in TMPDIR. What cannot be taken is skipped, and named at the end.
     #[command(after_help = IMPORT_EXAMPLES)]
     Import(Import),
+    #[command(flatten)]
+    Locks(LockAction),
     /// Show the versions of this program and of every node.
     Version,
     /// Send a command, and show the reply.
@@ -330,6 +336,7 @@ impl Arguments {
             | Action::Digest
             | Action::Snapshot
             | Action::Verify { .. }
+            | Action::Locks(_)
             | Action::Version
             | Action::Exec { .. }
             | Action::Completions { .. }
@@ -374,7 +381,7 @@ fn node(text: &str) -> Result<u16, String> {
 }
 
 /// Reads a positive time: a whole number with `ms`, `s` or `m`, or of seconds.
-fn duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
     let number: u32 = digits
         .parse()

@@ -460,6 +460,8 @@ impl<'a> Operator<'a> {
                 | Error::Unknown(_)
                 | Error::Server(_)
                 | Error::Protocol(_)
+                | Error::Mismatch(_)
+                | Error::Lost(_)
                 | Error::Usage(_)) => return Err(failure(error)),
             };
             self.pause(&why).await?;

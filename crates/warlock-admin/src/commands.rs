@@ -16,7 +16,8 @@ use crate::backup::{backup, verify};
 use crate::changes::Operator;
 use crate::failure::{Failure, Kind};
 use crate::import::import;
-use crate::manual;
+use crate::locks;
+use crate::manual::{self, completions};
 use crate::output::Output;
 use crate::reply;
 use crate::status::{Health, Judged, Members, Node, Status, known};
@@ -103,11 +104,10 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         }
         Action::Verify { file } => verify(file, output)?,
         Action::Import(wish) => return import(arguments, wish, output).await,
+        Action::Locks(action) => return locks::act(action, &client, output).await,
         Action::Version => version(&client, output).await?,
         Action::Exec { command } => exec(&client, command, output).await?,
-        Action::Completions { shell } => {
-            output.print(&manual::completions(Arguments::command(), *shell));
-        }
+        Action::Completions { shell } => output.print(&completions(Arguments::command(), *shell)),
         Action::Man { directory } => write_manual(directory)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -264,7 +264,11 @@ async fn reason(client: &Client, error: Error) -> Result<String, Failure> {
             Ok(_) | Err(_) => text,
         }),
         Error::Refused(text) => Ok(text),
-        Error::Server(_) | Error::Protocol(_) | Error::Usage(_) => Err(error.into()),
+        Error::Server(_)
+        | Error::Protocol(_)
+        | Error::Usage(_)
+        | Error::Mismatch(_)
+        | Error::Lost(_) => Err(error.into()),
     }
 }
 

@@ -29,6 +29,12 @@ pub(crate) enum Kind {
     Unknown,
     /// What was waited for did not happen in time.
     TimedOut,
+    /// A lock was not granted in time.
+    Busy,
+    /// A lock was lost while its program ran.
+    Lost,
+    /// The program that was to run under a lock cannot be started.
+    NotStarted,
 }
 
 impl Kind {
@@ -38,6 +44,9 @@ impl Kind {
             Self::Usage => 2,
             Self::CannotConnect => 3,
             Self::Unknown | Self::TimedOut => 4,
+            Self::Busy => 11,
+            Self::Lost => 12,
+            Self::NotStarted => 127,
         })
     }
 }
@@ -66,7 +75,7 @@ impl From<Error> for Failure {
                 Kind::Refused,
                 "nothing was changed; see which nodes are up with `warlock-admin status`",
             ),
-            Error::Unknown(_) | Error::Protocol(_) => (
+            Error::Unknown(_) | Error::Protocol(_) | Error::Mismatch(_) => (
                 Kind::Unknown,
                 "look whether it took effect before you repeat it; --timeout gives it more time",
             ),
@@ -74,6 +83,7 @@ impl From<Error> for Failure {
                 (Kind::Refused, "nothing was changed; see who is connected with CLIENT LIST")
             }
             Error::Server(_) => (Kind::Refused, "nothing was changed; correct the command"),
+            Error::Lost(_) => (Kind::Refused, "see which nodes are up with `warlock-admin status`"),
             Error::Usage(_) => (Kind::Usage, "use redis-cli, which has its connection to itself"),
         };
         Self { kind, message, next }

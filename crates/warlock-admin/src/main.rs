@@ -6,6 +6,7 @@ mod changes;
 mod commands;
 mod failure;
 mod import;
+mod locks;
 mod manual;
 mod output;
 mod reply;

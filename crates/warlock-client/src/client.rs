@@ -8,11 +8,13 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use warlock_resp::Value;
 
+use crate::clock;
 use crate::command::Command;
 use crate::connection::Connection;
 use crate::error::{ConnectFailure, Error};
-use crate::link::Link;
+use crate::link::{Link, Listener};
 use crate::options::Options;
+use crate::reply::FromValue;
 
 /// Commands that change what the connection itself does. Other callers share it, and some of
 /// these are answered with more or less than one reply.
@@ -45,6 +47,19 @@ pub struct Client {
 struct Shared {
     options: Options,
     place: Mutex<Place>,
+    /// How long [`Client::repeat`] waits for one node.
+    patience: Duration,
+    /// The channel that each connection subscribes to, and who is told.
+    subscription: Option<(Vec<u8>, Arc<dyn Listener>)>,
+}
+
+/// What came of a command that was repeated until it had an answer.
+pub(crate) struct Repeated {
+    pub(crate) result: Result<Value, Error>,
+    /// A moment before the last attempt was sent, by `clock::now`.
+    pub(crate) sent: Duration,
+    /// Whether an earlier attempt may have been executed.
+    pub(crate) was_unknown: bool,
 }
 
 /// Where calls go at present.
@@ -65,7 +80,26 @@ impl Client {
     pub fn new(options: Options) -> Self {
         assert!(!options.addresses.is_empty(), "a client needs the address of a node");
         let place = Mutex::new(Place { link: None, next: 0, connections: 0 });
-        Self { shared: Arc::new(Shared { options, place }) }
+        let patience = options.call_timeout / 2;
+        Self { shared: Arc::new(Shared { options, place, patience, subscription: None }) }
+    }
+
+    /// A client of the same nodes with a connection of its own, which listens on `channel` and
+    /// leaves a node that has not answered within `patience`.
+    pub(crate) fn listening(
+        &self,
+        channel: &[u8],
+        listener: Arc<dyn Listener>,
+        patience: Duration,
+    ) -> Self {
+        let mut options = self.options().clone();
+        let patience = patience.min(self.shared.patience);
+        options.connect_timeout = options.connect_timeout.min(patience / 2);
+        options.backoff_max = options.backoff_max.min(patience / 4);
+        let next = self.shared.place.try_lock().map_or(0, |place| place.next);
+        let place = Mutex::new(Place { link: None, next, connections: 0 });
+        let subscription = Some((channel.to_vec(), listener));
+        Self { shared: Arc::new(Shared { options, place, patience, subscription }) }
     }
 
     /// The options this client was made with.
@@ -80,6 +114,14 @@ impl Client {
     /// See [`Error`]: every kind says whether the command may have been executed.
     pub async fn call(&self, command: &Command) -> Result<Value, Error> {
         self.call_within(command, self.shared.options.call_timeout).await
+    }
+
+    /// As [`call`](Self::call), with the reply as a `T`.
+    ///
+    /// # Errors
+    /// As of `call`, and [`Error::Mismatch`] if the reply is no `T`.
+    pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        T::from_value(self.call(command).await?)
     }
 
     /// Executes a command within `timeout`, all repetitions included.
@@ -136,6 +178,30 @@ impl Client {
         }
     }
 
+    /// Executes a command that does no harm twice, on one node after the other, until one answers
+    /// or the call timeout has passed.
+    pub(crate) async fn repeat(&self, command: &Command) -> Repeated {
+        let Shared { options, patience, .. } = &*self.shared;
+        let deadline = Instant::now() + options.call_timeout;
+        let mut was_unknown = false;
+        loop {
+            let sent = clock::now();
+            let left = deadline.saturating_duration_since(Instant::now());
+            let error = match self.call_within(command, left.min(*patience)).await {
+                Err(error) if error.is_passing() => error,
+                result => return Repeated { result, sent, was_unknown },
+            };
+            let is_hidden = was_unknown && !error.is_unknown();
+            was_unknown |= error.is_unknown();
+            // An attempt with hardly any time would only give up a good connection.
+            if Instant::now() + options.backoff_min + *patience / 4 >= deadline {
+                let error = if is_hidden { Error::Unknown(error.to_string()) } else { error };
+                return Repeated { result: Err(error), sent, was_unknown };
+            }
+            sleep(with_jitter(options.backoff_min)).await;
+        }
+    }
+
     /// One attempt on one node. When the deadline passes before there is a connection, what an
     /// `earlier` attempt was told says more than that.
     async fn attempt(
@@ -167,7 +233,8 @@ impl Client {
 
     /// The present connection, or a new one to the first node that answers.
     async fn link(&self) -> Result<Link, Error> {
-        let Shared { options, place } = &*self.shared;
+        let Shared { options, place, subscription, .. } = &*self.shared;
+        let channel = subscription.as_ref().map(|(channel, _)| channel.as_slice());
         let mut place = place.lock().await;
         if let Some(link) = &place.link
             && !link.is_closed()
@@ -181,11 +248,12 @@ impl Client {
             let address = &options.addresses[index];
             // A caller whose deadline passes here leaves the next node to the next caller.
             place.next = (index + 1) % nodes;
-            match Connection::open(address, options).await {
+            match Connection::open(address, options, channel).await {
                 Ok(connection) => {
                     place.next = index;
                     place.connections += 1;
-                    let link = Link::spawn(connection, place.connections);
+                    let listener = subscription.as_ref().map(|(_, listener)| Arc::clone(listener));
+                    let link = Link::spawn(connection, place.connections, listener);
                     place.link = Some(link.clone());
                     return Ok(link);
                 }

@@ -48,6 +48,11 @@ impl Command {
                 .all(|(index, word)| self.argument(index).eq_ignore_ascii_case(word.as_bytes()))
     }
 
+    /// The name and the arguments.
+    pub(crate) fn words(&self) -> impl Iterator<Item = &[u8]> {
+        (0..self.ends.len()).map(|index| self.argument(index))
+    }
+
     /// Appends the command as it goes over the wire.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         encode_request((0..self.ends.len()).map(|index| self.argument(index)), out);

@@ -22,21 +22,37 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Connects to one node within the connect timeout. The error is a text for people.
-    pub(crate) async fn open(address: &str, options: &Options) -> Result<Self, String> {
-        match time::timeout(options.connect_timeout, Self::greet(address, options)).await {
+    /// With a `channel`, it is subscribed to that.
+    pub(crate) async fn open(
+        address: &str,
+        options: &Options,
+        channel: Option<&[u8]>,
+    ) -> Result<Self, String> {
+        match time::timeout(options.connect_timeout, Self::greet(address, options, channel)).await {
             Ok(result) => result,
             Err(_) => Err(format!("no answer within {:?}", options.connect_timeout)),
         }
     }
 
-    async fn greet(address: &str, options: &Options) -> Result<Self, String> {
+    async fn greet(
+        address: &str,
+        options: &Options,
+        channel: Option<&[u8]>,
+    ) -> Result<Self, String> {
         let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let mut connection =
             Self { stream, parser: ReplyParser::new(options.reply_limits), input: BytesMut::new() };
-        let greeting = greeting(options);
+        let mut greeting = greeting(options);
         let mut output = Vec::new();
         greeting.iter().for_each(|command| command.encode(&mut output));
+        if let Some(channel) = channel {
+            // A subscription is confirmed by a push. The reply behind it says that it is in force.
+            Command::new("SUBSCRIBE").arg(channel).encode(&mut output);
+            let ping = Command::new("PING");
+            ping.encode(&mut output);
+            greeting.push(ping);
+        }
         connection.stream.write_all(&output).await.map_err(|error| error.to_string())?;
         for _ in &greeting {
             if let Value::Error(text) = connection.reply().await? {

@@ -23,6 +23,22 @@ pub enum Error {
     Protocol(String),
     /// The command cannot be sent through this client, for the reason given. Nothing was sent.
     Usage(&'static str),
+    /// The command was executed, and its reply is not of the type that was asked for.
+    Mismatch(String),
+    /// The lock or the session that the call needs is gone.
+    Lost(Loss),
+}
+
+/// Why a lock or a session must not be relied on any more.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Loss {
+    /// No renewal was confirmed in time. The cluster may end the session at any moment.
+    Unconfirmed,
+    /// The session has expired, or was closed.
+    Ended,
+    /// The cluster says that the token does not hold the lock: it was forced, or ended otherwise.
+    Revoked,
 }
 
 /// A node that could not be used.
@@ -39,7 +55,22 @@ impl Error {
     /// had no effect and will have none.
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
-        matches!(self, Self::Unknown(_) | Self::Protocol(_))
+        matches!(self, Self::Unknown(_) | Self::Protocol(_) | Self::Mismatch(_))
+    }
+
+    /// Whether it comes of a failure of nodes or of the network, and not of the command.
+    pub(crate) const fn is_passing(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Refused(_) | Self::Unknown(_))
+    }
+
+    /// The loss that the refusal of a command about a lock or a session stands for, if any.
+    pub(crate) fn or_loss(self) -> Self {
+        let Self::Server(text) = &self else { return self };
+        match text.split(' ').next() {
+            Some("NOSESSION") => Self::Lost(Loss::Ended),
+            Some("FENCED") => Self::Lost(Loss::Revoked),
+            _ => self,
+        }
     }
 
     /// Whether the same command can be sent again without another effect than its own, and
@@ -74,7 +105,19 @@ impl fmt::Display for Error {
             Self::Server(text) => f.write_str(text),
             Self::Protocol(reason) => write!(f, "outcome unknown: {reason}"),
             Self::Usage(reason) => f.write_str(reason),
+            Self::Mismatch(reason) => write!(f, "executed, but {reason}"),
+            Self::Lost(loss) => loss.fmt(f),
         }
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unconfirmed => "the session could not be renewed in time",
+            Self::Ended => "the session is over",
+            Self::Revoked => "the lock was taken away",
+        })
     }
 }
 

@@ -1,6 +1,8 @@
 //! What the client takes at most. Replies are bounded by
 //! [`ReplyLimits`](warlock_resp::ReplyLimits).
 
+use std::time::Duration;
+
 /// Calls that wait for their turn to be written to one connection; more wait in their callers.
 pub const QUEUED_CALLS_MAX: usize = 1024;
 
@@ -10,3 +12,15 @@ pub const OUTPUT_BYTES_SOFT_MAX: usize = 256 * 1024;
 
 /// Bytes by which the buffer of replies grows when it is full.
 pub const INPUT_BYTES_STEP: usize = 16 * 1024;
+
+/// Shortest TTL of a session. One that is to outlast a change of master needs seconds.
+pub const SESSION_TTL_MIN: Duration = Duration::from_millis(100);
+
+/// Longest TTL of a session.
+pub const SESSION_TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Bytes of a candidate, or of the name of a client, in the owner of a lock.
+pub const LABEL_BYTES_MAX: usize = 200;
+
+/// Locks or sessions that a listing asks about in one call.
+pub const QUESTIONS_AT_ONCE_MAX: usize = 256;

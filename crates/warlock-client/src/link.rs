@@ -30,6 +30,14 @@ pub(crate) struct Link {
     pub(crate) serial: u64,
 }
 
+/// Who is told what is published on a channel. It is called by the task, and must not wait.
+pub(crate) trait Listener: Send + Sync {
+    /// A message has come.
+    fn hear(&self, message: &[u8]);
+    /// A connection has begun or ended: messages may have been missed.
+    fn miss(&self);
+}
+
 /// Commands that are written together, and who waits for their replies.
 struct Call {
     bytes: Vec<u8>,
@@ -57,7 +65,11 @@ enum Answer {
 
 impl Link {
     /// Starts the task of a fresh connection.
-    pub(crate) fn spawn(connection: Connection, serial: u64) -> Self {
+    pub(crate) fn spawn(
+        connection: Connection,
+        serial: u64,
+        listener: Option<Arc<dyn Listener>>,
+    ) -> Self {
         let (calls, queue) = mpsc::channel(QUEUED_CALLS_MAX);
         let driver = Driver {
             output: BytesMut::new(),
@@ -66,6 +78,7 @@ impl Link {
             waiting: VecDeque::new(),
             written: 0,
             appended: 0,
+            listener,
         };
         tokio::spawn(driver.run(connection.stream, queue));
         Self { calls, serial }
@@ -154,6 +167,7 @@ struct Driver {
     written: usize,
     /// Bytes that were ever put into `output`.
     appended: usize,
+    listener: Option<Arc<dyn Listener>>,
 }
 
 /// A call that is on its way.
@@ -166,10 +180,12 @@ struct Waiting {
 
 impl Driver {
     async fn run(mut self, mut stream: TcpStream, mut queue: mpsc::Receiver<Call>) {
+        self.listener.iter().for_each(|listener| listener.miss());
         let end = self.drive(&mut stream, &mut queue).await;
         // The socket closes before callers learn of it, so that nothing is sent after a verdict.
         drop(stream);
         queue.close();
+        self.listener.iter().for_each(|listener| listener.miss());
         for waiting in self.waiting.drain(..) {
             waiting.finish(self.written, &end);
         }
@@ -235,7 +251,11 @@ impl Driver {
     /// Hands every complete reply to its call.
     fn deliver(&mut self) -> Result<(), String> {
         while let Some(value) = next_reply(&mut self.parser, &mut self.input)? {
-            if matches!(value, Value::Push(_)) {
+            if let Value::Push(parts) = &value {
+                if let (Some(listener), [_, _, Value::Bulk(message)]) = (&self.listener, &parts[..])
+                {
+                    listener.hear(message);
+                }
                 continue;
             }
             let Some(front) = self.waiting.front_mut() else {

@@ -1,172 +1,295 @@
-//! Locks that expire.
+//! Asking for a lock, and holding it.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 use warlock_resp::Value;
 
-use crate::client::Client;
-use crate::clock;
 use crate::command::Command;
-use crate::error::Error;
+use crate::error::{Error, Loss};
+use crate::inspect::Token;
+use crate::ledger::Fate;
+use crate::reply::FromValue;
+use crate::session::Session;
 
-/// One part in this many of a TTL is not used by its holder: the clocks of holder and cluster
-/// may differ in rate by up to 5 %.
-const CLOCK_MARGIN_PARTS: u32 = 20;
-
-/// Nor is this: expiries are kept in whole milliseconds.
-const CLOCK_GRAIN: Duration = Duration::from_millis(1);
-
-/// Bytes of chance in a token. Two holders with the same token would believe in the same lock.
-const TOKEN_BYTES: usize = 16;
-
-/// A lock that is held until its TTL ends or it is released.
+/// A lock that can be asked for, any number of times; from [`Session::lock`].
 ///
-/// The lock is a key that holds a random token: set if it does not exist, with the TTL as its
-/// expiry. Extending and releasing compare the token, so a holder that comes too late disturbs
-/// nobody. The cluster guarantees that the key does not expire early, whatever fails; the
-/// holder guarantees that it does not believe in the lock too long, because it counts the TTL
-/// from *before* it sent the request, on a clock that goes on during suspend, and leaves 5 % and
-/// a millisecond of it unused. See [`remaining`](Self::remaining).
-///
-/// A holder can still be paused between looking at the clock and doing its work. Work that
-/// must never happen twice needs a check at the place where it happens.
-///
-/// A lock that is dropped is released in the background if a runtime is there to do it; use
-/// [`release`](Self::release) to know the outcome.
-#[must_use = "a lock that is dropped is released"]
+/// Each request is a contender of its own, also within one session: a task that asks for a lock
+/// that it holds waits for itself. A request whose future is dropped gives up its place in line,
+/// and the lock if that was granted meanwhile.
+#[derive(Clone, Debug)]
+#[must_use = "nothing is locked before `wait` or `try_acquire`"]
 pub struct Lock {
-    client: Client,
-    key: Vec<u8>,
-    token: String,
-    ttl: Duration,
-    /// When the holder stops to believe in the lock, on the clock of `clock::now`.
-    end: Duration,
-    /// Whether dropping it still has to release it.
-    held: bool,
+    session: Session,
+    name: Vec<u8>,
+    others: Vec<Vec<u8>>,
+    mode: Mode,
+    pub(crate) label: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Mode {
+    Exclusive,
+    Shared,
+    Permits(u32),
+}
+
+/// A lock that is held, and knows how long it may be relied on.
+///
+/// When it is dropped the lock is released in the background. A program that is about to end
+/// calls [`release`](Self::release), or others wait for the TTL of its session.
+#[must_use = "a guard that is dropped releases its lock"]
+pub struct Guard {
+    request: Request,
+    token: Token,
+}
+
+/// One contender, from before its first command until nobody wants the lock any more.
+struct Request {
+    session: Session,
+    name: Vec<u8>,
+    owner: String,
+    fate: watch::Sender<Fate>,
+    /// Whether the cluster has answered that it has nothing of this owner.
+    is_settled: bool,
 }
 
 impl Lock {
-    /// Tries to take the lock `key` for `ttl`, which is used in whole milliseconds. `None`:
-    /// somebody else holds it.
-    ///
-    /// When the reply is lost, asks again with the same token until the call timeout of the
-    /// client: the second request then finds the token of the first.
-    ///
-    /// # Errors
-    /// The outcome can stay unknown. Then the lock is perhaps taken and ends with its TTL;
-    /// nobody holds it.
-    ///
-    /// # Panics
-    /// When the TTL is below a millisecond or the system has no source of chance.
-    pub async fn acquire(
-        client: &Client,
-        key: impl AsRef<[u8]>,
-        ttl: Duration,
-    ) -> Result<Option<Self>, Error> {
-        let ttl = ttl - Duration::from_nanos(u64::from(ttl.subsec_nanos() % 1_000_000));
-        assert!(!ttl.is_zero(), "a lock needs a TTL of at least a millisecond");
-        let key = key.as_ref();
-        let token = random_token();
-        // NX with GET: null when the lock is now taken, else the token of its holder.
-        let command = Command::new("SET").arg(key).arg(&token).args(["NX", "GET", "PX"]);
-        let command = command.arg(ttl.as_millis().to_string());
-        let end = end_of(ttl);
-        let deadline = Instant::now() + client.options().call_timeout;
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            match client.call_within(&command, left).await {
-                Ok(Value::Null) => break,
-                Ok(Value::Bulk(holder)) if holder == token.as_bytes() => break,
-                Ok(Value::Bulk(_somebody_else)) => return Ok(None),
-                Ok(_) => return Err(Error::Protocol("no reply to SET with GET".to_owned())),
-                Err(error) => {
-                    let wake = Instant::now() + client.options().backoff_min;
-                    if !matches!(error, Error::Unknown(_)) || wake >= deadline {
-                        return Err(error);
-                    }
-                    sleep_until(wake).await;
-                }
-            }
-        }
-        let (client, key) = (client.clone(), key.to_vec());
-        Ok(Some(Self { client, key, token, ttl, end, held: true }))
+    pub(crate) fn new(session: Session, name: &[u8], label: String) -> Self {
+        Self { session, name: name.to_vec(), others: Vec::new(), mode: Mode::Exclusive, label }
     }
 
-    /// How much longer the holder may rely on the lock; zero when it must not any more.
+    /// Together with any number of others that say so: a reader.
+    pub fn shared(self) -> Self {
+        Self { mode: Mode::Shared, ..self }
+    }
+
+    /// As one of at most `count` holders, from 1 on, that all name this count: a semaphore.
+    pub fn permits(self, count: u32) -> Self {
+        Self { mode: Mode::Permits(count), ..self }
+    }
+
+    /// With this name too: all or none, under one token, and without a deadlock.
+    pub fn also(mut self, name: impl AsRef<[u8]>) -> Self {
+        self.others.push(name.as_ref().to_vec());
+        self
+    }
+
+    /// Takes the lock if that is possible now. `None`: others hold it, or wait for it.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] with the session; else as of [`Client::call`](crate::Client::call). Should
+    /// a request with an unknown outcome be granted after all, the session gives it back.
+    pub async fn try_acquire(&self) -> Result<Option<Guard>, Error> {
+        let mut request = self.request();
+        let was_granted = request.ask(&self.command(&request, &[])).await?;
+        request.is_settled = !was_granted;
+        request.take().map(|token| request.into_guard(token)).transpose()
+    }
+
+    /// Waits in line for as long as the session lasts. The place is kept when nodes fail.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] with the session, [`Error::Server`] if the request is refused.
+    pub async fn wait(&self) -> Result<Guard, Error> {
+        let request = self.request();
+        let token = request.wait(&self.command(&request, &["QUEUE", "0"])).await?;
+        request.into_guard(token)
+    }
+
+    /// As [`wait`](Self::wait), for at most `limit`. `None`: it was not granted in that time, and
+    /// the place is given up in the background. To wait not at all, use
+    /// [`try_acquire`](Self::try_acquire).
+    ///
+    /// # Errors
+    /// As of [`wait`](Self::wait).
+    pub async fn wait_for(&self, limit: Duration) -> Result<Option<Guard>, Error> {
+        timeout(limit, self.wait()).await.ok().transpose()
+    }
+
+    fn request(&self) -> Request {
+        let owner = self.session.core.owner(&self.label);
+        let fate = self.session.core.ledger.enter(&owner);
+        let (session, name) = (self.session.clone(), self.name.clone());
+        Request { session, name, owner, fate, is_settled: false }
+    }
+
+    fn command(&self, request: &Request, waiting: &[&str]) -> Command {
+        let core = &self.session.core;
+        let command = Command::new("LOCK.ACQUIRE").arg(&self.name).arg(&request.owner);
+        let command = command.args(["SESSION", &core.id.to_string(), "NOTIFY", &core.channel]);
+        let command = match self.mode {
+            Mode::Exclusive => command,
+            Mode::Shared => command.arg("SHARED"),
+            Mode::Permits(count) => command.arg("PERMITS").arg(count.to_string()),
+        };
+        let also = (!self.others.is_empty()).then_some("ALSO");
+        command.args(waiting).args(also).args(&self.others)
+    }
+}
+
+impl Guard {
+    /// Gives the lock back.
+    ///
+    /// # Errors
+    /// [`Error::Lost`]: the cluster had ended it before. After any other error the session goes
+    /// on trying.
+    pub async fn release(mut self) -> Result<(), Error> {
+        let Request { session, name, owner, .. } = &self.request;
+        let result = session.core.give_up(name, owner, Some(self.token)).await;
+        self.request.is_settled = matches!(result, Ok(()) | Err(Error::Lost(_)));
+        result
+    }
+
+    /// The fencing token. Hand it to whatever the lock protects.
+    #[must_use]
+    pub const fn token(&self) -> Token {
+        self.token
+    }
+
+    /// How much longer the lock is held without another renewal, unless somebody forces it; zero
+    /// when it is lost. Asks nobody.
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        self.end.saturating_sub(clock::now())
+        match self.request.fate.borrow().loss(self.token) {
+            Some(_) => Duration::ZERO,
+            None => self.request.session.remaining(),
+        }
     }
 
-    /// Starts the TTL anew. `false`: the lock was lost, the work must stop.
+    /// Whether something [remains](Self::remaining). Once it is `false`, it stays so.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        !self.remaining().is_zero()
+    }
+
+    /// Completes when the lock must not be relied on any more. Safe to cancel.
+    pub async fn lost(&self) -> Loss {
+        self.ending(Duration::ZERO).await
+    }
+
+    /// As [`lost`](Self::lost), but already when no more than `margin` remains: for work that
+    /// takes time to stop. More than half of the TTL remains while all is well.
+    pub async fn ending(&self, margin: Duration) -> Loss {
+        let mut fate = self.request.fate.subscribe();
+        loop {
+            if let Some(loss) = fate.borrow_and_update().loss(self.token) {
+                return loss;
+            }
+            tokio::select! {
+                loss = self.request.session.core.ledger.ending(margin) => return loss,
+                _ = fate.changed() => {}
+            }
+        }
+    }
+
+    /// Executes a command only if the lock is held at that point of the log. No clock and no pause
+    /// can come between.
     ///
     /// # Errors
-    /// [`remaining`](Self::remaining) then still tells what the holder may rely on.
-    pub async fn extend(&mut self) -> Result<bool, Error> {
-        let end = end_of(self.ttl);
-        let command = Command::new("SET").arg(&self.key).arg(&self.token);
-        let command = command.arg("IFEQ").arg(&self.token).arg("PX");
-        let extended = self.client.call(&command.arg(self.ttl.as_millis().to_string())).await?;
-        if extended == Value::Null {
-            self.end = Duration::ZERO;
-            self.held = false;
+    /// [`Error::Lost`] if it is not; else as of [`Client::query`](crate::Client::query).
+    pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        let guarded = self.command("LOCK.GUARD").args(command.words());
+        self.request.session.core.application.query(&guarded).await.map_err(|it| self.judge(it))
+    }
+
+    /// Asks the cluster whether the lock is held.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if it is not; else as of [`Client::call`](crate::Client::call).
+    pub async fn check(&self) -> Result<(), Error> {
+        let checked = self.request.session.core.own.repeat(&self.command("LOCK.CHECK")).await;
+        checked.result.map(drop).map_err(|error| self.judge(error))
+    }
+
+    fn command(&self, name: &str) -> Command {
+        Command::new(name).arg(&self.request.name).arg(self.token.to_string())
+    }
+
+    /// A guarded command can be refused for another token or session, which is its own affair.
+    fn judge(&self, error: Error) -> Error {
+        let own = format!("FENCED token {} ", self.token);
+        if !matches!(&error, Error::Server(text) if text.starts_with(&own)) {
+            return error;
+        }
+        self.request.fate.send_modify(|fate| fate.end(self.token, Loss::Revoked));
+        Error::Lost(Loss::Revoked)
+    }
+}
+
+impl Request {
+    async fn wait(&self, command: &Command) -> Result<Token, Error> {
+        let core = &self.session.core;
+        let mut fate = self.fate.subscribe();
+        loop {
+            self.fate.send_modify(|fate| fate.is_adrift = false);
+            match self.ask(command).await {
+                Ok(true) => {}
+                Ok(false) => tokio::select! {
+                    loss = self.session.lost() => return Err(Error::Lost(loss)),
+                    _ = fate.wait_for(|fate| fate.is_adrift || fate.grant().is_some()) => {}
+                },
+                Err(error) if error.is_passing() => sleep(core.own.options().backoff_min).await,
+                Err(error) => return Err(error),
+            }
+            if let Some(token) = self.take() {
+                return Ok(token);
+            }
+        }
+    }
+
+    /// Sends the request until there is an answer, and says whether that is a grant.
+    async fn ask(&self, command: &Command) -> Result<bool, Error> {
+        let core = &self.session.core;
+        let reply = tokio::select! {
+            biased;
+            loss = self.session.lost() => return Err(Error::Lost(loss)),
+            asked = core.own.repeat(command) => asked.result.map_err(|error| core.judge(error))?,
+        };
+        if matches!(reply, Value::Null | Value::Simple(_)) {
             return Ok(false);
         }
-        self.end = end;
+        let token = Token::from_value(reply)?;
+        self.fate.send_modify(|fate| fate.granted = fate.granted.max(Some(token)));
         Ok(true)
     }
 
-    /// Gives the lock back. `false`: it was already lost.
-    ///
-    /// # Errors
-    /// When the outcome is unknown, the lock ends with its TTL at the latest.
-    pub async fn release(mut self) -> Result<bool, Error> {
-        self.held = false;
-        Ok(self.client.call(&self.release_command()).await? == Value::Integer(1))
+    /// Settles on the grant that holds, if there is one.
+    fn take(&self) -> Option<Token> {
+        self.fate.send_modify(|fate| fate.taken = fate.grant());
+        self.fate.borrow().taken
     }
 
-    /// Leaves the lock to its TTL.
-    pub fn forget(mut self) {
-        self.held = false;
-    }
-
-    fn release_command(&self) -> Command {
-        Command::new("DELIFEQ").arg(&self.key).arg(&self.token)
+    fn into_guard(mut self, token: Token) -> Result<Guard, Error> {
+        self.is_settled = false;
+        self.session.core.ledger.remaining().map_err(Error::Lost)?;
+        Ok(Guard { request: self, token })
     }
 }
 
-impl Drop for Lock {
+impl Drop for Request {
     fn drop(&mut self) {
-        let expired = self.remaining().is_zero();
-        if !self.held || expired {
+        let core = Arc::clone(&self.session.core);
+        core.ledger.retire(&self.owner);
+        if self.is_settled || core.ledger.remaining() == Err(Loss::Ended) {
             return;
         }
-        if let Ok(runtime) = Handle::try_current() {
-            let (client, command) = (self.client.clone(), self.release_command());
-            // Best effort: if this fails, the lock ends with its TTL.
-            runtime.spawn(async move { client.call(&command).await });
-        }
+        let (name, owner, token) =
+            (self.name.clone(), self.owner.clone(), self.fate.borrow().taken);
+        self.session.core.runtime.spawn(async move {
+            if core.give_up(&name, &owner, token).await.is_err() {
+                core.ledger.doubt.notify_one();
+            }
+        });
     }
 }
 
-/// The token is what proves the holder: it is not shown.
-impl fmt::Debug for Lock {
+impl fmt::Debug for Guard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let key = self.key.escape_ascii();
-        write!(f, "Lock {{ key: \"{key}\", remaining: {:?} }}", self.remaining())
+        let (name, token) = (self.request.name.escape_ascii(), self.token);
+        write!(f, "Guard {{ name: \"{name}\", token: {token}, remaining: {:?} }}", self.remaining())
     }
-}
-
-/// Until when a holder may believe in a lock whose request is sent after this call.
-fn end_of(ttl: Duration) -> Duration {
-    clock::now() + (ttl - ttl / CLOCK_MARGIN_PARTS).saturating_sub(CLOCK_GRAIN)
-}
-
-fn random_token() -> String {
-    let mut bytes = [0; TOKEN_BYTES];
-    getrandom::fill(&mut bytes).expect("the system has a source of chance");
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

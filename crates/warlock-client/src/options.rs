@@ -10,7 +10,7 @@ pub struct Options {
     /// Nodes as `host:port`, tried in this order and then round and round. One is enough to
     /// reach the cluster; all of them survive the loss of any.
     pub addresses: Vec<String>,
-    /// Name that the connection gets, shown by `CLIENT LIST`. No blanks.
+    /// Name that the connection gets, shown by `CLIENT LIST` and as the owner of locks. No blanks.
     pub name: Option<String>,
     /// Database that every command works on, from 0 to 15.
     pub database: u8,

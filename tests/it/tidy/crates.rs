@@ -48,6 +48,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "clap_mangen",
             "comfy-table",
             "crc",
+            "rustix",
             "serde",
             "serde_json",
             "tempfile",

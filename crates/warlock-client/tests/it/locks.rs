@@ -1,137 +1,115 @@
-//! Locks against a node that knows just the commands which locks use.
+//! Locks against a node that loses replies and executes commands late.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use warlock_client::{Error, Lock};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+use warlock_client::limits::{LABEL_BYTES_MAX, SESSION_TTL_MAX, SESSION_TTL_MIN};
+use warlock_client::{Error, Loss, Token};
 
 use crate::node::{Act, Node, client, reply};
 
-const TTL: Duration = Duration::from_secs(20);
+/// So long that nothing here is mended by what a session does from time to time.
+const TTL: Duration = SESSION_TTL_MAX;
+const PATIENCE: Duration = Duration::from_secs(40);
 
-type Keys = Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>;
-
-/// `SET k v NX GET PX t`, `SET k v IFEQ old PX t` and `DELIFEQ k v`.
-fn run(keys: &Keys, arguments: &[Vec<u8>]) -> Act {
-    let mut keys = keys.lock().unwrap();
-    let (key, value) = (&arguments[1], &arguments[2]);
-    let held = keys.get(key).cloned();
-    if arguments[0] == b"DELIFEQ" {
-        let is_held = held.as_ref() == Some(value);
-        keys.retain(|name, _| name != key || !is_held);
-        return reply(&format!(":{}\r\n", u8::from(is_held)));
-    }
-    let bulk = |it: &[u8]| format!("${}\r\n{}\r\n", it.len(), String::from_utf8_lossy(it));
-    match (arguments[3].as_slice(), held) {
-        (b"NX", Some(holder)) => reply(&bulk(&holder)),
-        (b"NX", None) => {
-            keys.insert(key.clone(), value.clone());
-            reply("_\r\n")
-        }
-        (b"IFEQ", Some(holder)) if holder == arguments[4] => {
-            keys.insert(key.clone(), value.clone());
-            reply("+OK\r\n")
-        }
-        _ => reply("_\r\n"),
+/// What a node says that has session 1, and grants everything as token 7 to its first owner.
+fn usual(arguments: &[Vec<u8>]) -> Act {
+    match arguments[0].as_slice() {
+        b"SUBSCRIBE" => reply(">3\r\n+subscribe\r\n+channel\r\n:1\r\n"),
+        b"SESSION.OPEN" => reply(":1\r\n"),
+        b"SESSION.INFO" => info(Some(7)),
+        b"LOCK.ACQUIRE" | b"LOCK.CANCEL" => reply(":7\r\n"),
+        _ => reply("+OK\r\n"),
     }
 }
 
-async fn node(keys: &Keys) -> Node {
-    let keys = Arc::clone(keys);
-    Node::start(move |arguments| run(&keys, arguments)).await
+fn info(token: Option<u64>) -> Act {
+    let claims = token.map_or("*0\r\n".to_owned(), |token| {
+        format!(
+            "*1\r\n%7\r\n+owner\r\n+warlock-client#1.0\r\n+token\r\n:{token}\r\n+permits\r\n:1\r\n\
+             +session\r\n:1\r\n+age\r\n:0\r\n+ttl\r\n:1\r\n+names\r\n*1\r\n+job\r\n"
+        )
+    });
+    reply(&format!(
+        "%5\r\n+name\r\n+\r\n+timeout\r\n:1\r\n+age\r\n:0\r\n+ttl\r\n:1\r\n+locks\r\n{claims}"
+    ))
 }
 
-#[tokio::test]
-async fn a_lock_has_one_holder_until_it_is_released() {
-    let keys = Keys::default();
-    let client = client(&[&node(&keys).await]);
-    let mut lock = Lock::acquire(&client, "job", TTL).await.unwrap().unwrap();
-    assert!(Lock::acquire(&client, "job", TTL).await.unwrap().is_none());
-    assert!(lock.extend().await.unwrap());
-    assert!(lock.release().await.unwrap());
-    let again = Lock::acquire(&client, "job", TTL).await.unwrap().unwrap();
-    assert!(again.release().await.unwrap());
-}
-
-#[tokio::test]
-async fn the_holder_trusts_less_than_the_ttl() {
-    let keys = Keys::default();
-    let client = client(&[&node(&keys).await]);
-    let lock = Lock::acquire(&client, "job", TTL).await.unwrap().unwrap();
-    let remaining = lock.remaining();
-    assert!(remaining <= Duration::from_secs(19) && !remaining.is_zero(), "{remaining:?}");
-    lock.forget();
-}
-
-/// The cluster may end a TTL up to a millisecond early, and knows no parts of one.
-#[tokio::test]
-async fn parts_of_a_millisecond_are_not_relied_on() {
-    let keys = Keys::default();
-    let node = node(&keys).await;
-    let ttl = Duration::from_micros(1999);
-    let lock = Lock::acquire(&client(&[&node]), "job", ttl).await.unwrap().unwrap();
-    assert!(node.requests()[0].ends_with(" PX 1"), "{:?}", node.requests());
-    assert!(lock.remaining().is_zero());
-    lock.forget();
-}
-
-#[tokio::test]
-async fn a_late_holder_disturbs_nobody() {
-    let keys = Keys::default();
-    let client = client(&[&node(&keys).await]);
-    let mut late = Lock::acquire(&client, "job", TTL).await.unwrap().unwrap();
-    let later = Lock::acquire(&client, "other", TTL).await.unwrap().unwrap();
-    // Both locks pass to somebody else.
-    keys.lock().unwrap().values_mut().for_each(|token| *token = b"somebody".to_vec());
-    assert!(!late.extend().await.unwrap());
-    assert!(late.remaining().is_zero());
-    assert!(!later.release().await.unwrap());
-    assert!(keys.lock().unwrap().values().all(|token| token == b"somebody"));
-}
-
-#[tokio::test]
-async fn a_lock_whose_reply_was_lost_is_found_by_its_token() {
-    let keys = Keys::default();
-    let (count, held) = (AtomicUsize::new(0), Arc::clone(&keys));
-    let node = Node::start(move |arguments| {
-        let act = run(&held, arguments);
-        match count.fetch_add(1, Ordering::Relaxed) {
-            0 => Act::Close,
-            _ => act,
+async fn await_request(node: &Node, wanted: &str) {
+    let seen = timeout(PATIENCE, async {
+        while !node.requests().iter().any(|request| request.starts_with(wanted)) {
+            yield_now().await;
         }
+    });
+    assert!(seen.await.is_ok(), "no {wanted} in {:?}", node.requests());
+}
+
+#[tokio::test]
+async fn lost_reply_is_asked_for_again_by_the_same_owner() {
+    let asked = AtomicBool::new(false);
+    let node = Node::start(move |arguments| match arguments[0].as_slice() {
+        b"LOCK.ACQUIRE" if !asked.swap(true, Ordering::SeqCst) => Act::Close,
+        _ => usual(arguments),
     })
     .await;
-    let client = client(&[&node]);
-    let lock = Lock::acquire(&client, "job", TTL).await.unwrap().unwrap();
-    assert_eq!(node.requests().len(), 2);
-    assert!(lock.release().await.unwrap());
+    let session = client(&[&node]).session(TTL).await.unwrap();
+    let guard = session.lock("job").try_acquire().await.unwrap().unwrap();
+    assert_eq!(guard.token(), Token(7));
+    assert!(guard.remaining() < TTL - TTL / 20);
+    let mut requests = node.requests();
+    requests.retain(|request| request.starts_with("LOCK.ACQUIRE"));
+    assert_eq!(requests, [requests[0].clone(), requests[0].clone()]);
 }
 
 #[tokio::test]
-async fn an_unknown_release_is_reported() {
-    let node = Node::start(|arguments| match arguments[0].as_slice() {
-        b"SET" => reply("_\r\n"),
-        _ => Act::Close,
+async fn attempt_that_is_granted_after_the_release_is_given_back() {
+    let released = AtomicBool::new(false);
+    let node = Node::start(move |arguments| match arguments[0].as_slice() {
+        b"LOCK.RELEASE" if !released.swap(true, Ordering::SeqCst) => {
+            let message = "granted 8 warlock-client#1.0 job";
+            reply(&format!("+OK\r\n>3\r\n+message\r\n+c\r\n${}\r\n{message}\r\n", message.len()))
+        }
+        b"SESSION.INFO" if released.load(Ordering::SeqCst) => info(Some(8)),
+        _ => usual(arguments),
     })
     .await;
-    let lock = Lock::acquire(&client(&[&node]), "job", TTL).await.unwrap().unwrap();
-    assert!(matches!(lock.release().await, Err(Error::Unknown(_))));
+    let session = client(&[&node]).session(TTL).await.unwrap();
+    let lock = session.lock("job");
+    let guard = lock.wait().await.unwrap();
+    await_request(&node, "SESSION.INFO").await;
+    guard.release().await.unwrap();
+    await_request(&node, "LOCK.RELEASE job 8").await;
 }
 
 #[tokio::test]
-async fn a_dropped_lock_is_released() {
-    let keys = Keys::default();
-    let client = client(&[&node(&keys).await]);
-    drop(Lock::acquire(&client, "job", TTL).await.unwrap().unwrap());
-    let taken_again = async {
-        loop {
-            if let Some(lock) = Lock::acquire(&client, "job", TTL).await.unwrap() {
-                return lock;
-            }
+async fn loss_without_a_message_is_found_after_connecting_again() {
+    let broken = AtomicBool::new(false);
+    let node = Node::start(move |arguments| match arguments[0].as_slice() {
+        b"LOCK.CHECK" if !broken.swap(true, Ordering::SeqCst) => {
+            Act::ReplyAndClose(b":1\r\n".to_vec())
         }
-    };
-    let lock = tokio::time::timeout(TTL, taken_again).await.expect("the lock becomes free");
-    lock.forget();
+        b"SESSION.INFO" if broken.load(Ordering::SeqCst) => info(None),
+        _ => usual(arguments),
+    })
+    .await;
+    let session = client(&[&node]).session(TTL).await.unwrap();
+    let guard = session.lock("job").wait().await.unwrap();
+    guard.check().await.unwrap();
+    assert_eq!(timeout(PATIENCE, guard.lost()).await, Ok(Loss::Revoked));
+}
+
+#[tokio::test]
+async fn ttl_and_candidate_have_limits() {
+    let node = Node::start(usual).await;
+    let (client, step) = (client(&[&node]), Duration::from_millis(1));
+    for ttl in [SESSION_TTL_MIN - step, SESSION_TTL_MAX + step] {
+        assert!(matches!(client.session(ttl).await, Err(Error::Usage(_))));
+    }
+    assert!(!matches!(client.session(SESSION_TTL_MIN).await, Err(Error::Usage(_))));
+    let (session, election) = (client.session(TTL).await.unwrap(), client.election("job"));
+    assert!(election.campaign(&session, &"a".repeat(LABEL_BYTES_MAX)).await.is_ok());
+    let refused = election.campaign(&session, &"a".repeat(LABEL_BYTES_MAX + 1)).await;
+    assert!(matches!(refused, Err(Error::Usage(_))));
 }

@@ -1,0 +1,120 @@
+//! Elections: a lock whose holder says who it is, and those who follow it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::inspect::Token;
+use crate::limits::LABEL_BYTES_MAX;
+use crate::link::Listener;
+use crate::lock::Guard;
+use crate::session::Session;
+
+/// A node that hangs tells nothing, so an observer asks this often, and waits so long for a node.
+const ASK_EVERY: Duration = Duration::from_secs(2);
+
+/// One leader among candidates, in the order in which they came; from [`Client::election`].
+///
+/// It is the lock of that name. The name of a candidate is a part of its request, so there is no
+/// moment with a leader whose name is not known.
+#[derive(Clone, Debug)]
+pub struct Election {
+    client: Client,
+    name: Vec<u8>,
+}
+
+/// Who leads.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Leader {
+    /// What it gave to [`Election::campaign`].
+    pub candidate: String,
+    /// The token of its guard. A later leader has a greater one.
+    pub token: Token,
+}
+
+/// Follows an election, over a connection of its own.
+#[derive(Debug)]
+pub struct Observer {
+    election: Election,
+    news: Arc<Notify>,
+    /// What the caller was told last, if anything.
+    told: Option<Option<Leader>>,
+}
+
+impl Client {
+    /// The election of this name. Nothing is sent yet.
+    #[must_use]
+    pub fn election(&self, name: impl AsRef<[u8]>) -> Election {
+        Election { client: self.clone(), name: name.as_ref().to_vec() }
+    }
+}
+
+impl Election {
+    /// Waits until this candidate leads. It does so until the guard is lost, released or dropped.
+    /// `candidate` is what others are told, such as an address.
+    ///
+    /// # Errors
+    /// As of [`Lock::wait`](crate::Lock::wait); [`Error::Usage`] unless `candidate` is printable
+    /// ASCII without spaces, of at most [`LABEL_BYTES_MAX`] bytes.
+    pub async fn campaign(&self, session: &Session, candidate: &str) -> Result<Guard, Error> {
+        if candidate.len() > LABEL_BYTES_MAX || !candidate.bytes().all(|it| it.is_ascii_graphic()) {
+            return Err(Error::Usage("a candidate has up to 200 printable characters, no spaces"));
+        }
+        let mut lock = session.lock(&self.name);
+        lock.label = candidate.to_owned();
+        lock.wait().await
+    }
+
+    /// Who leads now.
+    ///
+    /// # Errors
+    /// As of [`Client::query`].
+    pub async fn leader(&self) -> Result<Option<Leader>, Error> {
+        let holders = self.client.lock_info(&self.name).await?.holders;
+        Ok(holders.first().and_then(|holder| {
+            let candidate = holder.owner.rsplit_once('#').map_or(&*holder.owner, |parts| parts.0);
+            Some(Leader { candidate: candidate.to_owned(), token: holder.token? })
+        }))
+    }
+
+    /// Follows the election without taking part.
+    #[must_use]
+    pub fn observe(&self) -> Observer {
+        let news = Arc::new(Notify::new());
+        let channel = [b"__lock__:", self.name.as_slice()].concat();
+        let client = self.client.listening(&channel, news.clone(), ASK_EVERY);
+        Observer { election: Self { client, name: self.name.clone() }, news, told: None }
+    }
+}
+
+impl Observer {
+    /// Who leads: at once the first time, and then as soon as that is not what was told last.
+    /// A leader that came and went between two looks is passed over. Safe to cancel.
+    ///
+    /// # Errors
+    /// As of [`Client::query`]. It can be called again.
+    pub async fn changed(&mut self) -> Result<Option<Leader>, Error> {
+        loop {
+            let leader = self.election.leader().await?;
+            if self.told.as_ref() != Some(&leader) {
+                self.told = Some(leader.clone());
+                return Ok(leader);
+            }
+            let _either = timeout(ASK_EVERY, self.news.notified()).await;
+        }
+    }
+}
+
+impl Listener for Notify {
+    fn hear(&self, _: &[u8]) {
+        self.notify_one();
+    }
+
+    fn miss(&self) {
+        self.notify_one();
+    }
+}

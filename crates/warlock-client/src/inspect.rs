@@ -1,0 +1,202 @@
+//! Who holds what, as the cluster tells it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use warlock_resp::Value;
+
+use crate::client::Client;
+use crate::command::Command;
+use crate::error::{Error, Loss};
+use crate::limits::QUESTIONS_AT_ONCE_MAX;
+use crate::reply::{FromValue, mismatch};
+
+/// The fencing token of a grant. A later grant has a greater one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Token(pub u64);
+
+/// The number of a session. It is never used again.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct SessionId(pub u64);
+
+/// Somebody who holds a lock, or waits for it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Claim {
+    /// Who it is, in its own words.
+    pub owner: String,
+    /// `None` while it waits.
+    pub token: Option<Token>,
+    /// How many may hold the lock together; `None` for a shared one.
+    pub permits: Option<u32>,
+    /// The session that it ends with.
+    pub session: Option<SessionId>,
+    /// How long it has held the lock, or waited.
+    pub age: Duration,
+    /// What is left unless it is renewed; `None` for a wait without an end.
+    pub ttl: Option<Duration>,
+    /// All names that it asked for together.
+    pub names: Vec<Vec<u8>>,
+}
+
+/// A lock at one moment.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct LockInfo {
+    /// Its name.
+    pub name: Vec<u8>,
+    /// Who holds it.
+    pub holders: Vec<Claim>,
+    /// Who waits, the next one first.
+    pub waiters: Vec<Claim>,
+}
+
+/// A session at one moment.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct SessionInfo {
+    /// Its number.
+    pub id: SessionId,
+    /// Its name, which may be empty. Bytes that are no UTF-8 are replaced.
+    pub name: String,
+    /// How long it lasts after a renewal.
+    pub timeout: Duration,
+    /// How long ago it was opened.
+    pub age: Duration,
+    /// What is left unless it is renewed.
+    pub ttl: Duration,
+    /// What it holds and waits for.
+    pub claims: Vec<Claim>,
+}
+
+impl Client {
+    /// Who holds a lock, and who waits for it.
+    ///
+    /// # Errors
+    /// As of [`query`](Self::query).
+    pub async fn lock_info(&self, name: impl AsRef<[u8]>) -> Result<LockInfo, Error> {
+        let reply = self.repeat(&Command::new("LOCK.INFO").arg(&name)).await.result?;
+        LockInfo::read(name.as_ref(), reply)
+    }
+
+    /// The locks that are held or waited for and match a pattern such as `jobs:*`, by name. Each
+    /// is seen at a moment of its own.
+    ///
+    /// # Errors
+    /// As of [`query`](Self::query).
+    pub async fn locks(&self, pattern: impl AsRef<[u8]>) -> Result<Vec<LockInfo>, Error> {
+        let mut names: Vec<Vec<u8>> = self.query(&Command::new("LOCK.LIST").arg(pattern)).await?;
+        names.sort_unstable();
+        let mut locks = Vec::new();
+        for names in names.chunks(QUESTIONS_AT_ONCE_MAX) {
+            let questions: Vec<_> =
+                names.iter().map(|name| Command::new("LOCK.INFO").arg(name)).collect();
+            for (name, reply) in names.iter().zip(self.pipeline(&questions).await) {
+                locks.push(LockInfo::read(name, reply?)?);
+            }
+        }
+        locks.retain(|lock| !(lock.holders.is_empty() && lock.waiters.is_empty()));
+        Ok(locks)
+    }
+
+    /// All sessions, the oldest first. Each is seen at a moment of its own.
+    ///
+    /// # Errors
+    /// As of [`query`](Self::query).
+    pub async fn sessions(&self) -> Result<Vec<SessionInfo>, Error> {
+        let mut ids: Vec<SessionId> = self.query(&Command::new("SESSION.LIST")).await?;
+        ids.sort_unstable();
+        let mut sessions = Vec::new();
+        for ids in ids.chunks(QUESTIONS_AT_ONCE_MAX) {
+            let questions: Vec<_> =
+                ids.iter().map(|id| Command::new("SESSION.INFO").arg(id.to_string())).collect();
+            for (id, reply) in ids.iter().zip(self.pipeline(&questions).await) {
+                match reply.map_err(Error::or_loss) {
+                    Err(Error::Lost(Loss::Ended)) => {}
+                    reply => sessions.push(SessionInfo::read(*id, reply?)?),
+                }
+            }
+        }
+        Ok(sessions)
+    }
+
+    /// Takes a lock from all who hold it, and says how many they were. Every node logs the reason.
+    /// Those who wait get the lock at once, perhaps before the old holders have stopped.
+    ///
+    /// # Errors
+    /// As of [`query`](Self::query). It is never repeated: that could hit the next holder.
+    pub async fn force(&self, name: impl AsRef<[u8]>, reason: &str) -> Result<usize, Error> {
+        self.query(&Command::new("LOCK.FORCE").arg(name).arg(reason)).await
+    }
+}
+
+impl LockInfo {
+    fn read(name: &[u8], reply: Value) -> Result<Self, Error> {
+        let mut fields = Fields(FromValue::from_value(reply)?);
+        let (holders, waiters) = (fields.take("holders")?, fields.take("waiters")?);
+        Ok(Self { name: name.to_vec(), holders, waiters })
+    }
+}
+
+impl SessionInfo {
+    pub(crate) fn read(id: SessionId, reply: Value) -> Result<Self, Error> {
+        let mut fields = Fields(FromValue::from_value(reply)?);
+        Ok(Self {
+            id,
+            name: String::from_utf8_lossy(&fields.take::<Vec<u8>>("name")?).into_owned(),
+            timeout: Duration::from_millis(fields.take("timeout")?),
+            age: Duration::from_millis(fields.take("age")?),
+            ttl: Duration::from_millis(fields.take("ttl")?),
+            claims: fields.take("locks")?,
+        })
+    }
+}
+
+impl FromValue for Claim {
+    fn from_value(value: Value) -> Result<Self, Error> {
+        let mut fields = Fields(FromValue::from_value(value)?);
+        Ok(Self {
+            owner: fields.take("owner")?,
+            token: fields.take("token")?,
+            permits: fields.take("permits")?,
+            session: fields.take("session")?,
+            age: Duration::from_millis(fields.take("age")?),
+            ttl: fields.take::<Option<u64>>("ttl")?.map(Duration::from_millis),
+            names: fields.take("names")?,
+        })
+    }
+}
+
+impl FromValue for Token {
+    fn from_value(value: Value) -> Result<Self, Error> {
+        u64::from_value(value).map(Self)
+    }
+}
+
+impl FromValue for SessionId {
+    fn from_value(value: Value) -> Result<Self, Error> {
+        u64::from_value(value).map(Self)
+    }
+}
+
+impl fmt::Display for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl fmt::Display for SessionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// A map in a reply. Later releases may add to it.
+struct Fields(BTreeMap<String, Value>);
+
+impl Fields {
+    fn take<T: FromValue>(&mut self, name: &str) -> Result<T, Error> {
+        T::from_value(self.0.remove(name).ok_or_else(|| mismatch(&format!("a map with {name}")))?)
+    }
+}

@@ -1,0 +1,251 @@
+//! Sessions, and the task that keeps one alive and in agreement with the cluster.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::time::{sleep, timeout};
+
+use crate::client::Client;
+use crate::command::Command;
+use crate::error::{Error, Loss};
+use crate::inspect::{SessionId, SessionInfo, Token};
+use crate::ledger::Ledger;
+use crate::limits::{LABEL_BYTES_MAX, SESSION_TTL_MAX, SESSION_TTL_MIN};
+use crate::lock::Lock;
+use crate::reply::FromValue;
+
+/// One part in this many of a TTL is not used by its holder: the clocks of holder and cluster
+/// may differ in rate by up to 5 %.
+const CLOCK_MARGIN_PARTS: u32 = 20;
+
+/// Nor is this: expiries are kept in whole milliseconds.
+const CLOCK_GRAIN: Duration = Duration::from_millis(1);
+
+/// A session is renewed after one part in this many of its TTL.
+const RENEWAL_PARTS: u32 = 3;
+
+/// A node gets one part in this many of the TTL to answer, so that a renewal can try five.
+const PATIENCE_PARTS: u32 = 8;
+
+/// What locks are held by: it is kept alive in the background, and when it ends they are free.
+///
+/// Clones are the same session. It is closed when the last clone and the last of its
+/// [guards](crate::Guard) are dropped. One that is lost stays lost: open another.
+///
+/// It has a connection of its own, so no command of the application holds a renewal up. A runtime
+/// whose threads are all blocked does, and the session is then lost.
+#[derive(Clone)]
+pub struct Session {
+    pub(crate) core: Arc<Core>,
+    _closer: Arc<Closer>,
+}
+
+/// What handles and background tasks share.
+pub(crate) struct Core {
+    pub(crate) id: SessionId,
+    ttl: Duration,
+    /// For the commands of the session itself; it listens on `channel`.
+    pub(crate) own: Client,
+    /// For the commands of the application.
+    pub(crate) application: Client,
+    pub(crate) channel: String,
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) runtime: Handle,
+    requests: AtomicU64,
+}
+
+/// Closes the session when the application has let go of it.
+struct Closer(Arc<Core>);
+
+impl Client {
+    /// Opens a session that lasts for `ttl` after each renewal, in whole milliseconds.
+    ///
+    /// The TTL is how long others wait for the locks of a process that has died. An outage of half
+    /// of it is survived, and nodes must answer within an eighth of it. Ten seconds suit most.
+    ///
+    /// # Errors
+    /// As of [`call`](Self::call); [`Error::Usage`] for a TTL beyond the [limits](crate::limits).
+    ///
+    /// # Panics
+    /// When the system has no source of chance.
+    pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
+        if !(SESSION_TTL_MIN..=SESSION_TTL_MAX).contains(&ttl) {
+            return Err(Error::Usage("the TTL of a session is from 100 ms to a day"));
+        }
+        let ledger = Arc::new(Ledger::new());
+        let channel = random_channel();
+        let own = self.listening(channel.as_bytes(), ledger.clone(), ttl / PATIENCE_PARTS);
+        let open = Command::new("SESSION.OPEN").arg(ttl.as_millis().to_string());
+        // A session whose reply was lost holds nothing, and ends by itself.
+        let opened = own.repeat(&open.arg("NAME").arg(label(self))).await;
+        let id = SessionId::from_value(opened.result?)?;
+        ledger.begin(opened.sent + usable(ttl));
+        let (application, runtime) = (self.clone(), Handle::current());
+        let requests = AtomicU64::new(0);
+        let core = Arc::new(Core { id, ttl, own, application, channel, ledger, runtime, requests });
+        tokio::spawn(Arc::clone(&core).keep());
+        Ok(Session { _closer: Arc::new(Closer(Arc::clone(&core))), core })
+    }
+}
+
+impl Session {
+    /// The lock of this name, for one holder unless it is told otherwise. Nothing is sent yet.
+    pub fn lock(&self, name: impl AsRef<[u8]>) -> Lock {
+        Lock::new(self.clone(), name.as_ref(), label(&self.core.application))
+    }
+
+    /// Ends the session for all its clones, and frees all that it holds.
+    ///
+    /// # Errors
+    /// The cluster did not confirm it. The session then ends with its TTL.
+    pub async fn close(&self) -> Result<(), Error> {
+        self.core.ledger.end(Loss::Ended);
+        self.core.close().await
+    }
+
+    /// Its number, as for `SET key value SESSION id`. Take locks by [`lock`](Self::lock) only:
+    /// whatever else is found under this number is given back.
+    #[must_use]
+    pub fn id(&self) -> SessionId {
+        self.core.id
+    }
+
+    /// How much longer it lasts for sure without another renewal; zero when it is lost.
+    #[must_use]
+    pub fn remaining(&self) -> Duration {
+        self.core.ledger.remaining().unwrap_or_default()
+    }
+
+    /// Completes when it is lost or closed. Safe to cancel.
+    pub async fn lost(&self) -> Loss {
+        self.core.ledger.ending(Duration::ZERO).await
+    }
+}
+
+impl Core {
+    /// An owner that no other request has had, or will have.
+    pub(crate) fn owner(&self, label: &str) -> String {
+        format!("{label}#{}.{}", self.id, self.requests.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Ends the wait or the grant of an owner, whichever it has.
+    pub(crate) async fn give_up(
+        &self,
+        name: &[u8],
+        owner: &str,
+        mut token: Option<Token>,
+    ) -> Result<(), Error> {
+        if token.is_none() {
+            let cancel = Command::new("LOCK.CANCEL").arg(name).arg(owner);
+            token = FromValue::from_value(self.own.repeat(&cancel).await.result?)?;
+        }
+        let Some(token) = token else { return Ok(()) };
+        let release = Command::new("LOCK.RELEASE").arg(name).arg(token.to_string());
+        let released = self.own.repeat(&release).await;
+        match released.result.map_err(Error::or_loss) {
+            // The attempt whose reply was lost may be what has ended it.
+            Err(Error::Lost(_)) if released.was_unknown => Ok(()),
+            result => result.map(drop),
+        }
+    }
+
+    /// Takes note if an error says that the session is over.
+    pub(crate) fn judge(&self, error: Error) -> Error {
+        let error = error.or_loss();
+        if error == Error::Lost(Loss::Ended) {
+            self.ledger.end(Loss::Ended);
+        }
+        error
+    }
+
+    async fn keep(self: Arc<Self>) {
+        tokio::select! {
+            _ = self.ledger.ending(Duration::ZERO) => {}
+            () = self.renew() => {}
+            () = self.tend() => {}
+        }
+    }
+
+    async fn renew(&self) {
+        let renew = self.command("SESSION.RENEW");
+        let due = usable(self.ttl) - self.ttl / RENEWAL_PARTS;
+        loop {
+            self.ledger.ending(due).await;
+            let renewed = self.own.repeat(&renew).await;
+            match renewed.result.map_err(|error| self.judge(error)) {
+                Ok(_) => self.ledger.prolong(renewed.sent + usable(self.ttl)),
+                Err(_) => sleep(self.own.options().backoff_min).await,
+            }
+        }
+    }
+
+    /// Compares with the cluster whenever there is a doubt, and once in a TTL without one.
+    async fn tend(&self) {
+        loop {
+            let _either = timeout(self.ttl, self.ledger.doubt.notified()).await;
+            if self.reconcile().await.is_err() {
+                self.ledger.doubt.notify_one();
+            }
+            sleep(self.own.options().backoff_min).await;
+        }
+    }
+
+    async fn reconcile(&self) -> Result<(), Error> {
+        let before = self.ledger.beliefs();
+        let reply = self.own.repeat(&self.command("SESSION.INFO")).await.result;
+        let info = SessionInfo::read(self.id, reply.map_err(|error| self.judge(error))?)?;
+        for stray in self.ledger.compare(before, info.claims) {
+            let Some(name) = stray.names.first() else { continue };
+            match self.give_up(name, &stray.owner, stray.token).await {
+                Ok(()) | Err(Error::Lost(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    async fn close(&self) -> Result<(), Error> {
+        self.own.repeat(&self.command("SESSION.CLOSE")).await.result.map(drop)
+    }
+
+    fn command(&self, name: &str) -> Command {
+        Command::new(name).arg(self.id.to_string())
+    }
+}
+
+impl Drop for Closer {
+    fn drop(&mut self) {
+        let core = Arc::clone(&self.0);
+        if core.ledger.remaining() != Err(Loss::Ended) {
+            core.ledger.end(Loss::Ended);
+            // If this fails, the session ends with its TTL.
+            self.0.runtime.spawn(async move { core.close().await });
+        }
+    }
+}
+
+impl fmt::Debug for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Session {{ id: {}, remaining: {:?} }}", self.id(), self.remaining())
+    }
+}
+
+/// For how long after it sent a request a holder may believe in a TTL.
+fn usable(ttl: Duration) -> Duration {
+    (ttl - ttl / CLOCK_MARGIN_PARTS).saturating_sub(CLOCK_GRAIN)
+}
+
+/// What operators see of a client, in the characters that an owner may have.
+fn label(client: &Client) -> String {
+    let name = client.options().name.as_deref().unwrap_or("warlock-client");
+    name.chars().filter(char::is_ascii_graphic).take(LABEL_BYTES_MAX).collect()
+}
+
+fn random_channel() -> String {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).expect("the system has a source of chance");
+    format!("__session__:{:032x}", u128::from_le_bytes(bytes))
+}

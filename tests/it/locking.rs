@@ -1,0 +1,233 @@
+//! The client's locks and `warlock-admin lock` against a real cluster that fails.
+
+use std::fs;
+use std::process::Command as Program;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use serde_json::Value as Json;
+use tokio::runtime::Builder;
+use tokio::task::yield_now;
+use tokio::time::timeout;
+use warlock_client::{Client, Command, Error, Loss, Options};
+use warlock_tests::{Cluster, PATIENCE, Process, admin, done, eventually, operate};
+
+/// Long enough for a change of master on a slow machine.
+const TTL: Duration = Duration::from_secs(8);
+
+/// Tells its token and the process of its child, and waits for that.
+const PARENT: &str = "tail -f /dev/null & echo holds $WARLOCK_TOKEN $! .; wait";
+
+fn run<T>(test: impl Future<Output = T>) -> T {
+    let runtime = Builder::new_current_thread().enable_all().build().expect("there is a runtime");
+    runtime.block_on(async { timeout(PATIENCE, test).await }).expect("the test ends in time")
+}
+
+/// A client that begins with the node `first`.
+fn client(cluster: &Cluster, first: u16) -> Client {
+    let nodes = [first].into_iter().chain(cluster.others(first));
+    Client::new(Options::new(nodes.map(|id| cluster.node(id).client.to_string())))
+}
+
+async fn await_waiters(client: &Client, name: &str, count: usize) {
+    while !client.lock_info(name).await.is_ok_and(|lock| lock.waiters.len() == count) {
+        yield_now().await;
+    }
+}
+
+/// Starts `warlock-admin lock` with a script.
+fn lock(cluster: &Cluster, name: &str, ttl: &str, script: &str) -> Process {
+    let nodes: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
+    let mut program = Program::new(admin());
+    program.args([
+        "--addr",
+        &nodes.join(","),
+        "lock",
+        name,
+        "--ttl",
+        ttl,
+        "--",
+        "sh",
+        "-c",
+        script,
+    ]);
+    Process::start(&mut program, &cluster.directory().join(format!("{name}.log")))
+}
+
+/// The token and the child that [`PARENT`] has told of.
+fn holding(process: &Process) -> (String, String) {
+    eventually("the program runs", || {
+        let log = process.log_text();
+        match log.split_whitespace().collect::<Vec<_>>()[..] {
+            ["holds", token, child, ".", ..] => Ok((token.to_owned(), child.to_owned())),
+            _ => Err(log.clone()),
+        }
+    })
+}
+
+fn await_death(process: &str) {
+    eventually("the child of the program is dead", || {
+        match fs::read_to_string(format!("/proc/{process}/stat")) {
+            Ok(state) if !state.contains(") Z ") => Err(state),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    });
+}
+
+#[test]
+fn holder_and_line_outlast_the_master() {
+    let mut cluster = Cluster::start();
+    let master = cluster.master();
+    let client = client(&cluster, master);
+    run(async {
+        let session = client.session(TTL).await.unwrap();
+        let lock = session.lock("job");
+        let mut guard = lock.wait().await.unwrap();
+        let mut line = Vec::new();
+        for count in 1..=2 {
+            let lock = lock.clone();
+            line.push(tokio::spawn(async move { lock.wait().await.unwrap() }));
+            await_waiters(&client, "job", count).await;
+        }
+        cluster.node_mut(master).kill();
+        for waiter in line {
+            guard.check().await.unwrap();
+            let token = guard.token();
+            guard.release().await.unwrap();
+            guard = waiter.await.unwrap();
+            assert!(guard.token() > token && guard.is_held());
+        }
+    });
+}
+
+#[test]
+fn session_leaves_a_master_that_hangs() {
+    let mut cluster = Cluster::start();
+    let master = cluster.master();
+    let other = client(&cluster, cluster.others(master)[0]);
+    let client = client(&cluster, master);
+    run(async {
+        let session = client.session(TTL).await.unwrap();
+        let guard = session.lock("job").wait().await.unwrap();
+        cluster.node_mut(master).pause();
+        let mut least = guard.remaining();
+        while guard.remaining() <= least {
+            least = guard.remaining().min(least);
+            let loss = timeout(Duration::from_millis(20), guard.lost()).await;
+            assert!(loss.is_err(), "not renewed: {loss:?}");
+        }
+        assert_eq!(other.force("job", "a test").await, Ok(1));
+        assert_eq!(guard.lost().await, Loss::Revoked);
+        let write = guard.query::<()>(&Command::new("SET").args(["k", "v"])).await;
+        assert_eq!(write, Err(Error::Lost(Loss::Revoked)));
+    });
+}
+
+/// The node goes on answering its clients, and has no news for them.
+#[test]
+fn waiter_is_granted_although_its_node_is_cut_off() {
+    let mut cluster = Cluster::builder().with_network().start();
+    let (master, follower) = (cluster.master(), cluster.follower());
+    let (near, far) = (client(&cluster, master), client(&cluster, follower));
+    run(async {
+        let holder = near.session(TTL).await.unwrap().lock("job").wait().await.unwrap();
+        let lock = far.session(TTL).await.unwrap().lock("job");
+        let waiter = tokio::spawn(async move { lock.wait().await.unwrap() });
+        await_waiters(&near, "job", 1).await;
+        for other in cluster.others(follower) {
+            cluster.network().mute(follower, other);
+            cluster.network().mute(other, follower);
+        }
+        holder.release().await.unwrap();
+        waiter.await.unwrap().check().await.unwrap();
+    });
+}
+
+#[test]
+fn modes_exclude_whom_they_should_and_nothing_is_left_behind() {
+    let mut cluster = Cluster::start();
+    let follower = cluster.follower();
+    let client = client(&cluster, follower);
+    run(async {
+        let session = client.session(TTL).await.unwrap();
+        let (permits, shared) = (session.lock("p").permits(2), session.lock("s").shared());
+        let held = [permits.wait().await.unwrap(), permits.wait().await.unwrap()];
+        assert!(permits.try_acquire().await.unwrap().is_none());
+        let readers = [shared.wait().await.unwrap(), shared.wait().await.unwrap()];
+        let both = session.lock("p").also("s");
+        tokio::select! {
+            guard = both.wait() => panic!("{guard:?}"),
+            () = await_waiters(&client, "s", 1) => {}
+        }
+        await_waiters(&client, "s", 0).await;
+        assert!(both.wait_for(Duration::from_millis(1)).await.unwrap().is_none());
+        drop((held, readers));
+        let guard = both.wait().await.unwrap();
+        assert_eq!(guard.query(&Command::new("INCR").arg("n")).await, Ok(1));
+        drop((guard, both, permits, shared, session));
+        while !client.sessions().await.unwrap().is_empty() {
+            yield_now().await;
+        }
+        assert_eq!(client.locks("*").await, Ok(Vec::new()));
+
+        let election = client.election("leader");
+        let mut observer = election.observe();
+        assert_eq!(observer.changed().await, Ok(None));
+        let session = client.session(TTL).await.unwrap();
+        let (guard, told) = tokio::join!(election.campaign(&session, "a#1"), observer.changed());
+        let (guard, leader) = (guard.unwrap(), told.unwrap().unwrap());
+        assert_eq!((leader.candidate.as_str(), leader.token), ("a#1", guard.token()));
+        session.close().await.unwrap();
+        assert!(!guard.is_held());
+        assert_eq!(observer.changed().await, Ok(None));
+    });
+}
+
+#[test]
+fn program_runs_under_a_lock_until_that_is_forced() {
+    let cluster = Cluster::start();
+    let node = cluster.node(1);
+    let code = |words: &[&str]| operate(node, words).status.code();
+    assert_eq!(code(&["lock", "job", "--", "sh", "-c", "test $WARLOCK_LOCK && exit 42"]), Some(42));
+    assert_eq!(code(&["lock", "job", "--", "no-such-program"]), Some(127));
+    let holder = lock(&cluster, "job", "15s", PARENT);
+    let (token, child) = holding(&holder);
+    for wait in ["0", "50ms"] {
+        assert_eq!(code(&["lock", "job", "--shared", "--wait", wait, "--", "true"]), Some(11));
+    }
+    let locks: Json = serde_json::from_str(&done(node, &["--json", "locks", "j*"])).unwrap();
+    let claim = &locks["locks"][0]["holders"][0];
+    assert_eq!(claim["token"].to_string(), token);
+    assert_eq!(locks["locks"][0]["waiters"], Json::Array(Vec::new()));
+    let sessions: Json = serde_json::from_str(&done(node, &["--json", "sessions"])).unwrap();
+    assert_eq!(sessions["sessions"][0]["id"], claim["session"]);
+    assert!(done(node, &["locks"]).contains(&token));
+    done(node, &["force-unlock", "job", "--reason", "a test"]);
+    assert_eq!(holder.finish().code, Some(12));
+    await_death(&child);
+
+    let holder = lock(&cluster, "trapped", "15s", &format!("trap 'exit 43' TERM; {PARENT}"));
+    holding(&holder);
+    holder.signal(Signal::TERM);
+    assert_eq!(holder.finish().code, Some(43));
+}
+
+#[test]
+fn program_outlives_neither_its_holder_nor_its_session() {
+    let mut cluster = Cluster::start();
+    let deaf = format!("trap '' TERM; {PARENT}");
+    let [killed, stopped] = ["killed", "stopped"].map(|name| lock(&cluster, name, "3s", &deaf));
+    let children = [&killed, &stopped].map(|holder| holding(holder).1);
+    killed.kill();
+    stopped.signal(Signal::STOP);
+    children.iter().for_each(|child| await_death(child));
+    done(cluster.node(1), &["lock", "stopped", "--wait", "30s", "--", "true"]);
+    stopped.signal(Signal::CONT);
+    assert_eq!(stopped.finish().code, Some(12));
+
+    let alone = lock(&cluster, "alone", "3s", &deaf);
+    let (_, child) = holding(&alone);
+    (1..=3).for_each(|node| cluster.node_mut(node).kill());
+    await_death(&child);
+    assert_eq!(alone.finish().code, Some(12));
+}
