@@ -1,0 +1,48 @@
+// A client of follow.py, with ioredis or node-redis.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { existsSync } = require("node:fs");
+const { setTimeout: pause } = require("node:timers/promises");
+
+const [library, mode, port, ...hosts] = process.argv.slice(2);
+const nodes = hosts.map((host) => ({ host, port: Number(port) }));
+
+function make() {
+  if (library === "ioredis") {
+    const Redis = require("ioredis");
+    if (mode === "plain") return new Redis(nodes[0]);
+    if (mode === "sentinel") return new Redis({ sentinels: nodes, name: "mymaster" });
+    return new Redis.Cluster(nodes);
+  }
+  const { createClient, createCluster, createSentinel } = require("redis");
+  if (mode === "plain") return createClient({ socket: nodes[0] });
+  if (mode === "sentinel") return createSentinel({ sentinelRootNodes: nodes, name: "mymaster" });
+  return createCluster({ rootNodes: nodes.map((socket) => ({ socket })) });
+}
+
+async function main() {
+  const client = make();
+  // They may tell of a connection that ends, and connect again. What counts is a failed command.
+  client.on("error", () => {});
+  if (library === "node-redis") await client.connect();
+  await client.get(mode);
+  let [count, errors, longest] = [0, 0, 0];
+  while (!existsSync("stop")) {
+    const began = performance.now();
+    try {
+      const before = count;
+      count = await client.incr(mode);
+      assert.equal(count, before + 1);
+    } catch (error) {
+      console.log(`${mode}: ${error.constructor.name}: ${error.message}`);
+      errors += 1;
+    }
+    longest = Math.max(longest, performance.now() - began);
+    await pause(5);
+  }
+  console.log(`result: ${mode} ${errors} errors in ${count}, longest ${Math.round(longest)} ms`);
+  process.exit(errors > 0 ? 1 : 0);
+}
+
+main();
