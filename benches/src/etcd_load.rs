@@ -7,14 +7,14 @@
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use h2::client::SendRequest;
 use http::Request;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
-use tokio::task::LocalSet;
+use tokio::task::{JoinSet, LocalSet};
 
 use crate::workload::{Budget, Load, OperationSource, Outcome, Recorder, Stop, Workload};
 use crate::{Error, Result, error::Context as _};
@@ -119,6 +119,39 @@ fn next_call(run: &Run) -> (&'static str, Vec<u8>, bool) {
     source.append_value(run.value_length, &mut value);
     append_bytes_field(&mut message, 2, &value);
     (PUT, message, false)
+}
+
+/// Has clients take and release the locks of etcd, each with a lease of its own; `name` is that of
+/// the lock of a client in a round.
+pub fn locks_per_second(
+    address: SocketAddr,
+    clients: usize,
+    name: fn(usize, usize) -> String,
+    run: Duration,
+) -> Result<f64> {
+    let began = Instant::now();
+    let contend = move |client: usize| async move {
+        let channel = open_channel(address).await?;
+        let granted = call(&channel, LEASE_GRANT, &[1 << 3 | WIRE_VARINT, LEASE_SECONDS]).await?;
+        let lease =
+            varint_field(&granted, LEASE_RESPONSE_ID).ok_or_else(|| Error::new("no lease"))?;
+        let mut rounds = 0;
+        while began.elapsed() < run {
+            let (mut lock, mut unlock) = (Vec::new(), Vec::new());
+            append_bytes_field(&mut lock, 1, name(client, rounds).as_bytes());
+            lock.push(2 << 3 | WIRE_VARINT);
+            append_varint(&mut lock, lease);
+            let held = call(&channel, LOCK, &lock).await?;
+            let key = bytes_field(&held, LOCK_RESPONSE_KEY).ok_or_else(|| Error::new("no lock"))?;
+            append_bytes_field(&mut unlock, 1, key);
+            call(&channel, UNLOCK, &unlock).await?;
+            rounds += 1;
+        }
+        Ok(rounds)
+    };
+    let all = async { (0..clients).map(contend).collect::<JoinSet<_>>().join_all().await };
+    let rounds: usize = current_thread_runtime()?.block_on(all).into_iter().sum::<Result<_>>()?;
+    Ok(rounds as f64 / began.elapsed().as_secs_f64())
 }
 
 /// What a member says of itself.
@@ -257,8 +290,14 @@ fn take_varint(input: &mut &[u8]) -> Option<u64> {
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";
+const LEASE_GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
+const LOCK: &str = "/v3lockpb.Lock/Lock";
+const UNLOCK: &str = "/v3lockpb.Lock/Unlock";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
+const LEASE_SECONDS: u8 = 60;
+const LEASE_RESPONSE_ID: u64 = 2;
+const LOCK_RESPONSE_KEY: u64 = 2;
 const RANGE_RESPONSE_COUNT: u64 = 4;
 const STATUS_RESPONSE_HEADER: u64 = 1;
 const STATUS_RESPONSE_VERSION: u64 = 2;

@@ -11,7 +11,7 @@ use crate::cases::contests::Contest;
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::{
-    allocations, counters, failover, footprint, large, listeners, membership, snapshots,
+    allocations, counters, failover, footprint, large, listeners, locks, membership, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -38,7 +38,13 @@ pub enum Case {
     SetAlone,
     /// Commands of the other types against Redis, 16 in flight on each connection.
     Types,
-    /// SET against an etcd cluster.
+    /// Locks of one client against Redis, and their hand-over to the next of a hundred.
+    Locks,
+    /// The script that releases a lock, against Redis.
+    Scripts,
+    /// Processor time for 100,000 sessions.
+    Sessions,
+    /// SET and locks against an etcd cluster.
     Etcd,
     /// Syncs per write.
     Fsyncs,
@@ -89,6 +95,9 @@ impl Case {
             Self::Mixed => "mixed",
             Self::SetAlone => "set-alone",
             Self::Types => "types",
+            Self::Locks => "locks",
+            Self::Scripts => "scripts",
+            Self::Sessions => "sessions",
             Self::Etcd => "etcd",
             Self::Fsyncs => "fsyncs",
             Self::SystemCalls => "system-calls",
@@ -179,7 +188,7 @@ impl Settings {
                 run: Duration::from_secs(4),
                 warm_up: Duration::from_millis(500),
             },
-            failovers: 10,
+            failovers: 20,
             memory_keys: 1_000_000,
             counted_operations: 50_000,
             allocating_operations: 5_000,
@@ -272,6 +281,9 @@ impl Suite {
             }
             Case::Types => TYPES.iter().try_for_each(|rows| self.contest_type(rows)),
             Case::Etcd => self.contest_etcd(&contest("SET vs etcd put", one, Floor::AtLeast(8.0))),
+            Case::Locks => self.measure_clients(locks::measure),
+            Case::Scripts => self.measure_clients(locks::measure_scripts),
+            Case::Sessions => self.keep_sessions(),
             Case::Fsyncs => self.count_syncs(),
             Case::SystemCalls => self.count_system_calls(),
             Case::Allocations => self.count_allocations(),
@@ -322,8 +334,15 @@ impl Suite {
         let etcd = Etcd::start(&self.settings.data_root)?;
         let (warlock, _) = self.shared()?;
         let (bars, runs) = contest.run(warlock, &etcd, plan)?;
-        self.bars.extend(bars);
+        let locks = locks::against_etcd(warlock, &etcd, plan)?;
+        self.bars.extend(bars.into_iter().chain([locks]));
         self.runs.push(runs);
+        Ok(())
+    }
+
+    fn keep_sessions(&mut self) -> Result<()> {
+        let bar = locks::keep_sessions(&mut self.fresh()?)?;
+        self.bars.push(bar);
         Ok(())
     }
 
@@ -362,7 +381,7 @@ impl Suite {
 
     fn change_membership(&mut self) -> Result<()> {
         let mut warlock = self.fresh()?;
-        let rounds = self.settings.failovers.div_ceil(2);
+        let rounds = self.settings.failovers.div_ceil(4);
         self.bars.extend(membership::measure(&mut warlock, rounds)?);
         Ok(())
     }

@@ -1,7 +1,6 @@
 //! Programs and libraries that were written for Redis.
 
 use std::io::Write;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
@@ -112,38 +111,33 @@ fn redis_py_connects_sets_gets_and_pipelines() {
     script(&cluster, &python, "redis_py.py");
 }
 
-/// The program of the README, as it stands there.
-fn readme_program() -> String {
-    let readme = include_str!("../../README.md");
-    let (_, program) = readme.split_once("```python\n").expect("the README has a program");
-    program.split_once("```").expect("the program ends").0.to_owned()
-}
-
+/// Each command of the page goes through `redis-cli` to another node. Tokens and times are not those
+/// that the page shows, so long numbers stand for what has come in their place, and short ones vary.
 #[test]
-fn the_lock_of_the_readme_has_one_holder() {
-    let mut cluster = Cluster::start();
-    // The first node that the program knows is gone.
-    cluster.node_mut(1).kill();
-    let node = cluster.node(2);
-    let place = |address: &SocketAddr| format!("(\"{}\", {})", address.ip(), address.port());
-    let places = cluster.addresses().iter().map(place).collect::<Vec<_>>().join(", ");
-    let program = readme_program()
-        .replace("redis.Redis(port=port", "redis.Redis(host, port")
-        .replace("for port in (7001, 7002, 7003)", &format!("for host, port in [{places}]"));
-    let python = clients_directory().join("python/bin/python");
-    let run = || run_ok(&python.display().to_string(), &["-c", &program]);
-    assert_eq!(run(), "working\n");
-    says(node, &["EXISTS", "lock:42"], "0");
-    says(node, &["SET", "lock:42", "somebody"], "OK");
-    assert_eq!(run(), "held by somebody\n");
-    says(node, &["GET", "lock:42"], "somebody");
-    // Lost while working: nothing of the new holder's is touched.
-    let lost = "print(\"working\"); nodes[1].set(lock, \"another\")";
-    let program = program.replace("print(\"working\")", lost);
-    says(node, &["DEL", "lock:42"], "1");
-    let output = Command::new(&python).args(["-c", &program]).output().expect("python runs");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("the lock is lost"), "{output:?}");
-    says(node, &["GET", "lock:42"], "another");
+fn the_sessions_of_the_page_on_locks_are_true() {
+    let (cluster, page) = (Cluster::start(), include_str!("../../LOCKS.md"));
+    let sessions = page.split("```console\n> ").skip(1).filter_map(|it| it.split("```").next());
+    let (mut tokens, mut count) = (Vec::<(String, String)>::new(), 0);
+    for (exchange, node) in
+        sessions.flat_map(|it| it.split("\n> ")).zip(cluster.nodes.iter().cycle())
+    {
+        let real =
+            tokens.iter().fold(exchange.to_owned(), |text, (shown, is)| text.replace(shown, is));
+        let (command, shown) = real.split_once('\n').unwrap();
+        let (host, port) = (node.client.ip(), node.client.port());
+        let line = format!("set -f; redis-cli --no-raw -h {host} -p {port} {command}");
+        let said = run_ok("sh", &["-c", &line]);
+        let [shown, said] = [shown, &said].map(|text| text.split_whitespace().collect::<Vec<_>>());
+        assert_eq!(shown.len(), said.len(), "{command}: {said:?}");
+        for (place, (word, is)) in shown.iter().zip(&said).enumerate().filter(|(_, (a, b))| a != b)
+        {
+            let is_time = place > 2 && ["\"age\"", "\"ttl\""].contains(&shown[place - 3]);
+            assert!(is_time || (place == 1 && word.len() == 16), "{command}: {said:?}");
+            tokens.extend((!is_time).then(|| ((*word).to_owned(), (*is).to_owned())));
+        }
+        count += 1;
+    }
+    assert_eq!(count, page.matches("\n> ").count());
 }
 
 #[test]

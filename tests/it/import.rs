@@ -100,11 +100,11 @@ fn a_file_names_what_it_skips_and_a_damaged_one_changes_nothing() {
     assert_eq!(client.text(&["DBSIZE"]), "0");
     fs::write(&path, &bytes).unwrap();
     let (code, summary) = import(&cluster, &[name]);
-    let expected =
-        ["database 1 beyond", "expired 1 old", "function 1 #!lua name=mine", "key_refused 1 odd"];
+    let expected = ["database 1 beyond", "expired 1 old", "key_refused 1 odd"];
     assert_eq!(reasons(&summary["skipped"]), expected);
     assert!(code == 9 && summary["keys"] == 20_001, "{summary}");
     assert_eq!(client.text(&["DBSIZE"]), "20001");
+    assert_eq!(client.text(&["FCALL", "f", "0"]), "1");
     // An append-only file goes on with commands; this one renews a key whose time is over.
     let tail = "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n*2\r\n$7\r\nPERSIST\r\n$3\r\nold\r\n\
                 *1\r\n$4\r\nNOPE\r\n*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n";

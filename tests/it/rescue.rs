@@ -62,6 +62,10 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     cluster.node(1).connect().ok(&["SET", "lock", "held", "PX", "1"]);
     done(cluster.node(1), &["backup", file]);
     cluster.node(1).connect().ok(&["SET", "key", "today"]);
+    let token = |cluster: &Cluster| -> u64 {
+        cluster.node(1).connect().text(&["LOCK.ACQUIRE", "job", "me", "PX", "9"]).parse().unwrap()
+    };
+    let forgotten = token(&cluster);
     let running = cluster.node(1).run_another(&["restore", file]);
     assert!(running.log.contains("runs and belongs to a cluster"), "{}", running.log);
     cluster.nodes.iter_mut().for_each(|node| drop(node.terminate()));
@@ -87,6 +91,7 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     cluster.await_ready();
     assert_eq!(cluster.node(1).connect().text(&["GET", "key"]), "yesterday");
     assert_eq!(cluster.node(1).connect().text(&["GET", "lock"]), "nil", "it has expired since");
+    assert!(token(&cluster) > forgotten, "tokens grow beyond those that the backup knows");
     let founds = cluster.node_mut(2).start_and_fail();
     assert!(founds.log.contains(&join), "its settings lead it to the cluster: {}", founds.log);
     let peer = cluster.node(1).peer.to_string();

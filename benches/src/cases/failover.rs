@@ -55,16 +55,24 @@ pub fn measure(warlock: &mut Warlock, departure: Departure, rounds: usize) -> Re
         lost += count_lost(warlock.nodes()[master].client, &writes)?;
     }
     let (case, figure, floor) = match departure {
-        Departure::Killed => ("failover", "kill -9 of the master to the first new write", 900.0),
+        Departure::Killed => ("failover", "kill -9 of the master to the first new write", 20.0),
         Departure::Asked => ("handover", "SIGTERM of the master, longest pause of writes", 150.0),
     };
     let spread = Spread::of(pauses)?;
-    let floor = Floor::AtMost(floor);
+    let (floor, worst) = (Floor::AtMost(floor), Spread::single(spread.max));
     let systems = warlock.description();
     let remark = format!("{rounds} rounds, {WRITERS} writers on the other nodes");
     let none = Spread::single(lost as f64);
     Ok(vec![
         Bar::measured(case, figure, Unit::Milliseconds, floor, spread).on(systems).remark(remark),
+        Bar::measured(
+            case,
+            format!("{figure}, worst"),
+            Unit::Milliseconds,
+            Floor::AtMost(600.0),
+            worst,
+        )
+        .on(systems),
         Bar::measured(case, "acknowledged writes lost", Unit::Count, Floor::AtMost(0.0), none)
             .on(systems)
             .remark(format!("of {acknowledged}, read back through the restarted node")),
@@ -72,7 +80,8 @@ pub fn measure(warlock: &mut Warlock, departure: Departure, rounds: usize) -> Re
 }
 
 fn kill(warlock: &Warlock, master: usize, writers: &mut Writers) -> Result<Duration> {
-    writers.wait_until_all_acknowledged_after(Instant::now())?;
+    // A node that has just started promises nothing for a lease (L2): that would be two failures.
+    writers.wait_until_all_acknowledged_after(Instant::now() + SILENCE)?;
     let killed = Instant::now();
     warlock.signal(master, Departure::Killed.signal())?;
     writers.wait_until_all_acknowledged_after(killed)?;
@@ -228,6 +237,8 @@ const WRITERS: usize = 4;
 
 /// Rest of a writer between two writes: the resolution of the figures, with four of them.
 const PACE: Duration = Duration::from_millis(1);
+
+const SILENCE: Duration = Duration::from_millis(600);
 
 const PATIENCE: Duration = Duration::from_secs(30);
 

@@ -70,14 +70,20 @@ pub fn measure_caches(warlock: &mut Warlock, redis: &Redis, plan: Plan) -> Resul
     Ok(bars)
 }
 
-fn ratio(case: &'static str, figure: &str, floor: Floor, spreads: [Spread; 3], unit: &str) -> Bar {
+pub(super) fn ratio(
+    case: &'static str,
+    figure: &str,
+    floor: Floor,
+    spreads: [Spread; 3],
+    unit: &str,
+) -> Bar {
     let [ratios, ours, theirs] = spreads;
     let remark = format!("{:.0} and {:.0} {unit}", ours.median, theirs.median);
     Bar::measured(case, figure, Unit::Times, floor, ratios).remark(remark)
 }
 
 /// Measures both in the order A B B A, so that a drift of the machine hits both.
-fn in_turns(
+pub(super) fn in_turns(
     plan: Plan,
     ours: impl Fn() -> Result<f64>,
     theirs: impl Fn() -> Result<f64>,
@@ -201,6 +207,6 @@ fn write_beside_caches(address: SocketAddr, tracks: bool, run: Duration) -> Resu
 /// A prime: writes go to all keys, each to another client than the one before.
 const STRIDE: usize = 7919;
 
-fn microseconds(since: Instant) -> f64 {
+pub(super) fn microseconds(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1e6
 }

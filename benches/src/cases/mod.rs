@@ -8,5 +8,6 @@ pub mod footprint;
 pub mod import;
 pub mod large;
 pub mod listeners;
+pub mod locks;
 pub mod membership;
 pub mod snapshots;

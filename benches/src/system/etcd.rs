@@ -51,6 +51,13 @@ impl Etcd {
         let description = format!("etcd {}, 3 nodes, fsync", status.version);
         Ok(Self { members, clients: clients.to_vec(), description, _directory: directory })
     }
+
+    /// Where the clients of the leader connect.
+    pub fn leader(&self) -> Result<SocketAddr> {
+        find_leader(&self.clients)
+            .map(|(leader, _)| leader)
+            .ok_or_else(|| Error::new("etcd has no leader"))
+    }
 }
 
 impl System for Etcd {
@@ -64,9 +71,7 @@ impl System for Etcd {
 
     /// All connections go to the leader, as they do with Warlock: followers forward.
     fn connect(&self, workload: &Workload) -> Result<Box<dyn Load>> {
-        let (leader, _) =
-            find_leader(&self.clients).ok_or_else(|| Error::new("etcd has no leader"))?;
-        Ok(Box::new(EtcdLoad::connect(leader, workload)?))
+        Ok(Box::new(EtcdLoad::connect(self.leader()?, workload)?))
     }
 }
 

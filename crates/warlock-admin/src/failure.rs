@@ -82,6 +82,9 @@ impl From<Error> for Failure {
             Error::Server(text) if text.contains("max number of clients") => {
                 (Kind::Refused, "nothing was changed; see who is connected with CLIENT LIST")
             }
+            Error::Server(text) if text.starts_with("OOM") => {
+                (Kind::Refused, "nothing was changed; make room on the nodes that are full")
+            }
             Error::Server(_) => (Kind::Refused, "nothing was changed; correct the command"),
             Error::Lost(_) => (Kind::Refused, "see which nodes are up with `warlock-admin status`"),
             Error::Usage(_) => (Kind::Usage, "use redis-cli, which has its connection to itself"),

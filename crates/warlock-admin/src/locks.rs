@@ -80,7 +80,7 @@ pub(crate) struct Wish {
     /// Longest wait in line, such as 30s or 5m; 0: none [default: for ever].
     #[arg(long, value_name = "TIME", value_parser = wait)]
     wait: Option<Duration>,
-    /// How long the lock outlasts this machine; an outage of a third of it is survived.
+    /// How long the lock stays held if this process dies; an outage of a third of it is survived.
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = ttl)]
     ttl: Duration,
     /// The program and its arguments.
@@ -103,7 +103,9 @@ pub(crate) async fn act(
             let forced = client.force(name, reason).await?;
             match (output.json, forced) {
                 (true, _) => output.print_json(&json!({ "forced": forced })),
-                (false, 0) => output.print(b"nobody held it\n"),
+                (false, 0) => {
+                    output.print(b"nobody held it: see the names with `warlock-admin locks`\n");
+                }
                 (false, 1) => output.print(b"taken from its holder\n"),
                 (false, _) => output.print(format!("taken from {forced} holders\n").as_bytes()),
             }
@@ -206,6 +208,9 @@ fn wait(text: &str) -> Result<Duration, String> {
 }
 
 fn ttl(text: &str) -> Result<Duration, String> {
+    if text.ends_with(|last: char| last.is_ascii_digit()) {
+        return Err(format!("it needs a unit: {text}s or {text}ms"));
+    }
     let allowed = Duration::from_secs(1)..=warlock_client::limits::SESSION_TTL_MAX;
     let ttl = Some(duration(text)?).filter(|ttl| allowed.contains(ttl));
     ttl.ok_or_else(|| "it is from 1s to a day".to_owned())

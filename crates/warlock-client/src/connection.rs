@@ -82,7 +82,8 @@ fn greeting(options: &Options) -> Vec<Command> {
     if let Some(name) = &options.name {
         hello = hello.arg("SETNAME").arg(name);
     }
-    let mut greeting = vec![hello];
+    let mut greeting =
+        vec![hello, Command::new("CLIENT").arg("SETINFO").arg("LIB-NAME").arg("warlock-client")];
     if options.database != 0 {
         greeting.push(Command::new("SELECT").arg(options.database.to_string()));
     }

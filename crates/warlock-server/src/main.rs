@@ -340,7 +340,12 @@ fn run_node(
     if exit_with_stdin && let Err(error) = hold_lifeline() {
         return failed(&error);
     }
-    let outcome = warlock_server::run(settings, file, start, Watcher::start());
+    let watcher = Watcher::start();
+    let outcome = warlock_server::run(settings, file, start, watcher.clone());
+    let start_again = |below| {
+        watcher.dismiss();
+        start_again(below)
+    };
     drop(log);
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

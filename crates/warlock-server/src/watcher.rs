@@ -8,7 +8,8 @@
 use std::cell::RefCell;
 use std::io::{self, BufRead as _, Write as _};
 use std::os::unix::process::CommandExt as _;
-use std::process::{ChildStdin, Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::rc::Rc;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -23,42 +24,57 @@ use crate::shutdown::Shutdown;
 /// The flag that makes the program a watcher, before the id of the process.
 pub const WATCH_FLAG: &str = "--watch=";
 
-/// A process that has closed its files is gone a moment later; one that is not has become another
-/// start of its node, with a watcher of its own.
+/// A process that has closed its files is gone a moment later.
 const END_PATIENCE: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
 
 /// After so long the lease is over anyway.
 const TELLING_PATIENCE: Duration = Duration::from_secs(1);
 
-/// A node's end of its watcher.
-#[derive(Debug, Default)]
-pub struct Watcher(RefCell<Option<ChildStdin>>);
+/// A node's end of its watcher, which it can do without.
+#[derive(Clone, Debug, Default)]
+pub struct Watcher(Rc<RefCell<Option<Child>>>);
 
 impl Watcher {
-    /// Starts this program once more, with [`WATCH_FLAG`]. A node can do without.
+    /// Starts this program once more, with [`WATCH_FLAG`].
     #[must_use]
     pub fn start() -> Self {
-        let mut command = Command::new("/proc/self/exe");
-        command.arg0("warlock-watcher").arg(format!("{WATCH_FLAG}{}", std::process::id()));
-        let child =
-            command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let input = child.and_then(|child| {
-            let input = child.stdin.ok_or(io::ErrorKind::BrokenPipe)?;
-            rustix::io::ioctl_fionbio(&input, true)?;
-            Ok(input)
-        });
-        Self(RefCell::new(input.inspect_err(complain).ok()))
+        Self(Rc::new(RefCell::new(spawn().inspect_err(complain).ok())))
+    }
+
+    /// Ends it without a word, as this process is about to become another.
+    pub fn dismiss(&self) {
+        let _gone = self.0.take().map(|mut child| child.kill().and_then(|()| child.wait()));
+    }
+
+    /// Starts another if it was killed, and says so. One that has given up would do so again.
+    pub(crate) fn renew(&self) -> bool {
+        let mut child = self.0.borrow_mut();
+        let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) else { return false };
+        let next = match status.code() {
+            Some(_) => Err(io::Error::other(status.to_string())),
+            None => spawn().inspect(|_| tracing::warn!("the watcher was killed: there is another")),
+        };
+        *child = next.inspect_err(complain).ok();
+        child.is_some()
     }
 
     /// Has these bytes sent to these addresses when this process has ended.
     pub(crate) fn entrust<'a>(&self, obituary: &[u8], addresses: impl Iterator<Item = &'a String>) {
         let mut line: String = obituary.iter().map(|byte| format!("{byte:02x}")).collect();
         line.extend(addresses.map(|address| format!(" {address}")).chain(["\n".to_owned()]));
-        let has_failed = |input: &mut ChildStdin| {
-            input.write_all(line.as_bytes()).inspect_err(complain).is_err()
-        };
-        self.0.borrow_mut().take_if(has_failed);
+        if let Some(input) = self.0.borrow_mut().as_mut().and_then(|child| child.stdin.as_mut()) {
+            let _told = input.write_all(line.as_bytes()).inspect_err(complain);
+        }
     }
+}
+
+fn spawn() -> io::Result<Child> {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("warlock-watcher").arg(format!("{WATCH_FLAG}{}", std::process::id()));
+    let child =
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    rustix::io::ioctl_fionbio(child.stdin.as_ref().ok_or(io::ErrorKind::BrokenPipe)?, true)?;
+    Ok(child)
 }
 
 fn complain(error: &io::Error) {

@@ -242,6 +242,9 @@ impl Locks<'_, '_> {
 
     /// The names that have claims.
     pub(crate) fn names(&mut self) -> Result<Vec<Vec<u8>>, CommandError> {
+        // A read leaves it to the log to say who is left of those whose time may be up.
+        let first_due = self.first_due()?.map(|(_, ms)| Deadline::new(ms, false));
+        self.scope.sees(first_due)?;
         self.keys_of(LINE)
     }
 

@@ -132,6 +132,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "memchr",
             "parking_lot",
             "prefetch-index",
+            "sha1",
             "siphasher",
             "smallvec",
             "warlock-resp",

@@ -12,6 +12,7 @@ const DOCUMENTS: &[(&str, &str)] = &[
     ("CONTRIBUTING.md", "rules and commands"),
     ("OPERATIONS.md", "how to run a cluster, and what to do when something is wrong"),
     ("README.md", "what it is and how to start"),
+    ("LOCKS.md", "which way to take a lock, and what each guarantees"),
     ("RECIPES.md", "the native locks through clients of Redis"),
     ("TESTING.md", "what each layer of tests promises and how to run it"),
     ("MUTANTS.md", "which deliberate mistakes are found by what; generated"),

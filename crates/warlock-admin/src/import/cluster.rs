@@ -120,6 +120,9 @@ fn greet(address: &str, patience: Duration) -> Result<(Wire, Json), String> {
     let status = serde_json::from_slice(bytes(&reply)).map_err(|_| {
         format!("no Warlock answers there: {}", String::from_utf8_lossy(bytes(&reply)))
     })?;
+    // Else a node that poses as one of a Redis Cluster would send it to the master.
+    let name: [&[u8]; 4] = [b"CLIENT", b"SETINFO", b"LIB-NAME", b"warlock-admin"];
+    wire.call(&name).map_err(|error| error.to_string())?;
     Ok((wire, status))
 }
 

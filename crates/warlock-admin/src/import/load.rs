@@ -63,6 +63,11 @@ impl<'a> Loader<'a> {
         match part {
             Part::Key { database, key, deadline_ms } => self.begin(database, key, deadline_ms),
             Part::Other(reason, name) => self.writer.skipped.note(reason, "", 0, name),
+            Part::Library(code) => {
+                self.close();
+                let words = [b"FUNCTION", &b"LOAD"[..], b"REPLACE", code];
+                self.writer.push(self.database, Purpose::Write, words.into_iter());
+            }
             Part::End => self.end(),
             _ if self.state == State::Skipped => {}
             Part::Unfit(reason) => self.skip(reason),

@@ -35,6 +35,8 @@ pub(super) enum Part<'a> {
     Unfit(Reason),
     /// The key is complete.
     End,
+    /// The source of a library of functions.
+    Library(&'a [u8]),
     /// Something that is no key, and cannot be taken; with its name.
     Other(Reason, &'a [u8]),
 }
@@ -154,8 +156,7 @@ impl<'a> Reader<'a> {
                 },
                 opcode::FUNCTION => {
                     let code = self.input.string()?;
-                    let head = code.split(|byte| *byte == b'\n').next().unwrap_or_default();
-                    self.tell(Part::Other(Reason::Function, head))?;
+                    self.tell(Part::Library(&code))?;
                 }
                 opcode::MODULE_AUX => {
                     let name = module_name(self.input.number()?);

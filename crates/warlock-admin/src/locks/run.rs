@@ -207,6 +207,6 @@ pub(super) fn not_started(error: &io::Error) -> Failure {
     Failure {
         kind: Kind::NotStarted,
         message: format!("the program cannot be started: {error}"),
-        next: "check the words behind --",
+        next: "check path and permissions of the program behind --; shell syntax needs sh -c",
     }
 }

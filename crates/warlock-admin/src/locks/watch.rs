@@ -6,6 +6,7 @@
 //! the writer is stopped, it kills the group and so itself.
 
 use std::env;
+use std::ffi::CStr;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -22,6 +23,9 @@ use tokio::time::{sleep, timeout};
 use warlock_client::Guard;
 
 use super::run::{PASSED_ON, Signals};
+
+/// Not that of its parent: `killall` and `pkill` are to leave it alone.
+const NAME: &CStr = c"program-watch";
 
 /// Timers stand still while the machine is suspended, so the clock is looked at this often.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -51,7 +55,11 @@ impl Watch {
     /// Starts it, and waits until signals for the program do it no harm.
     pub(super) async fn start() -> io::Result<Self> {
         let mut command = Command::new(env::current_exe()?);
-        command.arg("lock-watch").env_remove("WARLOCK_ADDR").process_group(0);
+        command
+            .arg0(NAME.to_string_lossy().as_ref())
+            .arg("lock-watch")
+            .env_remove("WARLOCK_ADDR")
+            .process_group(0);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let id = process.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let group = Group(id.expect("a process that nobody waited for has an id"));
@@ -111,6 +119,8 @@ impl Group {
 
 /// The life of the watch. It returns only if it cannot begin.
 pub(super) async fn serve() -> io::Result<ExitCode> {
+    #[cfg(target_os = "linux")]
+    rustix::thread::set_name(NAME)?;
     let group = Group(getpid());
     let holder = getpgid(getppid())?;
     let mut signals =

@@ -67,7 +67,7 @@ fn serve(mut stream: TcpStream, answers: &[(String, String)], log: &Mutex<Vec<St
 }
 
 fn answer(answers: &[(String, String)], log: &mut Vec<String>, request: String) -> String {
-    if request.starts_with("HELLO 3") {
+    if request.starts_with("HELLO 3") || request.starts_with("CLIENT SETINFO") {
         return "%0\r\n".to_owned();
     }
     let earlier = count(log, &request);

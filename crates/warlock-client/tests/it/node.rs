@@ -37,6 +37,7 @@ impl Node {
     pub(crate) async fn start(answers: impl Fn(&[Vec<u8>]) -> Act + Send + Sync + 'static) -> Self {
         Self::start_raw(move |arguments| match arguments[0].as_slice() {
             b"HELLO" => reply("%1\r\n+server\r\n+redis\r\n"),
+            b"CLIENT" => reply("+OK\r\n"),
             _ => answers(arguments),
         })
         .await
@@ -63,7 +64,11 @@ impl Node {
     pub(crate) fn requests(&self) -> Vec<String> {
         let requests = self.requests.lock().unwrap();
         let words = |it: &Arguments| String::from_utf8_lossy(&it.join(&b' ')).into_owned();
-        requests.iter().map(words).filter(|it| !it.starts_with("HELLO")).collect()
+        requests
+            .iter()
+            .map(words)
+            .filter(|it| !it.starts_with("HELLO") && !it.starts_with("CLIENT"))
+            .collect()
     }
 }
 

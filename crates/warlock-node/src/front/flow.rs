@@ -717,7 +717,8 @@ impl Flow {
         let spec = session::check(&self.session, request, turn.loading)?;
         let stays = turn.front.identity.pose != Pose::Cluster
             || (spec.class == Class::Read && self.session.reads != ReadLevel::Linearizable);
-        let moved = if stays { None } else { discovery::redirection(turn, spec, &request) };
+        let moved =
+            if stays { None } else { discovery::redirection(&self.session, turn, spec, &request) };
         moved.or_else(|| turn.refusal(spec, &request)).map_or(Ok(spec), Err)
     }
 

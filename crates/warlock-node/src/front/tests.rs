@@ -76,7 +76,7 @@ impl Desk {
             settings_file: None,
             run_id: "0".repeat(40),
             started: Instant::from_nanos(0),
-            pose: super::Pose::Own,
+            pose: Pose::Own,
         };
         let surroundings = Box::new(clock.clone());
         let front = Arc::new(Front::new(limits, identity, 6379, 1, surroundings));
@@ -482,7 +482,7 @@ fn a_follower_passes_for_a_master_where_that_is_wanted() {
     let mut desk = Desk::new();
     desk.receive("ROLE\r\n");
     assert!(desk.replies().starts_with("*5\r\n$5\r\nslave\r\n"));
-    Arc::get_mut(&mut desk.turn.front).unwrap().identity.pose = super::Pose::Master;
+    Arc::get_mut(&mut desk.turn.front).unwrap().identity.pose = Pose::Master;
     desk.receive("ROLE\r\n");
     assert_eq!(desk.replies(), "*3\r\n$6\r\nmaster\r\n:1\r\n*0\r\n");
     desk.receive("INFO replication\r\n");

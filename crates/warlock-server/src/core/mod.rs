@@ -623,8 +623,10 @@ async fn run_peers(
                 router.with_host(|host, now, _| host.note_refusal(now, node, reason));
             }
             PeerEvent::Died { node, start } => {
-                let ballot = router.starts.handle_death(node, start);
-                ballot.inspect(|ballot| router.leader.push(LeaderItem::Died(*ballot)));
+                if let Some(ballot) = router.starts.handle_death(node, start) {
+                    tracing::info!(%node, "the process of the master has ended, and its lease with it");
+                    router.leader.push(LeaderItem::Died(ballot));
+                }
             }
             PeerEvent::Down { node } => {
                 router.starts.handle_down(node);
@@ -679,6 +681,7 @@ async fn run_ticks(router: Rc<Router>, metrics: SharedMetrics, reports: bool) {
             (LogUse { written: metrics.wal_written_bytes.get(), held }, router.ballot());
         router.with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
         router.transport.part();
+        router.transport.keep_watcher();
         router.consider_starts();
         if router.starts.wants_write() {
             write_starts(&router);

@@ -60,7 +60,8 @@ pub fn restore(
     give_to_owner(&settings.data_dir);
     Ok(format!(
         "{} keys of cluster {:?} as of {} are in {}\nWhat has expired by the clock of this \
-         machine, which shows {}, is gone when the node starts.\n{warning}{}",
+         machine, which shows {}, is gone when the node starts.\nLocks and sessions are those of \
+         then: stop all who hold later ones.\n{warning}{}",
         backup.contents.keys,
         backup.meta.cluster,
         backup.date(),

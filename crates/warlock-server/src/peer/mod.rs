@@ -334,6 +334,13 @@ impl Transport {
         self.brief_watcher();
     }
 
+    /// Sees to it that there still is a watcher.
+    pub(crate) fn keep_watcher(&self) {
+        if self.watcher.borrow().renew() {
+            self.brief_watcher();
+        }
+    }
+
     fn brief_watcher(&self) {
         let (key, start) = (self.context.key(), self.context.starts.life().starts.newest());
         let (Some(key), Some(start)) = (key, start) else { return };

@@ -107,6 +107,8 @@ impl Actor {
                 self.contest.session = None;
                 self.make(Move::Peek(session), now_ns, journal);
                 take.inspect(|(take, _)| self.make(Move::Cancel(*take), now_ns, journal));
+                // The owner may have been granted anew, which would be another holder.
+                self.contest.take = None;
             }
             (Move::Release(take), _) => {
                 self.make(Move::Use(take), now_ns, journal);

@@ -4,7 +4,7 @@ use warlock_resp::{ReplyWriter, mutant};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
+use super::{CommandError, OVERFULL, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
 use crate::clients::{Client, Patience, Wait};
 use crate::command::{Class, CommandSpec, check, read, write};
 use crate::events::Event;
@@ -16,8 +16,14 @@ pub(super) const SINCE: &str = "0.1.0";
 pub(super) const LOGARITHMIC: &str = "O(log(N)) for N locks and sessions";
 const CLAIMS: &str = "O(N) for N holders and waiters";
 
+/// A lock is several items, and takes as long as so many elements.
+const WORK_PER_NAME: u64 = 100;
+
+const OPTIONS: [&str; 8] =
+    ["PX", "SESSION", "SHARED", "PERMITS", "BLOCK", "QUEUE", "NOTIFY", "ALSO"];
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("lock.acquire", -5, acquire, "denyoom fast", "lock")
+    write("lock.acquire", -3, acquire, "fast", "lock")
         .waits("BLOCK")
         .docs(SINCE, LOGARITHMIC, "Take a lock, and get its fencing token")
         .usage(
@@ -71,6 +77,7 @@ enum Acquired {
 
 fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut claim, mut waiting) = parse_claim(step.args(1))?;
+    step.scope.work(WORK_PER_NAME * claim.names.len() as u64)?;
     claim.since_ms = step.scope.now_ms();
     match (waiting, step.caller()) {
         (Waiting::Block(_), Some(caller)) => claim.client = Some(step.scope.make_ready(caller)),
@@ -101,6 +108,10 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Result<Acqui
         }
         locks.end(number, &old, EXPIRED)?;
     }
+    // Not by the flag of the command: who only asks again needs no room.
+    if locks.scope.lacks_room() {
+        return Err(CommandError::refused(OVERFULL));
+    }
     locks.has_room(&claim)?;
     Ok(match locks.take(&claim)? {
         Some(token) => Acquired::Token(token),
@@ -120,7 +131,7 @@ fn repeat(
     let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
     if old.names != new.names || terms(&old) != terms(&new) {
         return Err(CommandError::refused(
-            "ERR this owner holds the lock, or waits for it, on other terms",
+            "ERR this owner holds the lock, or waits for it, on other terms: release or cancel that",
         ));
     }
     let (client, missing, since_ms) = (old.client, old.missing, old.since_ms);
@@ -138,6 +149,10 @@ fn repeat(
         _ => locks.put_claim(number, &claim).map(|()| Acquired::Waits(number)),
     }
 }
+
+const USAGE: &str = "ERR syntax error: LOCK.ACQUIRE name owner [PX milliseconds] [SESSION id] [SHARED \
+                     | PERMITS count] [BLOCK milliseconds | QUEUE milliseconds] [NOTIFY channel] \
+                     [ALSO name ...]";
 
 fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
     let (mut names, owner) = (vec![args.next()?], args.next()?);
@@ -167,11 +182,16 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
             () => true,
         };
         if is_repeated {
-            return Err(SYNTAX);
+            return Err(CommandError::refused(USAGE));
         }
     }
-    let refusal = if ttl_ms.is_none() && session.is_none() {
-        "ERR a lock needs PX or SESSION, or it would outlast its owner".to_owned()
+    let is_option =
+        |name: &&[u8]| OPTIONS.iter().any(|it| it.as_bytes().eq_ignore_ascii_case(name));
+    let refusal = if names[1..].iter().any(is_option) {
+        "ERR an option behind ALSO would be the name of a lock: put all options before ALSO"
+            .to_owned()
+    } else if ttl_ms.is_none() && session.is_none() {
+        "ERR a lock needs a time to live: add PX milliseconds or SESSION id".to_owned()
     } else if !(1..=OWNER_MAX).contains(&owner.len()) || !owner.iter().all(u8::is_ascii_graphic) {
         format!("ERR an owner has 1 to {OWNER_MAX} printable characters, and no spaces")
     } else if names.len() > NAMES_PER_CLAIM {
@@ -246,6 +266,7 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
+    parse_number(step.arg(2))?;
     let request = step.request.skip(CommandSpec::GUARD_LENGTH);
     let spec = check(&request).map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
@@ -293,6 +314,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// The token that a command names behind a lock, with its claim, if it holds that lock.
 fn held(step: &mut Step<'_, '_, '_>) -> Result<(u64, Claim), CommandError> {
     let (name, token) = (step.arg(1), parse_number(step.arg(2))?);
+    step.scope.work(WORK_PER_NAME)?;
     step.scope.locks(|locks| {
         let holding = |locks: &mut Locks<'_, '_>, token| -> Result<Option<Claim>, CommandError> {
             let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
@@ -337,7 +359,7 @@ pub(super) fn lasting(
     let mut claims = Vec::new();
     for number in numbers {
         let Some(claim) = locks.claim(number)? else { continue };
-        locks.scope.work_on(claim.names.iter().map(Vec::as_slice), 8)?;
+        locks.scope.note_work(claim.names.len() as u64);
         if locks.lasts(&claim)? {
             claims.push((number, claim));
         }
@@ -348,6 +370,7 @@ pub(super) fn lasting(
 pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> Outcome {
     step.reply.array(claims.len());
     for (number, claim) in claims {
+        step.scope.work_on(claim.names.iter().map(Vec::as_slice), 4)?;
         let left_ms = step.scope.locks(|locks| left_ms(locks, claim))?;
         let numbers = [
             ("token", Some(*number).filter(|_| claim.missing.is_none())),
@@ -387,7 +410,9 @@ fn reply_number(number: Option<u64>, reply: &mut ReplyWriter<'_>) {
 
 /// A token, or the number of a session.
 pub(super) fn parse_number(word: &[u8]) -> Result<u64, CommandError> {
-    super::parse_count(word).map_err(|_| super::NOT_INTEGER)
+    const NO_NUMBER: &str = "ERR a token is the number that LOCK.ACQUIRE has returned, and a session \
+                             that of SESSION.OPEN";
+    super::parse_count(word).map_err(|_| CommandError::refused(NO_NUMBER))
 }
 
 /// A time to live in milliseconds.

@@ -36,7 +36,8 @@ const CLIENT: &str = "`LIST`, `KILL`, `PAUSE`, `UNBLOCK` and `REDIRECT` know the
 const PATTERN: &str = "between two `*`, a pattern with `?` or `[]` has at most 64 places";
 const SCRIPT: &str = "has at most 1 MiB. Beyond about a second of work or 32 to 128 MiB it is stopped \
                       and has no effect. `pairs` goes in the order of insertion; no `string.dump`, \
-                      `cjson.new` or debugger; only commands on data, `SELECT`, `PING` and `ECHO`. \
+                      `arg`, `cjson.new` or debugger; only the keys that it \
+                      declares are tracked; `-BUSY` behind long scripts of one batch; only commands on data, `SELECT`, `PING` and `ECHO`. \
                       So with its family";
 const REPEATED: &str = "returns at most 2,097,152 elements at a time";
 
@@ -108,7 +109,10 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("save", "waits for a snapshot of the node that is asked; others are served meanwhile"),
     ("scan", PATTERN),
     ("script", "all nodes have the same cache, also after a restart; `KILL` as in `FUNCTION`"),
-    ("sentinel", "any node answers, for `mymaster` or the name of the cluster; it only tells"),
+    (
+        "sentinel",
+        "any node answers, for any name; `+switch-master` names `mymaster` and the cluster",
+    ),
     (
         "set",
         "also has `SESSION`, and `IFEQ` and `IFNE` of Redis 8.4; a date in the past is notified as `del`",
@@ -125,7 +129,10 @@ const DIFFERENT: &[(&str, &str)] = &[
          Who would miss a message is told why, and closed. So with its family",
     ),
     ("time", "the date of the cluster, the same on all nodes"),
-    ("wait", "a write is on a majority before it is acknowledged, so it seldom waits"),
+    (
+        "wait",
+        "a write is on a majority before it is acknowledged, so it seldom waits; for more replicas a follower waits a heartbeat",
+    ),
     ("waitaof", "writes are on the disks of a majority before they are acknowledged"),
     ("warlock", "about the cluster"),
     (

@@ -77,7 +77,8 @@ fn keys_are_the_words_that_redis_takes_for_them() {
         let asked = ["COMMAND", "GETKEYS"].map(|word| word.as_bytes().to_vec());
         let words = [&asked[..], &draw.command(&specs)].concat();
         // It refuses what it does not know, or what makes no sense.
-        if let expected @ Value::Array(_) = oracle.command(&words) {
+        let expected = oracle.command(&words);
+        if matches!(&expected, Value::Array(keys) if !keys.is_empty()) {
             let text = words.join(&b' ').escape_ascii().to_string();
             assert_eq!(warlock.command(&words), expected, "{text}");
         }

@@ -180,3 +180,14 @@ fn a_line_has_an_end_and_leaves_nothing_behind() {
     assert_eq!([trio.ask(11, "LOCK.LIST"), trio.ask(11, "SESSION.LIST")], ["[]", "[]"]);
     assert_ne!(trio.replicas[0].reader.checkpoint(), empty, "the counter is in the digest");
 }
+
+#[test]
+fn without_room_an_owner_still_learns_what_it_has() {
+    let mut trio = Trio::new();
+    let token = trio.ask(11, "LOCK.ACQUIRE a first PX 9000");
+    trio.ask(21, "LOCK.ACQUIRE a second PX 9000 QUEUE 0");
+    trio.direct(10, Directive::Limit(&1_u64.to_le_bytes()));
+    assert_eq!(trio.ask(11, "LOCK.ACQUIRE a first PX 9000"), token);
+    assert_eq!(trio.ask(21, "LOCK.ACQUIRE a second PX 9000 QUEUE 0"), "QUEUED");
+    assert_eq!(trio.ask(31, "LOCK.ACQUIRE b third PX 9000"), "-OOM");
+}

@@ -51,7 +51,7 @@ const RULES: &[(char, &str)] = &[
            ¦ math.fmod($N, $N) ¦ math.sqrt($N) ¦ bit.band($I, $I) ¦ bit.bxor($I, 2^31) ¦ bit.lshift($I, $I) \
            ¦ bit.arshift($I, $I) ¦ bit.rol($I, $I) ¦ bit.bswap($I)",
     ),
-    ('I', "0 ¦ 1 ¦ 1 ¦ 2 ¦ 3 ¦ -1 ¦ -2 ¦ 7"),
+    ('I', "z ¦ 1 ¦ 1 ¦ 2 ¦ 3 ¦ -1 ¦ -2 ¦ 7"),
     (
         'T',
         "'' ¦ 'a' ¦ 'ab ab' ¦ \"a1-b22 (c(d))\" ¦ ' 12 ' ¦ '0x1F' ¦ '1e2' ¦ [[A\\n]] ¦ '\\0\\200\\t\"/' ¦ 'k=v, x=%1' \
@@ -61,10 +61,10 @@ const RULES: &[(char, &str)] = &[
            ¦ table.concat($L, $T) ¦ cjson.encode($L) ¦ cjson.encode({k = $T}) ¦ cmsgpack.pack($L) ¦ bit.tohex($I, $I) \
            ¦ redis.sha1hex($T) ¦ struct.pack('$F', $I, $I, $T)",
     ),
-    ('P', "'$Q' ¦ '$Q$Q' ¦ '^$Q$Q' ¦ '$Q$Q$' ¦ '($Q)$Q($Q)' ¦ '($Q)%1' ¦ '()$Q'"),
+    ('P', "'$Q' ¦ '$Q$Q' ¦ '^$Q$Q' ¦ '$Q$Q$' ¦ '($Q)$Q($Q)' ¦ '($Q)%1' ¦ '()$Q' ¦ '(a'"),
     (
         'Q',
-        "a ¦ b* ¦ .- ¦ .? ¦ %d+ ¦ %a+ ¦ %S ¦ [a-c1]+ ¦ [^%s,]* ¦ %b() ¦ %f[%w] ¦ %p ¦ %z ¦ []-] ¦ ( ¦ [a ¦ %w-",
+        "a ¦ b* ¦ .- ¦ .? ¦ %d+ ¦ %a+ ¦ %S ¦ [a-c1]+ ¦ [^%s,]* ¦ %b() ¦ %f[%w] ¦ %p ¦ %z ¦ []-] ¦ [a ¦ %w-",
     ),
     (
         'L',
@@ -79,7 +79,7 @@ const RULES: &[(char, &str)] = &[
 ];
 
 /// Notes values as text. Of an error it only notes that there is one: their words change.
-const PRELUDE: &str = "local out, a, b, c, t = {}, 1, 'b', nil, {}
+const PRELUDE: &str = "local out, a, b, c, t, z = {}, 1, 'b', nil, {}, 0
 local function text(v, depth)
   if v ~= v then return 'nan' elseif type(v) == 'number' then return string.format('%.17g', v + 0.0):gsub('^-0$', '0') end
   if type(v) == 'string' then return '<' .. v .. '>' end
@@ -133,7 +133,11 @@ fn random_programs_do_what_they_do_in_redis() {
                 completed += usize::from(one[0] == Value::Integer(1));
             }
             (one, two) => {
-                different.push(format!("{program}\n  here  {}\n  Redis {}", text(&one), text(&two)))
+                different.push(format!(
+                    "{program}\n  here  {}\n  Redis {}",
+                    text(&one),
+                    text(&two)
+                ));
             }
         }
     }

@@ -114,7 +114,7 @@ fn what_overflows_elsewhere_is_an_error_or_a_reply() {
     ];
     let mut replica = Replica::new(crate::small());
     for script in scripts {
-        evaluate(&mut replica, script);
+        assert!(replica.apply(&[b"EVAL", script.as_bytes(), b"0"]).ends_with(b"\r\n"), "{script}");
         assert_eq!(evaluate(&mut replica, "return 1"), Value::Integer(1), "{script}");
     }
 }

@@ -53,7 +53,7 @@ fn told(mut file: &[u8]) -> Result<String, String> {
             Part::String(string) => format!("{}; ", join(&[&string[..string.len().min(20)]])),
             Part::Element(name, words) => format!("{name} {}; ", join(words)),
             Part::Command(name, words) => format!("{} {}; ", name.join(" "), join(words)),
-            Part::Unfit(_) | Part::Other(..) => format!("{part:?}; "),
+            Part::Unfit(_) | Part::Library(_) | Part::Other(..) => format!("{part:?}; "),
             Part::End => String::new(),
         };
         Ok(())

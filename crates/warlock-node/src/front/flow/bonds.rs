@@ -352,7 +352,8 @@ impl Flow {
         let (is_queued, sent) = (self.session.has_transaction(), self.in_flight.sent());
         let Some(tracking) = &mut self.session.tracking else { return };
         let class = spec.class_of(&request);
-        if class == Class::Read && tracking.remembers() {
+        // What a script will read is not known here, so all that it declares counts.
+        if tracking.remembers() && (class == Class::Read || spec.group == "scripting") {
             let keys = spec.keys_named(&request).into_iter();
             tracking.queued.extend(keys.map(|key| turn.shared.store.hash(key)));
         }

@@ -247,7 +247,10 @@ impl World {
                 Effect::Fatal(Fatal::Disk(_)) => self.stop_by_disk(index),
                 Effect::Reset(below) => self.reset_node(index, below),
                 Effect::Recompute => self.recompute(index),
-                Effect::Members(membership) => process.starts.enter(now, &membership),
+                Effect::Members(membership) => {
+                    process.starts.enter(now, &membership);
+                    self.note_open_links(index);
+                }
                 // Operators of simulated clusters speak with the leader itself.
                 Effect::Change { .. }
                 | Effect::Transfer(_)

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use warlock_node::limits::takes_in;
+use warlock_node::status::{NodeStatus, State};
 use warlock_node::{StartRegister, outdated};
 use warlock_paxos::{Instant, Message, NodeId, decode, encode};
 
@@ -242,6 +243,22 @@ impl World {
             process.host.note_peer(now, peer, peer_facts());
         }
         self.tell_met(dialler);
+    }
+
+    /// A real node dials a member once it knows of it, and is told of the connection then. Here
+    /// that may be open before.
+    pub(super) fn note_open_links(&mut self, index: NodeIndex) {
+        let now = self.now(index).boot;
+        for peer in (0..self.sites.len()).filter(|peer| *peer != index) {
+            let (id, link) = (self.sites[peer].id, self.network.link(index, peer));
+            let Some(process) = &mut self.sites[index].process else { return };
+            let is_new = |it: &NodeStatus| it.id == id.number() && it.state == State::Down;
+            if self.network.links[link].is_open
+                && process.shared.status.lock().nodes.iter().any(is_new)
+            {
+                process.host.note_peer(now, id, peer_facts());
+            }
+        }
     }
 
     /// The handshake: both must know that they belong to one cluster, and neither may have the name

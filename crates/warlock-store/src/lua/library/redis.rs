@@ -168,7 +168,8 @@ fn gather(
             (_, Value::String(string)) => vm.extend(words, &vm.heap.strings[string].bytes)?,
             (_, Value::Number(number)) => {
                 vm.heap.spend(if number::exact(number).is_some() { 16 } else { DIGITS_FUEL })?;
-                ReplyWriter::new(digits, Protocol::Resp3).double(number);
+                // The sum is never -0, which no command takes for an integer.
+                ReplyWriter::new(digits, Protocol::Resp3).double(number + 0.0);
                 vm.extend(words, &digits[1..digits.len() - 2])?;
                 digits.clear();
             }
