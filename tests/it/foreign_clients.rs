@@ -111,8 +111,9 @@ fn redis_py_connects_sets_gets_and_pipelines() {
     script(&cluster, &python, "redis_py.py");
 }
 
-/// Each command of the page goes through `redis-cli` to another node. Tokens and times are not those
-/// that the page shows, so long numbers stand for what has come in their place, and short ones vary.
+/// Each command of the page goes through `redis-cli` to another node. Tokens and times are not
+/// those that the page shows, so long numbers stand for what has come in their place, and short
+/// ones vary.
 #[test]
 fn the_sessions_of_the_page_on_locks_are_true() {
     let (cluster, page) = (Cluster::start(), include_str!("../../LOCKS.md"));

@@ -9,6 +9,7 @@ mod clocks;
 mod conversations;
 mod crash;
 mod dev;
+mod discovery;
 mod disk;
 mod expiry;
 mod foreign_clients;

@@ -1,5 +1,6 @@
 //! Clients that wait and listen while nodes fail.
 
+use warlock_resp::Value;
 use warlock_tests::{Client, Cluster, Node, eventually, text};
 
 use crate::conversations::await_parked;
@@ -166,4 +167,15 @@ fn what_is_pushed_right_behind_a_kill_does_not_go_to_its_victim() {
         let replies = [(); 3].map(|()| next(&mut client));
         assert_eq!(replies[1..], ["1", "a"]);
     }
+}
+
+#[test]
+fn the_keys_of_a_script_are_tracked() {
+    let cluster = Cluster::start();
+    let mut cache = cluster.node(1).connect();
+    cache.ok(&["HELLO", "3"]);
+    cache.ok(&["CLIENT", "TRACKING", "ON"]);
+    cache.ok(&["EVAL", "return redis.call('get', KEYS[1])", "1", "key"]);
+    cluster.node(2).connect().ok(&["SET", "key", "new"]);
+    assert!(matches!(cache.receive(), Ok(Value::Push(words)) if text(&words[0]) == "invalidate"));
 }

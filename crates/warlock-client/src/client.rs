@@ -336,7 +336,7 @@ mod tests {
             for _ in 0..2 {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut request = [0; 1024];
-                for reply in ["%0\r\n", "+PONG\r\n"] {
+                for reply in ["%0\r\n+OK\r\n", "+PONG\r\n"] {
                     assert!(stream.read(&mut request).await.unwrap() > 0);
                     stream.write_all(reply.as_bytes()).await.unwrap();
                 }

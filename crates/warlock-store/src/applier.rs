@@ -295,8 +295,8 @@ impl Applier {
         self.core.replaced.take()
     }
 
-    /// When the next key, wait, lock or session ends, in microseconds since the Unix epoch; in the past
-    /// while keys wait for their removal. A batch at or after this time makes it happen.
+    /// When the next key, wait, lock or session ends, in microseconds since the Unix epoch; in the
+    /// past while keys wait for their removal. A batch at or after this time makes it happen.
     #[must_use]
     pub fn next_deadline_us(&self) -> Option<u64> {
         let Core { accounts, clients, clock, is_evicting, locks, .. } = &self.core;

@@ -8,8 +8,8 @@
 //! One counter numbers claims and [sessions], and a claim gets a new number when it is granted: its
 //! fencing token.
 //!
-//! Everything is an item of a hidden database, and nothing is kept beside it. So snapshots, digests,
-//! readers, and transactions that are taken back know nothing special.
+//! Everything is an item of a hidden database, and nothing is kept beside it. So snapshots,
+//! digests, readers, and transactions that are taken back know nothing special.
 //!
 //! ```text
 //! 'C'          the `Counters`
@@ -171,7 +171,8 @@ impl Locks<'_, '_> {
         self.put_claim(token, &claim)
     }
 
-    /// Ends a claim, which subscribers are told by this word if it was granted, and serves the next.
+    /// Ends a claim, which subscribers are told by this word if it was granted, and serves the
+    /// next.
     pub(crate) fn end(
         &mut self,
         number: u64,

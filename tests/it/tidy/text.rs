@@ -61,8 +61,9 @@ fn lines_fit_the_page() {
         }
         for (number, line) in (1..).zip(file.text().lines()) {
             let table_row = is_markdown(&file) && line.trim_start().starts_with('|');
-            // A message takes one line of a transcript, however much it says.
-            let trace = file.extension() == "txt" && file.path.contains("/transcripts/");
+            // A message, a command or a reply takes one line of a transcript, however much it says.
+            let is_transcript = ["/transcripts/", "/resp/"].iter().any(|it| file.path.contains(it));
+            let trace = file.extension() == "txt" && is_transcript;
             if line.contains("https://") || table_row || trace {
                 continue;
             }

@@ -624,7 +624,7 @@ async fn run_peers(
             }
             PeerEvent::Died { node, start } => {
                 if let Some(ballot) = router.starts.handle_death(node, start) {
-                    tracing::info!(%node, "the process of the master has ended, and its lease with it");
+                    tracing::info!(%node, "the process of the master has ended: so has its lease");
                     router.leader.push(LeaderItem::Died(ballot));
                 }
             }

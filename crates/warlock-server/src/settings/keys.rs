@@ -196,7 +196,7 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.role",
-        comment: "What clients hear: own; master, behind one address for all; cluster, with -MOVED.",
+        comment: "What clients hear: own; master, behind one address; cluster, with -MOVED.",
         kind: Kind::Choice(&["own", "master", "cluster"]),
         standard: Standard::Default("\"own\""),
     },

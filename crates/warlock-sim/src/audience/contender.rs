@@ -68,7 +68,8 @@ pub(super) struct Contest {
 
 /// Words end at spaces, so the script has none. What it draws must be the same on all nodes.
 const SCRIPT: &str = "local\ta=redis.call('incr','sa')\tredis.call('set','sr',math.random(1e9))\
-    for\ti=1,ARGV[1]+0\tdo\tend\tstring.rep('x',ARGV[2])return\ta==redis.call('incr','sb')and\ta\tor\t0";
+    for\ti=1,ARGV[1]+0\tdo\tend\tstring.rep('x',ARGV[2])\
+    return\ta==redis.call('incr','sb')and\ta\tor\t0";
 
 impl Claim {
     /// Whether no two such can ever hold a name together.

@@ -34,8 +34,8 @@ pub use reply::{CATEGORIES, command_reply, help_reply};
 pub enum ConnectionCommand {
     Acl, Asking, Auth, BgRewriteAof, BgSave, Client, Cluster, Command, Config, Debug, Discard, Echo,
     Exec, Hello, Info, LastSave, Latency, Lolwut, Memory, Module, Monitor, Multi, Ping, Quit,
-    ReadOnly, ReadWrite, Reset, Role, Save, Select, Sentinel, Shutdown, SlowLog, Unwatch, Wait, WaitAof,
-    Warlock, Watch,
+    ReadOnly, ReadWrite, Reset, Role, Save, Select, Sentinel, Shutdown, SlowLog, Unwatch, Wait,
+    WaitAof, Warlock, Watch,
 }
 
 /// The newest rules that this program knows. They have a number for each change of what a command

@@ -131,7 +131,7 @@ fn repeat(
     let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
     if old.names != new.names || terms(&old) != terms(&new) {
         return Err(CommandError::refused(
-            "ERR this owner holds the lock, or waits for it, on other terms: release or cancel that",
+            "ERR this owner holds the lock, or waits for it, on other terms: end that first",
         ));
     }
     let (client, missing, since_ms) = (old.client, old.missing, old.since_ms);
@@ -150,9 +150,9 @@ fn repeat(
     }
 }
 
-const USAGE: &str = "ERR syntax error: LOCK.ACQUIRE name owner [PX milliseconds] [SESSION id] [SHARED \
-                     | PERMITS count] [BLOCK milliseconds | QUEUE milliseconds] [NOTIFY channel] \
-                     [ALSO name ...]";
+const USAGE: &str = "ERR syntax error: LOCK.ACQUIRE name owner [PX milliseconds] [SESSION id] \
+                     [SHARED | PERMITS count] [BLOCK milliseconds | QUEUE milliseconds] [NOTIFY \
+                     channel] [ALSO name ...]";
 
 fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
     let (mut names, owner) = (vec![args.next()?], args.next()?);
@@ -410,8 +410,8 @@ fn reply_number(number: Option<u64>, reply: &mut ReplyWriter<'_>) {
 
 /// A token, or the number of a session.
 pub(super) fn parse_number(word: &[u8]) -> Result<u64, CommandError> {
-    const NO_NUMBER: &str = "ERR a token is the number that LOCK.ACQUIRE has returned, and a session \
-                             that of SESSION.OPEN";
+    const NO_NUMBER: &str = "ERR a token is the number that LOCK.ACQUIRE has returned, and a \
+                             session that of SESSION.OPEN";
     super::parse_count(word).map_err(|_| CommandError::refused(NO_NUMBER))
 }
 

@@ -1,7 +1,7 @@
 //! `EVAL` and its kin, and the scripts that the cluster knows by their SHA-1.
 //!
-//! These are part of the state: a hash in a hidden database. What only `EVAL` has brought is also in
-//! a sorted set, by age, and makes room for newer ones.
+//! These are part of the state: a hash in a hidden database. What only `EVAL` has brought is also
+//! in a sorted set, by age, and makes room for newer ones.
 
 use std::sync::Arc;
 

@@ -50,8 +50,8 @@ impl Locks<'_, '_> {
         self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
     }
 
-    /// Takes a session apart, as far as `most` keys and claims go. Its keys go first: who gets one of
-    /// its locks finds none of them.
+    /// Takes a session apart, as far as `most` keys and claims go. Its keys go first: who gets one
+    /// of its locks finds none of them.
     pub(crate) fn dissolve(
         &mut self,
         id: u64,

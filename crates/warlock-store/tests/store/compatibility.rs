@@ -34,11 +34,11 @@ const CLIENT: &str = "`LIST`, `KILL`, `PAUSE`, `UNBLOCK` and `REDIRECT` know the
                       more: a change that a read has seen already, `SWAPDB`, one of a group; \
                       `UNBLOCK` ends no `WAIT` and no pause; no `CACHING` within a transaction";
 const PATTERN: &str = "between two `*`, a pattern with `?` or `[]` has at most 64 places";
-const SCRIPT: &str = "has at most 1 MiB. Beyond about a second of work or 32 to 128 MiB it is stopped \
-                      and has no effect. `pairs` goes in the order of insertion; no `string.dump`, \
-                      `arg`, `cjson.new` or debugger; only the keys that it \
-                      declares are tracked; `-BUSY` behind long scripts of one batch; only commands on data, `SELECT`, `PING` and `ECHO`. \
-                      So with its family";
+const SCRIPT: &str = "has at most 1 MiB. Beyond about a second of work or 32 to 128 MiB it is \
+                      stopped and has no effect. `pairs` goes in the order of insertion; no \
+                      `string.dump`, `arg`, `cjson.new` or debugger; only the keys that it \
+                      declares are tracked; `-BUSY` behind long scripts of one batch; only \
+                      commands on data, `SELECT`, `PING` and `ECHO`. So with its family";
 const REPEATED: &str = "returns at most 2,097,152 elements at a time";
 
 /// What a client may notice, and why it is so.
@@ -115,7 +115,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ),
     (
         "set",
-        "also has `SESSION`, and `IFEQ` and `IFNE` of Redis 8.4; a date in the past is notified as `del`",
+        "also has `SESSION`, and `IFEQ` and `IFNE` of Redis 8.4; a date in the past is notified \
+         as `del`",
     ),
     ("setbit", LONGEST),
     ("setrange", LONGEST),
@@ -131,7 +132,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("time", "the date of the cluster, the same on all nodes"),
     (
         "wait",
-        "a write is on a majority before it is acknowledged, so it seldom waits; for more replicas a follower waits a heartbeat",
+        "a write is on a majority before it is acknowledged, so it seldom waits; for more \
+         replicas a follower waits a heartbeat",
     ),
     ("waitaof", "writes are on the disks of a majority before they are acknowledged"),
     ("warlock", "about the cluster"),

@@ -132,7 +132,8 @@ fn no_text_of_a_script_passes_for_a_second_reply() {
 
 #[test]
 fn what_a_replica_has_run_before_does_not_show() {
-    let script = "local t, out = {}, {tostring({}), tostring(pcall), math.random(1e9), collectgarbage('count')} \
+    let script = "local t, out = {}, {tostring({}), tostring(pcall), math.random(1e9)} \
+                  out[4] = collectgarbage('count') \
                   for i = 1, 20 do t[{}] = i end for _, i in pairs(t) do out[#out + 1] = i end \
                   return table.concat(out, ' ')";
     let (mut old, mut new) = (Replica::new(crate::small()), Replica::new(crate::small()));

@@ -212,11 +212,6 @@ fn there_is_one_user_who_may_do_everything() {
 #[test]
 fn what_is_not_there_is_refused_so_that_clients_fall_back() {
     let mut desk = Desk::new();
-    let no_cluster = "-ERR This instance has cluster support disabled\r\n";
-    for command in ["CLUSTER INFO", "CLUSTER KEYSLOT k", "CLUSTER SLOTS", "ASKING"] {
-        assert_eq!(desk.ask(command), no_cluster, "{command}");
-    }
-    assert!(desk.ask("SENTINEL MASTERS").starts_with("-ERR unknown command 'SENTINEL'"));
     assert!(desk.ask("DEBUG SLEEP 0").starts_with("-ERR DEBUG command not allowed"));
     assert!(desk.ask("MODULE LOAD x").starts_with("-ERR MODULE command not allowed"));
     assert!(desk.ask("SHUTDOWN NOSAVE").starts_with("-ERR clients cannot stop this node"));

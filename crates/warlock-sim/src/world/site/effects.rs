@@ -247,10 +247,7 @@ impl World {
                 Effect::Fatal(Fatal::Disk(_)) => self.stop_by_disk(index),
                 Effect::Reset(below) => self.reset_node(index, below),
                 Effect::Recompute => self.recompute(index),
-                Effect::Members(membership) => {
-                    process.starts.enter(now, &membership);
-                    self.note_open_links(index);
-                }
+                Effect::Members(membership) => self.enter_membership(index, &membership),
                 // Operators of simulated clusters speak with the leader itself.
                 Effect::Change { .. }
                 | Effect::Transfer(_)

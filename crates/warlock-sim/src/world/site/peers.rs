@@ -4,7 +4,7 @@ use bytes::Bytes;
 use warlock_node::limits::takes_in;
 use warlock_node::status::{NodeStatus, State};
 use warlock_node::{StartRegister, outdated};
-use warlock_paxos::{Instant, Message, NodeId, decode, encode};
+use warlock_paxos::{Instant, Membership, Message, NodeId, decode, encode};
 
 use super::super::World;
 use super::super::network::{BACKLOG_MAX, Cut, Frame, UNACKNOWLEDGED_MAX};
@@ -247,8 +247,9 @@ impl World {
 
     /// A real node dials a member once it knows of it, and is told of the connection then. Here
     /// that may be open before.
-    pub(super) fn note_open_links(&mut self, index: NodeIndex) {
+    pub(super) fn enter_membership(&mut self, index: NodeIndex, membership: &Membership) {
         let now = self.now(index).boot;
+        self.sites[index].process.iter_mut().for_each(|it| it.starts.enter(now, membership));
         for peer in (0..self.sites.len()).filter(|peer| *peer != index) {
             let (id, link) = (self.sites[peer].id, self.network.link(index, peer));
             let Some(process) = &mut self.sites[index].process else { return };

@@ -334,7 +334,7 @@ impl Decoder<'_, '_> {
     }
 }
 
-/// What one `\uXXXX` stands for, or two.
+/// What one escape such as `\u00e9` stands for, or two.
 fn character(text: &[u8]) -> Option<char> {
     let units = text.chunks_exact(UNIT_LENGTH).map_while(|unit| {
         let digits = unit.strip_prefix(b"\\u").filter(|it| it.iter().all(u8::is_ascii_hexdigit))?;
@@ -343,7 +343,7 @@ fn character(text: &[u8]) -> Option<char> {
     char::decode_utf16(units).next()?.ok()
 }
 
-const UNIT_LENGTH: usize = "\\uXXXX".len();
+const UNIT_LENGTH: usize = "\\u0000".len();
 
 /// What stands behind a backslash, and for which byte.
 const ESCAPES: [(u8, u8); 8] = [
