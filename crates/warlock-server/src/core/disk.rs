@@ -33,7 +33,7 @@ const FREE_LOOK: Duration = Duration::from_secs(1);
 const ROOM_LOOK: Duration = Duration::from_millis(100);
 
 enum LogOp {
-    Append(Record),
+    Append(Vec<Record>),
     Truncate(Slot),
     /// Write nothing any more, and say when the log is closed.
     Close(oneshot::Sender<()>),
@@ -60,10 +60,11 @@ pub(super) struct LogHandle {
 }
 
 impl LogHandle {
-    /// Queues a record; [`DiskEvent::Synced`] says when it is durable.
-    pub(super) fn append(&self, record: Record) {
+    /// Queues records; [`DiskEvent::Synced`] says when they are durable. Of records that came one
+    /// by one the first would often get a sync of its own.
+    pub(super) fn append(&self, records: Vec<Record>) {
         // The thread ends only after it has reported a failure, which stops the node.
-        let _ = self.ops.send(LogOp::Append(record));
+        let _ = self.ops.send(LogOp::Append(records));
     }
 
     /// Has log files dropped that hold only slots below `slot`.
@@ -159,9 +160,9 @@ struct Group {
 impl Group {
     fn take(&mut self, op: LogOp, wal: &mut Wal<FsDisk>) {
         match op {
-            LogOp::Append(record) => {
-                wal.append(&record);
-                self.records += 1;
+            LogOp::Append(records) => {
+                records.iter().for_each(|record| wal.append(record));
+                self.records += records.len() as u64;
             }
             LogOp::Truncate(slot) => {
                 wal.cover_below(slot);

@@ -122,6 +122,8 @@ pub(super) struct Router {
     /// Why this node takes part in nothing, if it does not.
     misfit: RefCell<Option<String>>,
     log: LogHandle,
+    /// Records on their way there; empty between calls.
+    records: RefCell<Vec<Record>>,
     /// That somebody sends what this program does not know.
     unknown: RefCell<Reminder>,
     /// What will be on disk when everything that was handed to the log is.
@@ -183,6 +185,7 @@ impl Router {
             starts,
             misfit: RefCell::default(),
             log,
+            records: RefCell::default(),
             unknown: RefCell::default(),
             written: Cell::new(Durable::NONE),
             waiting: RefCell::default(),
@@ -316,6 +319,9 @@ impl Router {
     pub(super) fn carry_out(self: &Rc<Self>, outputs: &mut Vec<Output>) {
         for output in outputs.drain(..) {
             self.carry_out_one(output);
+        }
+        if !self.records.borrow().is_empty() {
+            self.log.append(self.records.take());
         }
     }
 
@@ -504,7 +510,7 @@ impl Router {
             let mut memory = self.written.get();
             memory.note(&record);
             self.written.set(memory);
-            self.log.append(record);
+            self.records.borrow_mut().push(record);
         } else if self.waiting.borrow().is_empty() {
             self.acceptor.push(AcceptorItem::Synced(1));
             then.into_iter().for_each(|output| self.carry_out_one(output));

@@ -106,6 +106,16 @@ pub(super) enum Status {
 pub(super) struct State {
     heap: Heap,
     libraries: Libraries,
+    spare: Spare,
+}
+
+/// Empty, and kept for their memory: to ask for that takes as long as a short script.
+#[derive(Default, Debug)]
+struct Spare {
+    stack: Vec<Value>,
+    callers: Vec<Frame>,
+    chunks: Vec<(Arc<Chunk>, usize)>,
+    buffers: library::redis::Buffers,
 }
 
 impl State {
@@ -114,7 +124,7 @@ impl State {
         heap.begin(Allowance { fuel: u64::MAX, memory: usize::MAX / 4 });
         let libraries = library::install(&mut heap).expect("there is no limit");
         heap.keep_for_ever();
-        Self { heap, libraries }
+        Self { heap, libraries, spare: Spare::default() }
     }
 }
 
@@ -135,23 +145,25 @@ pub(super) struct Vm<'a> {
     held: usize,
     /// How many calls have come from libraries and metamethods.
     nesting: usize,
+    spare: &'a mut Spare,
 }
 
 impl<'a> Vm<'a> {
     pub(super) fn new(state: &'a mut State, allowance: Allowance, host: &'a mut dyn Host) -> Self {
-        const USUAL_STACK: usize = 32;
+        let Spare { stack, callers, chunks, buffers } = mem::take(&mut state.spare);
         state.heap.begin(allowance);
         Self {
             heap: &mut state.heap,
             host,
             libraries: state.libraries,
-            scratch: Scratch::default(),
+            scratch: Scratch::with(buffers),
             globals: state.libraries.globals,
-            thread: Thread { stack: Vec::with_capacity(USUAL_STACK), ..Thread::default() },
+            thread: Thread { stack, callers, ..Thread::default() },
             resumed: Vec::new(),
-            chunks: Vec::new(),
+            chunks,
             held: 0,
             nesting: 0,
+            spare: &mut state.spare,
         }
     }
 
@@ -409,7 +421,20 @@ impl Drop for Vm<'_> {
     fn drop(&mut self) {
         self.set_keys_and_arguments([Value::Nil; 2]);
         self.heap.end();
+        *self.spare = Spare {
+            stack: emptied(&mut self.thread.stack),
+            callers: emptied(&mut self.thread.callers),
+            chunks: emptied(&mut self.chunks),
+            buffers: mem::take(&mut self.scratch.buffers),
+        };
     }
+}
+
+fn emptied<T>(list: &mut Vec<T>) -> Vec<T> {
+    const KEPT: usize = 256;
+    list.clear();
+    list.shrink_to(KEPT);
+    mem::take(list)
 }
 
 const CALL_FUEL: usize = 4;

@@ -56,10 +56,14 @@ pub(super) struct Scratch {
     /// While the top level of a library runs, its functions by their names in lower case.
     registered: Option<BTreeMap<String, (redis::Registered, Value)>>,
     /// For the words of a command and its reply.
-    buffers: redis::Buffers,
+    pub(super) buffers: redis::Buffers,
 }
 
 impl Scratch {
+    pub(super) fn with(buffers: redis::Buffers) -> Self {
+        Self { buffers, ..Self::default() }
+    }
+
     pub(super) fn roots(&self) -> impl Iterator<Item = Value> {
         self.registered.iter().flat_map(|all| all.values()).map(|(_, callback)| *callback)
     }

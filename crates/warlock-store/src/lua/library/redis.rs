@@ -98,7 +98,7 @@ pub(crate) struct Registered {
 
 /// Kept from command to command.
 #[derive(Default, Debug)]
-pub(super) struct Buffers {
+pub(in crate::lua) struct Buffers {
     words: Vec<u8>,
     spans: RequestSpans,
     reply: Vec<u8>,
