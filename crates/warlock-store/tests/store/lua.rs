@@ -17,7 +17,7 @@ type Grammar = BTreeMap<char, Vec<String>>;
 fn grammar() -> Grammar {
     let mut rules = Grammar::new();
     for line in include_str!("lua/grammar.txt").replace("\n   ", "").lines() {
-        if let Some((name, alternative)) = line.split_once(' ').filter(|it| it.0 != "--") {
+        if let Some((name, alternative)) = line.split_once(' ').filter(|it| it.0 != "#") {
             rules.entry(name.parse().unwrap()).or_default().push(alternative.to_owned());
         }
     }
