@@ -2,9 +2,10 @@
 
 use warlock_resp::decimal;
 
-/// Reads a number as `strtod` does, with nothing but white space around it.
+/// Reads a number as `strtod` does, with nothing but white space around it. As in C, a zero byte
+/// ends the text.
 pub(super) fn parse(text: &[u8]) -> Option<f64> {
-    let text = std::str::from_utf8(text).ok()?;
+    let text = std::str::from_utf8(text.split(|byte| *byte == 0).next()?).ok()?;
     let text = text.trim_matches(|it| u8::try_from(it).is_ok_and(is_space));
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let Some(digits) = unsigned.strip_prefix("0x").or(unsigned.strip_prefix("0X")) else {

@@ -191,3 +191,15 @@ fn without_room_an_owner_still_learns_what_it_has() {
     assert_eq!(trio.ask(21, "LOCK.ACQUIRE a second PX 9000 QUEUE 0"), "QUEUED");
     assert_eq!(trio.ask(31, "LOCK.ACQUIRE b third PX 9000"), "-OOM");
 }
+
+#[test]
+fn a_token_is_above_those_that_other_names_got_during_its_wait_or_in_the_same_microsecond() {
+    let mut trio = Trio::new();
+    let first = trio.ask(11, "LOCK.ACQUIRE a first PX 9000");
+    trio.ask(21, "LOCK.ACQUIRE a last PX 9000 QUEUE 0");
+    let other = trio.ask(31, "LOCK.ACQUIRE b other PX 9000");
+    trio.ask(11, &format!("LOCK.RELEASE a {first}"));
+    let tokens = [first, other, trio.ask(21, "LOCK.CANCEL a last")];
+    let [first, other, last] = tokens.map(|token| token.parse::<u64>().unwrap());
+    assert!(first < other && other < last, "{first} {other} {last}");
+}
