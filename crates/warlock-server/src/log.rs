@@ -225,15 +225,15 @@ impl Fields {
     }
 
     fn into_json(self, time: &str, level: Level, node: NodeId, part: &str) -> Map<String, Value> {
-        let mut line = Map::new();
+        // Lines that are about another node name that in a field of their own.
+        let rename = |name| if name == "node" { "member" } else { name };
+        let mut line: Map<_, _> =
+            self.others.into_iter().map(|(name, value)| (rename(name).into(), value)).collect();
         line.insert("time".into(), time.into());
         line.insert("level".into(), level.as_str().to_lowercase().into());
         line.insert("node".into(), node.number().into());
         line.insert("part".into(), part.into());
         line.insert("message".into(), self.message.into());
-        for (name, value) in self.others {
-            line.insert(name.into(), value);
-        }
         line
     }
 }
@@ -332,7 +332,8 @@ mod tests {
     #[test]
     fn json_lines_are_objects() {
         let text = logged(LogFormat::Json, LogLevel::Info, || {
-            tracing::warn!(target: "warlock_server::core", slot = 7_u64, ok = false, "a \"b\"\n");
+            let (slot, node) = (7_u64, NodeId::new(3));
+            tracing::warn!(target: "warlock_server::core", slot, ok = false, %node, "a \"b\"\n");
         });
         let mut line: Map<String, Value> = serde_json::from_str(&text).unwrap();
         assert!(line.remove("time").is_some());
@@ -340,7 +341,7 @@ mod tests {
             Value::Object(line),
             serde_json::json!({
                 "level": "warn", "node": 2, "part": "core", "message": "a \"b\"\n", "slot": 7,
-                "ok": false
+                "ok": false, "member": "n3"
             })
         );
     }
