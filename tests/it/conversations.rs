@@ -44,7 +44,7 @@ const MESSAGES: &str = "
 
 const TRACKING: &str = "
     a HELLO 3; a CLIENT TRACKINGINFO; a CLIENT TRACKING ON; a MGET k l; c SET k 1; a<; c SET k 2
-    c SET l 1 PX 50; a<; a GET l; a<; a GET k; c FLUSHALL; a<; a CLIENT TRACKING ON BCAST
+    c SET l 1; a<; a GET k; c FLUSHALL; a<; a CLIENT TRACKING ON BCAST
     a CLIENT TRACKING ON NOLOOP; a GET k; a SET k 3; a GET k; c DEL k; a<; a CLIENT TRACKING OFF
     a CLIENT TRACKING ON OPTIN; a GET k; a CLIENT CACHING NO; a CLIENT CACHING YES; a MULTI
     a GET l; a GET m; a EXEC; c MSET k 1 m 1; a<; a CLIENT TRACKING ON OPTOUT; a CLIENT TRACKINGINFO
@@ -57,6 +57,7 @@ const TRACKING: &str = "
 
 const OWN_CHANGES: &str = "
     a HELLO 3; a CLIENT TRACKING ON NOLOOP; a MULTI; a SET k 1; a GET k; a EXEC; c SET k 2; a<
+    a MULTI; a SET l 1 PX 20; a GET l; a EXEC; a<; a GET l
     a GET t; a& BLMOVE q t LEFT LEFT 0; c RPUSH q e; a<; a PING";
 
 #[test]
