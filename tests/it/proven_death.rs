@@ -44,6 +44,15 @@ fn the_peers_of_a_killed_master_hear_of_it_and_its_watcher_ends() {
     });
 }
 
+/// The kernel takes up to 20 ms to close an inotify instance, and the process is there until then.
+#[test]
+fn a_dying_node_is_not_the_last_to_have_what_is_slow_to_close() {
+    let cluster = Cluster::start();
+    let watcher = watcher_of(cluster.node(1)).as_raw_pid();
+    let kept = fs::read_link(format!("/proc/{watcher}/fd/1")).unwrap();
+    assert_eq!(kept.to_str(), Some("anon_inode:inotify"));
+}
+
 #[test]
 fn a_paused_master_keeps_its_lease_whatever_its_watcher_is_sent() {
     let mut cluster = Cluster::start();

@@ -340,7 +340,7 @@ fn run_node(
     if exit_with_stdin && let Err(error) = hold_lifeline() {
         return failed(&error);
     }
-    let watcher = Watcher::start();
+    let watcher = Watcher::default();
     let outcome = warlock_server::run(settings, file, start, watcher.clone());
     let start_again = |below| {
         watcher.dismiss();

@@ -7,6 +7,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, BufRead as _, Write as _};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 use std::rc::Rc;
@@ -32,27 +33,33 @@ const TELLING_PATIENCE: Duration = Duration::from_secs(1);
 
 /// A node's end of its watcher, which it can do without.
 #[derive(Clone, Debug, Default)]
-pub struct Watcher(Rc<RefCell<Option<Child>>>);
+pub struct Watcher {
+    child: Rc<RefCell<Option<Child>>>,
+    slow_to_close: Option<Rc<OwnedFd>>,
+}
 
 impl Watcher {
-    /// Starts this program once more, with [`WATCH_FLAG`].
-    #[must_use]
-    pub fn start() -> Self {
-        Self(Rc::new(RefCell::new(spawn().inspect_err(complain).ok())))
+    /// Starts this program once more, with [`WATCH_FLAG`]. It keeps a file open that is
+    /// `slow_to_close`: a process is not gone before it has closed all that only it has.
+    pub(crate) fn start(&mut self, slow_to_close: Option<OwnedFd>) {
+        self.slow_to_close = slow_to_close.map(Rc::new);
+        self.child.replace(self.spawn().inspect_err(complain).ok());
     }
 
     /// Ends it without a word, as this process is about to become another.
     pub fn dismiss(&self) {
-        let _gone = self.0.take().map(|mut child| child.kill().and_then(|()| child.wait()));
+        let _gone = self.child.take().map(|mut child| child.kill().and_then(|()| child.wait()));
     }
 
     /// Starts another if it was killed, and says so. One that has given up would do so again.
     pub(crate) fn renew(&self) -> bool {
-        let mut child = self.0.borrow_mut();
+        let mut child = self.child.borrow_mut();
         let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) else { return false };
         let next = match status.code() {
             Some(_) => Err(io::Error::other(status.to_string())),
-            None => spawn().inspect(|_| tracing::warn!("the watcher was killed: there is another")),
+            None => {
+                self.spawn().inspect(|_| tracing::warn!("the watcher was killed: there is another"))
+            }
         };
         *child = next.inspect_err(complain).ok();
         child.is_some()
@@ -62,19 +69,22 @@ impl Watcher {
     pub(crate) fn entrust<'a>(&self, obituary: &[u8], addresses: impl Iterator<Item = &'a String>) {
         let mut line: String = obituary.iter().map(|byte| format!("{byte:02x}")).collect();
         line.extend(addresses.map(|address| format!(" {address}")).chain(["\n".to_owned()]));
-        if let Some(input) = self.0.borrow_mut().as_mut().and_then(|child| child.stdin.as_mut()) {
+        if let Some(input) = self.child.borrow_mut().as_mut().and_then(|child| child.stdin.as_mut())
+        {
             let _told = input.write_all(line.as_bytes()).inspect_err(complain);
         }
     }
-}
 
-fn spawn() -> io::Result<Child> {
-    let mut command = Command::new("/proc/self/exe");
-    command.arg0("warlock-watcher").arg(format!("{WATCH_FLAG}{}", std::process::id()));
-    let child =
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    rustix::io::ioctl_fionbio(child.stdin.as_ref().ok_or(io::ErrorKind::BrokenPipe)?, true)?;
-    Ok(child)
+    fn spawn(&self) -> io::Result<Child> {
+        let mut command = Command::new("/proc/self/exe");
+        command.arg0("warlock-watcher").arg(format!("{WATCH_FLAG}{}", std::process::id()));
+        // It never writes anything.
+        let kept = self.slow_to_close.as_deref().map(OwnedFd::try_clone).transpose()?;
+        command.stdout(kept.map_or_else(Stdio::null, Stdio::from));
+        let child = command.stdin(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+        rustix::io::ioctl_fionbio(child.stdin.as_ref().ok_or(io::ErrorKind::BrokenPipe)?, true)?;
+        Ok(child)
+    }
 }
 
 fn complain(error: &io::Error) {

@@ -101,13 +101,18 @@ impl Freeing {
     }
 
     fn untouched(&mut self, file: &File, path: &Path) -> io::Result<Untouched> {
+        let flags = WatchFlags::OPEN | WatchFlags::ONESHOT;
+        let watch = inotify::add_watch(self.signs()?, path, flags)?;
+        Ok(Untouched { file: file.try_clone()?, watch })
+    }
+
+    /// What says which files were opened.
+    pub(crate) fn signs(&mut self) -> io::Result<&OwnedFd> {
         let signs = match self.signs.take() {
             Some(signs) => signs,
             None => inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC)?,
         };
-        let signs = self.signs.insert(signs);
-        let watch = inotify::add_watch(signs, path, WatchFlags::OPEN | WatchFlags::ONESHOT)?;
-        Ok(Untouched { file: file.try_clone()?, watch })
+        Ok(self.signs.insert(signs))
     }
 
     /// Takes over files that have no name any more, if they are large.

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -97,6 +98,13 @@ impl FsDisk {
     #[must_use]
     pub fn free_some(&self) -> bool {
         locked(&self.freeing).step()
+    }
+
+    /// A copy of the descriptor by which files are watched. Whoever closes the last one waits for
+    /// the kernel, 20 ms at times.
+    #[must_use]
+    pub fn slow_to_close(&self) -> Option<OwnedFd> {
+        locked(&self.freeing).signs().and_then(OwnedFd::try_clone).ok()
     }
 
     /// The same directory, but syncing does nothing: what is written survives the process, and not

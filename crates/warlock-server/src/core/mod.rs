@@ -183,7 +183,7 @@ async fn run_node(
     mut settings: Settings,
     settings_file: Option<PathBuf>,
     start: Start,
-    watcher: Watcher,
+    mut watcher: Watcher,
     manager: &Manager,
 ) -> Result<(), RunError> {
     let shutdown = Shutdown::install().and_then(Shutdown::without_terminal);
@@ -199,6 +199,7 @@ async fn run_node(
     // The directory knows it better: the settings say what the node wished for.
     settings.node_id = recovery.identity.node();
     crate::log::name(settings.node_id);
+    watcher.start(recovery.snapshots.disk().slow_to_close());
     let mut node = Running::start(&settings, settings_file, listeners, recovery, manager)?;
     node.router.transport.be_watched(watcher);
     let node_removed = node.removed.take();
