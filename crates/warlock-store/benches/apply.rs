@@ -119,6 +119,56 @@ fn score(number: u64) -> Vec<u8> {
     (number.wrapping_mul(0x9e37_79b9) % 1_000_000).to_string().into_bytes()
 }
 
+/// Takes 25 locks as libraries do, and releases them.
+#[divan::bench]
+fn apply_50_of_locks_by_script(bencher: Bencher<'_, '_>) {
+    const RELEASE: &[u8] = b"if redis.call('get', KEYS[1]) == ARGV[1] then \
+                             return redis.call('del', KEYS[1]) end return 0";
+    bench_locks(bencher, &[b"SCRIPT", b"LOAD", RELEASE], |name, taken, sha| match taken {
+        None => [b"SET", name, b"me", b"NX", b"PX", b"30000"].map(<[u8]>::to_vec).to_vec(),
+        Some(_) => [b"EVALSHA", sha, b"1", name, b"me"].map(<[u8]>::to_vec).to_vec(),
+    });
+}
+
+#[divan::bench]
+fn apply_50_of_native_locks(bencher: Bencher<'_, '_>) {
+    bench_locks(bencher, &[b"ECHO", b""], |name, taken, _| match taken {
+        None => [b"LOCK.ACQUIRE", name, b"me", b"PX", b"30000"].map(<[u8]>::to_vec).to_vec(),
+        Some(token) => [b"LOCK.RELEASE", name, token].map(<[u8]>::to_vec).to_vec(),
+    });
+}
+
+/// The words of a command on the lock of a name: from the reply that took it, if one has, and that
+/// to the first command of all.
+type Locking = fn(&[u8], Option<&[u8]>, &[u8]) -> Vec<Vec<u8>>;
+
+fn bench_locks(bencher: Bencher<'_, '_>, first: &[&[u8]], words: Locking) {
+    let (mut applier, reader) = filled();
+    let apply = |applier: &mut Applier, words: &[&[u8]]| {
+        let mut out = Vec::new();
+        let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
+        with_request(words, |request| applier.apply(Head::command(0), request, &mut reply));
+        let line = out.trim_ascii_end().rsplit(|byte| matches!(byte, b'\n' | b':')).next();
+        line.unwrap_or_default().to_vec()
+    };
+    applier.begin_batch(reader.next_slot(), NOW_US, 1);
+    let prepared = apply(&mut applier, first);
+    applier.end_batch();
+    let names: Vec<_> = (0..BATCH / 2).map(|number| format!("lock:{number}")).collect();
+    bencher.counter(BATCH).bench_local(|| {
+        applier.begin_batch(reader.next_slot(), NOW_US, 1);
+        let mut send = |name: &String, taken: Option<&[u8]>| {
+            let words = words(name.as_bytes(), taken, &prepared);
+            apply(&mut applier, &words.iter().map(Vec::as_slice).collect::<Vec<_>>())
+        };
+        let taken: Vec<_> = names.iter().map(|name| send(name, None)).collect();
+        for (name, taken) in names.iter().zip(&taken) {
+            assert!(matches!(&send(name, Some(taken))[..], b"1" | b"+OK"));
+        }
+        applier.end_batch();
+    });
+}
+
 #[divan::bench]
 fn apply_50_get(bencher: Bencher<'_, '_>) {
     bench_batches(bencher, |number| vec![b"GET".to_vec(), key(number)]);

@@ -53,6 +53,8 @@ pub(crate) struct Core {
     pub(crate) images: u64,
     /// How to take back what the running transaction has done.
     pub(crate) undo: Option<Undo>,
+    /// For the next one: empty, and kept for its memory.
+    pub(crate) spare: Past,
     /// What `FLUSHALL` and `FLUSHDB` took out of the state.
     pub(crate) replaced: Option<Replaced>,
 }

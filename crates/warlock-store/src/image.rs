@@ -63,6 +63,16 @@ impl Past {
         }
     }
 
+    /// One without keys, which has the memory of this one if that is little.
+    pub(crate) fn emptied(mut self) -> Self {
+        const KEPT: usize = 16;
+        if self.keys.capacity() > KEPT {
+            return Self::default();
+        }
+        self.keys.clear();
+        Self { tables: 0, ..self }
+    }
+
     /// Whether this key has changed.
     pub(crate) fn has(&self, place: Place, key: &[u8]) -> bool {
         let is_it = |before: &Before| before.place == place && before.key() == key;

@@ -24,6 +24,7 @@ mod sessions;
 
 use std::collections::VecDeque;
 
+use smallvec::{SmallVec, smallvec};
 use warlock_resp::mutant;
 use wincode::config::DefaultConfig;
 use wincode::{SchemaRead, SchemaWrite};
@@ -326,7 +327,7 @@ impl Locks<'_, '_> {
     ) -> Result<(), CommandError> {
         let score =
             place.map(|(it, is_admitted)| if is_admitted { -(it as f64) } else { it as f64 });
-        self.rank(&[&[LINE], name].concat(), owner, score)
+        self.rank(&line_of(name), owner, score)
     }
 
     /// Has the claim of a parked client looked at when the step is over.
@@ -423,7 +424,7 @@ impl Locks<'_, '_> {
         name: &[u8],
         look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
     ) -> Result<Option<T>, CommandError> {
-        self.ranking(&[&[LINE], name].concat(), look)
+        self.ranking(&line_of(name), look)
     }
 
     fn ranking<T>(
@@ -457,6 +458,12 @@ impl Locks<'_, '_> {
         let bytes = wincode::serialize(record).expect("limits keep records small");
         self.scope.put_string(self.scope.key(key), &bytes, None);
     }
+}
+
+fn line_of(name: &[u8]) -> SmallVec<[u8; 64]> {
+    let mut key = smallvec![LINE];
+    key.extend_from_slice(name);
+    key
 }
 
 fn numbered(kind: u8, number: u64) -> [u8; 9] {

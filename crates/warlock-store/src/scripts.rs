@@ -35,6 +35,8 @@ pub(crate) struct Scripts {
     interpreter: Option<Box<Interpreter>>,
     compiled: BTreeMap<Sha, Arc<Chunk>>,
     compiled_bytes: usize,
+    /// The script that was last looked up.
+    pub(crate) last: Option<Known>,
     /// What the scripts of this batch have cost.
     pub(crate) spent: u64,
     /// While an entry is only tried: the fuel that is left for that.
@@ -46,6 +48,16 @@ pub(crate) struct Scripts {
 /// The SHA-1 of a source, in hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Sha(pub(crate) [u8; 40]);
+
+/// A script that the state has, as long as the database of scripts has this digest.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Known {
+    pub(crate) sha: Sha,
+    pub(crate) digest: u64,
+    /// Of its source, in bytes.
+    pub(crate) length: usize,
+    pub(crate) flags: Option<Flags>,
+}
 
 /// A script or a function that is about to run.
 #[derive(Clone, Copy, Debug)]
@@ -249,12 +261,14 @@ struct Commands<'s, 'a> {
 impl Commands<'_, '_> {
     fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
         use ConnectionCommand::{Echo, Ping, Select};
-        let spec = lookup(request.name()).ok_or("ERR Unknown Redis command called from script")?;
+        let spec = lookup(request.name()).ok_or(UNKNOWN)?;
         let specific = spec.specific(&request).unwrap_or(spec);
         if !spec.accepts_length(request.len()) || !specific.accepts_length(request.len()) {
             return Err("ERR Wrong number of args calling Redis command from script");
         }
-        crate::check(&request).map_err(|_| "ERR Unknown Redis command called from script")?;
+        if !spec.subcommands.is_empty() && crate::check(&request).is_err() {
+            return Err(UNKNOWN);
+        }
         let grows = || spec.has_flag("denyoom") && !spec.renews(&request);
         match spec.class_of(&request) {
             Class::Connection(Echo | Ping | Select) => {}
@@ -329,6 +343,7 @@ impl Host for Commands<'_, '_> {
 /// Beside one for each word.
 const WORK_PER_COMMAND: u64 = 2;
 
+const UNKNOWN: &str = "ERR Unknown Redis command called from script";
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 const NOT_READ_ONLY: &str = "ERR Can not execute a script with write flag using *_ro command.";
 

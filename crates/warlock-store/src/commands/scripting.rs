@@ -5,12 +5,14 @@
 
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS};
 use crate::command::{CommandSpec, help_reply, lookup, write};
 use crate::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
 use crate::lua::{Chunk, Flags, Invocation, sha1_hex};
 use crate::scope::Scope;
-use crate::scripts::{Call, Sha};
+use crate::scripts::{Call, Known, Sha};
 use crate::value::hash::Hash;
 use crate::value::sorted::SortedSet;
 
@@ -81,8 +83,7 @@ fn evaluate(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
 fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     let sha = parse_sha(step.arg(1)).ok_or(UNKNOWN)?;
     let words = keys_and_arguments(step)?;
-    let known = with_source(step.scope, sha, |source| (source.len(), parse_flags(source)))?;
-    let (length, flags) = known.ok_or(UNKNOWN)?;
+    let Known { length, flags, .. } = look_up(step.scope, sha)?;
     let chunk = match step.compiled(sha, length)? {
         Some(chunk) => chunk,
         None => {
@@ -90,13 +91,23 @@ fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
             compile(step, sha, &source)?
         }
     };
-    run(step, (sha, &chunk, flags?), &words, only_reads)
+    run(step, (sha, &chunk, flags), &words, only_reads)
+}
+
+fn look_up(scope: &mut Scope<'_>, sha: Sha) -> Result<Known, CommandError> {
+    let (last, digest) = (scope.core().scripts.last, scope.core().accounts.databases[PARTS].digest);
+    if let Some(known) = last.filter(|last| last.sha == sha && last.digest == digest) {
+        return Ok(known);
+    }
+    let found = with_source(scope, sha, |source| (source.len(), parse_flags(source)))?;
+    let (length, flags) = found.ok_or(UNKNOWN)?;
+    Ok(*scope.core_mut().scripts.last.insert(Known { sha, digest, length, flags: flags? }))
 }
 
 fn run(
     step: &mut Step<'_, '_, '_>,
     (sha, chunk, flags): (Sha, &Arc<Chunk>, Option<Flags>),
-    (words, keys): &(Vec<&[u8]>, usize),
+    (words, keys): &(Words<'_>, usize),
     only_reads: bool,
 ) -> Outcome {
     let (keys, arguments) = words.split_at(*keys);
@@ -104,11 +115,13 @@ fn run(
     step.run_script(Call { invocation, name: &sha.0, flags, only_reads })
 }
 
+type Words<'s> = SmallVec<[&'s [u8]; 8]>;
+
 /// The words behind the number of keys, and that number.
 pub(super) fn keys_and_arguments<'s>(
     step: &Step<'s, '_, '_>,
-) -> Result<(Vec<&'s [u8]>, usize), CommandError> {
-    let words: Vec<&[u8]> = step.args(3).rest().collect();
+) -> Result<(Words<'s>, usize), CommandError> {
+    let words: Words<'s> = step.args(3).rest().collect();
     match usize::try_from(step.integer(2)?) {
         Ok(keys) if keys <= words.len() => Ok((words, keys)),
         Ok(_) => Err(TOO_MANY_KEYS),

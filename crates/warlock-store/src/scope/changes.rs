@@ -11,7 +11,6 @@ use crate::commands::CommandError;
 use crate::core::{Core, Flushed, Undo};
 use crate::deadline::Deadline;
 use crate::events::{Event, Notification};
-use crate::image::Past;
 use crate::item::Item;
 use crate::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, TABLES};
 use crate::placement::Key;
@@ -255,7 +254,7 @@ impl Scope<'_> {
     /// Keeps what changes from here on.
     pub(crate) fn begin_changes(&mut self) {
         let (order, events) = (self.order, self.core().events.len());
-        let (keys, flushed) = (Past::default(), Vec::new());
+        let (keys, flushed) = (std::mem::take(&mut self.core_mut().spare), Vec::new());
         self.core_mut().undo = Some(Undo { order, events, keys, flushed });
     }
 
@@ -264,6 +263,7 @@ impl Scope<'_> {
         let core = self.core_mut();
         let undo = core.undo.take().expect(BEGUN);
         undo.flushed.into_iter().for_each(|flushed| core.keep_flushed(flushed));
+        core.spare = undo.keys.emptied();
     }
 
     /// Takes back what has changed since [`begin_changes`](Self::begin_changes).
