@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use warlock_paxos::{Acceptor, Commander, Leader, NodeId, P1b, P2b, Replica, Scout};
+use warlock_paxos::{Acceptor, Commander, Leader, NodeId, P1b, P2b, Replica, Scout, Span};
 
 use super::mailbox::Mailbox;
 use super::router::{AcceptorItem, LeaderItem, ReplicaItem, Router};
@@ -136,14 +136,26 @@ pub(super) async fn run_commander(
     mailbox: Rc<Mailbox<(NodeId, P2b)>>,
     router: Rc<Router>,
 ) {
-    let mut out = Vec::new();
-    commander.start(clock::now(), &mut out);
+    let (mut out, began) = (Vec::new(), clock::now());
+    commander.start(began, &mut out);
     router.carry_out(&mut out);
-    while mailbox.wait(commander.next_timeout()).await {
+    // Who has answered, and until when that is in good time.
+    let (mut quorum, mut quick_until) = (Vec::new(), Some(began.after(QUICK_SLOT)));
+    while mailbox.wait(quick_until.or_else(|| commander.next_timeout())).await {
+        if quick_until.take_if(|until| *until <= clock::now()).is_some() {
+            router.transport.hurry();
+        }
         while let Some((from, p2b)) = mailbox.pop() {
             commander.handle_p2b(from, &p2b, &mut out);
+            quorum.push(from);
+            if commander.next_timeout().is_none() && quick_until.take().is_some() {
+                router.transport.rely_on(std::mem::take(&mut quorum));
+            }
         }
         commander.handle_timeout(clock::now(), &mut out);
         router.carry_out(&mut out);
     }
 }
+
+/// As long as slots are decided within this time, only those who decide them are asked at once.
+const QUICK_SLOT: Span = Span::from_millis(2);

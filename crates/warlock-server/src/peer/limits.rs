@@ -94,3 +94,7 @@ pub(crate) const SEEK_TIME: Duration = RETRY_MAX.saturating_add(Duration::from_m
 
 /// An unreachable peer is noticed after this time even if nothing is sent to it.
 pub(super) const KEEPALIVE: Duration = Duration::from_secs(5);
+
+/// For how long proposals are held for a peer that no quorum needs, and how many bytes of them.
+pub(super) const HELD_TIME_MAX: Duration = Duration::from_millis(8);
+pub(super) const HELD_BYTES_MAX: usize = 32 * 1024;

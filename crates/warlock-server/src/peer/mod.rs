@@ -139,6 +139,8 @@ pub(crate) struct Transport {
     /// Nodes that are no members any more, and when their connections end.
     leaving: RefCell<BTreeMap<NodeId, Instant>>,
     watcher: RefCell<Watcher>,
+    /// Who has decided the last slot, if that was quick: the others are in no hurry for the next.
+    quorum: RefCell<Vec<NodeId>>,
     /// Ends with the transport.
     _streams: Streams,
 }
@@ -318,6 +320,7 @@ impl Transport {
             diallers: RefCell::default(),
             leaving: RefCell::default(),
             watcher: RefCell::default(),
+            quorum: RefCell::default(),
             _streams: streams,
         }
     }
@@ -483,8 +486,9 @@ impl Transport {
         if self.context.starts.is_out() {
             return;
         }
-        let links = self.links.borrow();
+        let (links, quorum) = (self.links.borrow(), self.quorum.borrow());
         let lane = if message.is_content() { Lane::Content } else { Lane::Main };
+        let is_spare = |node| !quorum.is_empty() && !quorum.contains(&node);
         let mut encoded = None;
         for link in to.iter().filter_map(|node| links.get(node)) {
             let outbox = &link.lane(lane).outbox;
@@ -498,10 +502,24 @@ impl Transport {
             };
             if let Message::Heartbeat(heartbeat) = message {
                 outbox.ask(heartbeat.round, frame);
+            } else if matches!(message, Message::P2a(_)) && is_spare(link.node) {
+                outbox.hold(frame);
             } else {
                 outbox.push(frame);
             }
         }
+    }
+
+    /// Takes note that these nodes have decided a slot in good time. All others get the next
+    /// proposals a moment later, several for one wake and one sync.
+    pub(crate) fn rely_on(&self, quorum: Vec<NodeId>) {
+        self.quorum.replace(quorum);
+    }
+
+    /// Sends all proposals that are held, and the next ones at once: a slot takes too long.
+    pub(crate) fn hurry(&self) {
+        self.quorum.take();
+        self.links.borrow().values().for_each(|link| link.content.outbox.hurry());
     }
 
     /// Returns when everything queued is given to the operating system, or its connection is gone.

@@ -9,11 +9,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::timeout_at;
 use warlock_node::Room;
 use warlock_paxos::Span;
 
 use super::frame;
-use super::limits::{BUFFER_LENGTH, BUFFER_LENGTH_MAX, BUFFER_LENGTH_MIN};
+use super::limits::{
+    BUFFER_LENGTH, BUFFER_LENGTH_MAX, BUFFER_LENGTH_MIN, HELD_BYTES_MAX, HELD_TIME_MAX,
+};
 use super::queue::SendQueue;
 use crate::metrics::PeerMetrics;
 
@@ -50,6 +53,8 @@ struct State {
     filler: Option<Instant>,
     /// What the system may hold of this lane.
     room: Room,
+    /// Until when the frames in the queue wait for more, if none of them is in a hurry.
+    held_until: Option<Instant>,
 }
 
 impl Default for State {
@@ -60,6 +65,7 @@ impl Default for State {
             writing: false,
             asked: VecDeque::new(),
             filler: None,
+            held_until: None,
             room: Room::new(BUFFER_LENGTH_MIN, BUFFER_LENGTH, BUFFER_LENGTH_MAX),
         }
     }
@@ -95,10 +101,33 @@ impl Outbox {
     pub(super) fn push(&self, frame: Bytes) {
         let mut state = self.state.lock();
         if state.open && state.queue.push(frame) {
+            state.held_until = None;
             drop(state);
             self.filled.notify_one();
         } else {
             self.metrics.dropped_messages.inc();
+        }
+    }
+
+    /// The same for a frame that may wait a moment for more of its kind.
+    pub(super) fn hold(&self, frame: Bytes) {
+        let mut state = self.state.lock();
+        let is_first = state.queue.is_empty();
+        let may_wait = state.open && (is_first || state.held_until.is_some());
+        if !may_wait || state.queue.bytes() + frame.len() > HELD_BYTES_MAX {
+            drop(state);
+            return self.push(frame);
+        }
+        if state.queue.push(frame) && is_first {
+            state.held_until = Some(Instant::now() + HELD_TIME_MAX);
+            self.filled.notify_one();
+        }
+    }
+
+    /// Lets the frames go that are held.
+    pub(super) fn hurry(&self) {
+        if self.state.lock().held_until.take().is_some() {
+            self.filled.notify_one();
         }
     }
 
@@ -164,7 +193,9 @@ impl Outbox {
     /// length that the system's buffer is to have, if this lane carries content.
     pub(super) fn take(&self, out: &mut VecDeque<Bytes>) -> usize {
         let mut state = self.state.lock();
-        state.queue.take(out);
+        if state.held_until.is_none() {
+            state.queue.take(out);
+        }
         state.writing = !out.is_empty();
         if out.is_empty() {
             self.emptied.notify_waiters();
@@ -172,9 +203,12 @@ impl Outbox {
         state.room.bytes()
     }
 
-    /// Waits until frames are queued.
+    /// Waits until frames are queued, or have been held for long enough.
     pub(super) async fn filled(&self) {
-        self.filled.notified().await;
+        let Some(until) = self.state.lock().held_until else { return self.filled.notified().await };
+        if timeout_at(until.into(), self.filled.notified()).await.is_err() {
+            self.state.lock().held_until = None;
+        }
     }
 
     /// Waits until everything queued is written, or the connection gone.
@@ -200,5 +234,63 @@ impl Outbox {
     /// Waits until the peer shows up.
     pub(super) async fn peer_seen(&self) {
         self.seen.notified().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Metrics;
+
+    fn outbox() -> Outbox {
+        let peer = warlock_paxos::NodeId::new(2);
+        let outbox = Outbox::new(Metrics::new([peer].into_iter()).peer(peer), false);
+        outbox.open();
+        outbox
+    }
+
+    fn taken(outbox: &Outbox) -> Vec<usize> {
+        let mut frames = VecDeque::new();
+        outbox.take(&mut frames);
+        frames.iter().map(Bytes::len).collect()
+    }
+
+    fn frame(length: usize) -> Bytes {
+        vec![0; length].into()
+    }
+
+    #[test]
+    fn held_frames_leave_in_order_with_the_first_reason_to() {
+        let reasons: [(fn(&Outbox), &[usize]); 3] = [
+            (Outbox::hurry, &[1, 2]),
+            (|outbox| outbox.push(frame(3)), &[1, 2, 3]),
+            (|outbox| outbox.hold(frame(HELD_BYTES_MAX - 2)), &[1, 2, HELD_BYTES_MAX - 2]),
+        ];
+        for (reason, expected) in reasons {
+            let outbox = outbox();
+            outbox.hold(frame(1));
+            outbox.hold(frame(2));
+            assert_eq!(taken(&outbox), [0; 0]);
+            reason(&outbox);
+            assert_eq!(taken(&outbox), expected);
+        }
+    }
+
+    #[test]
+    fn nothing_waits_that_was_in_a_hurry() {
+        let outbox = outbox();
+        outbox.push(frame(1));
+        outbox.hold(frame(2));
+        assert_eq!(taken(&outbox), [1, 2]);
+    }
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn a_held_frame_leaves_by_itself() {
+        let outbox = outbox();
+        outbox.hold(frame(1));
+        // The first time the writer only learns for how long.
+        outbox.filled().await;
+        outbox.filled().await;
+        assert_eq!(taken(&outbox), [1]);
     }
 }

@@ -40,6 +40,10 @@ impl SendQueue {
         self.bytes -= bytes;
     }
 
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.frames.is_empty()
     }
