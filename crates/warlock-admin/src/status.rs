@@ -63,6 +63,8 @@ pub(crate) struct Node {
     disk_full: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     memory_full: bool,
+    #[serde(default, deserialize_with = "known_text")]
+    backend: Option<String>,
     #[serde(deserialize_with = "known_text")]
     pub(crate) version: Option<String>,
 }
@@ -269,8 +271,9 @@ impl Status {
         let master = self.master.map(|id| format!(", master n{id}")).unwrap_or_default();
         let (verdict, cluster, view) = (self.verdict(), &self.cluster, self.view);
         output.print(format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n").as_bytes());
-        let mut table =
-            output.table(&["NODE", "ROLE", "STATE", "ADDRESS", "APPLIED", "BEHIND", "VERSION"]);
+        let mut table = output.table(&[
+            "NODE", "ROLE", "STATE", "ADDRESS", "APPLIED", "BEHIND", "BACKEND", "VERSION",
+        ]);
         for node in &self.nodes {
             table.add_row([
                 Cell::new(format!("n{}", node.id)),
@@ -279,6 +282,7 @@ impl Status {
                 Cell::new(known(node.addr.as_ref())),
                 node.applied_cell(),
                 node.behind_cell(),
+                Cell::new(known(node.backend.as_ref())),
                 Cell::new(known(node.version.as_ref())),
             ]);
         }

@@ -102,7 +102,8 @@ impl From<RestoreError> for BackupError {
             RestoreError::Malformed(_)
             | RestoreError::Foreign
             | RestoreError::Incomplete
-            | RestoreError::Digest => Self::Malformed(error.to_string()),
+            | RestoreError::Digest
+            | RestoreError::Engine(_) => Self::Malformed(error.to_string()),
         }
     }
 }

@@ -15,20 +15,24 @@ mod held_back;
 mod log_plan;
 mod operating;
 mod succession;
+mod write_backs;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use warlock_paxos::{
-    Ack, Ballot, Batch, Event, Fault, Heartbeat, Instant, LogTime, NodeId, Notice, Rules, Shortage,
-    Slot, SnapshotChunk, Span, encode_charter, mutant,
+    Ack, Ballot, Batch, Event, Fault, Heartbeat, Incarnation, Instant, LogTime, NodeId, Notice,
+    Rules, Shortage, Slot, SnapshotChunk, Span, encode_charter, mutant,
 };
 use warlock_store::Directive;
 use warlock_wal::SnapshotMeta;
 
 use crate::ledger::Ledger;
-use crate::limits::{LOG_IN_MEMORY_SHARE, LOG_KEPT_FACTOR, WORK_REPEATED_MAX};
+use crate::limits::{
+    LOG_IN_MEMORY_SHARE, LOG_KEPT_FACTOR, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX,
+    WORK_REPEATED_MAX,
+};
 use crate::machine::{Machine, Outbox};
 use crate::memory::Memory;
 use crate::overview::{Overview, PeerFacts};
@@ -47,6 +51,7 @@ use held_back::HeldBack;
 use log_plan::LogPlan;
 use operating::{Client, Operations};
 use succession::Succession;
+use write_backs::WriteBacks;
 
 /// Commands on their way through the log, in bytes, from which on further ones wait.
 const PENDING_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -111,6 +116,10 @@ pub struct HostOptions {
     pub log_start: Slot,
     /// Where the node could go on from without its newest snapshot.
     pub fallback: Option<Slot>,
+    /// Its engine, if it has one, holds every slot below.
+    pub kept: Slot,
+    /// Its data directory.
+    pub incarnation: Incarnation,
     /// The cluster as known from the settings.
     pub overview: Overview,
 }
@@ -146,6 +155,7 @@ pub struct Host {
     operations: Operations,
     held: BTreeMap<NodeId, Slot>,
     snapshots: SnapshotPlan,
+    write_backs: WriteBacks,
     transfers: Transfers,
     /// It is to have a vote and has none yet.
     is_joining: bool,
@@ -208,10 +218,25 @@ struct SnapshotPlan {
     written_before: u64,
     /// How long the long batches took that were applied since: a start takes that long again.
     worked: Span,
+    /// The same of all others.
+    paced: Span,
     /// It was time to think of one, but a long batch was being applied.
     missed: Option<(LogUse, Ballot)>,
     /// The last one could not be written: the next may not begin before.
     rests_until: Option<Instant>,
+}
+
+impl SnapshotPlan {
+    /// Whether a start would take too long for what was applied since the last snapshot, beside
+    /// what it takes for a state of so many bytes.
+    fn is_overworked(&self, state: u64) -> bool {
+        let restoring = Span::from_nanos(state.saturating_mul(REPEATED_NANOS_PER_BYTE));
+        self.worked >= WORK_REPEATED_MAX || self.paced >= SHORT_REPEATED_MAX.plus(restoring)
+    }
+
+    const fn forget_work(&mut self) {
+        (self.worked, self.paced) = (Span::ZERO, Span::ZERO);
+    }
 }
 
 impl Host {
@@ -232,8 +257,10 @@ impl Host {
         let uploads = Uploads::new(options.long_command);
         let (start, fallback) = (options.log_start, options.fallback);
         let reserve = Reserve::new(options.log_reserve_bytes);
+        let fallback = fallback.filter(|_| !shared.store.has_engine());
         Self {
             reserve,
+            write_backs: WriteBacks::new(options.kept, applied),
             memory: Memory::new(options.memory_max),
             slow_until: None,
             limit_told: None,
@@ -428,22 +455,9 @@ impl Host {
         self.disk_reads.handle_event(now, &event, out);
         let counters = &self.shared.counters;
         match event {
-            SnapshotEvent::Taken(slot) => {
-                self.snapshots.running = false;
-                self.unwritten.ends();
-                counters.snapshot_running.store(0, Ordering::Relaxed);
-                count(&counters.snapshots);
-                let mut history = self.shared.snapshots.lock();
-                if let Some((began, commands)) = history.running.take() {
-                    let last = Some((now, now.since(began)));
-                    *history = SnapshotHistory { last, commands, ..SnapshotHistory::default() };
-                }
-                drop(history);
-                tracing::info!(%slot, "took a snapshot");
-                out.push(Effect::Stored(slot));
-                self.log.note_taken(slot);
-                self.truncate(now, LogUse::default(), out);
-                self.offer_backup(now, slot, out);
+            SnapshotEvent::Taken(slot) => self.handle_taken(now, slot, out),
+            SnapshotEvent::WrittenBack { slot, failure } => {
+                self.handle_written_back(now, slot, failure, out);
             }
             SnapshotEvent::Inexact => self.recompute("its memory is damaged", out),
             SnapshotEvent::Failed(error) => {
@@ -455,6 +469,7 @@ impl Host {
                 (history.running, history.has_failed) = (None, true);
                 drop(history);
                 self.refuse_backups(&error, out);
+                self.write_backs.snapshot = None;
                 self.snapshots.running = false;
                 // What made it due is still true.
                 self.snapshots.wanted = true;
@@ -488,6 +503,31 @@ impl Host {
                 out.push(Effect::Refused);
             }
         }
+    }
+
+    fn handle_taken(&mut self, now: Instant, slot: Slot, out: &mut Vec<Effect>) {
+        self.snapshots.running = false;
+        self.unwritten.ends();
+        self.shared.counters.snapshot_running.store(0, Ordering::Relaxed);
+        count(&self.shared.counters.snapshots);
+        let mut history = self.shared.snapshots.lock();
+        if let Some((began, commands)) = history.running.take() {
+            let last = Some((now, now.since(began)));
+            *history = SnapshotHistory { last, commands, ..SnapshotHistory::default() };
+        }
+        drop(history);
+        tracing::info!(%slot, "took a snapshot");
+        out.push(Effect::Stored(slot));
+        if self.shared.store.has_engine() {
+            // Who has asked meanwhile gets this one.
+            self.snapshots.wanted = false;
+            self.write_backs.snapshot = Some((slot, Some(now)));
+        } else {
+            self.log.note_taken(slot);
+        }
+        self.truncate(now, LogUse::default(), out);
+        self.offer_backup(now, slot, out);
+        self.snapshots.wanted |= self.backups.are_waiting();
     }
 
     /// One snapshot has to do, or is damaged.
@@ -536,6 +576,8 @@ impl Host {
         let sent = &self.shared.counters.snapshot_sent_bytes;
         sent.fetch_add(chunk.bytes.len() as u64, Ordering::Relaxed);
         self.transfers.note_sent(to, chunk);
+        // The replica takes the state of an engine for a snapshot.
+        self.snapshots.wanted |= chunk.total == 0 && self.shared.store.has_engine();
     }
 
     /// Takes note of what a peer's heartbeat says of itself.
@@ -639,10 +681,12 @@ impl Host {
         if self.memory.ends(self.shared.store.used_bytes()) {
             self.tell_room(now, out);
         }
-        // Before the next snapshot, which needs the room.
-        if self.reserve.is_short()
+        if self.shared.store.has_engine() {
+            self.plan_write_back(now, log, ballot, out);
+        } else if self.reserve.is_short()
             && let Some(fallback) = self.log.spare()
         {
+            // Before the next snapshot, which needs the room.
             self.spared = Some(fallback);
             out.push(Effect::Snapshot(SnapshotJob::KeepOnly(self.log.covered)));
         }
@@ -661,7 +705,7 @@ impl Host {
     /// Whether this node would need its peers if its newest snapshot were damaged.
     #[must_use]
     pub fn hangs_by_one_snapshot(&self) -> bool {
-        self.log.hangs_by_one_snapshot()
+        self.log.hangs_by_one_snapshot() || self.shared.store.has_engine()
     }
 
     /// The rules of the state machine by which `batch` is executed if it comes next.
@@ -785,7 +829,8 @@ impl Host {
         let LogPlan { fallback, start, bytes_max, .. } = self.log;
         let Some(fallback) = fallback.filter(|slot| *slot > start) else { return };
         let needed = self.options.overview.lowest_needed(now, start);
-        let needed = needed.into_iter().chain(self.transfers.lowest_slot()).min();
+        let needed = needed.into_iter().chain(self.transfers.lowest_slot());
+        let needed = needed.chain(self.write_backs.needed(now)).min();
         let kept = needed.filter(|_| log.held <= bytes_max && !self.reserve.is_short());
         let slot = fallback.min(kept.unwrap_or(fallback));
         if slot > start {
@@ -809,30 +854,19 @@ impl Host {
         let plan = &mut self.snapshots;
         // While a long batch is applied there is no state to take one of, and the next may follow
         // at once.
-        let Some(machine) = &mut self.machine else {
+        if self.machine.is_none() {
             plan.missed = Some((log, ballot));
             return;
-        };
+        }
         let rests = plan.rests_until.is_some_and(|until| now < until);
         if plan.running || rests || self.applied == Slot::FIRST {
             return;
         }
-        let (after, memory_max) = (self.options.snapshot_after_bytes, self.options.memory_max);
         let grown = plan.recovered_bytes + written - plan.written_before;
-        let used = self.shared.store.used_bytes();
-        // At the next start the log is in memory beside the state, and must have room there.
-        let room = memory_max.saturating_sub(used).max(memory_max / LOG_IN_MEMORY_SHARE);
-        let due = grown >= after.max(used).min(room) || plan.worked >= WORK_REPEATED_MAX;
-        let makes_room = self.reserve.wants_snapshot(log.held) && self.applied > self.log.covered;
-        if due {
-            self.log.bytes_max = LOG_KEPT_FACTOR.saturating_mul(used.max(after));
-        }
-        let wanted = plan.wanted || self.shared.snapshot_wanted.load(Ordering::Relaxed);
-        // Nobody else could tell a node that is alone what it lost.
-        let is_alone = self.options.overview.voters() == 1 && !self.reserve.is_short();
-        let wanted = wanted
-            || (is_alone && self.log.hangs_by_one_snapshot() && self.applied > self.log.covered);
-        if !due && !wanted && !makes_room {
+        let is_wanted = plan.wanted || self.shared.snapshot_wanted.load(Ordering::Relaxed);
+        let has_engine = self.shared.store.has_engine();
+        let is_needed = !has_engine && self.needs_snapshot(grown, log);
+        if !is_wanted && !is_needed {
             return;
         }
         self.reserve.note_snapshot();
@@ -840,18 +874,55 @@ impl Host {
         self.shared.counters.snapshot_running.store(1, Ordering::Relaxed);
         let commands = self.shared.counters.commands_applied.load(Ordering::Relaxed);
         self.shared.snapshots.lock().running = Some((now, commands));
-        *plan = SnapshotPlan { running: true, written_before: written, ..SnapshotPlan::default() };
-        let stream = Box::new(machine.applier().snapshot());
-        let covered = self.applied.position() + u64::from(mutant!(SnapshotSlotAhead))
-            - u64::from(mutant!(SnapshotSlotBehind));
-        let (slot, log_time) = (Slot::new(covered), machine.log_time());
-        let membership = encode_charter(self.options.overview.membership().charter());
-        let node = self.options.node;
-        let rules = machine.rules();
-        let cluster = self.options.overview.cluster().to_owned();
-        let meta = SnapshotMeta { cluster, node, slot, ballot, log_time, rules, membership };
+        self.snapshots =
+            SnapshotPlan { running: true, written_before: written, ..SnapshotPlan::default() };
+        let (meta, stream) =
+            (self.snapshot_meta(ballot), Box::new(self.machine().applier().snapshot()));
+        self.write_backs.snapshot = has_engine.then_some((meta.slot, None));
         tracing::info!(slot = %self.applied, log_bytes = grown, "taking a snapshot");
         out.push(Effect::Snapshot(SnapshotJob::Take { meta, stream }));
+    }
+
+    /// Whether this node needs one itself, when the log has grown by so many bytes.
+    fn needs_snapshot(&mut self, grown: u64, log: LogUse) -> bool {
+        let (after, memory_max) = (self.options.snapshot_after_bytes, self.options.memory_max);
+        let used = self.shared.store.used_bytes();
+        // At the next start the log is in memory beside the state, and must have room there.
+        let room = memory_max.saturating_sub(used).max(memory_max / LOG_IN_MEMORY_SHARE);
+        let is_due = grown >= after.max(used).min(room) || self.snapshots.is_overworked(used);
+        if is_due {
+            self.allow_log(used);
+        }
+        // Nobody else could tell a node that is alone what it lost.
+        let is_alone = self.options.overview.voters() == 1 && !self.reserve.is_short();
+        let helps =
+            self.reserve.wants_snapshot(log.held) || (is_alone && self.log.hangs_by_one_snapshot());
+        is_due || (helps && self.applied > self.log.covered)
+    }
+
+    /// Has as much of the log kept for peers as is less than a state of so many bytes to send.
+    fn allow_log(&mut self, state: u64) {
+        self.log.bytes_max =
+            LOG_KEPT_FACTOR.saturating_mul(state.max(self.options.snapshot_after_bytes));
+    }
+
+    /// What a snapshot of the present state says of itself.
+    fn snapshot_meta(&mut self, ballot: Ballot) -> SnapshotMeta {
+        let covered = self.applied.position() + u64::from(mutant!(SnapshotSlotAhead))
+            - u64::from(mutant!(SnapshotSlotBehind));
+        let (log_time, rules) = (self.machine().log_time(), self.machine().rules());
+        let HostOptions { node, ref overview, .. } = self.options;
+        let (cluster, membership) =
+            (overview.cluster().to_owned(), encode_charter(overview.membership().charter()));
+        SnapshotMeta {
+            cluster,
+            node,
+            slot: Slot::new(covered),
+            ballot,
+            log_time,
+            rules,
+            membership,
+        }
     }
 
     fn log_room(&mut self, now: Instant) {

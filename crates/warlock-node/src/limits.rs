@@ -43,6 +43,12 @@ pub const RATE_KNOWN_AFTER: Span = Span::from_millis(1_000);
 /// have taken so long.
 pub const WORK_REPEATED_MAX: Span = Span::from_millis(20_000);
 
+/// The same for short ones, of which millions may be in a log that is not long; and so many
+/// nanoseconds more for each byte of the state, as a snapshot of that costs everybody.
+pub const SHORT_REPEATED_MAX: Span = Span::from_millis(3_000);
+/// See [`SHORT_REPEATED_MAX`].
+pub const REPEATED_NANOS_PER_BYTE: u64 = 200;
+
 /// Peers that are sent a snapshot at a time. More would only share the same disk, and each holds
 /// an open file; who comes too many asks another node, or later.
 pub const SNAPSHOT_STREAMS_MAX: usize = 2;

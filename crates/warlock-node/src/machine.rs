@@ -11,10 +11,12 @@ use warlock_paxos::{Batch, LogTime, NodeId, Origin, Proposal, Rules, Slot, Stamp
 use warlock_resp::{ReplyWriter, Request, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
-use warlock_store::{Applier, Class, Directive, Event, LOST_REPLY, Process};
+use warlock_store::{
+    Applier, Class, Directive, Event, Fetch, LOST_REPLY, Pressure, Process, Reader, WriteBack,
+};
 
 use crate::front::limits::REPLY_ALWAYS;
-use crate::host::Effect;
+use crate::host::{Effect, Fatal};
 use crate::recovery::SEQUENCE_BITS;
 use crate::seam::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
 use crate::uploads::{NAME_LENGTH, name_of};
@@ -104,6 +106,25 @@ impl Work {
     pub(crate) const fn new(machine: Box<Machine>, decided: Decided) -> Self {
         let began = machine.log_time;
         Self { machine, decided, began, progress: Progress::START, effects: Vec::new() }
+    }
+
+    /// What the batch needs of an engine, if there is one, for the clients of other nodes. Those of
+    /// this one have [seen to it](crate::front::Connection::fetch) before.
+    #[must_use]
+    pub fn fetch(&self, store: &Reader) -> Option<Fetch> {
+        let (mut fetch, mut spans) = (store.fetch()?, RequestSpans::default());
+        for (index, proposal) in self.decided.batch.proposals().into_iter().enumerate() {
+            if self.decided.tickets.iter().any(|(own, _)| *own == index) {
+                continue;
+            }
+            let mut entries = Entries::new(&proposal.commands);
+            while let Some(Ok((head, request))) = entries.next(&mut spans) {
+                if let Kind::Command(db) = head.kind {
+                    fetch.add(store, db, &request);
+                }
+            }
+        }
+        Some(fetch)
     }
 
     /// Applies what is left of the batch; to be called once.
@@ -210,6 +231,9 @@ impl Machine {
     fn go_on(&mut self, decided: &Decided, progress: &mut Progress, out: &mut Vec<Effect>) -> bool {
         let Decided { slot, batch, tickets, chunks } = decided;
         if progress.next.is_none() {
+            out.extend(
+                self.make_room().err().map(|error| Effect::Fatal(Fatal::Engine(error.to_string()))),
+            );
             self.begin(*slot, batch);
         }
         let (first, skipped) = progress.next.unwrap_or_default();
@@ -227,6 +251,12 @@ impl Machine {
         self.applier.end_batch();
         self.hand_over(out);
         true
+    }
+
+    /// Waits for the engine if it does not keep up with the changes.
+    fn make_room(&self) -> std::io::Result<()> {
+        let job = self.applier.writing_back().filter(|_| self.applier.pressure() == Pressure::Full);
+        job.map_or(Ok(()), WriteBack::write)
     }
 
     fn begin(&mut self, slot: Slot, batch: &Batch) {
@@ -458,7 +488,7 @@ const PARTS_LOST: &str = "ERR the command took too long to arrive; it was not ex
 #[cfg(test)]
 mod tests {
     use warlock_paxos::{Incarnation, Origin, Proposal};
-    use warlock_store::{Reader, Transaction, entry};
+    use warlock_store::{Transaction, entry};
 
     use super::*;
 

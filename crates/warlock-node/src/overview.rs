@@ -24,8 +24,10 @@ const WORK_PATIENCE: Span = Span::from_millis(1000);
 const CLOCK_PATIENCE: Span = Span::from_millis(2000);
 
 /// What a peer said of itself when it connected.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct PeerFacts {
+    /// What keeps its data.
+    pub backend: String,
     /// Version of its `warlockd`.
     pub version: String,
     /// Where its clients connect.
@@ -33,7 +35,8 @@ pub struct PeerFacts {
 }
 
 impl PeerFacts {
-    const UNKNOWN: Self = Self { version: String::new(), client_addr: String::new() };
+    const UNKNOWN: Self =
+        Self { backend: String::new(), version: String::new(), client_addr: String::new() };
 }
 
 #[derive(Clone, Debug)]
@@ -443,6 +446,7 @@ impl Overview {
                     disk_full: member.shortage == Some(Shortage::Disk),
                     memory_full: member.shortage == Some(Shortage::Memory),
                     rules: member.rules.number(),
+                    backend: member.facts.backend.clone(),
                     version: member.facts.version.clone(),
                 }
             })

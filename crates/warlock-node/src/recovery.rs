@@ -5,7 +5,7 @@ use warlock_paxos::{
     AcceptorState, Incarnation, LeaderState, Life, LogTime, Membership, Memory, NodeId, Record,
     ReplicaState, Rules, Slot, Span, View, mutant,
 };
-use warlock_store::{Applier, Reader, RestoreError};
+use warlock_store::{Applier, Backend, DiskOptions, Reader, RestoreError, SnapshotStep};
 use warlock_wal::{
     Disk, FoundLog, Identity, Recovered, Secret, SnapshotError, SnapshotMeta, Snapshots, Wal,
     WalOptions,
@@ -27,6 +27,11 @@ pub struct RecoveryOptions<'a> {
     pub segment_bytes: u64,
     /// Parts of the state machine that are locked alone; a power of two, the same on all nodes.
     pub shards: usize,
+    /// What keeps the data.
+    pub backend: Backend,
+    /// The engine that an earlier start has used, if this one has none. What it holds becomes a
+    /// snapshot, and it is of no use once the directory is [read](Recovery::run).
+    pub former: Option<DiskOptions>,
     /// Becomes the seed of a directory that is new (P7): random, never given twice.
     pub seed: Secret,
     /// Random bits that differ from start to start.
@@ -42,6 +47,14 @@ pub struct RecoveryOptions<'a> {
     /// Calls what it is given on as many threads as may help, at least once, and returns when all
     /// calls have: a large snapshot is restored by all of them.
     pub crew: fn(&(dyn Fn() + Sync)),
+}
+
+impl RecoveryOptions<'_> {
+    /// An empty state machine that can read whatever an engine holds.
+    pub(crate) fn with_any_engine(&self) -> Applier {
+        let backend = self.former.clone().map_or_else(|| self.backend.clone(), Backend::Disk);
+        warlock_store::with_backend(self.shards, backend).0
+    }
 }
 
 /// What the roles start from.
@@ -90,6 +103,8 @@ pub struct Recovery<D: Disk> {
     /// Should the newest snapshot be damaged, the node can go on from here by itself: there is an
     /// older one, or nothing is dropped yet.
     pub fallback: Option<Slot>,
+    /// Its engine, if it has one, holds every slot below.
+    pub kept: Slot,
     /// The newest membership that this node knows to be in force; `None` if it belongs
     /// to no cluster yet.
     pub membership: Option<Membership>,
@@ -115,7 +130,9 @@ impl<D: Disk> Recovery<D> {
     pub fn forget(disk: D, options: &RecoveryOptions<'_>, below: Slot) -> Result<bool, String> {
         let Some(identity) = own_identity(&disk, options)? else { return Ok(false) };
         let wal_options = wal_options(options, Some(&identity));
-        let found = FoundLog::read(disk.clone(), wal_options, &[]);
+        let applier = options.with_any_engine();
+        let kept = kept(&applier, identity.incarnation())?;
+        let found = FoundLog::read_beside(disk.clone(), wal_options, &[], kept);
         let found = found.map_err(|error| error.to_string())?;
         let recovered = found.recovered();
         let covered = recovered.snapshot.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
@@ -128,6 +145,7 @@ impl<D: Disk> Recovery<D> {
         let below = below.min(recovered.decided);
         wal.truncate_below(below).map_err(|error| error.to_string())?;
         wal.sync().map_err(|error| error.to_string())?;
+        applier.forget_engine_state().map_err(|error| error.to_string())?;
         Snapshots::new(disk).remove_all().map_err(|error| error.to_string())?;
         Ok(true)
     }
@@ -144,8 +162,12 @@ impl<D: Disk> Recovery<D> {
         let incarnation =
             known.as_ref().map_or(incarnation_of(&options.seed), Identity::incarnation);
         let wal_options = wal_options(options, known.as_ref());
-        let (mut applier, reader) = warlock_store::new(options.shards);
-        let found = read_state(&disk, options, wal_options, &mut applier)?;
+        if options.former.is_some() {
+            move_out(options.with_any_engine(), incarnation, &Snapshots::new(disk.clone()))?;
+        }
+        let (mut applier, reader) =
+            warlock_store::with_backend(options.shards, options.backend.clone());
+        let (found, kept) = read_state(&disk, options, (wal_options, incarnation), &mut applier)?;
         let rules = found.recovered().snapshot.as_ref().map_or(Rules::FIRST, |meta| meta.rules);
         let membership = known_membership(found.recovered())?;
         report(found.recovered());
@@ -168,7 +190,7 @@ impl<D: Disk> Recovery<D> {
         // What a cluster was founded with is nothing that the log led to.
         let own = Some(node).filter(|_| starts > 1);
         begin_at_snapshot(&mut wal, &mut recovered, own)?;
-        let fallback = fallback(&snapshots, &recovered).map_err(|error| error.to_string())?;
+        let fallback = fallback(&snapshots, &recovered, kept).map_err(|error| error.to_string())?;
         let log_time = recovered.snapshot.as_ref().map_or(LogTime::ZERO, |meta| meta.log_time);
         let leader = LeaderState {
             ballot: recovered.ballot,
@@ -194,6 +216,7 @@ impl<D: Disk> Recovery<D> {
             recorded,
             log_start,
             fallback,
+            kept,
             membership,
             incarnation,
             identity,
@@ -208,30 +231,79 @@ fn life<D: Disk>(identity: &Identity<D>, wal: &Wal<D>, recovered: &Recovered) ->
     Life { starts: identity.starts().clone(), memory, amnesia: recovered.amnesia }
 }
 
-/// Restores the newest good snapshot, and reads the log behind it.
+/// Restores the newest good state, of a snapshot or of the engine, and reads the log behind it.
+/// Says too below which slot the engine holds everything.
 pub(crate) fn read_state<D: Disk>(
     disk: &D,
     options: &RecoveryOptions<'_>,
-    wal_options: WalOptions,
+    (wal_options, incarnation): (WalOptions, Incarnation),
     applier: &mut Applier,
-) -> Result<FoundLog<D>, String> {
+) -> Result<(FoundLog<D>, Slot), String> {
+    let kept = kept(applier, incarnation)?;
+    let below = kept.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
     let snapshots = Snapshots::new(disk.clone());
     let mut distrusted = Vec::new();
     loop {
-        let found = FoundLog::read(disk.clone(), wal_options, &distrusted)
+        let found = FoundLog::read_beside(disk.clone(), wal_options, &distrusted, kept.clone())
             .map_err(|error| error.to_string())?;
-        let Some(meta) = &found.recovered().snapshot else { return Ok(found) };
-        match restore(&snapshots, meta, applier, options.crew) {
+        let Some(meta) = &found.recovered().snapshot else { return Ok((found, below)) };
+        let restored = match Some(meta) == kept.as_ref() {
+            true => resume(applier).map_err(Unrestored::Refused),
+            false => restore(&snapshots, meta, applier, options.crew),
+        };
+        match restored {
             Ok(()) if meta.rules > options.rules => {
                 return Err(outdated(meta.rules, options.rules));
             }
-            Ok(()) => return Ok(found),
+            Ok(()) => return Ok((found, below)),
             Err(Unrestored::Refused(error)) => return Err(error),
             // An older one is as good, with the log or what peers tell.
             Err(Unrestored::Damaged(error)) => {
                 tracing::error!(slot = %meta.slot, %error, "the snapshot cannot be restored");
                 distrusted.push(meta.slot);
             }
+        }
+    }
+}
+
+/// What an engine keeps with a state: whose that is, and what a snapshot would say of it.
+pub(crate) fn label(incarnation: Incarnation, meta: &SnapshotMeta) -> Vec<u8> {
+    [&incarnation.bits().to_le_bytes()[..], &meta.encode()].concat()
+}
+
+/// The state that the engine holds. One of another directory, or cluster, is as good as none.
+fn kept(applier: &Applier, incarnation: Incarnation) -> Result<Option<SnapshotMeta>, String> {
+    let label = applier.engine_label().map_err(|error| format!("its engine: {error}"))?;
+    let own = label.as_ref().and_then(|it| it.strip_prefix(&incarnation.bits().to_le_bytes()));
+    Ok(own.and_then(SnapshotMeta::decode))
+}
+
+fn resume(applier: &mut Applier) -> Result<(), String> {
+    let restored = applier.engine_state().map_err(|error| format!("its engine: {error}"))?;
+    drop(applier.install(restored));
+    Ok(())
+}
+
+/// Makes a snapshot of what the engine holds, unless there is one that covers more.
+fn move_out<D: Disk>(
+    mut applier: Applier,
+    incarnation: Incarnation,
+    snapshots: &Snapshots<D>,
+) -> Result<(), String> {
+    let text = |error: SnapshotError| format!("cannot move the data out of its engine: {error}");
+    let Some(meta) = kept(&applier, incarnation)? else { return Ok(()) };
+    if snapshots.newest().map_err(text)?.snapshot.is_some_and(|newest| newest.slot > meta.slot) {
+        return Ok(());
+    }
+    tracing::info!(slot = %meta.slot, "moving the data out of the engine");
+    resume(&mut applier)?;
+    let (mut stream, mut writer) = (applier.snapshot(), snapshots.begin(&meta).map_err(text)?);
+    loop {
+        match stream.step() {
+            SnapshotStep::More => {}
+            SnapshotStep::Chunk(chunk) => writer.write_chunk(&chunk).map_err(text)?,
+            SnapshotStep::End => return writer.finish().map_err(text),
+            SnapshotStep::Inexact => return Err("its engine has lost some of the data".to_owned()),
         }
     }
 }
@@ -344,7 +416,9 @@ impl From<SnapshotError> for Unrestored {
 impl From<RestoreError> for Unrestored {
     fn from(error: RestoreError) -> Self {
         match error {
-            RestoreError::Version(_) | RestoreError::Foreign => Self::Refused(error.to_string()),
+            RestoreError::Version(_) | RestoreError::Foreign | RestoreError::Engine(_) => {
+                Self::Refused(error.to_string())
+            }
             RestoreError::Malformed(_) | RestoreError::Incomplete | RestoreError::Digest => {
                 Self::Damaged(error.to_string())
             }
@@ -422,7 +496,12 @@ fn begin_at_snapshot<D: Disk>(
 fn fallback<D: Disk>(
     snapshots: &Snapshots<D>,
     recovered: &Recovered,
+    kept: Slot,
 ) -> Result<Option<Slot>, SnapshotError> {
+    // A peer would be sent an older one in vain.
+    if kept > Slot::FIRST {
+        snapshots.drop_below(kept)?;
+    }
     let covered = recovered.snapshot.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
     let mut older = vec![Slot::FIRST];
     for slot in snapshots.slots()? {

@@ -12,8 +12,8 @@ use warlock_paxos::{
 };
 use warlock_store::{Audit, SnapshotStep};
 use warlock_wal::{
-    Claim, Disk, DiskFile, FoundLog, Foundation, Identity, Lineage, Recovered, SnapshotMeta,
-    SnapshotReader, Snapshots, WalOptions,
+    Claim, Disk, DiskFile, Foundation, Identity, Lineage, Recovered, SnapshotMeta, SnapshotReader,
+    Snapshots, WalOptions,
 };
 
 use crate::date::Date;
@@ -159,9 +159,10 @@ impl<D: Disk> Survivor<D> {
                         with warlockd restore"
                 .to_owned());
         };
-        let (mut applier, _reader) = warlock_store::new(options.shards);
+        let mut applier = options.with_any_engine();
         let wal_options = WalOptions { salvages: true, ..wal_options(options, Some(&identity)) };
-        let found: FoundLog<D> = read_state(&disk, options, wal_options, &mut applier)?;
+        let own = (wal_options, identity.incarnation());
+        let (found, _) = read_state(&disk, options, own, &mut applier)?;
         let recovered = found.recovered();
         let mut notes: Vec<String> = recovered.notes.iter().map(ToString::to_string).collect();
         let founding = || {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use warlock_paxos::limits::{LEARNED_BYTES, SNAPSHOT_CHUNK_BYTES};
 use warlock_paxos::{Batch, NodeId, Rules, Slot, SnapshotChunk};
-use warlock_store::{Replaced, Restore, Restored, SnapshotStep, SnapshotStream};
+use warlock_store::{Replaced, Restore, Restored, SnapshotStep, SnapshotStream, WriteBack};
 use warlock_wal::{
     Disk, DiskFile, IDENTITY_FILE, LogReader, SnapshotError, SnapshotMeta, SnapshotReader,
     SnapshotReceiver, SnapshotWriter, Snapshots,
@@ -39,6 +39,15 @@ pub enum SnapshotJob {
         meta: SnapshotMeta,
         /// Its content.
         stream: Box<SnapshotStream>,
+    },
+    /// Have the engine hold the state, and then remove what that makes superfluous.
+    WriteBack {
+        /// It covers every slot below.
+        slot: Slot,
+        /// Its changes.
+        job: WriteBack,
+        /// The log does not lead on from a snapshot of fewer slots.
+        log_start: Slot,
     },
     /// Read a part.
     Read {
@@ -104,6 +113,13 @@ pub enum SnapshotEvent {
     Taken(Slot),
     /// A snapshot of this node could not be written; the log goes on growing.
     Failed(String),
+    /// What has come of a write-back.
+    WrittenBack {
+        /// It covers every slot below.
+        slot: Slot,
+        /// It is still to be done, for this reason.
+        failure: Option<(WriteBack, String)>,
+    },
     /// What was to be written is not the state that its digest tells: memory is damaged.
     Inexact,
     /// A part of a snapshot; empty if there is no such snapshot, so that a peer asks anew.
@@ -170,6 +186,8 @@ pub struct SnapshotDesk<D: Disk> {
     snapshots: Snapshots<D>,
     jobs: VecDeque<SnapshotJob>,
     taking: Option<Taking<D>>,
+    /// The last write-back, as long as there is something to remove behind it.
+    sweeping: Option<WriteBack>,
     receiving: Option<Receiving<D>>,
     /// It was refused, as the host knows; the rest of it may still come.
     is_refused: bool,
@@ -210,6 +228,7 @@ impl<D: Disk> SnapshotDesk<D> {
             snapshots,
             jobs: VecDeque::new(),
             taking: None,
+            sweeping: None,
             receiving: None,
             is_refused: false,
             serving: BTreeMap::new(),
@@ -236,13 +255,14 @@ impl<D: Disk> SnapshotDesk<D> {
     /// Whether there is nothing to do.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.jobs.is_empty() && self.taking.is_none()
+        self.jobs.is_empty() && self.taking.is_none() && self.sweeping.is_none()
     }
 
-    /// Whether there is nothing to do but to take a snapshot, for which nobody waits.
+    /// Whether there is nothing to do but to take a snapshot, for which nobody waits. One of an
+    /// engine is taken only for who does.
     #[must_use]
     pub fn is_in_no_hurry(&self) -> bool {
-        self.jobs.is_empty()
+        self.jobs.is_empty() && !self.taking.as_ref().is_some_and(|it| it.stream.has_engine())
     }
 
     /// Does a little, and tells what the host has to know of it.
@@ -251,6 +271,10 @@ impl<D: Disk> SnapshotDesk<D> {
         self.is_turn_of_short = !is_short;
         if is_short && let Some(job) = self.jobs.pop_front() {
             return self.begin(job);
+        }
+        if self.taking.is_none() {
+            // After a failure the next write-back goes on with it.
+            self.sweeping.take_if(|job| !job.sweep().unwrap_or(false));
         }
         self.go_on_taking()
     }
@@ -264,6 +288,9 @@ impl<D: Disk> SnapshotDesk<D> {
                 }
                 Err(error) => Some(SnapshotEvent::Failed(error.to_string())),
             },
+            SnapshotJob::WriteBack { slot, job, log_start } => {
+                Some(self.write_back(slot, job, log_start))
+            }
             SnapshotJob::Read { to, slot, offset } => Some(self.read(to, slot, offset)),
             SnapshotJob::ReadLog { to, from } => {
                 let batches = self.read_log(to, from);
@@ -321,6 +348,17 @@ impl<D: Disk> SnapshotDesk<D> {
                 Some(SnapshotEvent::Reserved { wanted, held })
             }
         }
+    }
+
+    fn write_back(&mut self, slot: Slot, job: WriteBack, log_start: Slot) -> SnapshotEvent {
+        if let Err(error) = job.write() {
+            return SnapshotEvent::WrittenBack { slot, failure: Some((job, error.to_string())) };
+        }
+        if let Err(error) = self.snapshots.drop_below(log_start.min(slot)) {
+            tracing::warn!(%error, "cannot remove an old snapshot");
+        }
+        self.sweeping = Some(job);
+        SnapshotEvent::WrittenBack { slot, failure: None }
     }
 
     fn go_on_taking(&mut self) -> Option<SnapshotEvent> {

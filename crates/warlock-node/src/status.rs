@@ -85,6 +85,8 @@ pub struct NodeStatus {
     /// The newest rules of the state machine that it knows, as it said last; not part of the JSON.
     #[serde(skip)]
     pub rules: u32,
+    /// What keeps its data, as `backend.kind` says it; empty while unknown.
+    pub backend: String,
     /// Version of `warlockd`; empty while unknown.
     pub version: String,
 }

@@ -3,6 +3,7 @@
 mod clock;
 mod core;
 pub mod dev;
+mod fetchers;
 mod front;
 mod http;
 pub mod log;

@@ -40,6 +40,14 @@ pub(crate) fn name(node: NodeId) {
     NODE.store(node.number(), Ordering::Relaxed);
 }
 
+/// Ends the process at once, from any thread, and says why.
+pub(crate) fn last_words(reason: &str) -> ! {
+    tracing::error!("{reason}");
+    // The thread of the log has no other way to be waited for from here.
+    std::thread::sleep(FLUSH_TIME_MAX / 10);
+    std::process::exit(1)
+}
+
 /// Keeps the log running; dropping it writes what still waits.
 #[derive(Debug)]
 pub struct Log {

@@ -276,6 +276,7 @@ fn command() -> clap::Command {
     let flag = |key: &'static Key, is_shown: bool| {
         Arg::new(key.path)
             .long(key.flag())
+            .visible_aliases(key.path.strip_suffix(".kind"))
             .value_name(key.value_name())
             .help(key.help())
             .help_heading("Settings")

@@ -51,7 +51,12 @@ pub(crate) fn keep_panics_quiet() {
 pub(crate) fn run(args: &RunArgs) -> ExitCode {
     let batch = Batch {
         args,
-        options: Options { nodes: args.nodes, changes: args.changes, ..Options::default() },
+        options: Options {
+            nodes: args.nodes,
+            changes: args.changes,
+            backends: args.backends,
+            ..Options::default()
+        },
         began: Instant::now(),
         next: AtomicU64::new(args.from),
         is_over: AtomicBool::new(false),

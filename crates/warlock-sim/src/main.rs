@@ -43,6 +43,9 @@ struct RunArgs {
     /// Whether nodes come and go; drawn from the seed if not given.
     #[arg(long)]
     changes: Option<bool>,
+    /// Give each start of a node any back end, and not always `memory`.
+    #[arg(long)]
+    backends: bool,
     /// Threads, each with seeds of its own.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
     threads: u16,
@@ -71,6 +74,9 @@ struct ReplayArgs {
     /// Whether nodes come and go, if that was given to `run`.
     #[arg(long)]
     changes: Option<bool>,
+    /// If that was given to `run`.
+    #[arg(long)]
+    backends: bool,
 }
 
 /// What `model` takes.
@@ -96,7 +102,12 @@ fn main() -> ExitCode {
 
 #[expect(clippy::print_stdout, reason = "the report is what was asked for")]
 fn replay(args: &ReplayArgs) -> ExitCode {
-    let options = Options { nodes: args.nodes, changes: args.changes, trace_lines: args.lines };
+    let options = Options {
+        nodes: args.nodes,
+        changes: args.changes,
+        backends: args.backends,
+        trace_lines: args.lines,
+    };
     let outcome = run_seed(args.seed, &options);
     print!("{}", report::report(&outcome, &options));
     if outcome.passed() {

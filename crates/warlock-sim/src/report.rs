@@ -50,5 +50,6 @@ pub fn sentence(verdict: &Verdict) -> String {
 pub fn command(seed: u64, options: &Options) -> String {
     let nodes = options.nodes.map_or_else(String::new, |nodes| format!(" --nodes {nodes}"));
     let changes = options.changes.map_or_else(String::new, |it| format!(" --changes {it}"));
-    format!("scripts/sim.sh replay {seed}{nodes}{changes}")
+    let backends = if options.backends { " --backends" } else { "" };
+    format!("scripts/sim.sh replay {seed}{nodes}{changes}{backends}")
 }

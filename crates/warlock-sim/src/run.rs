@@ -13,6 +13,8 @@ pub struct Options {
     pub nodes: Option<u16>,
     /// Whether nodes come and go; drawn if not given.
     pub changes: Option<bool>,
+    /// Each start of a node draws a back end; else all have `memory`.
+    pub backends: bool,
     /// How many of the newest lines of the column log to keep; 0 keeps none, which is much faster
     /// and changes nothing else.
     pub trace_lines: usize,

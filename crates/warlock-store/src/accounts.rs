@@ -94,7 +94,7 @@ impl FromIterator<Volatile> for Deadlines {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Share {
     pub(crate) digest: u64,
-    bytes: u64,
+    pub(crate) bytes: u64,
     is_long: bool,
     is_pinned: bool,
     deadline: Option<Deadline>,
@@ -127,6 +127,11 @@ impl DatabaseAccount {
         let volatile = deadlines.len() as u64;
         let (deadlines, fields) = (deadlines.into_iter().collect(), fields.into_iter().collect());
         Self { keys, volatile, long, digest, deadlines, fields, used_bytes }
+    }
+
+    /// How many keys and long ones there are, the sum of their digests, and what they take.
+    pub(crate) const fn totals(&self) -> [u64; 4] {
+        [self.keys, self.long, self.digest, self.used_bytes]
     }
 
     /// What is due first, be it a key or a field.

@@ -14,7 +14,6 @@ use crate::entry::{Entries, Head, Kind, User};
 use crate::events::Event;
 use crate::image::Image;
 use crate::limits::{CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, TABLES};
-use crate::memory::Memory;
 use crate::placement::ODD;
 use crate::prefetch;
 use crate::reader::Reader;
@@ -22,7 +21,7 @@ use crate::restore::{Restore, RestoreError, Restored, checkpoint};
 use crate::scope::Scope;
 use crate::shared::{Checkpoint, Shared};
 use crate::snapshot::{Header, SnapshotStream};
-use crate::storage::Storage;
+use crate::storage::{Backend, Holder};
 
 /// Makes an empty state: the half that writes it and the half that reads it. All replicas of a
 /// cluster have the same number of shards: a power of two, from 1 to 65536; usually [`SHARDS`].
@@ -33,16 +32,20 @@ use crate::storage::Storage;
 /// If the number of shards is not a power of two up to 65536.
 #[must_use]
 pub fn new(shards: usize) -> (Applier, Reader) {
-    with_storage(shards, Box::new(Memory))
+    with_backend(shards, Backend::Memory)
 }
 
-/// The same with the keys in other tables.
-pub(crate) fn with_storage(shards: usize, storage: Box<dyn Storage>) -> (Applier, Reader) {
+/// The same on any back end. It is empty also if an engine [holds one](Applier::engine_state).
+///
+/// # Panics
+/// As [`new`].
+#[must_use]
+pub fn with_backend(shards: usize, backend: Backend) -> (Applier, Reader) {
     assert!(shards.is_power_of_two(), "shards: a power of two");
     assert!(shards <= SHARDS_MAX, "shards: at most {SHARDS_MAX}");
     let core = Core::default();
     let empty = checkpoint(FIRST_SLOT, &core);
-    let shared = Arc::new(Shared::new(shards.trailing_zeros(), empty, storage));
+    let shared = Arc::new(Shared::new(shards.trailing_zeros(), empty, backend.into_storage()));
     let reader = Reader::new(Arc::clone(&shared));
     let applier = Applier {
         shared,
@@ -321,16 +324,29 @@ impl Applier {
     /// Inside a batch, or while the stream of another snapshot is neither finished nor dropped.
     #[must_use]
     pub fn snapshot(&mut self) -> SnapshotStream {
-        assert!(self.batch.is_none(), "a snapshot is taken between batches");
         assert!(!self.is_snapshotting(), "one snapshot at a time");
-        let image = Arc::new(Image::new(self.shared.shards()));
+        let (header, image) = (self.header(), Arc::new(Image::new(self.shared.shards())));
+        // An engine keeps what was, so that nobody else has to.
+        for index in (0..self.shared.shards()).filter(|_| self.shared.has_engine) {
+            for (db, table) in self.shared.read(index).tables.iter().enumerate() {
+                let Holder::Disk(table) = table else { continue };
+                drop(image.keep_table(index, db, Holder::Disk(Box::new(table.pinned()))));
+            }
+        }
         self.core.image = Some(Arc::clone(&image));
         self.core.images += 1;
+        let (sum, bytes) = (self.core.accounts.digest(), self.core.accounts.used_bytes);
+        SnapshotStream::new(Arc::clone(&self.shared), image, header, sum, bytes)
+    }
+
+    /// What there is to say of the state beside its items.
+    pub(crate) fn header(&self) -> Header {
+        assert!(self.batch.is_none(), "a snapshot is taken between batches");
         let covered = self.next_slot + u64::from(mutant!(SnapshotSlotAhead))
             - u64::from(mutant!(SnapshotSlotBehind));
         let checkpoint = checkpoint(covered, &self.core);
         let hasher = self.shared.hasher();
-        let header = Header {
+        Header {
             next_slot: checkpoint.next_slot,
             log_time_us: checkpoint.log_time_us,
             date_ahead_us: checkpoint.date_ahead_us,
@@ -340,9 +356,7 @@ impl Applier {
             shard_bits: hasher.shard_bits,
             order: self.core.order.0,
             touched: self.core.touched.to_list(),
-        };
-        let (sum, bytes) = (self.core.accounts.digest(), self.core.accounts.used_bytes);
-        SnapshotStream::new(Arc::clone(&self.shared), image, header, sum, bytes)
+        }
     }
 
     /// Whether the stream of a snapshot is neither finished nor dropped.

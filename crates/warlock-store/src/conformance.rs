@@ -1,26 +1,48 @@
-//! What every back end must do, as functions over a way to make an empty one.
+//! What every back end must do, as checks of empty ones. `BACKENDS.md` is the contract.
 //!
 //! The checks panic with what they saw. They are part of the crate, and not of its tests, so that
-//! back ends elsewhere can run them.
+//! engines elsewhere can run them. They drive the applier and the reader that a node does.
+
+mod draw;
+mod engine;
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use warlock_resp::{
     Protocol, ReplyWriter, Request, RequestLimits, RequestParser, RequestSpans, encode_request,
 };
 
-use crate::applier::Applier;
-use crate::entry::Head;
-use crate::reader::{ReadOutcome, Reader};
+pub use self::draw::{Draw, Words};
+pub use self::engine::{Contents, MapEngine};
+use crate::entry::{Head, Kind};
+use crate::{Applier, Backend, COMMANDS, Class, Pressure, ReadOutcome, Reader, Transaction};
 
-/// Runs every check on back ends made by `make`, each of them empty and independent.
-pub fn check_all(make: impl Fn() -> (Applier, Reader)) {
+/// Few, so that keys meet in them.
+const SHARDS: usize = 4;
+
+/// Runs every check on back ends made by `backend`, each of them empty and independent.
+pub fn check_all(backend: impl Fn() -> Backend) {
+    let make = || crate::with_backend(SHARDS, backend());
     replies_are_those_of_redis(&make);
     reads_see_what_was_applied(&make);
     databases_are_separate(&make);
     expiry_goes_by_log_time(&make);
     a_reader_past_a_deadline_asks_the_log(&make);
-    agree(&make, &make);
+    agree(make, || crate::new(SHARDS));
+    every_command_does_what_it_does_in_memory(&make);
+    a_step_that_is_taken_back_leaves_nothing(&make);
+    readers_see_steps_whole(&make);
+    keys_are_found_by_their_prefix(&make);
     a_snapshot_is_the_state_when_it_was_taken(&make);
     a_damaged_snapshot_changes_nothing(&make);
+    let engine = || match backend() {
+        Backend::Disk(options) => Some(options.engine),
+        Backend::Memory | Backend::Ordered => None,
+    };
+    if engine().is_some() {
+        engine::check(&|| engine().expect("all are of one kind"));
+    }
 }
 
 /// A back end with its reader, driven one command to a batch.
@@ -67,6 +89,29 @@ impl Replica {
         self.applier.begin_batch(slot, self.log_time_us, slot);
         run(&mut self.applier);
         self.applier.end_batch();
+        // As a node does: further batches are applied while a write-back is under way, and one that
+        // fails is tried again.
+        match (self.applier.writing_back(), self.applier.pressure()) {
+            (Some(job), pressure) if pressure == Pressure::Full || slot.is_multiple_of(5) => {
+                drop(job.write().and_then(|()| job.sweep()));
+            }
+            (None, Pressure::High | Pressure::Full) => drop(self.applier.write_back(Vec::new())),
+            (Some(_), _) | (None, Pressure::Low) => {}
+        }
+    }
+
+    /// Has the engine hold the present state and nothing else, if there is an engine.
+    ///
+    /// # Errors
+    /// What the engine reports.
+    pub fn write_back(&mut self) -> io::Result<()> {
+        if self.reader.has_engine() {
+            self.applier.writing_back().map_or(Ok(()), crate::WriteBack::write)?;
+            let job = self.applier.write_back(Vec::new());
+            job.write()?;
+            while job.sweep()? {}
+        }
+        Ok(())
     }
 
     /// Reads at `now_us`: the reply as sent, or `None` in limbo.
@@ -223,10 +268,112 @@ pub fn agree(make: impl Fn() -> (Applier, Reader), other: impl Fn() -> (Applier,
     assert_ne!(one.reader.checkpoint().digest, two.reader.checkpoint().digest);
 }
 
+/// With arguments of all kinds, alone and in transactions, on small values and on large ones.
+fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reader)) {
+    let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
+    let specs: Vec<_> = specs.collect();
+    let (mut both, mut draw) = ([make(), crate::new(SHARDS)].map(Replica::new), Draw(17));
+    for step in 0..12_000 {
+        if step % 100 == 0 {
+            both.iter_mut().for_each(|replica| grow(replica, step / 100));
+        }
+        let (commands, mut transaction) = (draw.commands(&specs), Transaction::default());
+        for words in &commands {
+            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+            with_request(&words, |request| transaction.push(0, request));
+        }
+        let first: Vec<&[u8]> = commands[0].iter().map(Vec::as_slice).collect();
+        let [own, expected] = both.each_mut().map(|replica| {
+            (replica.db, replica.log_time_us) = (0, replica.log_time_us + 1000);
+            // Beside the log a back end may list keys in an order of its own.
+            let has_order = matches!(first[0], b"keys" | b"scan");
+            let read = replica.read(&first, replica.log_time_us).filter(|_| !has_order);
+            let reply = match commands.len() {
+                1 => replica.apply(&first),
+                _ => replica.apply_entry(
+                    Head::of(Kind::Transaction),
+                    &transaction.words().collect::<Vec<_>>(),
+                ),
+            };
+            (read, reply, replica.reader.checkpoint(), replica.reader.used_bytes())
+        });
+        assert!(own == expected, "step {step}: {}", first.join(&b' ').escape_ascii());
+    }
+}
+
+fn a_step_that_is_taken_back_leaves_nothing(make: &impl Fn() -> (Applier, Reader)) {
+    let mut both = [make(), crate::new(SHARDS)].map(Replica::new);
+    let changes =
+        ["'del','list0'", "'set','new',1", "'rpush','list1',1", "'flushall'", "'swapdb',0,1"];
+    for (round, change) in (0..).zip(changes.iter().cycle().take(20)) {
+        let script = format!("redis.call({change}) redis.call('set','last',1) ('x'):rep(2^31)")
+            .replace(") (", "); (");
+        let [own, expected] = both.each_mut().map(|replica| {
+            grow(replica, round);
+            let before = replica.text("KEY.RANGE - +");
+            assert!(
+                replica.apply(&[b"EVAL", script.as_bytes(), b"0"]).starts_with(b"-ERR the script")
+            );
+            assert_eq!(replica.text("KEY.RANGE - +"), before, "{change}");
+            (replica.text("LRANGE list1 0 -1"), replica.reader.checkpoint())
+        });
+        assert!(own == expected, "{change}");
+    }
+}
+
+fn readers_see_steps_whole(make: &impl Fn() -> (Applier, Reader)) {
+    let mut replica = Replica::new(make());
+    replica.expect("MSET a 0 b 0 c 0 d 0 moving0 v", "+OK\r\n");
+    let (reader, is_over) = (replica.reader.clone(), AtomicBool::new(false));
+    let look = || {
+        while !is_over.load(Ordering::Relaxed) {
+            if let Some(reply) = read(&reader, 0, &[b"MGET", b"a", b"b", b"c", b"d"], START_US) {
+                let values: Vec<_> = reply.split(|byte| *byte == b'$').skip(1).collect();
+                assert_eq!(values, [values[0]; 4], "half an MSET");
+            }
+            let listed = read(&reader, 0, &[b"KEY.PREFIX", b"moving"], START_US);
+            assert!(listed.is_none_or(|reply| reply.starts_with(b"*1\r")), "half a RENAME");
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(look);
+        for round in 1..1500 {
+            replica.text(&format!("MSET a {round} b {round} c {round} d {round}"));
+            replica.text(&format!("RENAME moving{} moving{round}", round - 1));
+        }
+        is_over.store(true, Ordering::Relaxed);
+    });
+}
+
+fn keys_are_found_by_their_prefix(make: &impl Fn() -> (Applier, Reader)) {
+    let mut replica = Replica::new(make());
+    for round in 0..120 {
+        let family = if round % 20 == 0 { "few" } else { "many" };
+        let pairs: String = (0..500).map(|it| format!(" {family}:{round:03}{it:03} v")).collect();
+        replica.text(&format!("MSET{pairs}"));
+    }
+    let chunks: Vec<_> = replica.applier.snapshot().collect();
+    replica.restore(&chunks).expect("a whole snapshot");
+    replica.expect("DEL few:000000 few:100499", ":2\r\n");
+    let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
+    while cursor != "0" || found.is_empty() {
+        let words = ["SCAN", &cursor, "MATCH", "few:*", "COUNT", "500"].map(str::as_bytes);
+        let reply = String::from_utf8(replica.read(&words, START_US).expect("nothing expires"));
+        let mut lines =
+            reply.iter().flat_map(|it| it.lines()).filter(|it| !it.starts_with(['*', '$']));
+        cursor = lines.next().expect("a cursor").to_owned();
+        found.extend(lines.map(str::to_owned));
+    }
+    found.sort_unstable();
+    let expected: String = found.iter().map(|key| format!("$10\r\n{key}\r\n")).collect();
+    replica.expect("KEY.PREFIX few:", &format!("*2998\r\n{expected}"));
+    replica.expect("KEY.RANGE - (many REV LIMIT 1", "*1\r\n$10\r\nfew:100498\r\n");
+}
+
 fn a_snapshot_is_the_state_when_it_was_taken(make: &impl Fn() -> (Applier, Reader)) {
     let mut replica = Replica::new(make());
     for step in 0..3_000 {
-        work(&mut replica, step);
+        if step % 100 == 0 { grow(&mut replica, step / 100) } else { work(&mut replica, step) }
     }
     let then = replica.reader.checkpoint();
     let mut snapshot = replica.applier.snapshot();
@@ -244,8 +391,15 @@ fn a_snapshot_is_the_state_when_it_was_taken(make: &impl Fn() -> (Applier, Reade
     assert_eq!(snapshot.next(), None);
     let mut copy = Replica::new(make());
     copy.text("SET gone with the restore");
-    copy.restore(&chunks).expect("a whole snapshot");
+    let restore = copy.applier.restore();
+    for chunk in &chunks {
+        restore.chunk(chunk).expect("a chunk of a snapshot");
+        // The state that is served goes on meanwhile.
+        copy.write_back().expect("it is written");
+    }
+    drop(copy.applier.install(restore.finish().expect("a whole snapshot")));
     assert_eq!(copy.reader.checkpoint(), then);
+    assert!(copy.applier.snapshot().eq(chunks), "it gives what it has taken");
     copy.log_time_us = then.log_time_us;
     for step in 3_000..6_000 {
         work(&mut copy, step);
@@ -265,6 +419,8 @@ fn a_damaged_snapshot_changes_nothing(make: &impl Fn() -> (Applier, Reader)) {
     let mut other = Replica::new(make());
     other.expect("SET k v", "+OK\r\n");
     let before = other.reader.checkpoint();
+    // Each try may cost a write to the disk.
+    let stride = if other.reader.has_engine() { 499 } else { 1 };
     let mut refuse = |chunks: &[Vec<u8>], what: &str| {
         assert!(other.restore(chunks).is_err(), "{what}");
         assert_eq!(other.reader.checkpoint(), before, "{what}");
@@ -278,7 +434,7 @@ fn a_damaged_snapshot_changes_nothing(make: &impl Fn() -> (Applier, Reader)) {
         let mut twice = chunks.clone();
         twice.insert(index, chunks[index].clone());
         refuse(&twice, "a chunk comes twice");
-        for at in 0..chunks[index].len() {
+        for at in (0..chunks[index].len()).step_by(stride) {
             let mut flipped = chunks.clone();
             flipped[index][at] ^= 1 << (at % 8);
             refuse(&flipped, "a bit is flipped");
@@ -325,6 +481,31 @@ fn work(replica: &mut Replica, step: u64) {
         _ if step.is_multiple_of(40) => "FLUSHDB".to_owned(),
         _ => format!("INCRBYFLOAT f{key} 0.1"),
     };
+    replica.text(&line);
+}
+
+/// Makes a value in database 0 large, or larger, or changes it in many places, or copies it. It has
+/// a name that random commands use.
+fn grow(replica: &mut Replica, step: u64) {
+    let mut draw = Draw(step);
+    draw.below(1);
+    let (key, other, first) = (draw.below(2), draw.below(4), draw.below(3000));
+    let pairs: String = (first..first + 300).map(|it| format!(" {it} {it:020}")).collect();
+    let family = draw.one(&["list", "hash", "set", "sorted-set", "string", "stream"]);
+    let line = match (draw.below(8), family) {
+        (0, _) => format!("COPY {family}{key} {family}{other} REPLACE"),
+        (1, _) => format!("RENAME {family}{other} {family}{key}"),
+        (2, "list") => format!("LTRIM list{key} 100 -100"),
+        (2, "sorted-set") => format!("ZREMRANGEBYRANK sorted-set{key} 20 200"),
+        (2, "hash") => format!("HPEXPIRE hash{key} 500 FIELDS 600{pairs}"),
+        (_, "list") => format!("RPUSH list{key}{pairs}{pairs}"),
+        (_, "hash") => format!("HSET hash{key}{pairs}"),
+        (_, "set") => format!("SADD set{key}{pairs}"),
+        (_, "sorted-set") => format!("ZADD sorted-set{key}{pairs}"),
+        (_, "stream") => format!("XADD stream{key} *{pairs}"),
+        _ => format!("SETRANGE string{key} {} {step}", 100 * first),
+    };
+    replica.db = 0;
     replica.text(&line);
 }
 

@@ -16,6 +16,7 @@ use crate::placement::{Key, Order};
 use crate::scripts::Scripts;
 use crate::settings::Settings;
 use crate::storage::Holder;
+use crate::storage::disk::WriteBack;
 use crate::transaction::Touched;
 
 /// The applier's own part of the state: what readers never look at.
@@ -51,6 +52,10 @@ pub(crate) struct Core {
     pub(crate) image: Option<Arc<Image>>,
     /// How many there were, with this one.
     pub(crate) images: u64,
+    /// The newest one, if the back end has an engine.
+    pub(crate) write_back: Option<WriteBack>,
+    /// By how much values have grown since, or how large new ones are, in bytes.
+    pub(crate) grown_bytes: u64,
     /// How to take back what the running transaction has done.
     pub(crate) undo: Option<Undo>,
     /// For the next one: empty, and kept for its memory.

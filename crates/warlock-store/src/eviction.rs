@@ -148,7 +148,7 @@ impl Scope<'_> {
         for (turn, shard) in (start..shards).chain(0..=start).enumerate() {
             self.lock(shard).expect("the applier waits for any lock");
             for (_, item) in self.items(shard, if turn == 0 { place } else { 0 }) {
-                match may_go(item) {
+                match may_go(&item) {
                     true => found.push(item.key().to_vec()),
                     false => passed += 1,
                 }

@@ -255,6 +255,19 @@ impl Item {
         write_deadline(self.head_mut(), deadline);
     }
 
+    /// The same item with a value in these trees.
+    pub(crate) fn with_trees(&self, trees: Vec<Tree>) -> Self {
+        let value = Value::Trees(trees.into());
+        let mut item = Self::new(self.key(), self.encoding(), value, self.deadline());
+        item.set_pinned(self.is_pinned());
+        item
+    }
+
+    /// Those of its value, if that is large.
+    pub(crate) fn trees(&self) -> &[Tree] {
+        if let Self::Large(large) = self { &large.trees } else { &[] }
+    }
+
     /// The same item under another key.
     pub(crate) fn renamed(mut self, key: &[u8]) -> Self {
         let (encoding, deadline, is_pinned) = (self.encoding(), self.deadline(), self.is_pinned());

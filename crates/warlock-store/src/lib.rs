@@ -32,7 +32,6 @@ mod item;
 pub mod limits;
 mod locks;
 mod lua;
-mod memory;
 mod number;
 mod parts;
 mod pattern;
@@ -51,7 +50,7 @@ mod transaction;
 mod value;
 
 pub use self::core::Replaced;
-pub use applier::{Applier, new};
+pub use applier::{Applier, new, with_backend};
 pub use clients::{Audience, Presence, Process};
 pub use command::{
     Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, RULES, check, command_reply,
@@ -64,4 +63,12 @@ pub use restore::{Audit, Contents, Restore, RestoreError, Restored};
 pub use settings::Settings;
 pub use shared::Checkpoint;
 pub use snapshot::{SNAPSHOT_VERSION, SnapshotStep, SnapshotStream};
+pub use storage::Backend;
+pub use storage::disk::{DiskOptions, Fetch, Pressure, WriteBack};
+pub use storage::engine::{Change, Edition, Engine};
 pub use transaction::{Transaction, parse_database};
+
+/// Has the example of the contract compiled.
+#[cfg(doctest)]
+#[doc = include_str!("../BACKENDS.md")]
+struct Contract;

@@ -438,8 +438,9 @@ impl Locks<'_, '_> {
     /// What follows the first byte in the keys of one kind, in ascending order.
     fn keys_of(&mut self, kind: u8) -> Result<Vec<Vec<u8>>, CommandError> {
         self.scope.lock_all()?;
-        let keys = self.scope.all_items().filter_map(|item| item.key().strip_prefix(&[kind]));
-        let mut keys: Vec<Vec<u8>> = keys.map(<[u8]>::to_vec).collect();
+        let items = self.scope.all_items();
+        let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
+        let mut keys: Vec<Vec<u8>> = keys.collect();
         self.scope.note_work(self.scope.keys()?);
         self.scope.release()?;
         keys.sort_unstable();

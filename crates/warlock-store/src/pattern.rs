@@ -55,6 +55,14 @@ impl Pattern {
         (tries <= MIXED_MAX).then_some(Self { head, middle, tail, tries: tries as u64 })
     }
 
+    /// What every text that matches begins with.
+    pub(crate) fn prefix(&self) -> Vec<u8> {
+        match &self.head {
+            Stretch::Bytes(finder) => finder.needle().to_vec(),
+            Stretch::Mixed(elements) => elements.iter().map_while(Element::byte).collect(),
+        }
+    }
+
     /// How often a byte of a text may be looked at.
     pub(crate) const fn tries(&self) -> u64 {
         self.tries
@@ -97,11 +105,7 @@ enum Stretch {
 
 impl Stretch {
     fn new(elements: Vec<Element>) -> Self {
-        let byte = |element: &Element| match element {
-            Element::Is(byte) => Some(*byte),
-            Element::Any | Element::In(_) => None,
-        };
-        match elements.iter().map(byte).collect::<Option<Vec<u8>>>() {
+        match elements.iter().map(Element::byte).collect::<Option<Vec<u8>>>() {
             Some(bytes) => Self::Bytes(Box::new(Finder::new(&bytes).into_owned())),
             None => Self::Mixed(elements),
         }
@@ -192,6 +196,11 @@ impl Element {
         }
         let taken = if negated { taken.map(|bits| !bits) } else { taken };
         (Self::In(Box::new(taken)), rest)
+    }
+
+    /// The one that it stands for, if there is only one.
+    const fn byte(&self) -> Option<u8> {
+        if let Self::Is(byte) = self { Some(*byte) } else { None }
     }
 
     fn takes(&self, byte: u8) -> bool {

@@ -4,6 +4,8 @@
 //! The highest bits of the hash choose the shard. So ascending hash is an order of all keys, which
 //! does not change when tables grow; `SCAN` walks in it.
 
+use std::ops::RangeInclusive;
+
 use siphasher::sip::SipHasher13;
 
 use crate::limits::DATABASES;
@@ -38,6 +40,12 @@ impl Hasher {
 
     pub(crate) fn hash(self, key: &[u8]) -> u64 {
         SipHasher13::new_with_keys(self.seed, SECOND_KEY).hash(key)
+    }
+
+    /// Those of the keys in a shard.
+    pub(crate) fn hashes(self, shard: usize) -> RangeInclusive<u64> {
+        let first = (shard as u64).checked_shl(u64::BITS - self.shard_bits).unwrap_or(0);
+        first..=first | u64::MAX >> self.shard_bits
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "at most 16 bits remain")]

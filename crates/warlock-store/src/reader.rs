@@ -31,7 +31,7 @@ pub enum ReadOutcome {
 /// A handle to read the state. Cheap to clone; every command is atomic.
 #[derive(Clone, Debug)]
 pub struct Reader {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl Reader {
@@ -131,12 +131,24 @@ impl Reader {
         let shard = self.shared.read(hasher.shard(key.hash));
         let table = self.shared.order().table(usize::from(db));
         let item = shard.tables[table].find(hasher, key);
-        item.map(measure).unwrap_or_default()
+        item.as_deref().map(measure).unwrap_or_default()
     }
 
     /// Has reads refused whose reply would be longer than so many bytes.
     pub fn limit_replies(&self, bytes: usize) {
         self.shared.reply_max.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The name of what keeps the data.
+    #[must_use]
+    pub fn backend(&self) -> &'static str {
+        self.shared.storage.name()
+    }
+
+    /// Whether the data is in an [`Engine`](crate::Engine): any command may wait for a disk then.
+    #[must_use]
+    pub fn has_engine(&self) -> bool {
+        self.shared.has_engine
     }
 
     /// The first slot that is not applied: 1 on an empty state.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hint::black_box;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
@@ -12,15 +13,16 @@ use crate::core::Core;
 use crate::deadline::Clock;
 use crate::item::{self, Item};
 use crate::limits::{DATABASES, TABLES};
-use crate::memory::Memory;
 use crate::placement::{Hasher, Order};
 use crate::shared::Checkpoint;
 use crate::snapshot::{
     DATA, ELEMENTS, END, HEADER, Header, LARGE, RECORD_HEADER, SNAPSHOT_VERSION, SORTED,
 };
+use crate::storage::disk::{Disk, Frozen, NodeWriter, Space};
+use crate::storage::memory::Memory;
 use crate::storage::{Shard, Storage};
 use crate::transaction::Touched;
-use crate::value::tree::{Leaves, Sequence};
+use crate::value::tree::{Leaves, Sequence, Tree};
 use crate::value::{Value, packed};
 
 /// Why a snapshot was refused. The state is as it was before the restore began.
@@ -36,6 +38,8 @@ pub enum RestoreError {
     Incomplete,
     /// The items are not those that were saved.
     Digest,
+    /// The engine could not take them; says why.
+    Engine(String),
 }
 
 impl fmt::Display for RestoreError {
@@ -46,6 +50,7 @@ impl fmt::Display for RestoreError {
                 "snapshot version {version}, this node reads {SNAPSHOT_VERSION}: upgrade the older"
             ),
             Self::Malformed(what) => write!(f, "malformed snapshot: {what}"),
+            Self::Engine(error) => write!(f, "the engine cannot take the snapshot: {error}"),
             Self::Foreign => f.write_str("snapshot of a cluster with another hash seed"),
             Self::Incomplete => f.write_str("snapshot ends before its last chunk"),
             Self::Digest => f.write_str("snapshot does not have the digest that it claims"),
@@ -54,6 +59,12 @@ impl fmt::Display for RestoreError {
 }
 
 impl std::error::Error for RestoreError {}
+
+impl From<std::io::Error> for RestoreError {
+    fn from(error: std::io::Error) -> Self {
+        Self::Engine(error.to_string())
+    }
+}
 
 /// A snapshot on its way in: a state beside the one that is served. Several threads may share it
 /// and take in chunks at the same time, but for the first, which must be there before any other.
@@ -65,6 +76,33 @@ pub struct Restore {
     progress: Mutex<Progress>,
     /// If not, it is only looked through.
     keeps_items: bool,
+    /// Held while a chunk is taken in, if there is an engine.
+    spill: Option<Mutex<Spill>>,
+}
+
+/// Takes what a restore has gathered out of memory, into spaces of an engine that no state has yet.
+#[derive(Debug)]
+struct Spill {
+    disk: Arc<Disk>,
+    /// Of the items that are in memory.
+    bytes: u64,
+    /// Leaves wait in a space of their own until it is known whose they are.
+    leaves: (NodeWriter, Arc<Space>),
+}
+
+impl Spill {
+    fn new(disk: Arc<Disk>) -> Self {
+        Self { leaves: (NodeWriter::new(&disk), disk.new_space()), bytes: 0, disk }
+    }
+
+    fn write(&mut self, shards: &[Mutex<Shard>]) -> std::io::Result<()> {
+        let mut frozen = Frozen::new(&self.disk);
+        shards.iter().for_each(|shard| frozen.freeze(&mut shard.lock()));
+        let written = frozen.write(None)?;
+        shards.iter().for_each(|shard| written.thaw(&mut shard.lock()));
+        self.bytes = 0;
+        Ok(())
+    }
 }
 
 /// Looks a snapshot through as a restore does, and keeps nothing of it in memory.
@@ -94,15 +132,15 @@ struct Progress {
 
 /// What was taken in of one database.
 #[derive(Debug, Default)]
-struct Sum {
-    keys: u64,
-    digest: u64,
-    bytes: u64,
-    long: u64,
+pub(crate) struct Sum {
+    pub(crate) keys: u64,
+    pub(crate) digest: u64,
+    pub(crate) bytes: u64,
+    pub(crate) long: u64,
     /// Deadline and hash of each volatile key.
-    deadlines: Vec<Volatile>,
+    pub(crate) deadlines: Vec<Volatile>,
     /// The same of the first field of each hash that has volatile ones.
-    fields: Vec<Volatile>,
+    pub(crate) fields: Vec<Volatile>,
 }
 
 /// A snapshot that came through whole, to be put in the place of the state.
@@ -117,6 +155,31 @@ pub struct Restored {
 }
 
 impl Restored {
+    /// The state with these items, if that is what `header` says.
+    pub(crate) fn of(
+        header: &Header,
+        shards: Vec<Shard>,
+        sums: [Sum; TABLES],
+    ) -> Result<Self, RestoreError> {
+        let of = |Sum { keys, long, digest, bytes, deadlines, fields }| {
+            DatabaseAccount::of([keys, long], digest, bytes, deadlines, fields)
+        };
+        let (hasher, order) = (header.hasher(), Order(header.order));
+        let core = Core {
+            accounts: Accounts::of(sums.map(of)),
+            order,
+            touched: Touched::from_list(&header.touched).ok_or(Malformed("malformed header"))?,
+            clock: Clock { log_time_us: header.log_time_us, date_ahead_us: header.date_ahead_us },
+            ..Core::default()
+        };
+        let checkpoint = checkpoint(header.next_slot, &core);
+        let Core { accounts, touched, .. } = core;
+        if checkpoint.digest != header.digest || header.items != accounts.keys() {
+            return Err(RestoreError::Digest);
+        }
+        Ok(Self { hasher, order, touched, shards, accounts, checkpoint })
+    }
+
     /// Where the state stands that it will be.
     #[must_use]
     pub const fn checkpoint(&self) -> Checkpoint {
@@ -126,10 +189,10 @@ impl Restored {
 
 impl Restore {
     pub(crate) fn new(expected: Hasher, storage: &dyn Storage) -> Self {
-        let shards = 0..1usize << expected.shard_bits;
-        let shards = shards.map(|_| Mutex::new(Shard::new(storage)));
+        let shards = Shard::all(storage, 1 << expected.shard_bits).into_iter().map(Mutex::new);
         let (shards, progress) = (shards.collect(), Mutex::default());
-        Self { expected, shards, progress, keeps_items: true }
+        let spill = storage.disk().map(Spill::new).map(Mutex::new);
+        Self { expected, shards, progress, keeps_items: true, spill }
     }
 
     /// Takes in a chunk. The first comes first; of the others, the order does not matter.
@@ -159,47 +222,28 @@ impl Restore {
             return Err(RestoreError::Incomplete);
         };
         let hasher = header.hasher();
-        let mut shards: Vec<Shard> = self.shards.into_iter().map(Mutex::into_inner).collect();
         for (number, db, head) in std::mem::take(&mut progress.large) {
             let item = progress.assemble(number, &head)?;
             let hash = hasher.hash(item.key());
             progress.sums[db].add(hash, &item, db);
-            let table = &mut shards[hasher.shard(hash)].tables[db];
+            let table = &mut self.shards[hasher.shard(hash)].lock().tables[db];
             if self.keeps_items && table.put(hasher, hash, item).is_some() {
                 return Err(Malformed("a key twice"));
             }
         }
-        let Progress { sums, elements, .. } = progress;
-        if !elements.is_empty() {
+        if !progress.elements.is_empty() {
             return Err(Malformed("elements of no value"));
         }
-        let of = |sum: Sum| {
-            DatabaseAccount::of(
-                [sum.keys, sum.long],
-                sum.digest,
-                sum.bytes,
-                sum.deadlines,
-                sum.fields,
-            )
-        };
-        let accounts = Accounts::of(sums.map(of));
-        let Header { log_time_us, date_ahead_us, .. } = header;
-        let order = Order(header.order);
-        let core = Core {
-            accounts,
-            order,
-            slot: 0,
-            touched: Touched::from_list(&header.touched).ok_or(Malformed("malformed header"))?,
-            clock: Clock { log_time_us, date_ahead_us },
-            ..Core::default()
-        };
-        let checkpoint = checkpoint(header.next_slot, &core);
-        let Core { accounts, touched, .. } = core;
-        let counts = [announced, header.items];
-        if checkpoint.digest != header.digest || counts.iter().any(|n| *n != accounts.keys()) {
+        if announced != header.items {
             return Err(RestoreError::Digest);
         }
-        Ok(Restored { hasher, order, touched, shards, accounts, checkpoint })
+        if let Some(mut spill) = self.spill.map(Mutex::into_inner) {
+            spill.leaves.0.flush()?;
+            spill.write(&self.shards)?;
+        }
+        let mut shards: Vec<Shard> = self.shards.into_iter().map(Mutex::into_inner).collect();
+        (0..DATABASES).for_each(|db| build_index(&mut shards, hasher, db));
+        Restored::of(&header, shards, progress.sums)
     }
 
     fn header(&self, body: &[u8]) -> Result<(), RestoreError> {
@@ -228,7 +272,8 @@ impl Restore {
     /// Takes in the items of a chunk, as many at a time as follow each other in one table: a
     /// stream gives them in that order.
     fn items(&self, hasher: Hasher, body: &[u8]) -> Result<(), RestoreError> {
-        let records = self.small_items(hasher, body)?;
+        let mut spill = self.spill.as_ref().map(Mutex::lock);
+        let records = self.small_items(hasher, body, spill.as_deref_mut())?;
         make_room(body.len());
         let mut sums: [Sum; TABLES] = Default::default();
         let table = |record: &Record<'_>| (hasher.shard(record.hash), record.db);
@@ -250,6 +295,12 @@ impl Restore {
                 sum.deadlines.clear();
             }
         }
+        if let Some(spill) = &mut spill {
+            spill.bytes += sums.iter().map(|sum| sum.bytes).sum::<u64>();
+            if spill.bytes > spill.disk.changed_bytes() {
+                spill.write(&self.shards)?;
+            }
+        }
         let mut progress = self.progress.lock();
         for (total, sum) in progress.sums.iter_mut().zip(sums) {
             total.merge(sum);
@@ -262,6 +313,7 @@ impl Restore {
         &self,
         hasher: Hasher,
         mut body: &'b [u8],
+        mut spill: Option<&mut Spill>,
     ) -> Result<Vec<Record<'b>>, RestoreError> {
         let mut records = Vec::new();
         while !body.is_empty() {
@@ -272,7 +324,7 @@ impl Restore {
             let (bytes, rest) = rest.split_at_checked(length).ok_or(Malformed("cut record"))?;
             body = rest;
             match kind {
-                ELEMENTS => self.elements(bytes)?,
+                ELEMENTS => self.elements(bytes, spill.as_deref_mut())?,
                 LARGE => self.large(bytes)?,
                 db => {
                     let db = database(db)?;
@@ -285,7 +337,7 @@ impl Restore {
     }
 
     /// Takes in elements of a large value.
-    fn elements(&self, record: &[u8]) -> Result<(), RestoreError> {
+    fn elements(&self, record: &[u8], spill: Option<&mut Spill>) -> Result<(), RestoreError> {
         let cut = Malformed("cut elements");
         let (number, rest) = record.split_first_chunk().ok_or(cut.clone())?;
         let (&[tree], rest) = rest.split_first_chunk().ok_or(cut.clone())?;
@@ -300,6 +352,10 @@ impl Restore {
         }
         if length != packed.len() {
             return Err(cut);
+        }
+        if let Some(Spill { leaves: (writer, space), .. }) = spill {
+            let source = writer.source(space);
+            leaves.store(&mut |leaf| writer.put(space, leaf), &source)?;
         }
         let leaves = if self.keeps_items { leaves } else { leaves.hollowed() };
         match self.progress.lock().elements.insert(place, leaves) {
@@ -374,6 +430,26 @@ impl Sum {
     }
 }
 
+/// Gives a database the index of its keys, if the back end has a place for one.
+fn build_index(shards: &mut [Shard], hasher: Hasher, db: usize) {
+    if shards[0].tables[db].index().is_none() {
+        return;
+    }
+    let mut items = Vec::new();
+    for (number, shard) in shards.iter().enumerate() {
+        let mut next = Some(0);
+        while let Some(page) = next.map(|from| shard.tables[db].page(hasher, number, from)) {
+            items.extend(page.items.into_iter().map(|(_, item)| item));
+            next = page.next;
+        }
+    }
+    let sorted = Tree::sorted(items.iter().map(|item| item.key()).collect());
+    drop(items);
+    if let Some(index) = shards[0].tables[db].index_mut() {
+        *index = sorted;
+    }
+}
+
 /// Has the allocator ask for the memory of a chunk at once. For a thread other than the first, that
 /// of glibc otherwise asks for each page by a system call, which is a quarter of a restore.
 fn make_room(bytes: usize) {
@@ -417,10 +493,7 @@ impl Progress {
             }
             trees.push(all.into_tree());
         }
-        let value = Value::Trees(trees.into());
-        let mut item = Item::new(head.key(), head.encoding(), value, head.deadline());
-        item.set_pinned(head.is_pinned());
-        Ok(item)
+        Ok(head.with_trees(trees))
     }
 }
 

@@ -9,6 +9,7 @@
 
 mod changes;
 
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::Ordering;
@@ -28,6 +29,7 @@ use crate::placement::{Hasher, Key, ODD, Order};
 use crate::shared::Shared;
 use crate::storage::Shard;
 use crate::value::string::Text;
+use crate::value::tree::Tree;
 use crate::value::{Kind, View};
 
 /// Work, counted in elements that could be looked at instead.
@@ -74,6 +76,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) pins: bool,
     /// The step has changed something, or is about to.
     has_changed: bool,
+    /// The item that was last asked for, if it was read from an engine.
+    loaded: Option<Item>,
     role: Role<'a>,
     locks: Locks<'a>,
 }
@@ -137,6 +141,7 @@ impl<'a> Scope<'a> {
             notification: Notification::NONE,
             pins: false,
             has_changed: false,
+            loaded: None,
             role,
             locks: Locks::default(),
         }
@@ -197,8 +202,14 @@ impl<'a> Scope<'a> {
     #[inline]
     pub(crate) fn get(&mut self, key: Key<'_>) -> Result<Option<&Item>, CommandError> {
         let shard = self.lock(self.hasher.shard(key.hash))?;
-        let found = self.locks[shard].1.tables[self.table].find(self.hasher, key);
-        let Some(item) = found else { return Ok(None) };
+        let item = match self.locks[shard].1.tables[self.table].find(self.hasher, key) {
+            Some(Cow::Borrowed(item)) => item,
+            Some(Cow::Owned(item)) => {
+                self.loaded = Some(item);
+                self.loaded.as_ref().expect("it was just put there")
+            }
+            None => return Ok(None),
+        };
         let is_there = self.sees(item.deadline())?;
         let expires_first = |deadline| self.moment.now.is_due(deadline);
         if matches!(self.role, Role::Reader)
@@ -360,13 +371,38 @@ impl<'a> Scope<'a> {
         (0..self.shared.shards()).try_for_each(|shard| self.lock(shard).map(|_| ()))
     }
 
+    /// All keys, there or due, in the order of their bytes, if the back end has them so. None comes
+    /// or goes for the rest of the command.
+    pub(crate) fn index(&mut self) -> Result<Option<Tree>, CommandError> {
+        if !self.shared.has_index {
+            return Ok(None);
+        }
+        let lock = self.lock(0)?;
+        Ok(self.locks[lock].1.tables[self.table].index().cloned())
+    }
+
+    /// Whether a key may have expired and not be removed yet.
+    pub(crate) fn is_any_due(&self) -> bool {
+        let now_us = self.moment.now.log_time_us.max(self.shared.clock().log_time_us);
+        self.has_changed || now_us >= self.shared.first_due_us(self.table)
+    }
+
+    /// Whether replicas may answer this command differently: no other one executes it.
+    pub(crate) const fn is_outside_log(&self) -> bool {
+        matches!(self.role, Role::Reader)
+    }
+
     /// All items, there or due, in the order of their hashes. Every shard is locked.
-    pub(crate) fn all_items(&self) -> impl Iterator<Item = &Item> {
+    pub(crate) fn all_items(&self) -> impl Iterator<Item = Cow<'_, Item>> {
         (0..self.locks.len()).flat_map(|shard| self.items(shard, 0)).map(|(_, item)| item)
     }
 
     /// The items of a locked shard with a hash of at least `from`, there or due, in that order.
-    pub(crate) fn items(&self, shard: usize, from: u64) -> impl Iterator<Item = (u64, &Item)> {
+    pub(crate) fn items(
+        &self,
+        shard: usize,
+        from: u64,
+    ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
         let lock = self.locks.binary_search_by_key(&shard, |(locked, _)| *locked);
         let table = &self.locks[lock.expect("the shard is locked")].1.tables[self.table];
         let hasher = self.hasher;
@@ -444,8 +480,9 @@ impl Drop for Scope<'_> {
     }
 }
 
-/// The shards that a command has touched, in ascending order. Most touch one.
-type Locks<'a> = SmallVec<[(usize, Guard<'a>); 1]>;
+/// The shards that a command has touched, in ascending order. Most touch one, and
+/// perhaps that of an index.
+type Locks<'a> = SmallVec<[(usize, Guard<'a>); 2]>;
 
 #[derive(Debug)]
 enum Guard<'a> {

@@ -1,6 +1,7 @@
 //! What the applier and the readers share. Counters are published before the locks of the command
 //! that changed them are released.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -41,7 +42,10 @@ pub(crate) struct Shared {
     /// Of the hash that places keys.
     seed: AtomicU64,
     shard_bits: u32,
-    pub(crate) storage: Box<dyn Storage>,
+    pub(crate) storage: Arc<dyn Storage>,
+    /// Its tables have an index of their keys, or their data in an engine.
+    pub(crate) has_index: bool,
+    pub(crate) has_engine: bool,
     shards: Box<[RwLock<Shard>]>,
     /// Of the batch being applied: readers must not see a key that the applier already ignores.
     log_time_us: AtomicU64,
@@ -77,12 +81,14 @@ struct Counters {
 }
 
 impl Shared {
-    pub(crate) fn new(shard_bits: u32, checkpoint: Checkpoint, storage: Box<dyn Storage>) -> Self {
-        let shards = (0..1usize << shard_bits).map(|_| RwLock::new(Shard::new(&*storage)));
+    pub(crate) fn new(shard_bits: u32, checkpoint: Checkpoint, storage: Arc<dyn Storage>) -> Self {
+        let shards = Shard::all(&*storage, 1 << shard_bits);
         let shared = Self {
             seed: AtomicU64::new(0),
             shard_bits,
-            shards: shards.collect(),
+            has_index: shards[0].tables[0].index().is_some(),
+            has_engine: storage.disk().is_some(),
+            shards: shards.into_iter().map(RwLock::new).collect(),
             storage,
             log_time_us: AtomicU64::new(checkpoint.log_time_us),
             date_ahead_us: AtomicI64::new(checkpoint.date_ahead_us),

@@ -23,8 +23,9 @@
 //! the header proves on restore that all items came through. The stream itself counts and sums what
 //! it gives, and ends without a last chunk if that is not the state that it was asked for.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use wincode::{SchemaRead, SchemaWrite};
@@ -134,6 +135,12 @@ impl SnapshotStream {
         self.next_slot
     }
 
+    /// Whether it reads from an engine, and so takes no memory however long it lasts.
+    #[must_use]
+    pub fn has_engine(&self) -> bool {
+        self.shared.has_engine
+    }
+
     /// How many items were given so far, and how many there are.
     #[must_use]
     pub fn progress(&self) -> (u64, u64) {
@@ -220,6 +227,7 @@ impl SnapshotStream {
         let mut part = self.image.part(self.shard);
         let Some(place) = part.next_filled(&shard) else {
             part.next = (TABLES, 0);
+            let _emptied = part.pass_taken();
             self.shard += 1;
             return 0;
         };
@@ -240,12 +248,12 @@ impl SnapshotStream {
             bytes += item.head().len();
             self.given.0 += 1;
             self.given.1 = self.given.1.wrapping_add(item.digest(db));
-            match item {
+            match &*item {
                 Item::Small(bytes) if self.waiting.is_empty() => {
                     self.chunks.push(to_byte(db), &[bytes]);
                 }
                 // The copy of a large one shares its elements.
-                Item::Small(_) | Item::Large(_) => self.waiting.push_back((db, item.clone())),
+                Item::Small(_) | Item::Large(_) => self.waiting.push_back((db, item.into_owned())),
             }
         }
         part.next = reached;
@@ -265,17 +273,18 @@ const SHARDS_PER_STEP: usize = 64;
 /// The items of a range of places, those that changed as they were before; in the order of hash
 /// and key.
 fn as_they_were<'a>(
-    mut items: Vec<(u64, &'a Item)>,
+    mut items: Vec<(u64, Cow<'a, Item>)>,
     part: &'a Part,
     range: Range<Place>,
-) -> Vec<(u64, &'a Item)> {
+) -> Vec<(u64, Cow<'a, Item>)> {
     let (db, _) = range.start;
     let mut changed = part.before.within(range).peekable();
     if changed.peek().is_none() {
         return items;
     }
     items.retain(|(hash, item)| !part.before.has((db, *hash), item.key()));
-    items.extend(changed.filter_map(|before| Some((before.place.1, before.item()?))));
+    items
+        .extend(changed.filter_map(|before| Some((before.place.1, Cow::Borrowed(before.item()?)))));
     items.sort_unstable_by(|(a, one), (b, two)| (a, one.key()).cmp(&(b, two.key())));
     items
 }
@@ -320,13 +329,14 @@ impl Elements {
             return None;
         };
         let (mut packed, mut count) = (Vec::new(), 0);
-        for element in elements.iter_from(first) {
+        elements.visit(first, |element| {
             if count > 0 && packed.len() + element.len() > SNAPSHOT_STEP_LENGTH / 2 {
-                break;
+                return ControlFlow::Break(());
             }
             packed::append(element, &mut packed);
             count += 1;
-        }
+            ControlFlow::Continue(())
+        });
         let is_end = first + count == elements.summary().count;
         self.next = if is_end { (tree + 1, 0) } else { (tree, first + count) };
         if count > 0 {

@@ -4,21 +4,60 @@
 //! digests, the memory account, snapshots. Nodes with different back ends share one log, so a table
 //! lists its keys in the order of their keyed hash, however it keeps them.
 //!
-//! Whoever calls a table has locked its shard, and gives references back before the lock. So one
-//! that holds its data elsewhere can keep what it has read until it is next called to change
-//! something.
+//! Whoever calls a table has locked its shard, and gives references back before the lock.
 
+pub(crate) mod disk;
+pub(crate) mod engine;
+pub(crate) mod memory;
+mod ordered;
+
+use std::borrow::Cow;
 use std::fmt::Debug;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
+use self::disk::{Disk, DiskOptions, DiskTable};
+use self::memory::{Memory, Segments};
+use self::ordered::Ordered;
 use crate::item::Item;
 use crate::limits::TABLES;
-use crate::memory::Segments;
 use crate::placement::{Hasher, Key};
+use crate::value::tree::Tree;
+
+/// What keeps the data of a replica. Those of one cluster may differ.
+#[derive(Clone, Debug, Default)]
+pub enum Backend {
+    /// Hash tables in memory.
+    #[default]
+    Memory,
+    /// The same with an index of the keys, in the order of their bytes.
+    Ordered,
+    /// An engine on disk.
+    Disk(DiskOptions),
+}
+
+impl Backend {
+    pub(crate) fn into_storage(self) -> Arc<dyn Storage> {
+        match self {
+            Self::Memory => Arc::new(Memory),
+            Self::Ordered => Arc::new(Ordered),
+            Self::Disk(options) => Disk::new(options),
+        }
+    }
+}
 
 /// Makes empty tables.
 pub(crate) trait Storage: Debug + Send + Sync {
-    fn table(&self) -> Holder;
+    /// As settings say it.
+    fn name(&self) -> &'static str;
+
+    /// One for each shard, for the database that has this place among the tables.
+    fn database(&self, table: usize, shards: usize) -> Vec<Holder>;
+
+    /// Where they write their changes back to, if they do.
+    fn disk(&self) -> Option<Arc<Disk>> {
+        None
+    }
 }
 
 /// A table where it is needed. One in memory stands there itself: to look for it elsewhere would
@@ -26,7 +65,7 @@ pub(crate) trait Storage: Debug + Send + Sync {
 #[derive(Debug)]
 pub(crate) enum Holder {
     Memory(Segments),
-    #[cfg_attr(not(test), expect(dead_code, reason = "tests have tables of another kind"))]
+    Disk(Box<DiskTable>),
     Other(Box<dyn Table>),
 }
 
@@ -36,6 +75,7 @@ impl Deref for Holder {
     fn deref(&self) -> &(dyn Table + 'static) {
         match self {
             Self::Memory(table) => table,
+            Self::Disk(table) => &**table,
             Self::Other(table) => &**table,
         }
     }
@@ -45,6 +85,7 @@ impl DerefMut for Holder {
     fn deref_mut(&mut self) -> &mut (dyn Table + 'static) {
         match self {
             Self::Memory(table) => table,
+            Self::Disk(table) => &mut **table,
             Self::Other(table) => &mut **table,
         }
     }
@@ -52,22 +93,23 @@ impl DerefMut for Holder {
 
 /// The keys of one database in one shard, due or not.
 pub(crate) trait Table: Debug + Send + Sync {
+    /// Whether it is known to have none.
     fn is_empty(&self) -> bool;
 
-    fn find(&self, hasher: Hasher, key: Key<'_>) -> Option<&Item>;
+    fn find(&self, hasher: Hasher, key: Key<'_>) -> Option<Cow<'_, Item>>;
 
     /// The item, to be changed in place; not its key.
     fn find_mut(&mut self, hasher: Hasher, key: Key<'_>) -> Option<&mut Item>;
 
     /// An item with this hash that `is_it` holds of. Several keys may share a hash.
-    fn find_hash(&self, hasher: Hasher, hash: u64, is_it: &dyn Fn(&Item) -> bool) -> Option<&Item>;
+    fn find_hash(&self, hasher: Hasher, hash: u64, is_it: Test<'_>) -> Option<Cow<'_, Item>>;
 
     /// Puts `item` in; returns the item of the same key that it replaces.
     fn put(&mut self, hasher: Hasher, hash: u64, item: Item) -> Option<Item>;
 
     fn remove(&mut self, hasher: Hasher, key: Key<'_>) -> Option<Item>;
 
-    /// The first keys with a hash of at least `from`, some hundred of them, in ascending order of
+    /// The first keys with a hash of at least `from`, up to some hundred, in ascending order of
     /// hash, then key. All keys of one hash come together. The table belongs to `shard`.
     fn page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_>;
 
@@ -79,13 +121,26 @@ pub(crate) trait Table: Debug + Send + Sync {
     fn prefetch(&self, _hasher: Hasher, _hash: u64, _step: usize) -> Option<&Item> {
         None
     }
+
+    /// The keys of the database in all shards, if this table is the place for such an index.
+    /// Whoever puts or removes a key keeps it true.
+    fn index(&self) -> Option<&Tree> {
+        None
+    }
+
+    fn index_mut(&mut self) -> Option<&mut Tree> {
+        None
+    }
 }
+
+/// Says whether an item is the one that is looked for.
+pub(crate) type Test<'a> = &'a dyn Fn(&Item) -> bool;
 
 /// Keys that follow each other in a table.
 #[derive(Debug)]
 pub(crate) struct Page<'a> {
     /// Each with its hash.
-    pub(crate) items: Vec<(u64, &'a Item)>,
+    pub(crate) items: Vec<(u64, Cow<'a, Item>)>,
     /// The hash from which on there may be more; none at the end of the table.
     pub(crate) next: Option<u64>,
 }
@@ -97,75 +152,16 @@ pub(crate) struct Shard {
 }
 
 impl Shard {
-    pub(crate) fn new(storage: &dyn Storage) -> Self {
-        Self { tables: std::array::from_fn(|_| storage.table()) }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use super::*;
-    use crate::applier::with_storage;
-    use crate::conformance::{agree, check_all};
-
-    /// Keeps keys in the order that all tables list them in.
-    #[derive(Debug)]
-    struct Sorted;
-
-    #[derive(Debug, Default)]
-    struct SortedTable(BTreeMap<(u64, Vec<u8>), Item>);
-
-    impl Storage for Sorted {
-        fn table(&self) -> Holder {
-            Holder::Other(Box::new(SortedTable::default()))
-        }
+    /// So many empty ones.
+    pub(crate) fn all(storage: &dyn Storage, shards: usize) -> Vec<Self> {
+        Self::all_of((0..TABLES).map(|table| storage.database(table, shards)).collect())
     }
 
-    fn entry(key: Key<'_>) -> (u64, Vec<u8>) {
-        (key.hash, key.bytes.to_vec())
-    }
-
-    impl Table for SortedTable {
-        fn is_empty(&self) -> bool {
-            self.0.is_empty()
-        }
-
-        fn find(&self, _: Hasher, key: Key<'_>) -> Option<&Item> {
-            self.0.get(&entry(key))
-        }
-
-        fn find_mut(&mut self, _: Hasher, key: Key<'_>) -> Option<&mut Item> {
-            self.0.get_mut(&entry(key))
-        }
-
-        fn find_hash(&self, _: Hasher, hash: u64, is_it: &dyn Fn(&Item) -> bool) -> Option<&Item> {
-            let found = self.0.range((hash, Vec::new())..).take_while(|((it, _), _)| *it == hash);
-            found.map(|(_, item)| item).find(|item| is_it(item))
-        }
-
-        fn put(&mut self, _: Hasher, hash: u64, item: Item) -> Option<Item> {
-            self.0.insert((hash, item.key().to_vec()), item)
-        }
-
-        fn remove(&mut self, _: Hasher, key: Key<'_>) -> Option<Item> {
-            self.0.remove(&entry(key))
-        }
-
-        fn page(&self, _: Hasher, _: usize, from: u64) -> Page<'_> {
-            let items = self.0.range((from, Vec::new())..).map(|((hash, _), item)| (*hash, item));
-            Page { items: items.collect(), next: None }
-        }
-    }
-
-    #[test]
-    fn a_table_of_another_kind_makes_the_same_state() {
-        check_all(|| with_storage(8, Box::new(Sorted)));
-    }
-
-    #[test]
-    fn nodes_with_different_tables_agree() {
-        agree(|| crate::new(8), || with_storage(8, Box::new(Sorted)));
+    /// Those that have the tables of all these databases.
+    pub(crate) fn all_of(databases: Vec<Vec<Holder>>) -> Vec<Self> {
+        let shards = databases[0].len();
+        let mut parts: Vec<_> = databases.into_iter().map(Vec::into_iter).collect();
+        let mut next = |table: usize| parts[table].next().expect("each has one for each shard");
+        (0..shards).map(|_| Self { tables: std::array::from_fn(&mut next) }).collect()
     }
 }

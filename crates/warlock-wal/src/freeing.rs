@@ -221,7 +221,7 @@ impl Freeing {
 }
 
 /// What is free where `file` is.
-fn free_bytes(file: &File) -> io::Result<u64> {
+pub(crate) fn free_bytes(file: &File) -> io::Result<u64> {
     let space = fstatvfs(file)?;
     Ok(space.f_bavail.saturating_mul(space.f_frsize))
 }

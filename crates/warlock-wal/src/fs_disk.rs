@@ -130,6 +130,14 @@ impl FsDisk {
         Ok(space.f_blocks.saturating_mul(space.f_frsize))
     }
 
+    /// Bytes of it that are free.
+    ///
+    /// # Errors
+    /// Whatever the system reports.
+    pub fn free(&self) -> io::Result<u64> {
+        crate::freeing::free_bytes(&self.directory.handle)
+    }
+
     /// Bytes read from all files so far, by every handle: the progress of a recovery.
     #[must_use]
     pub fn bytes_read(&self) -> u64 {

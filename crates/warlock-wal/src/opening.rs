@@ -53,6 +53,20 @@ impl<D: Disk> FoundLog<D> {
     /// # Errors
     /// [`WalError`]; reading can be tried again after any of them.
     pub fn read(disk: D, options: WalOptions, distrusted: &[Slot]) -> Result<Self, WalError> {
+        Self::read_beside(disk, options, distrusted, None)
+    }
+
+    /// The same beside a state that is `kept` elsewhere, which counts as a snapshot that is in
+    /// order. It is the one that is recovered unless there is a newer one.
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read).
+    pub fn read_beside(
+        disk: D,
+        options: WalOptions,
+        distrusted: &[Slot],
+        kept: Option<SnapshotMeta>,
+    ) -> Result<Self, WalError> {
         let segment_bytes = options.segment_bytes.max(SEGMENT_BYTES_MIN);
         let options =
             WalOptions { segment_bytes: segment_bytes.next_multiple_of(PAGE_BYTES), ..options };
@@ -60,7 +74,7 @@ impl<D: Disk> FoundLog<D> {
         disk.sync_directory().doing("sync", ".")?;
         let names = disk.list().doing("list", ".")?;
         let owner = Owner::load(&disk)?;
-        let newest = Snapshots::new(disk.clone()).newest_without(distrusted)?;
+        let newest = Snapshots::new(disk.clone()).newest_without(distrusted, kept)?;
         let views = match Views::load(&disk) {
             Err(WalError::MembershipLost) if options.salvages => Views::default(),
             views => views?,

@@ -89,6 +89,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "clap_mangen",
             "crc32c",
             "getrandom",
+            "lsm-tree",
             "mio",
             "parking_lot",
             "prometheus-client",

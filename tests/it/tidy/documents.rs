@@ -19,6 +19,7 @@ const DOCUMENTS: &[(&str, &str)] = &[
     ("COMPATIBILITY.md", "what clients of Redis find here; generated"),
     ("benches/README.md", "how to read the measurements"),
     ("crates/warlock-paxos/PROTOCOL.md", "the truth of messages and invariants"),
+    ("crates/warlock-store/BACKENDS.md", "what keeps the data, and how to write another"),
     ("crates/warlock-wal/FORMAT.md", "the truth of bytes on disk"),
 ];
 

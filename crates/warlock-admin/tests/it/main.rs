@@ -12,9 +12,9 @@ use crate::node::Node;
 
 const STATUS: &str = r#"{"cluster":"test","view":1,"master":2,"nodes":[
     {"id":1,"addr":"127.0.0.1:1","peer":"10.0.0.1:7379","role":"follower","state":"up",
-     "applied":120,"lag":1,"version":"0.1.0","later":true},
+     "applied":120,"lag":1,"backend":"disk","version":"0.1.0","later":true},
     {"id":2,"addr":"127.0.0.2:1","peer":"10.0.0.2:7379","role":"master","state":"up",
-     "applied":121,"lag":0,"lease_ms_left":437,"version":"0.1.0"},
+     "applied":121,"lag":0,"lease_ms_left":437,"backend":"memory","version":"0.1.0"},
     {"id":3,"addr":"","peer":"10.0.0.3:7379","role":"follower","state":"down",
      "applied":7,"lag":114,"version":""}],"later":[]}"#;
 
@@ -81,10 +81,10 @@ fn status_shows_every_node_and_how_far_it_is_behind() {
 degraded, survives no failure: start n3
 cluster test, view v1, master n2
 
-NODE  ROLE      STATE  ADDRESS      APPLIED  BEHIND     VERSION
-n1    follower  up     127.0.0.1:1     s120     1 slot  0.1.0
-n2    master    up     127.0.0.2:1     s121    0 slots  0.1.0
-n3    follower  down   ?                 s7  114 slots  ?
+NODE  ROLE      STATE  ADDRESS      APPLIED  BEHIND     BACKEND  VERSION
+n1    follower  up     127.0.0.1:1     s120     1 slot  disk     0.1.0
+n2    master    up     127.0.0.2:1     s121    0 slots  memory   0.1.0
+n3    follower  down   ?                 s7  114 slots  ?        ?
 ";
     assert_eq!(text, expected);
 }
@@ -99,6 +99,7 @@ fn status_json_is_one_object_whatever_newer_nodes_add() {
     expected["nodes"][0].as_object_mut().unwrap().remove("later");
     // What the node does not know yet.
     expected["nodes"][2]["addr"] = Value::Null;
+    expected["nodes"][2]["backend"] = Value::Null;
     expected["nodes"][2]["version"] = Value::Null;
     // What to think of it.
     expected["health"] = json!("degraded");

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{Progress, ProtocolError, RequestParser, RequestSpans};
+use warlock_store::Fetch;
 use warlock_store::limits::LOOKED_AHEAD;
 
 use crate::seam::ConnectionId;
@@ -128,6 +129,23 @@ impl Connection {
             self.flow.close();
         }
         !self.ended
+    }
+
+    /// What the commands in `bytes` need of an engine, if anything. Unless that is run before they
+    /// are [received](Self::receive), other clients wait for the disk too.
+    #[must_use]
+    pub fn fetch(&self, bytes: &[u8], spans: &mut RequestSpans, turn: &Turn) -> Option<Fetch> {
+        let (store, session) = (&turn.shared.store, &self.flow.session);
+        // A long request is not looked at again with each piece.
+        let is_worth = session.authenticated && self.input.len() <= BUFFER_RETAINED;
+        let mut fetch = store.fetch().filter(|_| is_worth)?;
+        let input = [&self.input, bytes].concat();
+        let (mut parser, mut rest) = (RequestParser::new(turn.front.limits.request), &input[..]);
+        while let Ok(Progress::Complete { consumed }) = parser.parse(rest, spans) {
+            fetch.add(store, session.database, &spans.request(rest));
+            rest = &rest[consumed..];
+        }
+        Some(fetch).filter(|fetch| fetch.count() > 0)
     }
 
     /// Takes bytes of the client, of any number and wherever they were cut.

@@ -55,7 +55,9 @@ impl Host {
         // What is set to expire by a new master counts from its clock, which may be behind.
         self.shared.log_clock.leave(batch.stamp().log_time.run());
         let short = self.shared.store.keep_short();
-        let is_long = short.is_none() || machine.is_long(&batch, long_batch);
+        let is_long = short.is_none()
+            || self.shared.store.has_engine()
+            || machine.is_long(&batch, long_batch);
         let decided = Decided { slot, batch, tickets, chunks };
         let mut work = Work::new(machine, decided);
         // Before everything on disk is applied there is nothing that it could hold up.
@@ -77,6 +79,7 @@ impl Host {
     /// Takes note of how long a batch took that was applied here. What follows on a slow one is
     /// applied beside the roles for a while: nobody can tell the cost of every command beforehand.
     pub fn note_pace(&mut self, now: Instant, took: Span) {
+        self.snapshots.paced = self.snapshots.paced.plus(took);
         if took > SLOW_BATCH {
             self.slow_until = Some(now.after(SLOW_LASTS));
         }
@@ -113,6 +116,9 @@ impl Host {
         self.admit(now, out);
         self.attend(now, out);
         self.note_parts(now, &decided, out);
+        if self.shared.store.has_engine() {
+            self.consider_write_back(out);
+        }
         if let Some((log, ballot)) = self.snapshots.missed.take() {
             self.consider_snapshot(now, log, ballot, out);
         }
@@ -210,7 +216,7 @@ impl Host {
         out.push(Effect::Truncate(meta.slot));
         let replaced = Box::new(self.machine().applier().install(restored));
         out.push(Effect::Snapshot(SnapshotJob::Drop(replaced)));
-        self.applied = meta.slot;
+        (self.applied, self.write_backs.is_due) = (meta.slot, true);
         self.machine().restored(meta.log_time, meta.rules);
         let rules = self.machine().rules();
         self.shared.rules.store(rules.number(), Ordering::Relaxed);
@@ -225,7 +231,7 @@ impl Host {
     }
 
     /// The state machine; what needs it comes when it is not at work.
-    fn machine(&mut self) -> &mut Machine {
+    pub(super) fn machine(&mut self) -> &mut Machine {
         self.machine.as_mut().expect(AT_WORK)
     }
 }

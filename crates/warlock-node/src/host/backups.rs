@@ -64,6 +64,10 @@ impl Backups {
         out.extend(over.map(|(client, _)| close(client)));
     }
 
+    pub(super) const fn are_waiting(&self) -> bool {
+        !self.waiting.is_empty() || !self.saving.is_empty()
+    }
+
     fn has_room(&self) -> bool {
         self.waiting.len() + self.copies.len() < BACKUPS_MAX
     }

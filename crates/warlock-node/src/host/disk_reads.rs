@@ -51,6 +51,7 @@ impl DiskReads {
             // What writes is done by another thread, and says nothing of reads.
             SnapshotEvent::Taken(_)
             | SnapshotEvent::Failed(_)
+            | SnapshotEvent::WrittenBack { .. }
             | SnapshotEvent::Inexact
             | SnapshotEvent::Reserved { .. }
             | SnapshotEvent::Alone { .. } => {}

@@ -17,6 +17,8 @@ use crate::snapshots::SnapshotJob;
 pub enum Fatal {
     /// Writing or syncing failed; the node must not go on (P8).
     Disk(String),
+    /// The engine cannot be written, and memory holds no more changes; says why.
+    Engine(String),
     /// The log has something for which this program is too old; says what to do.
     Outdated(String),
     /// The node is no member any more.

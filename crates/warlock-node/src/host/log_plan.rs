@@ -27,6 +27,12 @@ impl LogPlan {
         }
     }
 
+    /// The engine holds every slot below. It has no older state to fall back on.
+    pub(super) fn note_written_back(&mut self, slot: Slot) {
+        self.covered = self.covered.max(slot);
+        self.fallback = Some(slot);
+    }
+
     /// A snapshot is no good any more.
     pub(super) fn note_damaged(&mut self, slot: Slot) {
         if slot == self.covered {

@@ -108,6 +108,17 @@ fn a_start_repeats_no_more_than_some_seconds_of_long_commands() {
 }
 
 #[test]
+fn a_start_repeats_no_more_than_some_seconds_of_short_commands() {
+    let mut rig = Rig::start(FaultyDisk::new(1), 7, u64::MAX);
+    for begun in [0, 0, 1, 1, 1, 2] {
+        rig.expect("SET k v\r\n", "+OK\r\n");
+        (0..1100).for_each(|_| rig.note_pace(Span::from_millis(1)));
+        rig.tick();
+        assert_eq!(rig.snapshots_begun, begun);
+    }
+}
+
+#[test]
 fn a_node_alone_loses_nothing_with_one_snapshot() {
     for damage in DAMAGES {
         let (disk, older, newer) = with_two_snapshots();

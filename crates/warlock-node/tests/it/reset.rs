@@ -28,7 +28,7 @@ struct Follower {
 impl Follower {
     fn new(nodes: u16, log_start: u64) -> Self {
         let recovery = Recovery::run(FaultyDisk::new(1), &options(7)).expect("the disk works");
-        let facts = || PeerFacts { version: String::new(), client_addr: String::new() };
+        let facts = PeerFacts::default;
         let node = NodeId::new(1);
         let membership = Membership::new(View::new(1), (1..=nodes).map(NodeId::new));
         let patience = Timing::DEFAULT.patience();
@@ -49,6 +49,8 @@ impl Follower {
             snapshot_after_bytes: u64::MAX,
             log_start: Slot::new(log_start),
             fallback: None,
+            kept: recovery.kept,
+            incarnation: recovery.incarnation,
             overview: overview(),
         };
         let mut applier = recovery.applier;
@@ -176,7 +178,7 @@ fn a_node_that_was_just_reset_has_nothing_on_record_whatever_it_said_before() {
     node.host.handle_peer_down(NOW, NodeId::new(3), &mut Vec::new());
     let refused = node.reset().expect_err("n2 alone is no quorum");
     assert!(refused.starts_with("REFUSED of the other voters fewer answer"), "{refused}");
-    let facts = PeerFacts { version: String::new(), client_addr: String::new() };
+    let facts = PeerFacts::default();
     node.host.note_peer(NOW, NodeId::new(3), facts);
     node.hear(3, 1);
     assert_eq!(node.reset(), Err("TRYAGAIN the other voters have not caught up".to_owned()));

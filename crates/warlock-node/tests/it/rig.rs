@@ -86,13 +86,11 @@ impl Rig {
         let now = clock.now();
         let timing =
             Timing::new(Span::from_millis(500), Span::from_millis(100), 50).expect("they fit");
-        let incarnation = recovery.incarnation;
+        let Recovery { incarnation, log_start, fallback, kept, .. } = recovery;
         let membership = alone(incarnation);
         let overview = || overview(timing, &membership);
-        let (log_start, fallback) = (recovery.log_start, recovery.fallback);
         let Recovery { wal, snapshots, applier, reader, roles, log_time, rules, .. } = recovery;
-        let (applied, log_bytes) = (roles.leader.applied, roles.log_bytes());
-        let ballot = roles.leader.ballot;
+        let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let shared = Arc::new(Shared::new(reader, overview().status(now, applied)));
         let host = Host::new(
             HostOptions {
@@ -106,12 +104,14 @@ impl Rig {
                 log_reserve_bytes: 2 * SEGMENT_BYTES,
                 log_start,
                 fallback,
+                kept,
+                incarnation,
                 overview: overview(),
             },
             Arc::clone(&shared),
             Machine::new(applier, log_time, rules, 1),
             applied,
-            log_bytes,
+            roles.log_bytes(),
         );
         let acceptor = Acceptor::new(NODE, membership.clone(), timing, roles.acceptor, now);
         let leader = Leader::new(NODE, membership.clone(), timing, roles.leader, now);
@@ -188,6 +188,11 @@ impl Rig {
     pub(crate) fn tick_later(&mut self) {
         self.clock.0.fetch_add(1_000_000_000, Ordering::Relaxed);
         self.tick();
+    }
+
+    /// A batch that was applied among the roles has taken so long.
+    pub(crate) fn note_pace(&mut self, took: Span) {
+        self.host.note_pace(self.clock.now(), took);
     }
 
     /// The log finds no room on the disk.
@@ -383,6 +388,8 @@ pub(crate) fn options(number: u8) -> RecoveryOptions<'static> {
         node: NODE,
         segment_bytes: SEGMENT_BYTES,
         shards: 16,
+        backend: warlock_store::Backend::Memory,
+        former: None,
         seed: seed(number),
         entropy: 1,
         grant: Timing::DEFAULT.grant(),
@@ -399,7 +406,7 @@ fn alone(incarnation: Incarnation) -> Membership {
 }
 
 fn overview(timing: Timing, membership: &Membership) -> Overview {
-    let own = PeerFacts { version: String::new(), client_addr: String::new() };
+    let own = PeerFacts::default();
     let members = BTreeMap::from([(NODE, "n1:7379".to_owned())]);
     Overview::new(NODE, "test".to_owned(), membership, members, own, timing.patience())
 }

@@ -8,6 +8,7 @@ use std::thread;
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use warlock_node::Work;
+use warlock_store::Reader;
 
 use super::router::Router;
 
@@ -20,11 +21,13 @@ pub(super) struct Ways {
 }
 
 /// Starts the thread.
-pub(super) fn start() -> io::Result<Ways> {
+pub(super) fn start(store: &Reader) -> io::Result<Ways> {
+    let store = store.clone();
     let (works, queue) = channel::<Box<Work>>();
     let (done, applied) = unbounded_channel();
     thread::Builder::new().name("applier".to_owned()).spawn(move || {
         for mut work in queue {
+            work.fetch(&store).inspect(crate::fetchers::run);
             work.run();
             let _ = done.send(work);
         }

@@ -185,7 +185,10 @@ impl SnapshotHandle {
         // Nobody waits for spare time to hear that the disk is full.
         let takes = matches!(
             job,
-            SnapshotJob::Take { .. } | SnapshotJob::KeepOnly(_) | SnapshotJob::Reserve { .. }
+            SnapshotJob::Take { .. }
+                | SnapshotJob::WriteBack { .. }
+                | SnapshotJob::KeepOnly(_)
+                | SnapshotJob::Reserve { .. }
         );
         let jobs = if takes { &self.takes } else { &self.others };
         jobs.send(job).is_ok()
@@ -236,6 +239,7 @@ fn run_desk(
                 event @ (SnapshotEvent::Read(Reader::Client(..), _)
                 | SnapshotEvent::Taken(_)
                 | SnapshotEvent::Failed(_)
+                | SnapshotEvent::WrittenBack { .. }
                 | SnapshotEvent::Inexact
                 | SnapshotEvent::Damaged { .. }
                 | SnapshotEvent::Alone { .. }

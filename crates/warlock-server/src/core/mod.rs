@@ -10,6 +10,7 @@
 
 mod applying;
 mod disk;
+mod engine;
 mod founding;
 mod joining;
 mod mailbox;
@@ -43,6 +44,7 @@ use warlock_paxos::{
 };
 use warlock_wal::FsDisk;
 
+use self::applying::Ways;
 use crate::clock;
 use crate::front::{self, FrontHandle, FrontOptions};
 use crate::http::{self, HttpServer};
@@ -217,6 +219,12 @@ async fn run_node(
         Some(Fatal::Outdated(reason)) => Err(RunError::Outdated(reason)),
         Some(Fatal::Disk(error)) => Err(RunError::Disk(error)),
         Some(Fatal::NotAdmitted(reason)) => Err(RunError::Join(reason)),
+        Some(Fatal::Engine(error)) => Err(RunError::Data {
+            path: settings.data_dir.clone(),
+            reason: format!(
+                "its engine cannot be written: {error}. Make the disk work, and start again"
+            ),
+        }),
         Some(Fatal::Contested(reason)) => {
             Err(RunError::Data { path: settings.data_dir.clone(), reason })
         }
@@ -262,7 +270,7 @@ impl Running {
         let (identity, starts) = start_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
             listeners.peer,
-            local_identity(settings, incarnation),
+            (local_identity(settings, incarnation), settings.backend.kind.name()),
             key,
             peer_inbox,
             Arc::clone(&starts),
@@ -281,7 +289,7 @@ impl Running {
         machine.limit_undelivered(settings.client.memory_max);
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let host = Host::new(options, Arc::clone(&shared), machine, applied, roles.log_bytes());
-        let applying::Ways { works, applied } = applying::start().map_err(RunError::System)?;
+        let Ways { works, applied } = applying::start(&shared.store).map_err(RunError::System)?;
         let queues = front.queues.clone();
         let outlets = Outlets { queues, snapshots, works, fatal, handed_over, joins };
         let (node, addresses) = (settings.node_id, settings.cluster.initial_members.clone());
@@ -445,11 +453,13 @@ fn host_options(
         request_timeout: span(settings.client.request_timeout),
         long_command: LONG_COMMAND,
         long_batch: LONG_BATCH,
-        snapshot_after_bytes: settings.wal.snapshot_after_bytes,
+        snapshot_after_bytes: recovery::snapshot_after_bytes(settings),
         memory_max: settings.backend.memory_max,
         log_reserve_bytes: 2 * recovery::segment_bytes(settings, recovery.snapshots.disk()),
         log_start: recovery.log_start,
         fallback: recovery.fallback,
+        kept: recovery.kept,
+        incarnation: recovery.incarnation,
         overview: overview(settings, membership),
     }
 }
@@ -461,8 +471,11 @@ fn timing(settings: &Settings) -> Timing {
 }
 
 fn overview(settings: &Settings, membership: &Membership) -> Overview {
-    let own =
-        PeerFacts { version: VERSION.to_owned(), client_addr: settings.client.advertise.clone() };
+    let own = PeerFacts {
+        backend: settings.backend.kind.name().to_owned(),
+        version: VERSION.to_owned(),
+        client_addr: settings.client.advertise.clone(),
+    };
     Overview::new(
         settings.node_id,
         settings.cluster.name.clone(),
@@ -613,11 +626,10 @@ async fn run_peers(
                 // Without an answer it is said again.
                 let _ = founders.send((statement, reply));
             }
-            PeerEvent::Up { node, version, client_addr } => {
+            PeerEvent::Up { node, facts } => {
                 router.transport.send(node, &router.starts.met(node));
                 // What was asked before this went nowhere, and need not be waited for.
                 router.replica.push(ReplicaItem::PeerDown(node));
-                let facts = PeerFacts { version, client_addr };
                 router.with_host(|host, now, _| host.note_peer(now, node, facts));
             }
             PeerEvent::Refused { node, reason } => {

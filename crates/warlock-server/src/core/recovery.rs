@@ -7,12 +7,13 @@ use std::sync::atomic::Ordering;
 
 use warlock_node::{Recovery, RecoveryOptions, Shared};
 use warlock_paxos::Rules;
+use warlock_store::Backend;
 use warlock_store::limits::SHARDS;
 use warlock_wal::{FsDisk, Secret};
 
-use super::{RunError, Start, timing};
+use super::{RunError, Start, engine, timing};
 use crate::service::{Manager, Progress, StartWatch};
-use crate::settings::{Durability, Settings};
+use crate::settings::{BackendKind, Durability, Settings};
 
 /// A log file takes no more than one part in so many of its disk.
 const LOG_FILE_SHARE: u64 = 32;
@@ -57,14 +58,40 @@ pub(super) fn watch_applying(manager: &Manager, shared: &Arc<Shared>) -> io::Res
 
 fn read(settings: &Settings, start: Start, disk: FsDisk) -> Result<Recovery<FsDisk>, String> {
     let segment_bytes = segment_bytes(settings, &disk);
-    let options = RecoveryOptions { segment_bytes, ..recovery_options(settings)? };
+    let options = RecoveryOptions { segment_bytes, ..with_backend(settings, &disk)? };
     if let Start::Forgotten(below) = start {
         tracing::warn!("forgetting the state of this node: its peers have to tell it");
         if !Recovery::forget(disk.clone(), &options, below)? {
             tracing::warn!(%below, "a snapshot covers more than that: nothing is forgotten");
         }
     }
-    Recovery::run(disk, &options)
+    let recovery = Recovery::run(disk.clone(), &options)?;
+    let former = options.former.is_some();
+    drop(options);
+    if former { engine::remove(&disk).map(|()| recovery) } else { Ok(recovery) }
+}
+
+/// What the data directory on `disk` is opened with, whatever back end has been there.
+pub(super) fn with_backend<'a>(
+    settings: &'a Settings,
+    disk: &FsDisk,
+) -> Result<RecoveryOptions<'a>, String> {
+    let open = || engine::open(disk, settings.backend.cache_max);
+    let backend = match settings.backend.kind {
+        BackendKind::Memory => Backend::Memory,
+        BackendKind::Ordered => Backend::Ordered,
+        BackendKind::Disk => Backend::Disk(open()?),
+    };
+    let is_left = settings.backend.kind != BackendKind::Disk && engine::exists(disk);
+    let former = is_left.then(open).transpose()?;
+    Ok(RecoveryOptions { backend, former, ..recovery_options(settings)? })
+}
+
+/// By how much the log grows before something takes its place. At a start that much is in memory.
+pub(super) fn snapshot_after_bytes(settings: &Settings) -> u64 {
+    let has_engine = settings.backend.kind == BackendKind::Disk;
+    let fitting = if has_engine { settings.backend.cache_max / 8 } else { u64::MAX };
+    settings.wal.snapshot_after_bytes.min(fitting)
 }
 
 /// Length of a log file. On a small disk they are shorter than the settings say, as the node sets
@@ -81,6 +108,8 @@ pub(super) fn recovery_options(settings: &Settings) -> Result<RecoveryOptions<'_
         node: settings.node_id,
         segment_bytes: settings.wal.segment_bytes,
         shards: SHARDS,
+        backend: Backend::Memory,
+        former: None,
         seed: Secret::new(random_bytes()?),
         entropy: u64::from_le_bytes(random_bytes()?),
         grant: timing(settings).grant(),

@@ -23,7 +23,7 @@ use warlock_wal::{
     Claim, ClusterKey, FsDisk, FsFile, Identity, Lineage, Notes, Rivals, SnapshotReader,
 };
 
-use super::recovery::{open_directory, recovery_options};
+use super::recovery::{open_directory, recovery_options, with_backend};
 use super::router::Router;
 use crate::clock;
 use crate::peer::{self, Callers, Kin, LocalIdentity, Original, StartBook};
@@ -122,12 +122,12 @@ impl<'a> Rescue<'a> {
     /// # Errors
     /// What is wrong and what to do; also if the cluster can go on without this.
     pub fn prepare(settings: &'a Settings) -> Result<Self, String> {
-        let options = recovery_options(settings)?;
         let in_directory = |reason| about_directory(settings, reason);
         if !settings.data_dir.is_dir() {
             return Err(in_directory("there is no such directory".to_owned()));
         }
         let disk = open_directory(&settings.data_dir, Durability::Fsync).map_err(in_directory)?;
+        let options = with_backend(settings, &disk).map_err(in_directory)?;
         let mut survivor = Survivor::read(disk, &options).map_err(in_directory)?;
         let now = clock::wall().date_micros();
         let due = Some(survivor.keys_due_at(now)).filter(|due| *due > 0);

@@ -6,12 +6,14 @@ use warlock_node::seam::Answer;
 /// Answers on their way to one worker.
 pub(crate) struct AnswerQueue {
     answers: Mutex<Vec<Answer>>,
+    /// Places of connections whose keys have come from the disk.
+    fetched: Mutex<Vec<usize>>,
     waker: mio::Waker,
 }
 
 impl AnswerQueue {
     pub(super) fn new(waker: mio::Waker) -> Self {
-        Self { answers: Mutex::new(Vec::new()), waker }
+        Self { answers: Mutex::default(), fetched: Mutex::default(), waker }
     }
 
     /// Queues `answer`, and wakes the worker if the queue was empty.
@@ -23,6 +25,20 @@ impl AnswerQueue {
         if was_empty {
             self.wake();
         }
+    }
+
+    /// The same for a connection whose keys have come from the disk.
+    pub(super) fn push_fetched(&self, place: usize) {
+        let mut fetched = self.fetched.lock();
+        fetched.push(place);
+        if fetched.len() == 1 {
+            drop(fetched);
+            self.wake();
+        }
+    }
+
+    pub(super) fn take_fetched(&self) -> Vec<usize> {
+        std::mem::take(&mut self.fetched.lock())
     }
 
     /// Makes the worker look around: for new connections, or because the front end is stopping.

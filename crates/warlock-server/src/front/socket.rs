@@ -7,6 +7,7 @@ use mio::net::TcpStream;
 use warlock_node::front::{Connection, Turn};
 use warlock_paxos::Instant;
 use warlock_resp::RequestSpans;
+use warlock_store::Fetch;
 
 use super::limits::{FAREWELL, READS_PER_TURN};
 
@@ -28,15 +29,21 @@ pub(super) struct Socket {
     hung_up: bool,
     /// Nothing more is sent, and what still comes is dropped until then.
     leaves_at: Option<Instant>,
+    /// Bytes that were read, and that the connection gets when their keys have come from the disk.
+    deferred: Vec<u8>,
+    /// They have not come yet.
+    pub(super) is_fetching: bool,
 }
 
 /// What serving a connection led to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum Served {
     /// Nothing more can be done before an event or an answer.
     Idle,
     /// It has used up its share of the turn.
     More,
+    /// It goes on when this has run.
+    Waits(Fetch),
     /// The connection is broken.
     Broken,
 }
@@ -54,7 +61,14 @@ impl Socket {
             readable: true,
             hung_up: false,
             leaves_at: None,
+            deferred: Vec::new(),
+            is_fetching: false,
         }
+    }
+
+    /// What it holds for its client, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.connection.memory() + self.deferred.len()
     }
 
     /// Notes what the kernel tells of the socket.
@@ -76,7 +90,14 @@ impl Socket {
         }
         self.connection.resume(spans, turn);
         for _ in 0..READS_PER_TURN {
-            if !self.connection.wants_input(turn) || !self.readable {
+            if !self.connection.wants_input(turn) || self.is_fetching {
+                return Served::Idle;
+            }
+            if !self.deferred.is_empty() {
+                self.connection.receive(&std::mem::take(&mut self.deferred), spans, turn);
+                continue;
+            }
+            if !self.readable {
                 return Served::Idle;
             }
             match self.stream.read(scratch) {
@@ -85,7 +106,12 @@ impl Socket {
                     // A socket that gives less than was asked for is empty: when more comes, the
                     // kernel says so. The end of the stream is the exception.
                     self.readable = length == scratch.len() || self.hung_up;
-                    self.connection.receive(&scratch[..length], spans, turn);
+                    let bytes = &scratch[..length];
+                    if let Some(fetch) = self.connection.fetch(bytes, spans, turn) {
+                        (self.deferred, self.is_fetching) = (bytes.to_vec(), true);
+                        return Served::Waits(fetch);
+                    }
+                    self.connection.receive(bytes, spans, turn);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.readable = false,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}

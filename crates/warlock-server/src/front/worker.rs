@@ -116,6 +116,7 @@ impl Worker {
             self.follow_orders();
             self.drain_flood();
             self.adopt();
+            self.take_fetched();
             self.serve_ready();
             self.flush_dirty();
             self.gather(&mut events);
@@ -265,6 +266,17 @@ impl Worker {
         (self.dirty, self.told) = (dirty, told);
     }
 
+    /// Goes on with the connections that have waited for the disk. One that has taken the place of
+    /// another may go on too early, and reads by itself then.
+    fn take_fetched(&mut self) {
+        for place in self.inbox.queue().take_fetched() {
+            if let Some(socket) = &mut self.sockets[place] {
+                socket.is_fetching = false;
+                mark(&mut socket.queued, &mut self.ready, place);
+            }
+        }
+    }
+
     /// Reads and parses for every connection that has something to read.
     fn serve_ready(&mut self) {
         let mut serving = mem::replace(&mut self.ready, mem::take(&mut self.serving));
@@ -274,6 +286,10 @@ impl Worker {
             match socket.serve(&mut self.scratch, &mut self.spans, &mut self.turn) {
                 Served::Idle => {}
                 Served::More => mark(&mut socket.queued, &mut self.ready, place),
+                Served::Waits(fetch) => {
+                    let queue = Arc::clone(self.inbox.queue());
+                    crate::fetchers::submit(&fetch, move || queue.push_fetched(place));
+                }
                 Served::Broken => {
                     self.close(place, None);
                     continue;
@@ -398,7 +414,7 @@ impl Worker {
     /// too much.
     fn count(&mut self, place: usize) {
         if let Some(socket) = &mut self.sockets[place] {
-            let memory = socket.connection.memory();
+            let memory = socket.memory();
             self.memory = self.memory - socket.counted_memory + memory;
             socket.counted_memory = memory;
         }

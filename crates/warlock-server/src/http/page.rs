@@ -58,7 +58,8 @@ fn write(html: &mut String, status: &Status, unready: Option<&str>) -> fmt::Resu
     html.push_str(
         "</p>\n<table>\n<thead><tr><th>Node</th><th>Role</th><th>State</th><th>Clients</th>\
          <th>Peers</th><th class=\"number\">Applied</th><th class=\"number\">Lag</th>\
-         <th class=\"number\">Lease left</th><th>Version</th></tr></thead>\n<tbody>\n",
+         <th class=\"number\">Lease left</th><th>Back end</th><th>Version</th></tr>\
+         </thead>\n<tbody>\n",
     );
     for node in &status.nodes {
         write_row(html, node)?;
@@ -118,11 +119,12 @@ fn write_row(html: &mut String, node: &NodeStatus) -> fmt::Result {
          <td class=\"number\" data-name=\"applied\">{}</td>\
          <td class=\"number\" data-name=\"lag\">{lag}</td>\
          <td class=\"number\" data-name=\"lease\">{lease}</td>\
-         <td data-name=\"version\">{}</td></tr>",
+         <td data-name=\"back end\">{}</td><td data-name=\"version\">{}</td></tr>",
         node.id,
         Escaped(&node.addr),
         Escaped(&node.peer),
         node.applied,
+        Escaped(&node.backend),
         Escaped(&node.version),
     )
 }

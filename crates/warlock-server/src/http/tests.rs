@@ -56,6 +56,7 @@ fn status() -> Status {
         disk_full: false,
         memory_full: false,
         rules: 1,
+        backend: "ordered".into(),
         version: "0.1.0".into(),
     };
     Status {

@@ -11,7 +11,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::{Instant, sleep, timeout};
-use warlock_node::{Answer, JoinReply, JoinWish, Misfit, NO_CLUSTER, Rejection, Statement};
+use warlock_node::{
+    Answer, JoinReply, JoinWish, Misfit, NO_CLUSTER, PeerFacts, Rejection, Statement,
+};
 use warlock_paxos::{Incarnation, Life};
 use warlock_wal::{ClusterKey, Secret};
 
@@ -107,11 +109,8 @@ impl Dialler {
         tracing::info!(%peer, %address, ?lane, %version, "connected to the peer");
         self.outboxes().for_each(Outbox::open);
         let is_main = lane == Lane::Main;
-        let up = PeerEvent::Up {
-            node: peer,
-            version: accept.software,
-            client_addr: accept.client_address,
-        };
+        let Accept { software: version, backend, client_address: client_addr, .. } = accept;
+        let up = PeerEvent::Up { node: peer, facts: PeerFacts { backend, version, client_addr } };
         let wanted = !is_main || self.context.inbox.send(up).is_ok();
         let (mut stream, content) = streams;
         let pumped = pump(&mut stream, link, &link.lane(lane).outbox, !is_main);

@@ -223,6 +223,7 @@ const CLOCKS_APART_MICROS: u64 = 1_000_000;
 pub(super) struct Accept {
     pub(super) incarnation: Incarnation,
     pub(super) software: String,
+    pub(super) backend: String,
     pub(super) client_address: String,
     /// How many lanes it accepts.
     pub(super) lanes: u8,
@@ -522,6 +523,7 @@ impl Reply {
                 put_string(&mut body, &accept.client_address);
                 body.put_u8(accept.lanes);
                 put_life(&mut body, &accept.life);
+                put_string(&mut body, &accept.backend);
             }
             Self::Refuse { reason, rejection, charter } => {
                 body.put_u8(1);
@@ -557,6 +559,7 @@ impl Reply {
                 client_address: take_string(body)?,
                 lanes: body.try_get_u8().ok()?,
                 life: take_life(body)?,
+                backend: take_string(body)?,
             })),
             1 => {
                 let reason = take_string(body)?;
@@ -809,6 +812,7 @@ mod tests {
         let accept = Accept {
             incarnation: Incarnation::new(5),
             software: "0.1.0".into(),
+            backend: "disk".into(),
             client_address: "a:1".into(),
             lanes: 2,
             life: life(),

@@ -41,7 +41,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
-use warlock_node::{Answer, JoinReply, JoinWish, Statement};
+use warlock_node::{Answer, JoinReply, JoinWish, PeerFacts, Statement};
 use warlock_paxos::{Charter, InForce, Incarnation, Membership, Message, NodeId, Start};
 
 use warlock_wal::ClusterKey;
@@ -78,10 +78,8 @@ pub(crate) enum PeerEvent {
     Up {
         /// The node.
         node: NodeId,
-        /// Its version of `warlockd`.
-        version: String,
-        /// Where its clients connect.
-        client_addr: String,
+        /// What it says of itself.
+        facts: PeerFacts,
     },
     /// A handshake told the membership in force.
     InForce {
@@ -148,6 +146,8 @@ pub(crate) struct Transport {
 /// What the tasks of all connections share.
 struct Context {
     local: LocalIdentity,
+    /// What keeps the data of this node.
+    backend: &'static str,
     links: RwLock<BTreeMap<NodeId, Arc<Link>>>,
     /// What proves to members that this node is one.
     key: Mutex<Option<ClusterKey>>,
@@ -293,7 +293,7 @@ impl Transport {
     /// Must be called within the runtime of the core; every task lives there.
     pub(crate) fn start(
         listener: TcpListener,
-        local: LocalIdentity,
+        (local, backend): (LocalIdentity, &'static str),
         key: Option<ClusterKey>,
         inbox: mpsc::UnboundedSender<PeerEvent>,
         starts: Arc<StartBook>,
@@ -302,6 +302,7 @@ impl Transport {
     ) -> Self {
         let context = Arc::new(Context {
             local,
+            backend,
             links: RwLock::default(),
             key: Mutex::new(key),
             membership: Mutex::new(Membership::unknown()),

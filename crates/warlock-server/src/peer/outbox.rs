@@ -244,7 +244,7 @@ mod tests {
 
     fn outbox() -> Outbox {
         let peer = warlock_paxos::NodeId::new(2);
-        let outbox = Outbox::new(Metrics::new([peer].into_iter()).peer(peer), false);
+        let outbox = Outbox::new(Metrics::new([peer]).peer(peer), false);
         outbox.open();
         outbox
     }
@@ -261,8 +261,8 @@ mod tests {
 
     #[test]
     fn held_frames_leave_in_order_with_the_first_reason_to() {
-        let reasons: [(fn(&Outbox), &[usize]); 3] = [
-            (Outbox::hurry, &[1, 2]),
+        let reasons = [
+            (Outbox::hurry as fn(&Outbox), &[1, 2][..]),
             (|outbox| outbox.push(frame(3)), &[1, 2, 3]),
             (|outbox| outbox.hold(frame(HELD_BYTES_MAX - 2)), &[1, 2, HELD_BYTES_MAX - 2]),
         ];

@@ -102,8 +102,15 @@ impl Node {
         let (local, streams) = (identity(number), Streams::start().expect("a thread"));
         let directory = tempfile::tempdir().unwrap();
         let starts = start_book(&local, directory.path(), inbox.clone());
-        let transport =
-            Transport::start(listener, local, Some(key()), inbox, starts, &metrics, streams);
+        let transport = Transport::start(
+            listener,
+            (local, "disk"),
+            Some(key()),
+            inbox,
+            starts,
+            &metrics,
+            streams,
+        );
         transport.enter(&membership(1, members), &BTreeMap::new());
         Self { transport, events, metrics, _directory: directory }
     }
@@ -300,11 +307,11 @@ async fn introductions_tell_version_and_client_address() {
     let mut one = Node::start(1, listener, &members);
     let _two = Node::start(2, two, &members);
     let up = one.event().await;
-    let PeerEvent::Up { node: peer, version, client_addr, .. } = up else {
+    let PeerEvent::Up { node: peer, facts } = up else {
         panic!("the first event is a connection");
     };
     assert_eq!(peer, node(2));
-    assert_eq!((version.as_str(), client_addr.as_str()), ("0.2", "client-2:6379"));
+    assert_eq!([facts.version, facts.client_addr, facts.backend], ["0.2", "client-2:6379", "disk"]);
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -491,6 +498,7 @@ async fn answer_dialler(listener: &TcpListener, lane: Lane, incarnation: u128) -
     assert_eq!((hello.identity, hello.to), (identity(1), node(2)));
     assert!(matches!(hello.purpose, Purpose::Messages(said) if said == lane));
     let accept = handshake::Accept {
+        backend: String::new(),
         incarnation: Incarnation::new(incarnation),
         software: "0.2".into(),
         client_address: "client-2:6379".into(),

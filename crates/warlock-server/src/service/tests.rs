@@ -21,6 +21,7 @@ impl Facts for Node {
     fn status(&self) -> Arc<Status> {
         let master = *self.master.lock();
         let node = |id| NodeStatus {
+            backend: String::new(),
             id,
             addr: String::new(),
             peer: String::new(),

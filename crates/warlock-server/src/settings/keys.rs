@@ -50,6 +50,9 @@ const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;
 const GIB: u64 = 1024 * MIB;
 
+/// The highest limit of the data, in bytes.
+pub(super) const DATA_MAX: u64 = 64 * 1024 * GIB;
+
 const MEMBERS_EXAMPLE: &str = "\
 1 = \"127.0.0.1:7379\"
 2 = \"127.0.0.1:7380\"
@@ -292,15 +295,21 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "backend.kind",
-        comment: "Where the state machine keeps data: memory.",
-        kind: Kind::Choice(&["memory"]),
+        comment: "memory, ordered (keys by prefix and range) or disk; nodes may differ.",
+        kind: Kind::Choice(&["memory", "ordered", "disk"]),
         standard: Standard::Default("\"memory\""),
     },
     Key {
         path: "backend.memory_max",
-        comment: "Most bytes of data, the same on all nodes; 0: half the memory of the machine.",
-        kind: Kind::Number(0, 64 * 1024 * GIB),
+        comment: "Most bytes of data, the same on all nodes; 0: half the memory, or any on disk.",
+        kind: Kind::Number(0, DATA_MAX),
         standard: Standard::Default("0"),
+    },
+    Key {
+        path: "backend.cache_max",
+        comment: "Bytes of memory for a node of the kind disk, however much data it has.",
+        kind: Kind::Number(MIB, 1024 * GIB),
+        standard: Standard::Default("536870912"),
     },
     Key {
         path: "log.level",

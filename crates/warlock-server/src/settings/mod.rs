@@ -24,6 +24,7 @@ pub use keys::{Key, keys, sample};
 pub use layers::Layers;
 pub use problem::{Place, Problem, Problems, counterpart};
 
+use keys::DATA_MAX;
 use value::Values;
 
 /// Bytes that clients may hold whatever the settings say: two of the usual largest requests.
@@ -166,8 +167,22 @@ impl fmt::Display for Durability {
 pub struct BackendSettings {
     /// What keeps the data.
     pub kind: BackendKind,
-    /// Bytes that the data may take in memory.
+    /// Bytes that the data may take.
     pub memory_max: u64,
+    /// Bytes of memory that a node of the kind `disk` takes, however much data it has.
+    pub cache_max: u64,
+}
+
+impl BackendSettings {
+    fn of(values: &Values) -> Self {
+        let named = |kind: &BackendKind| kind.name() == values.text("backend.kind");
+        let kind = [BackendKind::Ordered, BackendKind::Disk].into_iter().find(named);
+        let kind = kind.unwrap_or(BackendKind::Memory);
+        let standard =
+            if kind == BackendKind::Disk { || DATA_MAX } else { machine::memory_for_data };
+        let memory_max = given_or_else(values, "backend.memory_max", standard);
+        Self { kind, memory_max, cache_max: values.number("backend.cache_max") }
+    }
 }
 
 /// Key `backend.kind`.
@@ -175,6 +190,22 @@ pub struct BackendSettings {
 pub enum BackendKind {
     /// A sharded map in memory.
     Memory,
+    /// The same, with an index of the keys in their order.
+    Ordered,
+    /// An engine in the data directory.
+    Disk,
+}
+
+impl BackendKind {
+    /// As the settings say it.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Memory => "memory",
+            Self::Ordered => "ordered",
+            Self::Disk => "disk",
+        }
+    }
 }
 
 /// Section `[log]`.
@@ -259,10 +290,7 @@ impl Settings {
                 "memory" => Durability::Memory,
                 _ => Durability::Fsync,
             },
-            backend: BackendSettings {
-                kind: BackendKind::Memory,
-                memory_max: given_or_else(values, "backend.memory_max", machine::memory_for_data),
-            },
+            backend: BackendSettings::of(values),
             log: LogSettings {
                 level: log_level(values.text("log.level")),
                 format: match values.text("log.format") {

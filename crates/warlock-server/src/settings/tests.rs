@@ -130,8 +130,8 @@ fn wrong_value_is_named_with_key_place_and_what_is_allowed() {
         "w.toml:11: consensus.clock_error_max = 0.2: must be a fraction from 0 to 0.199"
     );
     assert_eq!(
-        complaint(&with("[backend]\nkind = \"disk\"")),
-        "w.toml:11: backend.kind = \"disk\": must be \"memory\""
+        complaint(&with("[backend]\nkind = \"tape\"")),
+        "w.toml:11: backend.kind = \"tape\": must be one of \"memory\", \"ordered\", \"disk\""
     );
 }
 

@@ -59,6 +59,7 @@ const fn stored(
 }
 
 const LOCKS: &[&str] = &["--test", "store", "locks::"];
+const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "parked::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
 
@@ -394,6 +395,16 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("locks", "GuardAsksNothing", "a guarded command runs with any token"),
     stored("locks", "LocksOutliveSession", "the end of a session frees nothing", LOCKS),
     stored("locks", "DeadWaiterGranted", "a waiter is granted whose session is over", LOCKS),
+    stored("back ends", "RemovedKeyStaysListed", "the index keeps a key that is gone", BACKENDS),
+    stored("back ends", "OldDeadlineStays", "an engine keeps a deadline that is gone", BACKENDS),
+    stored("back ends", "SpaceOfRestoreSwept", "what is being restored is removed", BACKENDS),
+    tested(
+        "back ends",
+        "LogCutBeforeWriteBack",
+        "the log is dropped for what the engine does not hold yet",
+        "warlock-node",
+        &["--test", "it", "backends::"],
+    ),
     simulated("L6", "PausedIsDead", "a watcher announces the death of a process that pauses"),
     simulated("L6", "ClosedIsDead", "a closed connection ends the lease"),
     simulated("L6", "AnyStartDies", "the death of a start ends the lease of the next one"),

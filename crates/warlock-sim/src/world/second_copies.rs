@@ -46,6 +46,7 @@ impl World {
         let (entropy, seed) = (self.random.bits(), self.new_seed());
         let options = self.recovery_options(index, entropy, seed);
         // A directory that cannot be started, or belongs to nothing yet, is of no interest.
+        let Ok(options) = self.with_backend(options, &disk) else { return };
         let Ok(recovery) = Recovery::run(disk.clone(), &options) else { return };
         let Some(membership) = recovery.membership else { return };
         let clock = Clock::new(&mut self.random, TRUE_RATE);

@@ -1,6 +1,7 @@
 //! One machine of the cluster: its clocks, its disk, and the process on it, if one runs.
 
 pub(super) mod effects;
+mod engine;
 mod founding;
 pub(super) mod front;
 pub(super) mod log;

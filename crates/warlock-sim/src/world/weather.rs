@@ -100,6 +100,8 @@ pub(super) struct Weather {
     pub(super) request_timeout: u64,
     pub(super) segment_bytes: u64,
     pub(super) snapshot_after: u64,
+    /// Nodes have other back ends than `memory` too.
+    pub(super) has_backends: bool,
     /// Bytes of the log that a node keeps in memory for others.
     pub(super) log_kept: usize,
     pub(super) unreliable: usize,
@@ -241,6 +243,7 @@ impl Weather {
             value_bytes: random.pick(&[0, 0, 20, 300, 2_000]),
             request_timeout: random.pick(&[300, 1_000, 3_000]) * MILLISECOND,
             segment_bytes: random.pick(&[12, 16, 32, 64]) * 1024,
+            has_backends: options.backends,
             snapshot_after: random.pick(&[8, 40, 200, 1_000]) * 1024,
             log_kept: random.pick(&[0, 1, 64]) * 1024,
             unreliable,

@@ -495,6 +495,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::memory::COMMANDS,
     commands::numbers::COMMANDS,
     commands::pubsub::COMMANDS,
+    commands::ranges::COMMANDS,
     commands::scan::COMMANDS,
     commands::scripting::COMMANDS,
     commands::sessions::COMMANDS,

@@ -22,6 +22,7 @@ pub(crate) mod memory;
 pub(crate) mod numbers;
 pub(crate) mod pubsub;
 mod random;
+pub(crate) mod ranges;
 pub(crate) mod scan;
 pub(crate) mod scripting;
 pub(crate) mod sessions;

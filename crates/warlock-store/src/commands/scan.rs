@@ -2,19 +2,22 @@
 //!
 //! Keys come in ascending order of their hashes, which is the same on every replica.
 
+use std::borrow::Cow;
 use std::cell::Cell;
 
 use warlock_resp::{ReplyWriter, decimal};
 
 use super::args::Args;
+use super::ranges::{Span, present};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
 use crate::command::{CommandSpec, read};
 use crate::item::Item;
-use crate::limits::{MOVED_BYTES, TRANSACTION_WORK_MAX};
+use crate::limits::{MOVED_BYTES, SHORT_READ, TRANSACTION_WORK_MAX};
 use crate::pattern::Pattern;
 use crate::scope::Scope;
 use crate::value::View;
 use crate::value::fields::Fields;
+use crate::value::tree::Tree;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("keys", 2, keys, "", "generic")
@@ -42,19 +45,87 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 /// With every shard locked: what it lists was there at one moment.
 fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     let wanted = Pattern::parse(step.arg(1)).ok_or(PATTERN_TOO_LONG)?;
+    if let Some(candidates) = Candidates::of(step.scope, &wanted)? {
+        step.scope.work(candidates.count)?;
+        let found =
+            present(step.scope, candidates.keys().filter(|it| wanted.matches(it)), usize::MAX)?;
+        reply_keys(found.into_iter(), step.reply);
+        return Ok(());
+    }
     step.scope.lock_all()?;
-    let (mut found, mut looked_at): (Vec<&[u8]>, _) = (Vec::new(), 0);
+    let (mut found, mut looked_at) = (Vec::new(), 0);
     for item in step.scope.all_items() {
         looked_at += 1 + wanted.cost(item.key());
         if wanted.matches(item.key()) && step.scope.sees(item.deadline())? {
-            found.push(item.key());
+            found.push(match item {
+                Cow::Borrowed(item) => Cow::Borrowed(item.key()),
+                Cow::Owned(item) => Cow::Owned(item.key().to_vec()),
+            });
         }
     }
-    step.reply.array(found.len());
-    found.into_iter().for_each(|key| step.reply.bulk(key));
+    reply_keys(found.iter().map(|key| &key[..]), step.reply);
+    drop(found);
     step.scope.note_work(looked_at);
     Ok(())
 }
+
+fn reply_keys<'k>(keys: impl ExactSizeIterator<Item = &'k [u8]>, reply: &mut ReplyWriter<'_>) {
+    reply.array(keys.len());
+    keys.for_each(|key| reply.bulk(key));
+}
+
+/// The keys that begin as a pattern does, in an index.
+#[derive(Debug)]
+struct Candidates {
+    index: Tree,
+    first: u64,
+    count: u64,
+}
+
+impl Candidates {
+    /// Those of a pattern, if they are much fewer than all keys and the command may use them.
+    fn of(scope: &mut Scope<'_>, pattern: &Pattern) -> Result<Option<Self>, CommandError> {
+        let index = if scope.is_outside_log() { scope.index()? } else { None };
+        Ok(index.and_then(|index| {
+            let positions = Span::of_prefix(&pattern.prefix()).positions(&index);
+            let (first, count) = (positions.start, positions.end - positions.start);
+            let most = (index.summary().count / PAGES).min(TRANSACTION_WORK_MAX / 4);
+            (count <= most && pattern.tries() == 1).then_some(Self { index, first, count })
+        }))
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.index.iter_from(self.first).take(usize::try_from(self.count).unwrap_or(usize::MAX))
+    }
+
+    /// Replies a page of a scan. Each looks at all candidates, so there are few pages.
+    fn scan(&self, step: &mut Step<'_, '_, '_>, options: &ScanOptions<'_>) -> Outcome {
+        step.scope.work(self.count)?;
+        let cursors = self.keys().map(|key| (step.scope.hasher.hash(key) >> CURSOR_SHIFT, key));
+        let mut rest: Vec<_> = cursors.filter(|(cursor, _)| *cursor >= options.cursor).collect();
+        let length = options.count.max(self.count / PAGES).max(SHORT_READ / 2);
+        let mut next = CURSOR_END;
+        if let Some(length) = usize::try_from(length).ok().filter(|length| *length < rest.len()) {
+            let last = rest.select_nth_unstable(length - 1).1.0;
+            rest.retain(|(cursor, _)| *cursor <= last);
+            next = if last == CURSOR_MAX { CURSOR_END } else { last + 1 };
+        }
+        let matching = rest.into_iter().map(|(_, key)| key).filter(|key| options.matches(key));
+        let mut found = Vec::new();
+        for key in present(step.scope, matching, usize::MAX)? {
+            let is_wanted = options.kind.is_none()
+                || step.scope.get(step.scope.key(key))?.is_some_and(|item| options.wants(item));
+            found.extend(is_wanted.then_some(key));
+        }
+        reply_cursor(next, step.reply);
+        reply_keys(found.into_iter(), step.reply);
+        Ok(())
+    }
+}
+
+/// A scan through an index takes so many pages at most, and is made for no more than one key in so
+/// many. Either way a whole scan looks at no more than so many keys for each with the prefix.
+const PAGES: u64 = 16;
 
 /// A cursor is the upper 53 bits of the smallest hash that was not looked at, so it holds no state
 /// anywhere, stays valid on another replica, and every key that is there from the first call to
@@ -67,6 +138,11 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.reply.array(0);
         return Ok(());
     }
+    if let Some(pattern) = &options.wanted
+        && let Some(candidates) = Candidates::of(step.scope, pattern)?
+    {
+        return candidates.scan(step, &options);
+    }
     let from = options.cursor << CURSOR_SHIFT;
     let mut page = Page { options, looked_at: 0, last: 0, is_full: false, keys: Vec::new() };
     for shard in step.scope.hasher.shard(from)..step.scope.shared.shards() {
@@ -77,8 +153,7 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let next = if page.is_full { page.last + 1 } else { CURSOR_END };
     reply_cursor(if next > CURSOR_MAX { CURSOR_END } else { next }, step.reply);
-    step.reply.array(page.keys.len());
-    page.keys.iter().for_each(|key| step.reply.bulk(key));
+    reply_keys(page.keys.iter().map(Vec::as_slice), step.reply);
     step.scope.note_work(page.looked_at + page.options.spent.get());
     Ok(())
 }
@@ -155,7 +230,7 @@ impl Page<'_> {
             }
             self.looked_at += 1 + (item.key().len() / LONG_KEY) as u64;
             self.last = cursor;
-            if self.options.wants(item) && scope.sees(item.deadline())? {
+            if self.options.wants(&item) && scope.sees(item.deadline())? {
                 self.keys.push(item.key().to_vec());
             }
         }

@@ -17,6 +17,7 @@ use crate::placement::Key;
 use crate::storage::Table;
 use crate::value::hash::Hash;
 use crate::value::string::value_of;
+use crate::value::tree::Tree;
 use crate::value::{Encoding, Value, View};
 
 impl Scope<'_> {
@@ -25,7 +26,7 @@ impl Scope<'_> {
     pub(crate) fn touched_since(&mut self, key: Key<'_>, slot: u64) -> bool {
         let (clock, hasher, db) = (self.moment.log, self.hasher, self.table);
         let (table, core) = self.parts(key.hash);
-        let deadline = table.find(hasher, key).and_then(Item::deadline);
+        let deadline = table.find(hasher, key).and_then(|item| item.deadline());
         core.touched.since(db, key.hash, slot) || deadline.is_some_and(|it| clock.is_due(it))
     }
 
@@ -190,7 +191,7 @@ impl Scope<'_> {
         for db in first..=last {
             let table = self.order.table(db);
             if self.core_mut().accounts.databases[table].keys > 0 {
-                let parts = self.locks.iter().map(|_| self.shared.storage.table()).collect();
+                let parts = self.shared.storage.database(table, self.locks.len());
                 let empty = Flushed { table, parts, account: DatabaseAccount::default() };
                 let flushed = self.exchange(empty);
                 self.core_mut().keep_flushed(flushed);
@@ -352,7 +353,9 @@ impl Scope<'_> {
             item.note_kept_for(core.images);
             Share::of(item, db)
         };
-        let after = match (edit(present.as_deref_mut()), present) {
+        let new = edit(present.as_deref_mut());
+        let kept_bytes = before.filter(|_| new.is_none()).map_or(0, |before| before.bytes);
+        let after = match (new, present) {
             (None, present) => present.map(share),
             (Some(new), Some(item)) => {
                 *item = new;
@@ -369,6 +372,13 @@ impl Scope<'_> {
         }
         if let Some(after) = after {
             core.accounts.added(db, key.hash, after);
+            core.grown_bytes =
+                core.grown_bytes.wrapping_add(after.bytes.saturating_sub(kept_bytes));
+            if before.is_none()
+                && let Some(index) = self.index_mut()
+            {
+                index.add(key.bytes);
+            }
         }
         let (exists, differs) =
             (after.is_some(), before.map(|it| it.digest) != after.map(|it| it.digest));
@@ -381,14 +391,24 @@ impl Scope<'_> {
         let (db, hasher) = (self.table, self.hasher);
         let (table, core) = self.parts(key.hash);
         if core.keeps() {
-            core.keep(hasher.shard(key.hash), db, key, table.find(hasher, key));
+            core.keep(hasher.shard(key.hash), db, key, table.find(hasher, key).as_deref());
         }
         let item = table.remove(hasher, key)?;
         if db < DATABASES {
             core.touched.note(db, key.hash, core.slot);
         }
         core.accounts.removed(db, key.hash, Share::of(&item, db), table, hasher);
+        if let Some(index) = self.index_mut().filter(|_| !mutant!(RemovedKeyStaysListed)) {
+            index.delete(key.bytes, true);
+        }
         Some(item)
+    }
+
+    /// The index of the keys of the database, if it has one.
+    #[inline]
+    fn index_mut(&mut self) -> Option<&mut Tree> {
+        let has_one = self.shared.has_index && self.table < DATABASES;
+        if has_one { self.parts(0).0.index_mut() } else { None }
     }
 
     /// The table in which keys of this hash are, and the applier's own part of the state.

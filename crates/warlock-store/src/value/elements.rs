@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::tree::{Iter, Leaves, Sequence, Tree};
+use super::tree::{Iter, Leaves, Sequence, Tree, backwards};
 use super::{Value, packed};
 use crate::limits::ELEMENT_BYTES;
 
@@ -84,17 +84,7 @@ impl<'a> Elements<'a> {
 
     /// The elements before `index`, from the last to the first.
     pub(crate) fn iter_back(&self, index: u64) -> impl Iterator<Item = &[u8]> {
-        let (mut end, mut next) = (index, Vec::new());
-        std::iter::from_fn(move || {
-            if next.is_empty() {
-                let start = end.saturating_sub(READ_BACK);
-                next.extend(
-                    self.iter_from(start).take(usize::try_from(end - start).unwrap_or(usize::MAX)),
-                );
-                end = start;
-            }
-            next.pop()
-        })
+        backwards(index, |start| self.iter_from(start))
     }
 
     /// How many elements `is_before` holds of, if it does of none behind the first of which it does
@@ -232,8 +222,6 @@ impl<'a> Elements<'a> {
 
 /// Bytes of elements that are packed: a change copies them all.
 pub(crate) const PACKED_MAX: usize = 1024;
-/// Elements that are read at a time when they are wanted from the last to the first.
-const READ_BACK: u64 = 128;
 /// To remove more than one element in so many costs more than to put the others together anew.
 const REBUILT_SHARE: u64 = 32;
 

@@ -13,6 +13,7 @@ mod descent;
 mod leaf;
 mod node;
 mod search;
+mod stored;
 mod summary;
 
 use std::ops::Range;
@@ -23,6 +24,7 @@ pub(crate) use self::descent::Descent;
 use self::leaf::fits;
 use self::node::{Child, Edit, FANOUT, Node, Spot, summary_of};
 use self::search::Sought;
+pub(crate) use self::stored::{Saved, Saving, Source};
 pub(crate) use self::summary::{Sequence, Summary};
 use super::packed::{self, append, element, elements, offset};
 use crate::prefetch::{self, Ends};
@@ -37,6 +39,14 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
+    /// One of these elements, which are all different, in the order of their bytes.
+    pub(crate) fn sorted<E: AsRef<[u8]> + Ord>(mut elements: Vec<E>) -> Self {
+        elements.sort_unstable();
+        let mut leaves = Leaves::new(Sequence::Sorted);
+        elements.iter().for_each(|element| leaves.push(element.as_ref()));
+        leaves.into_tree()
+    }
+
     /// Number, size and digest of all elements.
     pub(crate) const fn summary(&self) -> &Summary {
         &self.root.summary
@@ -53,7 +63,7 @@ impl Tree {
     pub(crate) fn prefetch(&self, is_second: bool) {
         match (&self.root.node, is_second) {
             (Node::Leaf(leaf), false) => leaf.prefetch(),
-            (Node::Leaf(_), true) => {}
+            (Node::Leaf(_), true) | (Node::Stored(_), _) => {}
             (Node::Inner(inner), false) => prefetch::one(&**inner),
             (Node::Inner(inner), true) => {
                 prefetch::all(&inner.guides);
@@ -78,7 +88,7 @@ impl Tree {
                 return true;
             }
             (Node::Inner(inner), _) => &inner.children[..],
-            (Node::Leaf(_), _) => std::slice::from_ref(&self.root),
+            (Node::Leaf(_) | Node::Stored(_), _) => std::slice::from_ref(&self.root),
         };
         if ends != Ends::End
             && let Some(Child { node: Node::Leaf(leaf), .. }) = lowest.first()
@@ -105,6 +115,11 @@ impl Tree {
         iter
     }
 
+    /// The elements before `index`, from the last to the first.
+    pub(crate) fn iter_back(&self, index: u64) -> impl Iterator<Item = &[u8]> {
+        backwards(index, |start| self.iter_from(start))
+    }
+
     /// How many elements `is_before` holds of, if it does of none behind the first of which it does
     /// not.
     pub(crate) fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> u64 {
@@ -121,6 +136,7 @@ impl Tree {
                     index += inner.count_before(chosen);
                     child = &inner.children[chosen];
                 }
+                Node::Stored(stored) => child = stored.child(),
             }
         }
     }
@@ -153,6 +169,7 @@ impl Tree {
                     next = inner.children.get(chosen + 1).or(next);
                     child = &inner.children[chosen];
                 }
+                Node::Stored(stored) => child = stored.child(),
             }
         }
     }
@@ -253,6 +270,23 @@ impl Tree {
     }
 }
 
+/// The elements before `index`, from the last to the first, of what can only be read forwards.
+pub(crate) fn backwards<'a, I: Iterator<Item = &'a [u8]>>(
+    index: u64,
+    iter_from: impl Fn(u64) -> I,
+) -> impl Iterator<Item = &'a [u8]> {
+    const READ_BACK: u64 = 128;
+    let (mut end, mut next) = (index, Vec::new());
+    std::iter::from_fn(move || {
+        if next.is_empty() {
+            let start = end.saturating_sub(READ_BACK);
+            next.extend(iter_from(start).take(usize::try_from(end - start).unwrap_or(usize::MAX)));
+            end = start;
+        }
+        next.pop()
+    })
+}
+
 /// Elements on their way into a tree, from the first to the last.
 #[derive(Debug)]
 pub(crate) struct Leaves {
@@ -342,6 +376,7 @@ impl<'a> Iter<'a> {
                     self.above.push(inner.children[chosen + 1..].iter());
                     (child, index) = (&inner.children[chosen], within);
                 }
+                Node::Stored(stored) => child = stored.child(),
             }
         }
     }

@@ -3,8 +3,8 @@
 use warlock_store::Directive;
 use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH};
 
-use crate::differential::Draw;
 use crate::trio::{NOTHING, Trio};
+use warlock_store::conformance::Draw;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::env;
 
 use warlock_resp::Value;
-use warlock_store::conformance::Replica;
+use warlock_store::conformance::{Draw, Replica};
 
-use crate::differential::{Draw, Redis};
+use crate::differential::Redis;
 use crate::oracle::own;
 
 /// The alternatives of each rule.

@@ -21,20 +21,41 @@ mod transactions;
 mod transcripts;
 mod trio;
 
-use warlock_store::{Applier, Reader, conformance};
+use warlock_store::conformance::{self, MapEngine};
+use warlock_store::{Applier, Backend, Reader};
 
 /// Few shards, so that keys meet in them, but more than one.
 fn small() -> (Applier, Reader) {
-    warlock_store::new(4)
+    small_on(0)
+}
+
+/// The same on each back end in turn.
+fn small_on(turn: usize) -> (Applier, Reader) {
+    let backends = [Backend::Memory, Backend::Ordered, MapEngine::backend(1000)];
+    warlock_store::with_backend(4, backends[turn % backends.len()].clone())
 }
 
 #[test]
-fn the_memory_back_end_conforms() {
-    conformance::check_all(small);
+fn the_back_end_memory_conforms() {
+    conformance::check_all(|| Backend::Memory);
 }
 
 #[test]
-fn the_memory_back_end_conforms_with_one_shard_and_with_many() {
-    conformance::check_all(|| warlock_store::new(1));
-    conformance::check_all(|| warlock_store::new(64));
+fn the_back_end_ordered_conforms() {
+    conformance::check_all(|| Backend::Ordered);
+}
+
+#[test]
+fn the_back_end_disk_conforms() {
+    conformance::check_all(|| MapEngine::backend(20_000));
+}
+
+#[test]
+fn back_ends_agree_with_one_shard_and_with_many() {
+    for shards in [1, 64] {
+        for backend in [|| Backend::Ordered, || MapEngine::backend(2000)] {
+            let other = || warlock_store::with_backend(shards, backend());
+            conformance::agree(|| warlock_store::new(shards), other);
+        }
+    }
 }

@@ -27,13 +27,14 @@ use crate::oracle::{Oracle, compare_patterns, compare_sums};
 #[test]
 fn replies_are_as_written_down() {
     let mut wrong = Vec::new();
-    for path in files() {
+    for (backend, path) in (0..3).flat_map(|it| files().into_iter().map(move |path| (it, path))) {
         let text = fs::read_to_string(&path).unwrap();
-        let said = Transcript::parse(&text).run(&mut Warlock::new());
+        let replica = Replica::new(crate::small_on(backend));
+        let said = Transcript::parse(&text).run(&mut Warlock { replica });
         if said == text {
             continue;
         }
-        if std::env::var_os("UPDATE").is_some() {
+        if std::env::var_os("UPDATE").is_some() && backend == 0 {
             fs::write(&path, said).unwrap();
         } else {
             wrong.push(format!("{}:\n{}", path.display(), first_difference(&text, &said)));

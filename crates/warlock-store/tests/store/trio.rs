@@ -1,4 +1,4 @@
-//! Three replicas that apply the same entries, each for clients of its own.
+//! Three replicas that apply the same entries, each on another back end and for clients of its own.
 
 use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Replica, with_request};
@@ -18,7 +18,7 @@ pub(crate) struct Trio {
 
 impl Trio {
     pub(crate) fn new() -> Self {
-        let replicas = std::array::from_fn(|_| Replica::new(crate::small()));
+        let replicas = std::array::from_fn(|turn| Replica::new(crate::small_on(turn)));
         Self { replicas, starts: [1; 3] }
     }
 

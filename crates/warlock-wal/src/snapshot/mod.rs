@@ -42,6 +42,24 @@ pub struct SnapshotMeta {
     pub membership: Vec<u8>,
 }
 
+impl SnapshotMeta {
+    /// Its bytes, for a state that is kept elsewhere than in a snapshot.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        format::encode_header(self, &ClusterKey::NONE, &Lineage::NONE).0
+    }
+
+    /// What was [encoded](Self::encode), if that is what these bytes are.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let is_whole = format::header_length(bytes) == Some(bytes.len());
+        match is_whole.then(|| format::decode_header(bytes))? {
+            format::Header::Good(meta, ..) => Some(*meta),
+            format::Header::Newer(_) | format::Header::Damaged => None,
+        }
+    }
+}
+
 /// What [`Snapshots::newest`] found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewestSnapshot {
@@ -142,17 +160,20 @@ impl<D: Disk> Snapshots<D> {
     /// [`SnapshotError::Io`] or [`SnapshotError::NewerVersion`]; damage is not an error here, and
     /// neither is a file that the disk cannot read.
     pub fn newest(&self) -> Result<NewestSnapshot, SnapshotError> {
-        self.newest_without(&[])
+        self.newest_without(&[], None)
     }
 
-    /// The same, but the snapshots of these slots count as damaged.
+    /// The same, but the snapshots of these slots count as damaged, and one that is `kept`
+    /// elsewhere counts too.
     pub(crate) fn newest_without(
         &self,
         distrusted: &[Slot],
+        kept: Option<SnapshotMeta>,
     ) -> Result<NewestSnapshot, SnapshotError> {
         let owner = Owner::load(&self.disk)?;
-        let mut newest = NewestSnapshot::default();
-        for slot in self.slots()?.into_iter().rev() {
+        let covered = kept.as_ref().map(|meta| meta.slot);
+        let mut newest = NewestSnapshot { snapshot: kept, damaged: Vec::new() };
+        for slot in self.slots()?.into_iter().rev().filter(|slot| Some(*slot) > covered) {
             let file = name(slot);
             match self.verify(&file, owner.ended.id) {
                 Ok(meta) if meta.slot == slot && !distrusted.contains(&slot) => {
@@ -267,7 +288,7 @@ impl<D: Disk> Snapshots<D> {
     ///
     /// # Errors
     /// [`SnapshotError::Io`].
-    fn drop_below(&self, slot: Slot) -> Result<(), SnapshotError> {
+    pub fn drop_below(&self, slot: Slot) -> Result<(), SnapshotError> {
         let is_dropped = |name: &String| {
             name.ends_with(DAMAGED_SUFFIX) || slot_in_name(name).is_some_and(|other| other < slot)
         };

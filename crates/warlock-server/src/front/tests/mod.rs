@@ -292,6 +292,7 @@ fn run_core(mut asks: UnboundedReceiver<Ask>, core: &Mutex<Core>, changed: &Cond
 
 fn status(master: Option<u16>) -> Status {
     let node = |id: u16| NodeStatus {
+        backend: String::new(),
         id,
         addr: format!("127.0.0.1:{}", 7000 + id),
         peer: format!("127.0.0.1:{}", 7100 + id),

@@ -209,7 +209,8 @@ impl World {
                 Effect::Listeners(nodes) => node.leader.note_listeners(nodes),
                 Effect::Fault(fault) => node.acceptor.note_fault(fault),
                 Effect::Digest(slot, digest) => node.leader.note_digest(slot, digest),
-                Effect::Snapshot(SnapshotJob::Take { .. }) if spares => {}
+                Effect::Snapshot(SnapshotJob::Take { .. } | SnapshotJob::WriteBack { .. })
+                    if spares => {}
                 Effect::Shortage(shortage) => node.leader.note_shortage(shortage),
                 Effect::Snapshot(job) => self.order(index, job),
                 Effect::Stored(slot) => {
@@ -244,7 +245,7 @@ impl World {
                     | Fatal::Recompute,
                 ) => {}
                 Effect::Fatal(Fatal::Outdated(reason)) => self.left_behind(index, &reason),
-                Effect::Fatal(Fatal::Disk(_)) => self.stop_by_disk(index),
+                Effect::Fatal(Fatal::Disk(_) | Fatal::Engine(_)) => self.stop_by_disk(index),
                 Effect::Reset(below) => self.reset_node(index, below),
                 Effect::Recompute => self.recompute(index),
                 Effect::Members(membership) => self.enter_membership(index, &membership),

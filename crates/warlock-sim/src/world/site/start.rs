@@ -9,13 +9,14 @@ use warlock_node::{
     Shared, SnapshotDesk, StartRegister,
 };
 use warlock_paxos::{Acceptor, Leader, Membership, Node, NodeId, NodeState, Replica, Span, Timing};
+use warlock_store::Backend;
 use warlock_wal::{FaultyDisk, Outcome, Secret};
 
 use super::super::World;
 use super::super::queue::{Event, NodeIndex};
 use super::super::weather::MILLISECOND;
-use super::Process;
 use super::front::Front;
+use super::{Process, engine};
 
 /// Parts of a simulated state machine: several, so that commands touch more than one of them, and
 /// no more, because a process begins with making them.
@@ -41,16 +42,17 @@ impl World {
         let (entropy, steps) = (self.random.bits(), self.random.between(1, 24));
         let seed = self.new_seed();
         let options = self.recovery_options(index, entropy, seed);
-        let site = &mut self.sites[index];
+        let (disk, forgets) = (self.sites[index].disk.clone(), self.sites[index].forgets.take());
         if crash {
-            site.disk.crash_at(site.disk.steps() + steps);
+            disk.crash_at(disk.steps() + steps);
         }
-        let forgets = site.forgets.take();
-        let forget = |below| Recovery::forget(site.disk.clone(), &options, below);
-        let forgotten = forgets.map_or(Ok(false), forget);
-        let recovered = forgotten.and_then(|_| Recovery::run(site.disk.clone(), &options));
+        let recovered = self.with_backend(options, &disk).and_then(|options| {
+            forgets.map_or(Ok(false), |below| Recovery::forget(disk.clone(), &options, below))?;
+            let recovery = Recovery::run(disk.clone(), &options)?;
+            engine::remove_former(&options, &disk).map(|()| recovery)
+        });
         if forgets.is_some() {
-            let id = site.id;
+            let id = self.sites[index].id;
             self.checks.immutability.observe_forgotten(id);
         }
         let site = &mut self.sites[index];
@@ -85,6 +87,8 @@ impl World {
             node: self.sites[index].id,
             segment_bytes: self.weather.segment_bytes,
             shards: SHARDS,
+            backend: Backend::Memory,
+            former: None,
             seed,
             entropy,
             grant: Self::TIMING.grant(),
@@ -183,6 +187,8 @@ impl World {
             log_reserve_bytes: 2 * self.weather.segment_bytes,
             log_start: recovery.log_start,
             fallback: recovery.fallback,
+            kept: recovery.kept,
+            incarnation: recovery.incarnation,
             overview,
         }
     }
@@ -363,7 +369,7 @@ impl World {
 
 /// What every simulated node says of itself when it connects.
 pub(super) fn peer_facts() -> PeerFacts {
-    PeerFacts { version: String::from("sim"), client_addr: String::new() }
+    PeerFacts { version: String::from("sim"), ..PeerFacts::default() }
 }
 
 fn overview(

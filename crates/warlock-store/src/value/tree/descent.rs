@@ -48,6 +48,7 @@ impl<'t> Descent<'t> {
                 prefetch::one(&**inner);
                 Next::Inner(inner)
             }
+            Next::Child(Child { node: Node::Stored(_), .. }) => Next::Leaf(&[]),
             Next::Inner(inner) => {
                 prefetch::all(&inner.guides);
                 Next::Guides(inner)

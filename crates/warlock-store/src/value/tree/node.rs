@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::leaf::{Leaf, fits};
 use super::search::{Mark, Sought};
+use super::stored::Stored;
 use super::{Sequence, Summary};
 use crate::prefetch;
 use crate::value::packed::{self, element, offset, summarise};
@@ -28,6 +29,7 @@ pub(super) struct Child {
 pub(super) enum Node {
     Leaf(Leaf),
     Inner(Arc<Inner>),
+    Stored(Arc<Stored>),
 }
 
 /// A change in one place: the element that is there goes, if there is one, and another may come.
@@ -81,6 +83,7 @@ impl Child {
 
     /// Makes a change. Gives the nodes that stand behind this one from now on.
     pub(super) fn edit(&mut self, edit: &mut Edit<'_>) -> Vec<Self> {
+        self.fetch();
         let Node::Inner(inner) = &mut self.node else { return self.edit_leaf(edit) };
         let chosen = inner.descend(&mut edit.spot);
         prefetch::one(&inner.children[chosen]);
@@ -106,6 +109,19 @@ impl Child {
             Sequence::Given => inner.summary_after(chosen),
         };
         Vec::new()
+    }
+
+    /// Has the node in memory, to be changed.
+    #[inline]
+    fn fetch(&mut self) {
+        if let Node::Stored(stored) = &self.node {
+            self.node = stored.child().node.clone();
+        }
+    }
+
+    /// The node, wherever it is.
+    fn loaded(&self) -> &Node {
+        if let Node::Stored(stored) = &self.node { &stored.child().node } else { &self.node }
     }
 
     fn edit_leaf(&mut self, edit: &mut Edit<'_>) -> Vec<Self> {
@@ -171,6 +187,10 @@ impl Child {
                 inner.remove_range(&range);
                 (self.mark, self.summary) = (inner.mark(), summary_of(&inner.children));
             }
+            Node::Stored(_) => {
+                self.fetch();
+                self.remove_range(range);
+            }
         }
     }
 
@@ -179,6 +199,7 @@ impl Child {
         match &self.node {
             Node::Leaf(leaf) => element(leaf).map_or(&[], |(first, _)| first),
             Node::Inner(inner) => inner.children.first().map_or(&[], Self::first),
+            Node::Stored(stored) => stored.child().first(),
         }
     }
 
@@ -189,12 +210,14 @@ impl Child {
                 fits(summary.count * SPARSE as u64, leaf.len() * SPARSE, summary.sequence())
             }
             Node::Inner(inner) => inner.children.len() * SPARSE < FANOUT,
+            // It has not changed.
+            Node::Stored(_) => false,
         }
     }
 
     /// The node that holds what both hold, if one can.
     fn joined(&self, next: &Self) -> Option<Self> {
-        match (&self.node, &next.node) {
+        match (self.loaded(), next.loaded()) {
             (Node::Leaf(left), Node::Leaf(right)) => {
                 let (own, other) = (self.summary, next.summary);
                 fits(own.count + other.count, left.len() + right.len(), own.sequence())

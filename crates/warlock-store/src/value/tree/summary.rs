@@ -60,6 +60,14 @@ impl Summary {
         Self { count: 1, bytes, long_bytes, digest, power: sequence.base() }
     }
 
+    pub(super) const fn to_words(self) -> [u64; 5] {
+        [self.count, self.bytes, self.long_bytes, self.digest, self.power]
+    }
+
+    pub(super) const fn from_words([count, bytes, long_bytes, digest, power]: [u64; 5]) -> Self {
+        Self { count, bytes, long_bytes, digest, power }
+    }
+
     /// Of what elements this is; there are some.
     pub(crate) const fn sequence(self) -> Sequence {
         if self.power == 1 { Sequence::Sorted } else { Sequence::Given }

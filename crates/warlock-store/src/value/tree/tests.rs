@@ -19,6 +19,7 @@ fn check(child: &Child) -> usize {
             assert!(fits(child.summary.count, packed.len(), sequence) || child.summary.count == 1);
             0
         }
+        Node::Stored(stored) => check(stored.child()),
         Node::Inner(inner) => {
             let children = &inner.children;
             assert!(children.iter().map(Guide::to).eq(inner.guides.iter().copied()));
@@ -196,7 +197,7 @@ fn who_only_adds_at_an_end_leaves_full_nodes_behind() {
         let mut below = vec![&tree.root];
         while let Some(child) = below.pop() {
             match &child.node {
-                Node::Leaf(_) => leaves += 1,
+                Node::Leaf(_) | Node::Stored(_) => leaves += 1,
                 Node::Inner(inner) => below.extend(&inner.children),
             }
         }

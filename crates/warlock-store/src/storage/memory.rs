@@ -2,6 +2,7 @@
 //!
 //! The highest bits of a key's hash choose its shard, the next ones its segment in the table.
 
+use std::borrow::Cow;
 use std::hint::black_box;
 
 use hashbrown::HashTable;
@@ -12,15 +13,19 @@ use crate::item::Item;
 use crate::limits::SEGMENT_KEYS;
 use crate::placement::{Hasher, Key, spread};
 use crate::prefetch;
-use crate::storage::{Holder, Page, Storage, Table};
+use crate::storage::{Holder, Page, Storage, Table, Test};
 
 /// Keeps everything in memory.
 #[derive(Debug)]
 pub(crate) struct Memory;
 
 impl Storage for Memory {
-    fn table(&self) -> Holder {
-        Holder::Memory(Segments::default())
+    fn name(&self) -> &'static str {
+        "memory"
+    }
+
+    fn database(&self, _table: usize, shards: usize) -> Vec<Holder> {
+        (0..shards).map(|_| Holder::Memory(Segments::default())).collect()
     }
 }
 
@@ -37,9 +42,12 @@ impl Table for Segments {
         self.keys == 0
     }
 
-    fn find(&self, hasher: Hasher, key: Key<'_>) -> Option<&Item> {
+    fn find(&self, hasher: Hasher, key: Key<'_>) -> Option<Cow<'_, Item>> {
         let index = self.index(hasher, key.hash)?;
-        self.segments[index].items.find(spread(key.hash), |item| item.key() == key.bytes)
+        self.segments[index]
+            .items
+            .find(spread(key.hash), |item| item.key() == key.bytes)
+            .map(Cow::Borrowed)
     }
 
     fn find_mut(&mut self, hasher: Hasher, key: Key<'_>) -> Option<&mut Item> {
@@ -47,10 +55,10 @@ impl Table for Segments {
         self.segments[index].items.find_mut(spread(key.hash), |item| item.key() == key.bytes)
     }
 
-    fn find_hash(&self, hasher: Hasher, hash: u64, is_it: &dyn Fn(&Item) -> bool) -> Option<&Item> {
+    fn find_hash(&self, hasher: Hasher, hash: u64, is_it: Test<'_>) -> Option<Cow<'_, Item>> {
         let items = &self.segments[self.index(hasher, hash)?].items;
         let mut found = items.iter_hash(spread(hash));
-        found.find(|item| is_it(item) && hasher.hash(item.key()) == hash)
+        found.find(|item| is_it(item) && hasher.hash(item.key()) == hash).map(Cow::Borrowed)
     }
 
     fn put(&mut self, hasher: Hasher, hash: u64, item: Item) -> Option<Item> {
@@ -166,9 +174,9 @@ impl Segment {
     }
 
     /// The items whose hash is at least `from`, in ascending order of hash, then key.
-    fn sorted(&self, hasher: Hasher, from: u64) -> Vec<(u64, &Item)> {
+    fn sorted(&self, hasher: Hasher, from: u64) -> Vec<(u64, Cow<'_, Item>)> {
         self.items.iter().for_each(Item::prefetch_key);
-        let hashed = self.items.iter().map(|item| (hasher.hash(item.key()), item));
+        let hashed = self.items.iter().map(|item| (hasher.hash(item.key()), Cow::Borrowed(item)));
         let mut sorted: Vec<_> = hashed.filter(|(hash, _)| *hash >= from).collect();
         sorted.sort_unstable_by(|(a, one), (b, two)| (a, one.key()).cmp(&(b, two.key())));
         sorted
@@ -189,8 +197,7 @@ fn segment_start(hasher: Hasher, shard: usize, index: usize, segments: usize) ->
         return None;
     }
     let shift = u64::BITS - hasher.shard_bits - segments.trailing_zeros();
-    let shard = (shard as u64).checked_shl(u64::BITS - hasher.shard_bits).unwrap_or(0);
-    Some(shard | (index as u64).checked_shl(shift).unwrap_or(0))
+    Some(hasher.hashes(shard).start() | (index as u64).checked_shl(shift).unwrap_or(0))
 }
 
 /// A segment whose table could hold this many times its keys is made smaller.

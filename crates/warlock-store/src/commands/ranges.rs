@@ -1,0 +1,150 @@
+//! Commands that list keys in the order of their bytes.
+//!
+//! Every back end gives the same replies. One with an index of its keys looks at those that it
+//! lists, the others at all. So no script may ask: it would cost replicas different fuel.
+
+use super::args::Args;
+use super::{CommandError, Outcome, SYNTAX, Step, reply_string};
+use crate::command::{CommandSpec, read};
+use crate::placement::Key;
+use crate::scope::Scope;
+use crate::value::tree::Tree;
+
+const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered, else O(N)";
+
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    read("key.prefix", -2, prefix, "noscript", "generic")
+        .docs("0.1.0", COMPLEXITY, "List the keys that begin with a prefix, in their order")
+        .usage("prefix [AFTER last] [REV] [LIMIT count] [WITHVALUES]"),
+    read("key.range", -3, range, "noscript", "generic")
+        .docs("0.1.0", COMPLEXITY, "List the keys between two bounds, in their order")
+        .usage("min max [AFTER last] [REV] [LIMIT count] [WITHVALUES]"),
+];
+
+/// The keys from one on, and before another.
+#[derive(Debug)]
+pub(super) struct Span {
+    from: Vec<u8>,
+    until: Option<Vec<u8>>,
+}
+
+impl Span {
+    /// Those that begin so.
+    pub(super) fn of_prefix(prefix: &[u8]) -> Self {
+        let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
+        let until = last.map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
+        Self { from: prefix.to_vec(), until }
+    }
+
+    /// Where they are in an index.
+    pub(super) fn positions(&self, index: &Tree) -> std::ops::Range<u64> {
+        let start = index.lower_bound(&self.from).0;
+        let end = self.until.as_ref().map_or(index.summary().count, |it| index.lower_bound(it).0);
+        start..end.max(start)
+    }
+
+    fn contains(&self, key: &[u8]) -> bool {
+        *self.from <= *key && self.until.as_deref().is_none_or(|until| key < until)
+    }
+
+    /// Leaves only what is listed behind this key.
+    fn go_on(&mut self, last: &[u8], is_reversed: bool) {
+        match is_reversed {
+            true => self.until = self.until.take().into_iter().chain([last.to_vec()]).min(),
+            false => self.from = std::mem::take(&mut self.from).max(successor(last)),
+        }
+    }
+}
+
+fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+fn prefix(step: &mut Step<'_, '_, '_>) -> Outcome {
+    list(step, Span::of_prefix(step.arg(1)), step.args(2))
+}
+
+fn range(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let span = match (boundary(step.arg(1), b'(')?, boundary(step.arg(2), b'[')?) {
+        (Some(from), until) => Span { from, until },
+        (None, _) => Span { from: Vec::new(), until: Some(Vec::new()) },
+    };
+    list(step, span, step.args(3))
+}
+
+/// The first key behind a bound, if any is. With the mark `behind` that is not the key it names.
+fn boundary(word: &[u8], behind: u8) -> Result<Option<Vec<u8>>, CommandError> {
+    match word {
+        b"-" => Ok(Some(Vec::new())),
+        b"+" => Ok(None),
+        [mark, key @ ..] if *mark == behind => Ok(Some(successor(key))),
+        [b'[' | b'(', key @ ..] => Ok(Some(key.to_vec())),
+        _ => Err(CommandError::refused("ERR a bound is [key, or (key without that key, or - or +")),
+    }
+}
+
+fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outcome {
+    let (mut last, mut is_reversed, mut limit, mut with_values) = (None, false, usize::MAX, false);
+    while !args.is_empty() {
+        match () {
+            () if args.takes("AFTER") => last = Some(args.next()?),
+            () if args.takes("REV") => is_reversed = true,
+            () if args.takes("LIMIT") => {
+                limit = args.next_natural("ERR LIMIT can't be negative")?;
+            }
+            () if args.takes("WITHVALUES") => with_values = true,
+            () => return Err(SYNTAX),
+        }
+    }
+    last.into_iter().for_each(|last| span.go_on(last, is_reversed));
+    let index = step.scope.index()?.map_or_else(|| index_of(step.scope, &span), Ok)?;
+    let positions = span.positions(&index);
+    let count = usize::try_from(positions.end - positions.start).unwrap_or(usize::MAX);
+    let keys = match is_reversed {
+        true => present(step.scope, index.iter_back(positions.end).take(count), limit)?,
+        false => present(step.scope, index.iter_from(positions.start).take(count), limit)?,
+    };
+    step.reply.array(keys.len() * (1 + usize::from(with_values)));
+    for key in keys {
+        step.reply.bulk(key);
+        if with_values && !step.reply.is_cut() {
+            reply_value(step, step.scope.key(key))?;
+        }
+    }
+    Ok(())
+}
+
+/// As `MGET` does: nil for what is no string.
+fn reply_value(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
+    match step.scope.string(key) {
+        Ok(string) => reply_string(string.as_ref(), step.reply),
+        Err(CommandError::WrongType) => step.reply.null(),
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}
+
+/// An index of no more than a span, for a back end that has none.
+fn index_of(scope: &mut Scope<'_>, span: &Span) -> Result<Tree, CommandError> {
+    scope.lock_all()?;
+    let items = scope.all_items().filter(|item| span.contains(item.key()));
+    Ok(Tree::sorted(items.map(|item| item.key().to_vec()).collect()))
+}
+
+/// The first of these keys of an index that have not expired, so many at most.
+pub(super) fn present<'k>(
+    scope: &mut Scope<'_>,
+    mut keys: impl Iterator<Item = &'k [u8]>,
+    most: usize,
+) -> Result<Vec<&'k [u8]>, CommandError> {
+    let (mut found, is_any_due) = (Vec::new(), scope.is_any_due());
+    while found.len() < most
+        && let Some(key) = keys.next()
+    {
+        scope.work_on([key].into_iter(), 1)?;
+        if !is_any_due || scope.get(scope.key(key))?.is_some() {
+            found.push(key);
+        }
+    }
+    Ok(found)
+}
