@@ -3,6 +3,7 @@
 mod admin;
 mod any_node;
 mod audience;
+mod backends;
 mod catch_up;
 mod chaos;
 mod clocks;

@@ -54,7 +54,7 @@ const FILES: &[(&str, &str, &[&str])] = &[
         "durability.mode = \"sync\"\nhttp.listen",
         &["FILE:5", "\"sync\"", "\"fsync\""],
     ),
-    ("http.listen", "backend.kind = \"disk\"\nhttp.listen", &["FILE:5", "\"disk\"", "\"memory\""]),
+    ("http.listen", "backend.kind = \"tape\"\nhttp.listen", &["FILE:5", "\"tape\"", "\"memory\""]),
     (
         "http.listen",
         "log.level = \"loud\"\nhttp.listen",
