@@ -11,7 +11,8 @@ use crate::cases::contests::Contest;
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::{
-    allocations, counters, failover, footprint, large, listeners, locks, membership, snapshots,
+    allocations, backends, counters, failover, footprint, large, listeners, locks, membership,
+    snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -82,6 +83,10 @@ pub enum Case {
     Caches,
     /// Import from a Redis that runs, while clients write to both sides.
     Import,
+    /// The back end `ordered` against `memory`, and keys by their prefix.
+    Ordered,
+    /// The back end `disk` with eight times as much data as memory.
+    Disk,
 }
 
 impl Case {
@@ -117,6 +122,8 @@ impl Case {
             Self::Listeners => "listeners",
             Self::Caches => "caches",
             Self::Import => "import",
+            Self::Ordered => "ordered",
+            Self::Disk => "disk",
         }
     }
 }
@@ -175,6 +182,8 @@ pub struct Settings {
     pub catch_up_keys: u64,
     /// Keys that a node starts with.
     pub restart_keys: u64,
+    /// Values of 1 KiB for the back end `disk`.
+    pub disk_keys: u64,
 }
 
 impl Settings {
@@ -196,6 +205,7 @@ impl Settings {
             snapshot_keys: 5_000_000,
             catch_up_keys: 1 << 20,
             restart_keys: 1_000_000,
+            disk_keys: 1 << 22,
         }
     }
 
@@ -216,6 +226,7 @@ impl Settings {
             snapshot_keys: 500_000,
             catch_up_keys: 1 << 17,
             restart_keys: 200_000,
+            disk_keys: 1 << 19,
             ..self
         }
     }
@@ -302,6 +313,8 @@ impl Suite {
             Case::Listeners => self.measure_clients(listeners::measure),
             Case::Caches => self.measure_clients(listeners::measure_caches),
             Case::Import => self.import(),
+            Case::Ordered => self.measure_ordered(),
+            Case::Disk => self.measure_disk(),
         }
     }
 
@@ -468,6 +481,21 @@ impl Suite {
         Ok(())
     }
 
+    fn measure_ordered(&mut self) -> Result<()> {
+        let (memory, mut ordered) = (self.fresh()?, self.fresh_with(&[("KIND", "ordered")])?);
+        let (keys, plan) = (self.settings.memory_keys, self.settings.plan);
+        self.bars.extend(backends::ordered(&mut ordered, &memory, keys, plan)?);
+        Ok(())
+    }
+
+    fn measure_disk(&mut self) -> Result<()> {
+        let (keys, plan) = (self.settings.disk_keys, self.settings.plan);
+        let memory = keys * 1024 / 8;
+        let warlock = self.fresh_with(&[("KIND", "disk"), ("CACHE_MAX", &memory.to_string())])?;
+        self.bars.extend(backends::disk(&warlock, keys, memory, plan)?);
+        Ok(())
+    }
+
     fn shared(&mut self) -> Result<(&mut Warlock, &Redis)> {
         let root = &self.settings.data_root;
         let warlock = match &mut self.warlock {
@@ -490,8 +518,16 @@ impl Suite {
 
     /// A new cluster, with the machine to itself.
     fn fresh(&mut self) -> Result<Warlock> {
+        self.fresh_with(&[])
+    }
+
+    /// The same with these settings of its back end.
+    fn fresh_with(&mut self, backend: &[(&str, &str)]) -> Result<Warlock> {
         self.stop_shared();
-        let options = WarlockOptions::new(self.settings.warlockd.clone());
+        let mut options = WarlockOptions::new(self.settings.warlockd.clone());
+        for (name, value) in backend {
+            options.environment.push((format!("WARLOCK_BACKEND_{name}"), (*value).to_owned()));
+        }
         Warlock::start(&self.settings.data_root, &options)
     }
 }

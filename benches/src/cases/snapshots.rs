@@ -299,14 +299,14 @@ impl Latencies {
 }
 
 /// Watches how far the resident memory of processes grows.
-struct Memory {
+pub(super) struct Memory {
     before: Vec<u64>,
     stop: Arc<AtomicBool>,
     watcher: thread::JoinHandle<Result<Vec<u64>>>,
 }
 
 impl Memory {
-    fn watch(pids: &[u32]) -> Result<Self> {
+    pub(super) fn watch(pids: &[u32]) -> Result<Self> {
         let before: Vec<u64> =
             pids.iter().map(|&pid| resident_bytes(pid)).collect::<Result<_>>()?;
         let stop = Arc::new(AtomicBool::new(false));
@@ -323,11 +323,16 @@ impl Memory {
         Ok(Self { before, stop, watcher })
     }
 
+    /// The most bytes, by process.
+    pub(super) fn most(self) -> Result<Vec<u64>> {
+        self.stop.store(true, Ordering::Relaxed);
+        self.watcher.join().map_err(|_| Error::new("the watcher panicked"))?
+    }
+
     /// Percent of growth, by process.
     fn finish(self) -> Result<Vec<f64>> {
-        self.stop.store(true, Ordering::Relaxed);
-        let most = self.watcher.join().map_err(|_| Error::new("the watcher panicked"))??;
-        let growth = most.iter().zip(&self.before);
+        let (before, most) = (self.before.clone(), self.most()?);
+        let growth = most.iter().zip(&before);
         Ok(growth.map(|(&most, &before)| (most as f64 / before as f64 - 1.0) * 100.0).collect())
     }
 }
