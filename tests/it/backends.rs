@@ -1,11 +1,11 @@
-//! Nodes that keep their data in other ways than `memory`, and that change the way.
+//! Nodes with each back end, and clusters that move from one to another.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use warlock_tests::{Client, Cluster, Traffic, eventually, text};
+use warlock_tests::{Client, Cluster, HeldThread, Traffic, eventually, text};
 
 const MIB: u64 = 1024 * 1024;
 
@@ -92,6 +92,26 @@ fn a_node_that_was_down_gets_the_data_of_an_engine() {
 }
 
 #[test]
+fn a_node_that_applies_too_slowly_does_not_gather_the_log_in_memory() {
+    let mut cluster = Cluster::start();
+    let slow = cluster.follower();
+    cluster.node_mut(slow).terminate();
+    cluster.node_mut(slow).start_with(&["--backend", "disk"]);
+    cluster.await_ready();
+    let held = HeldThread::hold(cluster.node(slow).thread("applier"));
+    let master = cluster.master();
+    let mut client = cluster.node(master).connect();
+    let commands = vec![vec!["SET".to_owned(), "k".to_owned(), "v".repeat(32 * 1024)]; 32];
+    for _mebibyte in 0..400 {
+        client.pipeline(&commands).unwrap();
+    }
+    let peak = cluster.node(slow).peak_kib();
+    assert!(peak < 250 * 1024, "{peak} KiB");
+    drop(held);
+    cluster.await_agreement();
+}
+
+#[test]
 fn an_engine_gives_the_space_of_what_is_removed_back() {
     let cluster = cluster("disk");
     let engine_bytes = || {
@@ -110,6 +130,11 @@ fn an_engine_gives_the_space_of_what_is_removed_back() {
     await_size("the engine has the data", |bytes| bytes > 15 * MIB);
     client.ok(&["FLUSHALL"]);
     await_size("the engine is small", |bytes| bytes < MIB);
+}
+
+#[test]
+fn nodes_of_the_kind_memory_are_killed_at_any_moment() {
+    kill_at_random("memory");
 }
 
 #[test]
@@ -132,7 +157,7 @@ fn kill_at_random(kind: &str) {
             for round in 0..kills {
                 let drawn = (round + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
                 traffic.await_acknowledged(1 + drawn % 50);
-                // Any of them but none: what two have lost, the third cannot make up for.
+                // One of them, two, or all.
                 let victims = (1..=3).filter(|id| (1 + drawn / 50 % 7) >> (id - 1) & 1 == 1);
                 victims.clone().for_each(|id| cluster.node_mut(id).kill());
                 victims.for_each(|id| cluster.node_mut(id).start());

@@ -111,6 +111,12 @@ impl Node {
         self.applying = Some(Applying::default());
     }
 
+    /// Bytes of the batches that wait for the one that the host is applying.
+    #[must_use]
+    pub fn unapplied_bytes(&self) -> usize {
+        self.applying.iter().flat_map(|it| &it.then).map(Output::unapplied_bytes).sum()
+    }
+
     /// The host has applied a batch.
     pub fn applied(&mut self, now: Instant) {
         let applying = self.applying.as_mut().map(core::mem::take);

@@ -76,6 +76,15 @@ pub enum Output {
     Notify(Notice),
 }
 
+impl Output {
+    /// About how much memory it takes while it waits for a batch before it, if it is one too.
+    #[must_use]
+    pub fn unapplied_bytes(&self) -> usize {
+        let Self::Notify(Notice::Apply { batch, .. }) = self else { return 0 };
+        size_of::<Self>() + batch.as_bytes().len()
+    }
+}
+
 /// What one role tells another of the same node.
 #[derive(Clone, Debug, Hash)]
 pub enum Tell {

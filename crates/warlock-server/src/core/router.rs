@@ -142,6 +142,8 @@ pub(super) struct Router {
     is_applying: Cell<bool>,
     /// What the replica wants done behind that.
     behind: RefCell<VecDeque<Output>>,
+    /// Bytes of the batches among it.
+    unapplied: Cell<usize>,
     /// Nodes that want to join, by the number that the host knows them by.
     newcomers: RefCell<BTreeMap<u64, oneshot::Sender<JoinReply>>>,
     next_newcomer: Cell<u64>,
@@ -197,6 +199,7 @@ impl Router {
             farewell: RefCell::default(),
             is_applying: Cell::new(false),
             behind: RefCell::default(),
+            unapplied: Cell::new(0),
             newcomers: RefCell::default(),
             next_newcomer: Cell::new(1),
             addresses,
@@ -284,7 +287,8 @@ impl Router {
 
     /// Delivers a message of `from` to the roles that it is for.
     pub(super) fn receive(&self, from: NodeId, message: Message) {
-        if from != self.node && !takes_in(&message, self.unwritten.get(), UNWRITTEN_BYTES_MAX) {
+        let waiting = self.unwritten.get() + self.unapplied.get();
+        if from != self.node && !takes_in(&message, waiting, UNWRITTEN_BYTES_MAX) {
             return;
         }
         if message.rules() > RULES {
@@ -329,9 +333,11 @@ impl Router {
     /// all that the replica says rests on what is applied.
     pub(super) fn carry_out_in_turn(self: &Rc<Self>, outputs: &mut Vec<Output>) {
         for output in outputs.drain(..) {
-            match self.is_applying.get() {
-                true => self.behind.borrow_mut().push_back(output),
-                false => self.carry_out_one(output),
+            if self.is_applying.get() {
+                self.unapplied.update(|bytes| bytes + output.unapplied_bytes());
+                self.behind.borrow_mut().push_back(output);
+            } else {
+                self.carry_out_one(output);
             }
         }
     }
@@ -345,6 +351,7 @@ impl Router {
         while !self.is_applying.get()
             && let Some(output) = next()
         {
+            self.unapplied.update(|bytes| bytes - output.unapplied_bytes());
             self.carry_out_one(output);
         }
     }

@@ -196,8 +196,9 @@ impl World {
             let reason = outdated(message.rules(), rules);
             return self.left_behind(to, &reason);
         }
-        let unwritten = if message.is_content() { process.unwritten() } else { 0 };
-        if takes_in(&message, unwritten, UNWRITTEN_BYTES_MAX) {
+        let waiting = || process.unwritten() + process.node.unapplied_bytes();
+        if takes_in(&message, if message.is_content() { waiting() } else { 0 }, UNWRITTEN_BYTES_MAX)
+        {
             process.node.receive(from, message);
             self.settle(to);
         } else {
