@@ -50,7 +50,10 @@ impl fmt::Display for RestoreError {
                 "snapshot version {version}, this node reads {SNAPSHOT_VERSION}: upgrade the older"
             ),
             Self::Malformed(what) => write!(f, "malformed snapshot: {what}"),
-            Self::Engine(error) => write!(f, "the engine cannot take the snapshot: {error}"),
+            Self::Engine(error) => write!(
+                f,
+                "the engine cannot take the snapshot: {error}. Make room, and start again"
+            ),
             Self::Foreign => f.write_str("snapshot of a cluster with another hash seed"),
             Self::Incomplete => f.write_str("snapshot ends before its last chunk"),
             Self::Digest => f.write_str("snapshot does not have the digest that it claims"),
@@ -88,17 +91,20 @@ struct Spill {
     bytes: u64,
     /// Leaves wait in a space of their own until it is known whose they are.
     leaves: (NodeWriter, Arc<Space>),
+    /// A write has failed. Other threads go on with their chunks until they hear of it.
+    failure: Option<std::io::ErrorKind>,
 }
 
 impl Spill {
     fn new(disk: Arc<Disk>) -> Self {
-        Self { leaves: (NodeWriter::new(&disk), disk.new_space()), bytes: 0, disk }
+        Self { leaves: (NodeWriter::new(&disk), disk.new_space()), bytes: 0, failure: None, disk }
     }
 
     fn write(&mut self, shards: &[Mutex<Shard>]) -> std::io::Result<()> {
+        self.failure.map_or(Ok(()), Err)?;
         let mut frozen = Frozen::new(&self.disk);
         shards.iter().for_each(|shard| frozen.freeze(&mut shard.lock()));
-        let written = frozen.write(None)?;
+        let written = frozen.write(None).inspect_err(|error| self.failure = Some(error.kind()))?;
         shards.iter().for_each(|shard| written.thaw(&mut shard.lock()));
         self.bytes = 0;
         Ok(())

@@ -107,6 +107,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-resp",
             "warlock-store",
             "warlock-wal",
+            "xxhash-rust",
         ],
     ),
     (

@@ -3,7 +3,9 @@
 //! It has no log and no buffer of its own: each write of the store becomes one sorted run. A thread
 //! merges runs, and from time to time all of them, which gives the space of old values back.
 
-use std::fs::{self, File};
+mod files;
+
+use std::fs::File;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,15 +44,21 @@ const MERGED_SHARE: u64 = 4;
 const LOOK: Duration = Duration::from_millis(200);
 const REST: Duration = Duration::from_secs(10);
 
-/// Whether the data directory has an engine.
-pub(super) fn exists(disk: &FsDisk) -> bool {
-    disk.path().join(DIRECTORY).exists()
+/// Runs that may wait to be merged, and for so many looks a write waits until they are fewer. The
+/// list of files of lsm-tree counts them in one byte.
+const RUNS_MAX: usize = 128;
+const LOOKS_MAX: usize = 300;
+
+/// Whether the data directory has an engine with any data.
+pub(super) fn exists(disk: &FsDisk) -> Result<bool, String> {
+    let path = disk.path().join(DIRECTORY);
+    files::check(&path).map_err(|error| unreadable(&path, &error))
 }
 
 /// Removes an engine whose state is not needed any more.
 pub(super) fn remove(disk: &FsDisk) -> Result<(), String> {
     let path = disk.path().join(DIRECTORY);
-    fs::remove_dir_all(&path).map_err(|error| format!("cannot remove {}: {error}", path.display()))
+    files::remove(&path).map_err(|error| format!("cannot empty {}: {error}", path.display()))
 }
 
 /// Opens the engine of a data directory, or makes one, for a node with so many bytes of memory.
@@ -64,11 +72,14 @@ pub(super) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, String> {
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> String {
-    format!(
-        "cannot read {}: {error}. If that lasts, and the other nodes are well, move it away and \
-         start again: this node then gets its data from them",
-        path.display()
-    )
+    let advice = match error.kind() == io::ErrorKind::StorageFull {
+        true => "Make room on its disk, and start again",
+        false => {
+            "If that lasts, and the other nodes are well, move it away and start again: this node \
+             then gets its data from them. Without them, restore a backup"
+        }
+    };
+    format!("cannot read {}: {error}. {advice}", path.display())
 }
 
 struct Lsm {
@@ -93,6 +104,9 @@ struct Moment {
 
 impl Lsm {
     fn open(disk: &FsDisk, path: &Path, memory: u64) -> io::Result<Arc<Self>> {
+        files::check(path)?;
+        // To read what is there it needs none.
+        let _ = make_room(disk, 1024 * 1024);
         let [sequence, visible] = [(); 2].map(|()| SequenceNumberCounter::default());
         let apart = KvSeparationOptions::default().separation_threshold(APART_BYTES);
         let tree = Config::new(path, sequence.clone(), visible.clone())
@@ -126,14 +140,15 @@ impl Lsm {
         moments.iter().find_map(Weak::upgrade).map_or(sequence, |oldest| oldest.sequence)
     }
 
-    /// Sees to it that there is room, at the cost of what is set aside: files that fail halfway
-    /// stay until the next start.
-    fn make_room(&self) -> io::Result<()> {
-        if self.disk.free()? < self.room {
-            self.disk.reserve(0, 0)?;
+    /// Waits until there is a place for one more run.
+    fn await_merging(&self) -> io::Result<()> {
+        for _ in 0..LOOKS_MAX {
+            if self.tree.l0_run_count() < RUNS_MAX {
+                return Ok(());
+            }
+            thread::sleep(LOOK);
         }
-        let has_some = self.disk.free()? >= self.room / 4;
-        if has_some { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+        Err(io::Error::other("its files are not merged in time"))
     }
 
     /// Merges what is worth it, and says whether the tree has changed. `stale` is what the last
@@ -166,6 +181,15 @@ impl Lsm {
     }
 }
 
+/// Sees to it that there is `room`, at the cost of what is set aside: files that fail halfway stay
+/// until the next start.
+fn make_room(disk: &FsDisk, room: u64) -> io::Result<()> {
+    if disk.free()? < room {
+        disk.reserve(0, 0)?;
+    }
+    if disk.free()? >= room / 4 { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+}
+
 /// Merges for as long as there is an engine.
 fn merge(lsm: &Weak<Lsm>) {
     crate::priority::lower();
@@ -192,7 +216,8 @@ impl Engine for Lsm {
         if changes.peek().is_none() {
             return Ok(());
         }
-        self.make_room()?;
+        make_room(&self.disk, self.room)?;
+        self.await_merging()?;
         let (mut run, mut bytes) = (self.tree.ingestion().map_err(plain)?, 0);
         for (key, value) in changes {
             bytes += value.as_ref().map_or(0, Vec::len) + size_of_val(&key);
@@ -236,7 +261,9 @@ impl Moment {
 fn plain(error: lsm_tree::Error) -> io::Error {
     match error {
         lsm_tree::Error::Io(error) => error,
-        other => io::Error::new(io::ErrorKind::InvalidData, format!("it is damaged ({other:?})")),
+        lsm_tree::Error::ChecksumMismatch { .. } => files::damaged("a checksum is wrong"),
+        lsm_tree::Error::Unrecoverable => files::damaged("a file is missing"),
+        other => files::damaged(&format!("{other:?}")),
     }
 }
 
@@ -268,5 +295,46 @@ mod tests {
             Backend::Disk(open(&disk, 4 * 1024 * 1024).unwrap())
         };
         conformance::check_all(backend);
+    }
+
+    /// An engine with one key, that nobody uses any more, and its directory.
+    fn written() -> (tempfile::TempDir, FsDisk, PathBuf) {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = FsDisk::open(directory.path()).unwrap();
+        let path = disk.path().join(DIRECTORY);
+        let lsm = Lsm::open(&disk, &path, 1 << 20).unwrap();
+        lsm.write(&mut [(1, Some(vec![7; 1000]))].into_iter()).unwrap();
+        (directory, disk, path)
+    }
+
+    #[test]
+    fn every_flipped_bit_in_the_list_of_files_is_noticed() {
+        let (_directory, disk, path) = written();
+        for name in ["current", "v1"] {
+            let whole = std::fs::read(path.join(name)).unwrap();
+            for place in 0..whole.len() {
+                let mut bytes = whole.clone();
+                bytes[place] ^= 1;
+                std::fs::write(path.join(name), bytes).unwrap();
+                assert!(exists(&disk).is_err(), "byte {place} of {name}");
+            }
+            std::fs::write(path.join(name), whole).unwrap();
+        }
+        assert_eq!(exists(&disk), Ok(true));
+    }
+
+    #[test]
+    fn files_without_their_list_are_not_taken_for_an_empty_engine() {
+        let (_directory, disk, path) = written();
+        std::fs::remove_file(path.join("current")).unwrap();
+        assert!(open(&disk, 1 << 20).unwrap_err().contains("it is damaged"));
+    }
+
+    #[test]
+    fn a_removal_that_was_begun_is_completed() {
+        let (_directory, disk, path) = written();
+        std::fs::write(path.join(files::OBSOLETE), "").unwrap();
+        std::fs::remove_file(path.join("v1")).unwrap();
+        assert_eq!((exists(&disk), path.exists()), (Ok(false), false));
     }
 }

@@ -222,7 +222,7 @@ async fn run_node(
         Some(Fatal::Engine(error)) => Err(RunError::Data {
             path: settings.data_dir.clone(),
             reason: format!(
-                "its engine cannot be written: {error}. Make the disk work, and start again"
+                "its engine cannot be written: {error}. Put that right, and start again"
             ),
         }),
         Some(Fatal::Contested(reason)) => {
@@ -253,7 +253,7 @@ impl Running {
         recovery: Recovery<FsDisk>,
         manager: &Manager,
     ) -> Result<Self, RunError> {
-        let found = found(&recovery);
+        let (found, backend) = (found(&recovery), settings.backend.kind.name());
         let (membership, founding) = joining::beginning(settings, &found, &recovery.identity)?;
         let removed = joining::removal(settings, &found, &membership);
         let shared = Arc::new(shared(&recovery, settings, &membership));
@@ -270,7 +270,7 @@ impl Running {
         let (identity, starts) = start_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
             listeners.peer,
-            (local_identity(settings, incarnation), settings.backend.kind.name()),
+            (local_identity(settings, incarnation), backend),
             key,
             peer_inbox,
             Arc::clone(&starts),
@@ -311,7 +311,7 @@ impl Running {
         tokio::task::spawn_local(run_disk(Rc::clone(&router), disk_events));
         tokio::task::spawn_local(run_ticks(Rc::clone(&router), metrics, manager.listens()));
         let (clients, data) = (front.local_addr(), settings.data_dir.display());
-        tracing::info!(version = VERSION, %clients, %data, "started");
+        tracing::info!(version = VERSION, %clients, %data, backend, "started");
         tokio::task::spawn_local(announce_readiness(Arc::clone(&shared), clients));
         let manager = manager.clone();
         Ok(Self { manager, shared, router, front, http, fatals, hand_overs, removed, _watch })

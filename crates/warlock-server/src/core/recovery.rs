@@ -66,9 +66,20 @@ fn read(settings: &Settings, start: Start, disk: FsDisk) -> Result<Recovery<FsDi
         }
     }
     let recovery = Recovery::run(disk.clone(), &options)?;
-    let former = options.former.is_some();
+    let has_former = options.former.is_some();
     drop(options);
-    if former { engine::remove(&disk).map(|()| recovery) } else { Ok(recovery) }
+    let is_behind = recovery.roles.leader.applied < recovery.log_start;
+    if is_behind && (has_former || recovery.reader.has_engine()) {
+        // It may be the last copy of something, and stays.
+        tracing::error!(
+            "the directory engine does not have the data that the log begins with: it is missing, \
+             older, or that of another node. Peers will send the data. If there are none, stop \
+             this node and put the right directory there"
+        );
+    } else if has_former {
+        engine::remove(&disk)?;
+    }
+    Ok(recovery)
 }
 
 /// What the data directory on `disk` is opened with, whatever back end has been there.
@@ -82,7 +93,7 @@ pub(super) fn with_backend<'a>(
         BackendKind::Ordered => Backend::Ordered,
         BackendKind::Disk => Backend::Disk(open()?),
     };
-    let is_left = settings.backend.kind != BackendKind::Disk && engine::exists(disk);
+    let is_left = settings.backend.kind != BackendKind::Disk && engine::exists(disk)?;
     let former = is_left.then(open).transpose()?;
     Ok(RecoveryOptions { backend, former, ..recovery_options(settings)? })
 }

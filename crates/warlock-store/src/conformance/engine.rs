@@ -75,6 +75,7 @@ pub(super) fn check(make: &impl Fn() -> Arc<dyn Engine>) {
     a_large_value_is_read_and_written_in_parts(make());
     what_is_removed_leaves_nothing(make());
     what_was_fetched_is_not_read_again(make());
+    a_restore_that_cannot_be_written_fails(make());
 }
 
 fn an_edition_stays_as_it_is(engine: &dyn Engine) {
@@ -218,6 +219,18 @@ fn a_large_value_is_read_and_written_in_parts(engine: Arc<dyn Engine>) {
     let moved = engine.bytes.load(Ordering::Relaxed);
     assert!(moved < whole / 30, "{moved} bytes for four elements in values of {whole}");
     assert_is_whole(&mut replica);
+}
+
+fn a_restore_that_cannot_be_written_fails(engine: Arc<dyn Engine>) {
+    let mut source = Replica::new(crate::new(SHARDS));
+    for key in 0..3000 {
+        source.text(&format!("SET {key} {key:01000}"));
+    }
+    let engine = Watched::new(engine);
+    let restore = engine.start(10_000).applier.restore();
+    *engine.failure.lock() = Some((0, false));
+    let failures = source.applier.snapshot().filter(|chunk| restore.chunk(chunk).is_err());
+    assert!(failures.count() > 1 && restore.finish().is_err());
 }
 
 fn what_was_fetched_is_not_read_again(engine: Arc<dyn Engine>) {
