@@ -31,7 +31,7 @@ use warlock_wal::SnapshotMeta;
 use crate::ledger::Ledger;
 use crate::limits::{
     LOG_IN_MEMORY_SHARE, LOG_KEPT_FACTOR, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX,
-    WORK_REPEATED_MAX,
+    SNAPSHOT_REST, WORK_REPEATED_MAX,
 };
 use crate::machine::{Machine, Outbox};
 use crate::memory::Memory;
@@ -61,9 +61,6 @@ pub const TICK: Span = Span::from_millis(100);
 
 /// What the log was to say is said again after so long.
 const LIMIT_PATIENCE: Span = Span::from_millis(5_000);
-
-/// How long to wait after a snapshot that could not be written.
-const SNAPSHOT_REST: Span = Span::from_millis(5000);
 
 /// The log says why there is no master once nobody has become one within this span, and no sooner
 /// another time.
@@ -830,8 +827,8 @@ impl Host {
         let Some(fallback) = fallback.filter(|slot| *slot > start) else { return };
         let needed = self.options.overview.lowest_needed(now, start);
         let needed = needed.into_iter().chain(self.transfers.lowest_slot());
-        let needed = needed.chain(self.write_backs.needed(now)).min();
-        let kept = needed.filter(|_| log.held <= bytes_max && !self.reserve.is_short());
+        let needed = needed.filter(|_| log.held <= bytes_max).chain(self.write_backs.needed(now));
+        let kept = needed.min().filter(|_| !self.reserve.is_short());
         let slot = fallback.min(kept.unwrap_or(fallback));
         if slot > start {
             self.log.start = slot;

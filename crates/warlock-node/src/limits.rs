@@ -49,6 +49,9 @@ pub const SHORT_REPEATED_MAX: Span = Span::from_millis(3_000);
 /// See [`SHORT_REPEATED_MAX`].
 pub const REPEATED_NANOS_PER_BYTE: u64 = 200;
 
+/// How long to wait after a snapshot that could not be written.
+pub const SNAPSHOT_REST: Span = Span::from_millis(5_000);
+
 /// Peers that are sent a snapshot at a time. More would only share the same disk, and each holds
 /// an open file; who comes too many asks another node, or later.
 pub const SNAPSHOT_STREAMS_MAX: usize = 2;
@@ -80,16 +83,16 @@ pub const LOG_KEPT_FACTOR: u64 = 4;
 /// however full the memory is.
 pub const LOG_IN_MEMORY_SHARE: u64 = 8;
 
-/// Bytes of content that may wait for the disk. A node whose disk hangs or is full would otherwise
-/// gather in memory what the others write, for as long as that lasts.
+/// Bytes of content that may wait for the disk or the state machine. A node that is slower than the
+/// others would otherwise gather in memory what they write, for as long as that lasts.
 pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Whether a node takes a message in while so many bytes wait for its disk, and at most `most` may.
+/// Whether a node takes a message in while so many bytes wait for these, and at most `most` may.
 /// What it leaves out counts as lost on the way: it is told again. That there is a snapshot for it
 /// is never left out, as that makes room.
 #[must_use]
-pub fn takes_in(message: &Message, unwritten: usize, most: usize) -> bool {
+pub fn takes_in(message: &Message, waiting: usize, most: usize) -> bool {
     let is_content = matches!(message, Message::P2a(_))
         || matches!(message, Message::Learned(learned) if !learned.batches.is_empty());
-    unwritten < most || !is_content
+    waiting < most || !is_content
 }

@@ -175,6 +175,8 @@ pub struct Machine {
     reset: Option<(Vec<u8>, bool)>,
     /// Nodes that have said that they reach the master only by way of others.
     relayed: Vec<NodeId>,
+    /// It applies what an earlier start has, which has logged what there was to say.
+    pub(crate) is_repeating: bool,
 }
 
 impl Machine {
@@ -196,6 +198,7 @@ impl Machine {
             undelivered_max: usize::MAX,
             reset: None,
             relayed: Vec::new(),
+            is_repeating: false,
         }
     }
 
@@ -442,7 +445,7 @@ impl Machine {
 
     fn hand_over(&mut self, out: &mut Vec<Effect>) {
         let events = Some(self.applier.take_events()).filter(|events| !events.is_empty());
-        for event in events.iter().flatten() {
+        for event in events.iter().flatten().filter(|_| !self.is_repeating) {
             if let Event::Logged(line) = event {
                 tracing::warn!(slot = self.applier.slot(), "{line}");
             }

@@ -404,7 +404,10 @@ impl<D: Disk> SnapshotDesk<D> {
         if !is_good && self.snapshots.set_aside(slot).is_ok() {
             return SnapshotEvent::Damaged { to, slot, error: error.to_string() };
         }
-        tracing::warn!(%error, ?to, "cannot read a snapshot for another");
+        // A node with an engine takes one only when it is asked.
+        if slot > Slot::FIRST {
+            tracing::warn!(%error, ?to, "cannot read a snapshot for another");
+        }
         SnapshotEvent::Read(to, nothing_of(slot))
     }
 

@@ -48,6 +48,7 @@ impl Host {
         }
         let chunks = tickets.iter().map(|(_, ticket)| self.ledger.resolve(*ticket)).collect();
         let mut machine = self.machine.take().expect(AT_WORK);
+        machine.is_repeating = self.recovered.is_none();
         let long_batch = match self.slow_until.is_some_and(|until| now < until) {
             true => 0,
             false => self.options.long_batch,

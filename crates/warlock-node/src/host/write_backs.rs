@@ -6,12 +6,14 @@
 use warlock_paxos::{Ballot, Instant, Slot, Span, mutant};
 use warlock_store::{Pressure, WriteBack};
 
-use super::{Effect, Host, LogUse, SNAPSHOT_REST};
+use super::{Effect, Host, LogUse};
+use crate::limits::SNAPSHOT_REST;
 use crate::recovery::label;
 use crate::snapshots::SnapshotJob;
 
 /// For how long the log is kept behind a new snapshot, until who wanted it has begun to fetch it.
-const FETCH_PATIENCE: Span = Span::from_millis(60_000);
+/// However long the log is by then: else each snapshot could be too old before anybody asks again.
+const FETCH_PATIENCE: Span = Span::from_millis(5_000);
 
 /// Less space is not worth a write-back.
 const SHRUNK_BYTES_MIN: u64 = 1024 * 1024;

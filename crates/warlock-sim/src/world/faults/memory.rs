@@ -38,6 +38,10 @@ impl World {
         if self.sites[index].process.is_none() || is_alone || is_second || !self.is_member(index) {
             return;
         }
+        // An engine is written to when it must be: nothing keeps a wrong state out of it.
+        if self.weather.has_backends && self.may_be_few() {
+            return;
+        }
         self.counters.memory_flip += 1;
         self.counters.memory_flip_master += u64::from(serving.is_some());
         let next = self.sites[index].process.as_ref().map(|process| process.node.replica.applied());
@@ -70,13 +74,16 @@ impl World {
     /// Whether what a node would write into a snapshot is wrong, and two nodes may be left to say
     /// so, or all others would need that snapshot to say anything.
     pub(in super::super) fn spares_snapshot(&self, index: NodeIndex) -> bool {
-        let few = self.weather.nodes < 3 || self.weather.changes.every > 0;
         let applied =
             |site: &Site| site.process.as_ref().map(|process| process.node.replica.applied());
         let own = applied(&self.sites[index]);
         // The node itself is one of them.
         let level = self.sites.iter().filter(|site| applied(site) >= own).count();
-        self.is_wrong(index) && (few || level < 3)
+        self.is_wrong(index) && (self.may_be_few() || level < 3)
+    }
+
+    const fn may_be_few(&self) -> bool {
+        self.weather.nodes < 3 || self.weather.changes.every > 0
     }
 
     /// A node starts with a snapshot of all below `slot`, its own or that of a peer: what came to

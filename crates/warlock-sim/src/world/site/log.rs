@@ -1,7 +1,8 @@
 //! The two threads of a node that touch its disk: one appends and syncs the log, one reads and
 //! writes snapshots. Their work takes time, and a kill may come in the middle of it.
 
-use warlock_node::SnapshotJob;
+use warlock_node::limits::SNAPSHOT_REST;
+use warlock_node::{SnapshotEvent, SnapshotJob};
 use warlock_paxos::{Output, Record, Slot};
 use warlock_wal::WalError;
 
@@ -212,6 +213,16 @@ impl World {
         }
     }
 
+    /// A snapshot could not be written, and the next is not tried at once. Who needs one of a node
+    /// with an engine waits for that, so a master counts as known from then on only.
+    fn observe_unwritten(&mut self, index: NodeIndex, error: &str) {
+        self.trace_site(index, || format!("cannot write a snapshot: {error}"));
+        let processes = self.sites.iter_mut().filter_map(|site| site.process.as_mut());
+        for process in processes.filter(|_| self.weather.has_backends) {
+            process.master.1 = self.time + SNAPSHOT_REST.nanos();
+        }
+    }
+
     /// The snapshot thread has made a step.
     pub(in super::super) fn job_done(&mut self, index: NodeIndex) {
         let (now, time) = (self.now(index).boot, self.time);
@@ -223,7 +234,10 @@ impl World {
         process.desk_at = None;
         let mut effects = Vec::new();
         if let Some(event) = process.desk.step() {
+            let failure =
+                if let SnapshotEvent::Failed(error) = &event { Some(error.clone()) } else { None };
             process.host.handle_snapshot_event(now, event, &mut effects);
+            failure.inspect(|error| self.observe_unwritten(index, error));
         }
         self.carry_out_host(index, effects);
         self.settle(index);
