@@ -3,6 +3,8 @@
 //! Every back end gives the same replies. One with an index of its keys looks at those that it
 //! lists, the others at all. So no script may ask: it would cost replicas different fuel.
 
+use std::collections::BTreeMap;
+
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, reply_string};
 use crate::command::{CommandSpec, read};
@@ -97,7 +99,10 @@ fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outc
         }
     }
     last.into_iter().for_each(|last| span.go_on(last, is_reversed));
-    let index = step.scope.index()?.map_or_else(|| index_of(step.scope, &span), Ok)?;
+    let index = match step.scope.index()? {
+        Some(index) => index,
+        None => index_of(step.scope, &span, is_reversed, limit)?,
+    };
     let positions = span.positions(&index);
     let count = usize::try_from(positions.end - positions.start).unwrap_or(usize::MAX);
     let keys = match is_reversed {
@@ -124,11 +129,26 @@ fn reply_value(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
     Ok(())
 }
 
-/// An index of no more than a span, for a back end that has none.
-fn index_of(scope: &mut Scope<'_>, span: &Span) -> Result<Tree, CommandError> {
+/// For a back end that has no index, as much of one as leads to the first keys of a span, or the
+/// last. Keys that are due stay in it, so that the work is the same on all back ends.
+fn index_of(
+    scope: &mut Scope<'_>,
+    span: &Span,
+    is_reversed: bool,
+    most: usize,
+) -> Result<Tree, CommandError> {
     scope.lock_all()?;
-    let items = scope.all_items().filter(|item| span.contains(item.key()));
-    Ok(Tree::sorted(items.map(|item| item.key().to_vec()).collect()))
+    let (mut keys, mut seen) = (BTreeMap::new(), 0);
+    for item in scope.all_items().filter(|item| span.contains(item.key())) {
+        let is_seen = scope.sees(item.deadline())?;
+        keys.insert(item.key().to_vec(), is_seen);
+        seen += usize::from(is_seen);
+        while seen > most {
+            let farthest = if is_reversed { keys.pop_first() } else { keys.pop_last() };
+            seen -= usize::from(farthest.is_some_and(|(_, is_seen)| is_seen));
+        }
+    }
+    Ok(Tree::sorted(keys.into_keys().collect()))
 }
 
 /// The first of these keys of an index that have not expired, so many at most.
