@@ -118,7 +118,7 @@ pub(crate) struct Arguments {
 
     /// Longest time for everything, such as 500ms, 5s or 2m; for an import, longest wait for a
     /// side that does not answer [default: 5s; what changes the cluster, wait-ready and import:
-    /// 30s; join, reset and backup: 10m].
+    /// 30s; join, reset and backup: 10m]. How long lock waits for its turn, --wait says.
     #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
     pub(crate) timeout: Option<Duration>,
 
