@@ -232,7 +232,9 @@ impl Scope<'_> {
             self.remove(Key { bytes: &bytes, hash });
             removed += 1;
         }
-        if let Some(bytes) = self.key_with_hash(hash, &has_field) {
+        let with_field = self.key_with_hash(hash, &has_field);
+        assert!(removed > 0 || with_field.is_some(), "an item has each deadline of the index");
+        if let Some(bytes) = with_field {
             self.notification = Notification::of_group("hash", "hexpired");
             let expired = self.edit(Key { bytes: &bytes, hash }, |fields: &mut Hash<'_>| {
                 Ok(fields.expire(FIELDS_EXPIRED))
