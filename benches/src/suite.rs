@@ -87,6 +87,8 @@ pub enum Case {
     Ordered,
     /// The back end `disk` with eight times as much data as memory.
     Disk,
+    /// The back end `redis` against one such server alone.
+    Redis,
 }
 
 impl Case {
@@ -124,6 +126,7 @@ impl Case {
             Self::Import => "import",
             Self::Ordered => "ordered",
             Self::Disk => "disk",
+            Self::Redis => "redis",
         }
     }
 }
@@ -315,6 +318,7 @@ impl Suite {
             Case::Import => self.import(),
             Case::Ordered => self.measure_ordered(),
             Case::Disk => self.measure_disk(),
+            Case::Redis => self.measure_side(),
         }
     }
 
@@ -493,6 +497,13 @@ impl Suite {
         let memory = keys * 1024 / 8;
         let warlock = self.fresh_with(&[("KIND", "disk"), ("CACHE_MAX", &memory.to_string())])?;
         self.bars.extend(backends::disk(&warlock, keys, memory, plan)?);
+        Ok(())
+    }
+
+    fn measure_side(&mut self) -> Result<()> {
+        let mut warlock = self.fresh_with(&[("KIND", "redis")])?;
+        let redis = Redis::start(&self.settings.data_root)?;
+        self.bars.extend(backends::redis(&mut warlock, &redis, self.settings.plan)?);
         Ok(())
     }
 

@@ -147,6 +147,11 @@ fn nodes_of_the_kind_disk_are_killed_at_any_moment() {
     kill_at_random("disk");
 }
 
+#[test]
+fn nodes_of_the_kind_redis_are_killed_at_any_moment() {
+    kill_at_random("redis");
+}
+
 fn kill_at_random(kind: &str) {
     let kills = env::var("WARLOCK_KILLS").map_or(KILLS, |it| it.parse().expect("a number"));
     let mut cluster = cluster(kind);

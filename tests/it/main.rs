@@ -32,6 +32,7 @@ mod repair;
 mod rescue;
 mod service;
 mod settings;
+mod side;
 mod slow_links;
 mod stop;
 mod tidy;

@@ -74,6 +74,21 @@ pub fn disk(warlock: &Warlock, keys: u64, memory: u64, plan: Plan) -> Result<Vec
     Ok(bars)
 }
 
+/// Three nodes with a side server each, against one such server that syncs every write.
+pub fn redis(warlock: &mut Warlock, alone: &dyn System, plan: Plan) -> Result<Vec<Bar>> {
+    let deep = Workload { pipeline: 16, ..Workload::default() };
+    let mut bars = Vec::new();
+    for (name, workload, floor) in [
+        ("SET, 16 in flight, back end redis", deep.clone(), Floor::AtLeast(0.2)),
+        ("GET, 16 in flight, back end redis", Workload { reads_percent: 100, ..deep }, Floor::None),
+    ] {
+        // Only the throughput: the processor time would be without that of the side servers.
+        let contest = Contest { case: "redis", name, workload, floor };
+        bars.extend(contest.run(warlock, alone, plan)?.0.into_iter().next());
+    }
+    Ok(bars)
+}
+
 /// Runs two workloads at once.
 fn beside(warlock: &Warlock, [one, other]: [Workload; 2], plan: Plan) -> Result<[Outcome; 2]> {
     let run = |workload| warlock.connect(workload)?.run(Stop::After(plan.run));

@@ -43,7 +43,8 @@ struct Facts {
     applied: u64,
     log_time_us: u64,
     date: String,
-    keys: u64,
+    /// Not known of the back end `redis`.
+    keys: Option<u64>,
     digest: String,
     bytes: u64,
     /// The node whose state it is.
@@ -71,6 +72,7 @@ impl Facts {
 
     fn print(&self, output: &Output) {
         let Self { file, cluster, applied, date, keys, digest, bytes, node, .. } = self;
+        let keys = keys.map_or_else(|| "a side server's".to_owned(), |keys| keys.to_string());
         let mut text = format!(
             "{file}: cluster {cluster} up to s{applied}, as of {date}\n{keys} keys, {bytes} bytes, \
              digest {digest}, from n{node}\n"

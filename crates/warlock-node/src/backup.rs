@@ -101,6 +101,7 @@ impl From<RestoreError> for BackupError {
             RestoreError::Version(_) => Self::Newer(error.to_string()),
             RestoreError::Malformed(_)
             | RestoreError::Foreign
+            | RestoreError::OtherKind
             | RestoreError::Incomplete
             | RestoreError::Digest
             | RestoreError::Engine(_) => Self::Malformed(error.to_string()),

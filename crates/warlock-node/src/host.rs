@@ -652,6 +652,7 @@ impl Host {
         self.answer_waits(now, out);
         self.pace_uploads(now, out);
         self.refuse_hopeless(now, out);
+        self.give_way(now, out);
         for node in self.transfers.expire(now) {
             out.push(Effect::Snapshot(SnapshotJob::Close(Reader::Peer(node))));
         }

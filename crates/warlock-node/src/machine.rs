@@ -241,11 +241,17 @@ impl Machine {
         }
         let (first, skipped) = progress.next.unwrap_or_default();
         let mut waiting = tickets.iter().zip(chunks).peekable();
-        for (index, proposal) in batch.proposals().into_iter().enumerate() {
+        let proposals = batch.proposals();
+        for (index, proposal) in proposals.iter().enumerate() {
+            let is_own =
+                |index: usize| tickets.binary_search_by_key(&index, |(own, _)| *own).is_ok();
+            let later = proposals.iter().enumerate().skip(index + 1);
+            let later = later.map(|(index, it)| (Entries::new(&it.commands), is_own(index)));
             let chunk = waiting.next_if(|((waiting, _), _)| *waiting == index).map(|(_, it)| it);
             let skipped = if index == first { skipped } else { 0 };
             if index >= first
-                && let Some(entry) = self.apply_commands((&proposal, chunk), skipped, progress, out)
+                && let Some(entry) =
+                    self.apply_commands((proposal, chunk), later, skipped, progress, out)
             {
                 progress.next = Some((index, entry));
                 return false;
@@ -321,10 +327,11 @@ impl Machine {
     }
 
     /// Applies the entries of a proposal but the first so many, up to one that takes too long;
-    /// gives the place of that.
-    fn apply_commands(
+    /// gives the place of that. `later` are the proposals behind it, and whether each is of this node.
+    fn apply_commands<'p>(
         &mut self,
-        (proposal, chunk): (&Proposal, Option<&Chunk>),
+        (proposal, chunk): (&'p Proposal, Option<&Chunk>),
+        later: impl Iterator<Item = (Entries<'p>, bool)> + Clone,
         skipped: usize,
         progress: &mut Progress,
         out: &mut Vec<Effect>,
@@ -336,6 +343,10 @@ impl Machine {
         for index in 0_usize.. {
             if index.is_multiple_of(LOOKED_AHEAD) {
                 self.applier.look_ahead(&entries);
+            }
+            if self.applier.may_send_ahead() && !entries.is_empty() {
+                let rest = (entries.clone(), chunk.is_some());
+                self.applier.send_ahead([rest].into_iter().chain(later.clone()));
             }
             let Some(entry) = entries.next(&mut spans) else { break };
             let Ok((head, request)) = entry else {

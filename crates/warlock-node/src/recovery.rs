@@ -303,6 +303,7 @@ fn move_out<D: Disk>(
             SnapshotStep::More => {}
             SnapshotStep::Chunk(chunk) => writer.write_chunk(&chunk).map_err(text)?,
             SnapshotStep::End => return writer.finish().map_err(text),
+            SnapshotStep::Failed(error) => return Err(error),
             SnapshotStep::Inexact => return Err("its engine has lost some of the data".to_owned()),
         }
     }
@@ -416,9 +417,10 @@ impl From<SnapshotError> for Unrestored {
 impl From<RestoreError> for Unrestored {
     fn from(error: RestoreError) -> Self {
         match error {
-            RestoreError::Version(_) | RestoreError::Foreign | RestoreError::Engine(_) => {
-                Self::Refused(error.to_string())
-            }
+            RestoreError::Version(_)
+            | RestoreError::Foreign
+            | RestoreError::OtherKind
+            | RestoreError::Engine(_) => Self::Refused(error.to_string()),
             RestoreError::Malformed(_) | RestoreError::Incomplete | RestoreError::Digest => {
                 Self::Damaged(error.to_string())
             }

@@ -274,6 +274,7 @@ impl<D: Disk> Survivor<D> {
                 SnapshotStep::More => {}
                 SnapshotStep::Chunk(chunk) => return Ok(Some(chunk.into())),
                 SnapshotStep::End => return Ok(None),
+                SnapshotStep::Failed(error) => return Err(error),
                 SnapshotStep::Inexact => return Err("the memory of this machine is damaged".into()),
             }
         };

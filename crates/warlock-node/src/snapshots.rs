@@ -258,11 +258,10 @@ impl<D: Disk> SnapshotDesk<D> {
         self.jobs.is_empty() && self.taking.is_none() && self.sweeping.is_none()
     }
 
-    /// Whether there is nothing to do but to take a snapshot, for which nobody waits. One of an
-    /// engine is taken only for who does.
+    /// Whether there is nothing to do but to take a snapshot, for which nobody waits.
     #[must_use]
     pub fn is_in_no_hurry(&self) -> bool {
-        self.jobs.is_empty() && !self.taking.as_ref().is_some_and(|it| it.stream.has_engine())
+        self.jobs.is_empty() && !self.taking.as_ref().is_some_and(|it| it.stream.is_urgent())
     }
 
     /// Does a little, and tells what the host has to know of it.
@@ -373,6 +372,7 @@ impl<D: Disk> SnapshotDesk<D> {
                 self.taking = None;
                 return Some(SnapshotEvent::Inexact);
             }
+            SnapshotStep::Failed(error) => Err(error),
             SnapshotStep::End => Ok(()),
         };
         let Taking { slot, writer, .. } = self.taking.take()?;

@@ -135,20 +135,33 @@ impl<'a> ReplyWriter<'a> {
 
     /// Writes a string of so many bytes, which come in parts.
     pub fn bulk_of<'p>(&mut self, length: usize, parts: impl Iterator<Item = &'p [u8]>) {
+        if self.admits(length) {
+            append_header(b'$', length, self.out);
+            parts.for_each(|part| self.out.extend_from_slice(part));
+            self.out.extend_from_slice(b"\r\n");
+        }
+    }
+
+    /// Writes what somebody else has encoded, in the same protocol version. It is left out as a
+    /// string of that length would be.
+    pub fn encoded(&mut self, bytes: &[u8]) {
+        if self.admits(bytes.len()) {
+            self.out.extend_from_slice(bytes);
+        }
+    }
+
+    /// Whether a string of so many bytes is to be written; takes note if it is left out.
+    #[inline]
+    fn admits(&mut self, length: usize) -> bool {
         self.is_out_of_bounds |= self.out.len().saturating_add(length) > self.end;
         if self.is_out_of_bounds || self.is_cut {
             self.is_cut = true;
-            return;
-        }
-        if !self.has_room_for(length) {
+        } else if !self.has_room_for(length) {
             self.is_cut = true;
             // Nobody gets what is there, and what follows is not to pile up.
             self.out.truncate(self.start);
-            return;
         }
-        append_header(b'$', length, self.out);
-        parts.for_each(|part| self.out.extend_from_slice(part));
-        self.out.extend_from_slice(b"\r\n");
+        !self.is_cut
     }
 
     fn has_room_for(&self, string: usize) -> bool {

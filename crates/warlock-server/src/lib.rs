@@ -13,6 +13,7 @@ mod priority;
 mod service;
 pub mod settings;
 mod shutdown;
+mod side;
 mod watcher;
 
 /// Exit status of a node that is of no use to start again: it was removed, or is too old.

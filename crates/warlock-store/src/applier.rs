@@ -5,7 +5,7 @@ use std::sync::Arc;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
 use crate::clients::{Patience, Topic, Wait};
-use crate::command::{Class, CommandSpec, check};
+use crate::command::{Class, CommandSpec};
 use crate::commands::Step;
 use crate::core::{Core, Replaced};
 use crate::deadline::Clock;
@@ -45,7 +45,8 @@ pub fn with_backend(shards: usize, backend: Backend) -> (Applier, Reader) {
     assert!(shards <= SHARDS_MAX, "shards: at most {SHARDS_MAX}");
     let core = Core::default();
     let empty = checkpoint(FIRST_SLOT, &core);
-    let shared = Arc::new(Shared::new(shards.trailing_zeros(), empty, backend.into_storage()));
+    let shared = Arc::new(Shared::new(shards.trailing_zeros(), empty, backend));
+    shared.side.iter().for_each(|side| side.empty());
     let reader = Reader::new(Arc::clone(&shared));
     let applier = Applier {
         shared,
@@ -132,6 +133,9 @@ impl Applier {
         }
         self.shared.publish_clock(clock);
         self.core.scripts.spent = 0;
+        if let Some(side) = self.shared.side.clone() {
+            self.begin_passing(&side);
+        }
         self.expire(EXPIRED_PER_BATCH);
         if std::mem::take(&mut self.has_new_master) {
             self.doubt_nodes();
@@ -187,7 +191,7 @@ impl Applier {
         if usize::from(db) >= DATABASES {
             return reply.error("ERR DB index is out of range");
         }
-        let spec = match check(request) {
+        let spec = match self.shared.check_decided(request) {
             Ok(spec) => spec,
             Err(text) => return reply.error(&text),
         };
@@ -211,8 +215,8 @@ impl Applier {
         let seed = self.seed();
         let Self { shared, core, .. } = self;
         let mut scope = match spec.class {
-            Class::Write => Scope::of_writer(shared, db, core, seed),
-            Class::Read => Scope::of_log(shared, db, core, seed),
+            Class::Read if shared.side.is_none() => Scope::of_log(shared, db, core, seed),
+            Class::Read | Class::Write => Scope::of_writer(shared, db, core, seed),
             Class::Connection(_) => {
                 reply.error(&format!("ERR command '{}' is not allowed in the log", spec.name));
                 return None;
@@ -287,6 +291,7 @@ impl Applier {
         self.evict(seed, commands);
         self.serve_parked();
         self.look_at_locks();
+        self.end_passing();
         self.batch = None;
         self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");
         self.shared.publish_audience(self.core.clients.audience());
@@ -370,7 +375,7 @@ impl Applier {
     /// be filled on other threads.
     #[must_use]
     pub fn restore(&self) -> Restore {
-        Restore::new(self.shared.hasher(), &*self.shared.storage)
+        Restore::new(self.shared.hasher(), &*self.shared.storage, Some(self.shared.side.is_some()))
     }
 
     /// Replaces the state by a snapshot, in one step for every reader. The old state is returned,
@@ -381,9 +386,14 @@ impl Applier {
     #[must_use]
     pub fn install(&mut self, restored: Restored) -> Replaced {
         assert!(self.batch.is_none(), "a snapshot is installed between batches");
-        let Restored { hasher, order, touched, shards, accounts, checkpoint } = restored;
+        let Restored { hasher, order, touched, shards, accounts, checkpoint, rdb } = restored;
         let own = self.shared.hasher();
         assert!(hasher == own || !own.is_seeded(), "a snapshot of this cluster");
+        match (&self.shared.side, rdb) {
+            (Some(side), Some(rdb)) => side.load(rdb),
+            (Some(side), None) => side.empty(),
+            (None, _) => {}
+        }
         let indices = 0..self.shared.shards();
         let mut guards: Vec<_> = indices.map(|shard| self.shared.write(shard)).collect();
         let mut tables = Vec::with_capacity(TABLES * guards.len());

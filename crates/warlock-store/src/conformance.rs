@@ -5,6 +5,7 @@
 
 mod draw;
 mod engine;
+mod side;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +16,7 @@ use warlock_resp::{
 
 pub use self::draw::{Draw, Words};
 pub use self::engine::{Contents, MapEngine};
-use crate::entry::{Head, Kind};
+use crate::entry::{self, Head, Kind};
 use crate::{Applier, Backend, COMMANDS, Class, Pressure, ReadOutcome, Reader, Transaction};
 
 /// Few, so that keys meet in them.
@@ -24,6 +25,9 @@ const SHARDS: usize = 4;
 /// Runs every check on back ends made by `backend`, each of them empty and independent.
 pub fn check_all(backend: impl Fn() -> Backend) {
     let make = || crate::with_backend(SHARDS, backend());
+    if make().1.has_side() {
+        return side::check(&make);
+    }
     replies_are_those_of_redis(&make);
     reads_see_what_was_applied(&make);
     databases_are_separate(&make);
@@ -38,7 +42,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     a_damaged_snapshot_changes_nothing(&make);
     let engine = || match backend() {
         Backend::Disk(options) => Some(options.engine),
-        Backend::Memory | Backend::Ordered => None,
+        Backend::Memory | Backend::Ordered | Backend::Redis(_) => None,
     };
     if engine().is_some() {
         engine::check(&|| engine().expect("all are of one kind"));
@@ -153,6 +157,13 @@ impl Replica {
 #[must_use]
 pub fn read(reader: &Reader, db: u8, words: &[&[u8]], now_us: u64) -> Option<Vec<u8>> {
     let mut out = Vec::new();
+    let spec = with_request(words, |request| reader.check(request)).ok();
+    if spec.is_some_and(|spec| spec.class == Class::Read && reader.passes(spec, db, now_us)) {
+        let mut entries = Vec::new();
+        entry::encode(Head::command(db), words.iter().copied(), &mut entries);
+        reader.pass(&entries, now_us, |reply| out.extend_from_slice(reply));
+        return Some(out);
+    }
     let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
     let outcome = with_request(words, |request| reader.read(db, request, now_us, &mut reply));
     match outcome {
@@ -331,7 +342,9 @@ fn readers_see_steps_whole(make: &impl Fn() -> (Applier, Reader)) {
                 let values: Vec<_> = reply.split(|byte| *byte == b'$').skip(1).collect();
                 assert_eq!(values, [values[0]; 4], "half an MSET");
             }
-            let listed = read(&reader, 0, &[b"KEY.PREFIX", b"moving"], START_US);
+            let words: [&[u8]; 2] =
+                if reader.has_side() { [b"KEYS", b"moving*"] } else { [b"KEY.PREFIX", b"moving"] };
+            let listed = read(&reader, 0, &words, START_US);
             assert!(listed.is_none_or(|reply| reply.starts_with(b"*1\r")), "half a RENAME");
         }
     };
@@ -340,6 +353,7 @@ fn readers_see_steps_whole(make: &impl Fn() -> (Applier, Reader)) {
         for round in 1..1500 {
             replica.text(&format!("MSET a {round} b {round} c {round} d {round}"));
             replica.text(&format!("RENAME moving{} moving{round}", round - 1));
+            replica.text("EVAL redis.call('incr','a')redis.call('decr','a') 0");
         }
         is_over.store(true, Ordering::Relaxed);
     });
@@ -450,11 +464,17 @@ fn a_damaged_snapshot_changes_nothing(make: &impl Fn() -> (Applier, Reader)) {
 /// One step of a workload that depends on its number alone: all kinds of writes on few keys, with
 /// and without deadlines, in several databases.
 fn work(replica: &mut Replica, step: u64) {
+    let line;
+    (replica.db, line) = work_line(step);
+    replica.advance_ms(step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 61);
+    replica.text(&line);
+}
+
+/// Its database and its command.
+fn work_line(step: u64) -> (u8, String) {
     let mixed = (step + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mixed = (mixed ^ (mixed >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let (choice, key) = ((mixed >> 58) % 32, (mixed >> 32) % 97);
-    replica.db = u8::try_from((mixed >> 16) % 3).expect("below 3");
-    replica.advance_ms((mixed >> 8) % 8);
     let other = (key * 7 + 1) % 97;
     let line = match choice {
         0..=4 => format!("SET k{key} value-{step}"),
@@ -481,7 +501,7 @@ fn work(replica: &mut Replica, step: u64) {
         _ if step.is_multiple_of(40) => "FLUSHDB".to_owned(),
         _ => format!("INCRBYFLOAT f{key} 0.1"),
     };
-    replica.text(&line);
+    (u8::try_from((mixed >> 16) % 3).expect("below 3"), line)
 }
 
 /// Makes a value in database 0 large, or larger, or changes it in many places, or copies it. It has

@@ -15,6 +15,7 @@ use crate::locks::Outlook;
 use crate::placement::{Key, Order};
 use crate::scripts::Scripts;
 use crate::settings::Settings;
+use crate::side::Passing;
 use crate::storage::Holder;
 use crate::storage::disk::WriteBack;
 use crate::transaction::Touched;
@@ -42,6 +43,8 @@ pub(crate) struct Core {
     /// What the locks were like after the last batch.
     pub(crate) locks: Outlook,
     pub(crate) scripts: Scripts,
+    /// What is under way with the side server, if there is one.
+    pub(crate) passing: Passing,
     /// Who sent the entry being applied, if it says that.
     pub(crate) caller: Option<Caller>,
     /// The connection of this node whose command is executed, if its entry names it.

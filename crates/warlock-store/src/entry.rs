@@ -149,6 +149,12 @@ impl<'a> Entries<'a> {
         Self { rest: batch }
     }
 
+    /// Whether the walk is over.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
     /// The bytes of what is left.
     pub(crate) const fn rest(&self) -> &'a [u8] {
         self.rest

@@ -148,6 +148,8 @@ pub(crate) struct Notification {
 impl Notification {
     /// For a change that Redis keeps to itself.
     pub(crate) const NONE: Self = Self::new(Classes(0), "");
+    /// For one of which only the side server knows what it was.
+    pub(crate) const UNNAMED: Self = Self::new(Classes(0), "changed");
     pub(crate) const DELETED: Self = Self::generic("del");
     pub(crate) const EXPIRE: Self = Self::generic("expire");
     pub(crate) const PERSIST: Self = Self::generic("persist");

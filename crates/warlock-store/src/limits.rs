@@ -185,5 +185,15 @@ pub const SNAPSHOT_STEP_LENGTH: usize = 128 * 1024;
 /// `SCAN` looks at per page, and what one step of a snapshot sorts.
 pub const SEGMENT_KEYS: usize = 800;
 
+/// Commands that a side server is sent at once, and the bytes of their words after which there is
+/// no further one.
+pub(crate) const RUN_COMMANDS: usize = 2048;
+pub(crate) const RUN_BYTES: usize = 1024 * 1024;
+
+/// What a command of a script costs that a side server executes, as work; and one that may look at
+/// much more than it names.
+pub(crate) const EXCHANGE_WORK: u64 = 128;
+pub(crate) const HEAVY_EXCHANGE_WORK: u64 = 4 * EXCHANGE_WORK;
+
 const _: () = assert!(SHARDS.is_power_of_two());
 const _: () = assert!(DATABASES <= u8::MAX as usize);

@@ -7,7 +7,7 @@ use parking_lot::RwLockWriteGuard;
 use warlock_resp::{ReplyWriter, Request};
 
 use crate::clients::Audience;
-use crate::command::{Class, CommandSpec, check};
+use crate::command::{Class, CommandSpec};
 use crate::commands::{self, Retry};
 use crate::item::Item;
 use crate::limits::DATABASES;
@@ -39,6 +39,22 @@ impl Reader {
         Self { shared }
     }
 
+    /// Like [`lookup`](crate::lookup), with the commands of the modules of a side server.
+    #[must_use]
+    #[inline]
+    pub fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
+        self.shared.lookup(name)
+    }
+
+    /// Like [`check`](crate::check()), with the commands that the back end has.
+    ///
+    /// # Errors
+    /// The text of the error reply, without the leading `-`.
+    #[inline]
+    pub fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
+        self.shared.check(request)
+    }
+
     /// Executes a command of [`Class::Read`] in database `db`. `now_us` is what log time would be
     /// if a batch were made now; remaining times to live count from it. A command of another class
     /// gets an error.
@@ -49,14 +65,14 @@ impl Reader {
         now_us: u64,
         reply: &mut ReplyWriter<'_>,
     ) -> ReadOutcome {
-        match check(request) {
+        match self.check(request) {
             Ok(spec) => return self.read_checked(spec, db, request, now_us, reply),
             Err(text) => reply.error(&text),
         }
         ReadOutcome::Done
     }
 
-    /// The same for a request that was [checked](check()), and is of this command.
+    /// The same for a request that was [checked](Self::check), and is of this command.
     pub fn read_checked(
         &self,
         spec: &CommandSpec,
@@ -74,8 +90,8 @@ impl Reader {
             reply.error(&format!("ERR command '{}' is not a read", spec.name));
             return ReadOutcome::Done;
         }
-        if !self.shared.hasher().is_seeded() {
-            // Nothing is known yet of where keys are.
+        if !self.shared.hasher().is_seeded() || self.shared.passes(spec) {
+            // Nothing is known yet of where keys are, or they are not here.
             return ReadOutcome::Limbo;
         }
         let (mut first, mut long) = (None, None);
@@ -126,6 +142,9 @@ impl Reader {
     }
 
     fn measure<T: Default>(&self, db: u8, key: &[u8], measure: fn(&Item) -> T) -> T {
+        if self.has_side() {
+            return T::default();
+        }
         let hasher = self.shared.hasher();
         let key = hasher.key(key);
         let shard = self.shared.read(hasher.shard(key.hash));
@@ -142,7 +161,14 @@ impl Reader {
     /// The name of what keeps the data.
     #[must_use]
     pub fn backend(&self) -> &'static str {
-        self.shared.storage.name()
+        self.shared.side.as_ref().map_or_else(|| self.shared.storage.name(), |side| side.name())
+    }
+
+    /// Whether a [`Side`](crate::Side) holds the keys: any batch may wait for it then.
+    #[must_use]
+    #[inline]
+    pub fn has_side(&self) -> bool {
+        self.shared.side.is_some()
     }
 
     /// Whether the data is in an [`Engine`](crate::Engine): any command may wait for a disk then.
@@ -181,7 +207,11 @@ impl Reader {
     #[must_use]
     pub fn keys(&self, db: u8) -> u64 {
         let db = usize::from(db);
-        if db < DATABASES { self.shared.keys(self.shared.order().table(db)) } else { 0 }
+        match &self.shared.side {
+            _ if db >= DATABASES => 0,
+            Some(side) => side.census.lock().keys[db],
+            None => self.shared.keys(self.shared.order().table(db)),
+        }
     }
 
     /// How many of these keys have a deadline.
@@ -217,10 +247,12 @@ impl Reader {
     }
 
     /// What the data takes in memory, in bytes: a function of the contents alone, so that it is
-    /// equal on all replicas, and near to what the allocator gives.
+    /// equal on all replicas, and near to what the allocator gives. With a side server, also
+    /// what that has last said of itself.
     #[must_use]
     pub fn used_bytes(&self) -> u64 {
-        self.shared.used_bytes()
+        let beside = self.shared.side.as_ref().map_or(0, |side| side.census.lock().used_bytes);
+        self.shared.used_bytes() + beside
     }
 }
 

@@ -16,7 +16,7 @@ use crate::limits::{DATABASES, TABLES};
 use crate::placement::{Hasher, Order};
 use crate::shared::Checkpoint;
 use crate::snapshot::{
-    DATA, ELEMENTS, END, HEADER, Header, LARGE, RECORD_HEADER, SNAPSHOT_VERSION, SORTED,
+    DATA, ELEMENTS, END, HEADER, Header, LARGE, RDB, RECORD_HEADER, SNAPSHOT_VERSION, SORTED,
 };
 use crate::storage::disk::{Disk, Frozen, NodeWriter, Space};
 use crate::storage::memory::Memory;
@@ -34,6 +34,8 @@ pub enum RestoreError {
     Malformed(&'static str),
     /// It comes from a replica with another hash seed or another number of shards.
     Foreign,
+    /// It comes from a replica with a side server and is for one without, or the other way round.
+    OtherKind,
     /// It ends before its last chunk.
     Incomplete,
     /// The items are not those that were saved.
@@ -55,6 +57,10 @@ impl fmt::Display for RestoreError {
                 "the engine cannot take the snapshot: {error}. Make room, and start again"
             ),
             Self::Foreign => f.write_str("snapshot of a cluster with another hash seed"),
+            Self::OtherKind => f.write_str(
+                "a snapshot of the back end redis is of no use to another one, nor the other way \
+                 round: set backend.kind to what it was",
+            ),
             Self::Incomplete => f.write_str("snapshot ends before its last chunk"),
             Self::Digest => f.write_str("snapshot does not have the digest that it claims"),
         }
@@ -81,6 +87,8 @@ pub struct Restore {
     keeps_items: bool,
     /// Held while a chunk is taken in, if there is an engine.
     spill: Option<Mutex<Spill>>,
+    /// Whether it is for a replica with a side server, if it is for any.
+    has_side: Option<bool>,
 }
 
 /// Takes what a restore has gathered out of memory, into spaces of an engine that no state has yet.
@@ -120,8 +128,9 @@ pub struct Audit(Restore);
 pub struct Contents {
     /// The state that it restores.
     pub checkpoint: Checkpoint,
-    /// Keys in all databases.
-    pub keys: u64,
+    /// Keys in all databases; `None` if they are in the data of a side server, which is not looked
+    /// into.
+    pub keys: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -134,6 +143,8 @@ struct Progress {
     elements: BTreeMap<(u64, u8, u64), Leaves>,
     /// Large items without their elements, with number and database.
     large: Vec<(u64, usize, Item)>,
+    /// Parts of the data of a side server by where they begin, each with its length.
+    rdb: BTreeMap<u64, (u64, Vec<u8>)>,
 }
 
 /// What was taken in of one database.
@@ -158,6 +169,8 @@ pub struct Restored {
     pub(crate) shards: Vec<Shard>,
     pub(crate) accounts: Accounts,
     pub(crate) checkpoint: Checkpoint,
+    /// The data of the side server, in parts.
+    pub(crate) rdb: Option<Vec<Vec<u8>>>,
 }
 
 impl Restored {
@@ -183,7 +196,7 @@ impl Restored {
         if checkpoint.digest != header.digest || header.items != accounts.keys() {
             return Err(RestoreError::Digest);
         }
-        Ok(Self { hasher, order, touched, shards, accounts, checkpoint })
+        Ok(Self { hasher, order, touched, shards, accounts, checkpoint, rdb: None })
     }
 
     /// Where the state stands that it will be.
@@ -194,11 +207,11 @@ impl Restored {
 }
 
 impl Restore {
-    pub(crate) fn new(expected: Hasher, storage: &dyn Storage) -> Self {
+    pub(crate) fn new(expected: Hasher, storage: &dyn Storage, has_side: Option<bool>) -> Self {
         let shards = Shard::all(storage, 1 << expected.shard_bits).into_iter().map(Mutex::new);
         let (shards, progress) = (shards.collect(), Mutex::default());
         let spill = storage.disk().map(Spill::new).map(Mutex::new);
-        Self { expected, shards, progress, keeps_items: true, spill }
+        Self { expected, shards, progress, keeps_items: true, spill, has_side }
     }
 
     /// Takes in a chunk. The first comes first; of the others, the order does not matter.
@@ -213,6 +226,7 @@ impl Restore {
             (HEADER, Some(_)) => Err(Malformed("two headers")),
             (_, None) => Err(Malformed("it does not start with a header")),
             (DATA, Some(hasher)) => self.items(hasher, body),
+            (RDB, Some(_)) => self.rdb(body),
             (END, Some(_)) => self.end(body),
             _ => Err(Malformed("a chunk of unknown kind")),
         }
@@ -227,6 +241,10 @@ impl Restore {
         let (Some(header), Some(announced)) = (progress.header.take(), progress.announced) else {
             return Err(RestoreError::Incomplete);
         };
+        let rdb = progress.take_rdb()?;
+        if self.has_side == Some(rdb.is_none()) && header.next_slot > FIRST_SLOT {
+            return Err(RestoreError::OtherKind);
+        }
         let hasher = header.hasher();
         for (number, db, head) in std::mem::take(&mut progress.large) {
             let item = progress.assemble(number, &head)?;
@@ -249,7 +267,7 @@ impl Restore {
         }
         let mut shards: Vec<Shard> = self.shards.into_iter().map(Mutex::into_inner).collect();
         (0..DATABASES).for_each(|db| build_index(&mut shards, hasher, db));
-        Restored::of(&header, shards, progress.sums)
+        Ok(Restored { rdb, ..Restored::of(&header, shards, progress.sums)? })
     }
 
     fn header(&self, body: &[u8]) -> Result<(), RestoreError> {
@@ -380,6 +398,16 @@ impl Restore {
         Ok(())
     }
 
+    /// Takes in a part of the data of a side server.
+    fn rdb(&self, body: &[u8]) -> Result<(), RestoreError> {
+        let (start, part) = body.split_first_chunk().ok_or(Malformed("cut part of an RDB"))?;
+        let part = (part.len() as u64, if self.keeps_items { part.to_vec() } else { Vec::new() });
+        match self.progress.lock().rdb.insert(u64::from_le_bytes(*start), part) {
+            Some(_) => Err(Malformed("a part of an RDB twice")),
+            None => Ok(()),
+        }
+    }
+
     fn end(&self, body: &[u8]) -> Result<(), RestoreError> {
         let count = body.try_into().map_err(|_| Malformed("a last chunk of another length"))?;
         match self.progress.lock().announced.replace(u64::from_le_bytes(count)) {
@@ -394,7 +422,7 @@ impl Audit {
     #[must_use]
     pub fn new(shards: usize) -> Self {
         let any = Hasher { seed: 0, shard_bits: shards.trailing_zeros() };
-        Self(Restore { keeps_items: false, ..Restore::new(any, &Memory) })
+        Self(Restore { keeps_items: false, ..Restore::new(any, &Memory, None) })
     }
 
     /// Takes the next chunk, as [`Restore::chunk`] does.
@@ -410,9 +438,9 @@ impl Audit {
     /// # Errors
     /// The snapshot is not complete or not what its header says.
     pub fn finish(self) -> Result<Contents, RestoreError> {
-        let Restored { accounts, checkpoint, .. } = self.0.finish()?;
+        let Restored { accounts, checkpoint, rdb, .. } = self.0.finish()?;
         let keys = accounts.databases[..DATABASES].iter().map(|account| account.keys).sum();
-        Ok(Contents { checkpoint, keys })
+        Ok(Contents { checkpoint, keys: rdb.is_none().then_some(keys) })
     }
 }
 
@@ -479,6 +507,17 @@ fn database(number: u8) -> Result<usize, RestoreError> {
 }
 
 impl Progress {
+    /// The parts of the data of a side server in their order, if there are any.
+    fn take_rdb(&mut self) -> Result<Option<Vec<Vec<u8>>>, RestoreError> {
+        let Some((total, (last, _))) = self.rdb.pop_last() else { return Ok(None) };
+        let follow =
+            |end, (start, (length, _)): (&u64, &(u64, _))| (*start == end).then(|| end + length);
+        if last > 0 || self.rdb.iter().try_fold(0, follow) != Some(total) {
+            return Err(Malformed("a part of an RDB is missing"));
+        }
+        Ok(Some(std::mem::take(&mut self.rdb).into_values().map(|(_, part)| part).collect()))
+    }
+
     /// Puts a large item together from its elements. `head` has the lengths of its trees as value.
     fn assemble(&mut self, number: u64, head: &Item) -> Result<Item, RestoreError> {
         let mut trees = Vec::new();

@@ -72,8 +72,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) may_take_long: bool,
     /// What subscribers are told of the changes that it makes.
     pub(crate) notification: Notification,
-    /// The keys that it makes may be locks.
-    pub(crate) pins: bool,
+    /// A script gives the commands.
+    pub(crate) is_scripted: bool,
     /// The step has changed something, or is about to.
     has_changed: bool,
     /// The item that was last asked for, if it was read from an engine.
@@ -139,7 +139,7 @@ impl<'a> Scope<'a> {
             budget: Budget::of(shared.work_max()),
             may_take_long: false,
             notification: Notification::NONE,
-            pins: false,
+            is_scripted: false,
             has_changed: false,
             loaded: None,
             role,

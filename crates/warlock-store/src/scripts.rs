@@ -14,7 +14,7 @@ use std::sync::Arc;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
 use crate::applier::Applier;
-use crate::command::{Class, CommandSpec, ConnectionCommand, lookup};
+use crate::command::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::{CommandError, OVERFULL, Outcome, Step};
 use crate::entry::Head;
 use crate::events::Event;
@@ -163,8 +163,9 @@ impl Step<'_, '_, '_> {
             self.interpret(only_reads, flags.is_some(), |interpreter, allowance, host, reply| {
                 interpreter.run(invocation, allowance, host, reply)
             });
+        let can_undo = self.scope.shared.side.is_none() && !mutant!(HalfScript);
         match (&result, is_alone) {
-            (Err(Failure::Exhausted(_)), true) if !mutant!(HalfScript) => self.scope.undo_changes(),
+            (Err(Failure::Exhausted(_)), true) if can_undo => self.scope.undo_changes(),
             (_, true) => self.scope.end_changes(),
             (_, false) => {}
         }
@@ -219,7 +220,7 @@ impl Step<'_, '_, '_> {
         scripts.spent = scripts.spent.saturating_add(used);
         scripts.trial = scripts.trial.map(|trial| trial - used);
         self.scope.select(db);
-        (self.scope.budget, self.scope.pins) = (budget, false);
+        (self.scope.budget, self.scope.is_scripted) = (budget, false);
         self.scope.note_work(used / (SCRIPT_FUEL / TRANSACTION_WORK_MAX));
         result
     }
@@ -233,6 +234,7 @@ impl Step<'_, '_, '_> {
         let was_cut_short = scripts.spent >= BATCH_FUEL;
         self.scope.note_work(u64::MAX);
         CommandError::refused(match what {
+            _ if self.scope.shared.side.is_some() => STOPPED,
             Exhausted::Fuel if was_cut_short => BUSY,
             Exhausted::Fuel => TOO_LONG,
             Exhausted::Memory => TOO_LARGE,
@@ -261,7 +263,7 @@ struct Commands<'s, 'a> {
 impl Commands<'_, '_> {
     fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
         use ConnectionCommand::{Echo, Ping, Select};
-        let spec = lookup(request.name()).ok_or(UNKNOWN)?;
+        let spec = self.scope.shared.lookup(request.name()).ok_or(UNKNOWN)?;
         let specific = spec.specific(&request).unwrap_or(spec);
         if !spec.accepts_length(request.len()) || !specific.accepts_length(request.len()) {
             return Err("ERR Wrong number of args calling Redis command from script");
@@ -310,13 +312,13 @@ impl Host for Commands<'_, '_> {
         }
         self.scope.seed = self.seed();
         self.scope.budget = Budget::of((fuel / FUEL_PER_WORK).min(self.scope.shared.work_max()));
-        // What a script makes may be a lock.
-        (self.scope.pins, self.scope.notification) = (true, spec.notification);
+        (self.scope.is_scripted, self.scope.notification) = (true, spec.notification);
         let mut step = Step::new(self.scope, request, reply);
         // The limit of this node would make a difference between replicas.
         step.reply_max = REPLY_LENGTH_MAX;
         match spec.class_of(&request) {
             Class::Connection(command) => answer_here(&mut step, command),
+            Class::Read | Class::Write if step.scope.shared.passes(spec) => step.pass(spec),
             Class::Read | Class::Write => step.execute(spec),
         }
         if self.scope.is_exhausted() {
@@ -351,5 +353,7 @@ const TOO_LONG: &str = "ERR the script was stopped, as it would hold up everybod
                         effect. Do less in one script";
 const TOO_LARGE: &str = "ERR the script was stopped, as it needs too much memory: it has had no \
                          effect. Do less in one script";
+const STOPPED: &str = "ERR the script was stopped, as it would hold up everybody: with the back end \
+                       redis, what it has done so far stays. Do less in one script";
 const BUSY: &str = "BUSY scripts before this one have taken too long: it has had no effect. Try \
                     again";

@@ -83,6 +83,9 @@ impl Applier {
         let Some(settings) = self.core.settings.changed(changes) else {
             return reply.error("ERR the settings were damaged on their way into the log");
         };
+        if self.shared.side.is_some() && settings.eviction != Policy::None {
+            return reply.error("ERR the back end redis evicts nothing");
+        }
         self.put_setting(SETTINGS, &settings.encode(Settings::NAMES.into_iter()));
         reply.simple("OK");
     }

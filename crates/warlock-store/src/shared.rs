@@ -6,8 +6,10 @@ use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
+use warlock_resp::Request;
 
 use crate::clients::Audience;
+use crate::command::{CommandSpec, check, lookup};
 use crate::core::Core;
 use crate::deadline::Clock;
 use crate::limits::{
@@ -15,7 +17,8 @@ use crate::limits::{
 };
 use crate::placement::{Hasher, Order};
 use crate::settings::Settings;
-use crate::storage::{Shard, Storage};
+use crate::side::{Side, SideFault};
+use crate::storage::{Backend, Shard, Storage};
 
 /// Where a replica stands: what its state is a function of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,6 +49,8 @@ pub(crate) struct Shared {
     /// Its tables have an index of their keys, or their data in an engine.
     pub(crate) has_index: bool,
     pub(crate) has_engine: bool,
+    /// What holds the keys in their place, if the back end is `redis`.
+    pub(crate) side: Option<Arc<Side>>,
     shards: Box<[RwLock<Shard>]>,
     /// Of the batch being applied: readers must not see a key that the applier already ignores.
     log_time_us: AtomicU64,
@@ -81,7 +86,9 @@ struct Counters {
 }
 
 impl Shared {
-    pub(crate) fn new(shard_bits: u32, checkpoint: Checkpoint, storage: Arc<dyn Storage>) -> Self {
+    pub(crate) fn new(shard_bits: u32, checkpoint: Checkpoint, backend: Backend) -> Self {
+        let side = if let Backend::Redis(side) = &backend { Some(Arc::clone(side)) } else { None };
+        let storage = backend.into_storage();
         let shards = Shard::all(&*storage, 1 << shard_bits);
         let shared = Self {
             seed: AtomicU64::new(0),
@@ -90,6 +97,7 @@ impl Shared {
             has_engine: storage.disk().is_some(),
             shards: shards.into_iter().map(RwLock::new).collect(),
             storage,
+            side,
             log_time_us: AtomicU64::new(checkpoint.log_time_us),
             date_ahead_us: AtomicI64::new(checkpoint.date_ahead_us),
             next_slot: AtomicU64::new(checkpoint.next_slot),
@@ -109,6 +117,38 @@ impl Shared {
             counters.first_due_us.store(u64::MAX, Ordering::Relaxed);
         }
         shared
+    }
+
+    /// The command called `name`: of the table, or of a module of the side server.
+    #[inline]
+    pub(crate) fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
+        self.side.as_ref().map_or_else(|| lookup(name), |side| side.catalog.lookup(name))
+    }
+
+    /// Like [`check`], with the commands that the side server has.
+    #[inline]
+    pub(crate) fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
+        self.side.as_ref().map_or_else(|| check(request), |side| side.catalog.check(request))
+    }
+
+    /// The same for an entry of the log, which another node may have found good.
+    #[inline]
+    pub(crate) fn check_decided(
+        &self,
+        request: &Request<'_>,
+    ) -> Result<&'static CommandSpec, String> {
+        self.check(request).inspect_err(|_| {
+            if let Some(side) = self.side.as_ref().filter(|it| it.catalog.lacks(request.name())) {
+                let name = request.name().escape_ascii();
+                side.give_up(SideFault::Unfit(format!("it lacks '{name}', which the log has")));
+            }
+        })
+    }
+
+    /// Whether a side server executes this command.
+    #[inline]
+    pub(crate) fn passes(&self, spec: &CommandSpec) -> bool {
+        self.side.is_some() && spec.is_passed()
     }
 
     /// How keys are placed. It changes once, while there is no key yet.

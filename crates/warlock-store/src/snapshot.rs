@@ -11,6 +11,7 @@
 //! ```text
 //! 'H' version (2 bytes) header      first; see `Header`
 //! 'D' (kind (1) length (4) record (length))*      any number, in any order
+//! 'R' offset (8) bytes              the RDB of a side server; an empty part marks its end
 //! 'E' number of items (8)           last
 //!
 //! kind of a record below 254: a small item of this database
@@ -35,6 +36,7 @@ use crate::item::{Item, Large};
 use crate::limits::{SNAPSHOT_CHUNK_LENGTH, SNAPSHOT_STEP_LENGTH, TABLES};
 use crate::placement::Hasher;
 use crate::shared::Shared;
+use crate::side::Saving;
 use crate::storage::Page;
 use crate::value::packed;
 use crate::value::tree::Sequence;
@@ -75,6 +77,8 @@ pub enum SnapshotStep {
     End,
     /// What was given is not the state that the snapshot says it is: it must not be kept.
     Inexact,
+    /// The side server has not given all its data, for this reason; another try may do.
+    Failed(String),
 }
 
 /// The chunks of one snapshot. Independent of the applier; may be read on another thread.
@@ -100,6 +104,8 @@ pub struct SnapshotStream {
     /// How many large items there were.
     large_count: u64,
     chunks: Chunks,
+    /// The data of the side server, and how many bytes of it were given, until that is all.
+    rdb: Option<(Saving, u64)>,
     is_finished: bool,
 }
 
@@ -114,6 +120,7 @@ impl SnapshotStream {
         bytes: u64,
     ) -> Self {
         Self {
+            rdb: shared.side.as_ref().map(|side| (side.save(), 0)),
             shared,
             image,
             next_slot: header.next_slot,
@@ -135,10 +142,11 @@ impl SnapshotStream {
         self.next_slot
     }
 
-    /// Whether it reads from an engine, and so takes no memory however long it lasts.
+    /// Whether somebody waits for it: one of an engine is taken only for who does, and a side
+    /// server keeps a second process for as long as it is read from.
     #[must_use]
-    pub fn has_engine(&self) -> bool {
-        self.shared.has_engine
+    pub fn is_urgent(&self) -> bool {
+        self.shared.has_engine || self.rdb.is_some()
     }
 
     /// How many items were given so far, and how many there are.
@@ -151,6 +159,15 @@ impl SnapshotStream {
     pub fn step(&mut self) -> SnapshotStep {
         if let Some(header) = self.header.take() {
             return SnapshotStep::Chunk(encode_header(&header));
+        }
+        if let Some((saving, given)) = &mut self.rdb {
+            let mut chunk = [&[RDB][..], &given.to_le_bytes()].concat();
+            match saving.read(SNAPSHOT_CHUNK_LENGTH, &mut chunk) {
+                Ok(0) => self.rdb = None,
+                Ok(length) => *given += length as u64,
+                Err(error) => return SnapshotStep::Failed(format!("the side server: {error}")),
+            }
+            return SnapshotStep::Chunk(chunk);
         }
         if let Some(chunk) = self.chunks.full.pop_front() {
             return SnapshotStep::Chunk(chunk);
@@ -184,7 +201,7 @@ impl SnapshotStream {
             match self.step() {
                 SnapshotStep::Chunk(chunk) => return Some(chunk),
                 SnapshotStep::More => {}
-                SnapshotStep::End | SnapshotStep::Inexact => return None,
+                SnapshotStep::End | SnapshotStep::Inexact | SnapshotStep::Failed(_) => return None,
             }
         }
     }
@@ -404,6 +421,7 @@ pub const SNAPSHOT_VERSION: u16 = 1;
 
 pub(crate) const HEADER: u8 = b'H';
 pub(crate) const DATA: u8 = b'D';
+pub(crate) const RDB: u8 = b'R';
 pub(crate) const END: u8 = b'E';
 /// Kinds of records that are not the number of a database.
 pub(crate) const ELEMENTS: u8 = 255;

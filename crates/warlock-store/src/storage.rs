@@ -22,6 +22,7 @@ use self::ordered::Ordered;
 use crate::item::Item;
 use crate::limits::TABLES;
 use crate::placement::{Hasher, Key};
+use crate::side::Side;
 use crate::value::tree::Tree;
 
 /// What keeps the data of a replica. Those of one cluster may differ.
@@ -34,12 +35,14 @@ pub enum Backend {
     Ordered,
     /// An engine on disk.
     Disk(DiskOptions),
+    /// A Redis or Valkey beside the node, which is emptied. All replicas have one, or none.
+    Redis(Arc<Side>),
 }
 
 impl Backend {
     pub(crate) fn into_storage(self) -> Arc<dyn Storage> {
         match self {
-            Self::Memory => Arc::new(Memory),
+            Self::Memory | Self::Redis(_) => Arc::new(Memory),
             Self::Ordered => Arc::new(Ordered),
             Self::Disk(options) => Disk::new(options),
         }

@@ -9,7 +9,7 @@ use warlock_resp::{ReplyWriter, Request, RequestSpans, decimal, mutant};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::applier::Applier;
-use crate::command::{Class, ConnectionCommand, check, lookup};
+use crate::command::{Class, ConnectionCommand, lookup};
 use crate::commands::{OVERFULL, Step};
 use crate::entry::{self, Entries, Head, Kind};
 use crate::limits::{DATABASES, TOUCHED_GROUPS, TRANSACTION_WORK_MAX};
@@ -82,20 +82,27 @@ impl Applier {
         scope.begin_changes();
         scope.budget = Budget::of(TRANSACTION_WORK_MAX);
         let mut step = Step::new(&mut scope, first.request(bytes), reply);
+        // What a side server has done cannot be taken back.
+        let has_side = step.scope.shared.side.is_some();
+        let protocol = step.scope.core().caller.map_or(step.reply.protocol(), |it| it.protocol);
         for (index, (db, spans, bytes)) in (1..).zip(&commands) {
+            if has_side && step.scope.core().passing.run.is_empty() {
+                let rest = (Entries::new(bytes), !step.reply.is_for_nobody());
+                step.scope.send_ahead([rest].into_iter(), Some(protocol));
+            }
             step.request = spans.request(bytes);
             step.scope.select(usize::from(*db));
             // Who leaves reads out, as nobody waits for them, makes the same choices.
             step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
             step.reply.begin_part();
             let lacks_memory = lookup(step.request.name()).is_some_and(|it| step.lacks_memory(it));
-            if lacks_memory && !mutant!(HalfTransaction) {
+            if lacks_memory && !has_side && !mutant!(HalfTransaction) {
                 step.scope.undo_changes();
                 step.reply.take_back_to(position);
                 return step.reply.error(OVERFULL);
             }
             execute(&mut step);
-            if step.scope.is_exhausted() {
+            if step.scope.is_exhausted() && !has_side {
                 step.scope.undo_changes();
                 step.reply.take_back_to(position);
                 return step.reply.error(TOO_MUCH_TOGETHER);
@@ -136,7 +143,7 @@ fn commands(bytes: &[u8]) -> Option<Vec<(u8, RequestSpans, &[u8])>> {
 }
 
 fn execute(step: &mut Step<'_, '_, '_>) {
-    let spec = match check(&step.request) {
+    let spec = match step.scope.shared.check_decided(&step.request) {
         Ok(spec) => spec,
         Err(text) => return step.reply.error(&text),
     };

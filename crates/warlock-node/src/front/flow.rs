@@ -42,6 +42,8 @@ pub(super) struct Flow {
     bonds: Bonds,
     /// What is in flight is one command that waits for its turn, and others would overtake it.
     is_long: bool,
+    /// What is in flight, if anything, are [reads](super::Reads) with this number.
+    passing: Option<u64>,
     /// Bytes of the values that commands of the transaction may look at.
     named: usize,
     /// Only connections that mix reads and writes, or read without a lease, have one.
@@ -101,7 +103,7 @@ enum Proof<'a> {
 /// Why a read may see local state.
 enum Reason<'a> {
     /// It is linearizable.
-    Proven(#[expect(dead_code, reason = "the token is the proof")] Proof<'a>),
+    Proven(Proof<'a>),
     /// The client asked for no more than this.
     Waived,
 }
@@ -206,6 +208,7 @@ impl Flow {
             in_flight: InFlight::new(now),
             bonds: Bonds::default(),
             is_long: false,
+            passing: None,
             named: 0,
             held: None,
             right: Right::None,
@@ -289,7 +292,7 @@ impl Flow {
     pub(super) fn on_reply(&mut self, bytes: &[u8], turn: &mut Turn) {
         let (spec, is_awaited) = self.in_flight.pop(turn.now);
         if self.in_flight.all() == 0 {
-            self.is_long = false;
+            (self.is_long, self.passing) = (false, None);
             turn.settle(self.in_flight.settle());
         }
         if is_awaited {
@@ -600,7 +603,8 @@ impl Flow {
             (true, false) => Class::Read,
             (false, _) => spec.class_of(&request),
         };
-        if turn.pauses(class) || self.is_behind_bond(spec.bond(&request)) {
+        let is_behind_reads = self.passing.is_some() && kind != Kind::Read;
+        if turn.pauses(class) || self.is_behind_bond(spec.bond(&request)) || is_behind_reads {
             return Step::Blocked;
         }
         if !self.session.has_transaction() {
@@ -627,6 +631,10 @@ impl Flow {
                 self.submit(spec, request, turn);
                 Step::Done
             }
+            Kind::Read if turn.shared.store.has_side() && self.pass(spec, request, turn) => {
+                Step::Done
+            }
+            _ if self.passing.is_some() => Step::Blocked,
             _ if self.awaits_log() && !mutant!(RepliesOutOfOrder) => Step::Blocked,
             Kind::Read => self.read(spec, request, turn),
             Kind::Ready => self.ready(turn),
@@ -714,7 +722,7 @@ impl Flow {
 
     /// Finds the command, and refuses what may not run at all, or not now.
     fn check(&self, request: Request<'_>, turn: &Turn) -> Result<&'static CommandSpec, String> {
-        let spec = session::check(&self.session, request, turn.loading)?;
+        let spec = session::check(&self.session, request, &turn.shared.store, turn.loading)?;
         let stays = turn.front.identity.pose != Pose::Cluster
             || (spec.class == Class::Read && self.session.reads != ReadLevel::Linearizable);
         let moved =
@@ -750,7 +758,7 @@ impl Flow {
         let Some(mut held) = self.held.take() else { return };
         let mut spans = mem::take(&mut turn.held_spans);
         while let Some(request) = held.first(&mut spans) {
-            let spec = warlock_store::lookup(request.name()).expect("only reads are held here");
+            let spec = turn.shared.store.lookup(request.name()).expect("only reads are held here");
             self.submit(spec, request, turn);
             self.observe(spec, request, true, turn);
             held.pop();
@@ -778,6 +786,28 @@ impl Flow {
             self.submit(spec, request, turn);
         }
         Step::Done
+    }
+
+    /// Has the side server answer a read, if it may do that now; says whether it will.
+    fn pass(&mut self, spec: &'static CommandSpec, request: Request<'_>, turn: &mut Turn) -> bool {
+        let (level, database) = (self.session.reads, self.session.database);
+        let is_leased = match permit(self.right, level, &turn.front, &turn.shared) {
+            Permission::Granted(reason) => matches!(reason, Reason::Proven(Proof::Lease(_))),
+            Permission::Withheld => return false,
+        };
+        let now_us = if level == ReadLevel::Any { 0 } else { turn.log_time_us() };
+        let is_next = self.in_flight.all() == 0 || self.passing == Some(turn.reads_number());
+        // Its reply might come behind the news that the key has changed.
+        let is_tracked = self.session.tracking.is_some();
+        if !is_next || is_tracked || !turn.shared.store.passes(spec, database, now_us) {
+            return false;
+        }
+        self.session.note(spec, request);
+        self.passing = Some(turn.reads_number());
+        let length = turn.pass(self.caller(), database, request, is_leased);
+        self.in_flight.push(spec, length, spec.is_heavy(&request), turn.now);
+        turn.tally.ran(spec);
+        true
     }
 
     /// Reads the state that this node has applied. Says whether that was possible.
@@ -918,6 +948,7 @@ impl Flow {
             !turn.pauses(Class::Write)
                 && !self.is_behind_bond(None)
                 && !self.session.awaits_database()
+                && self.passing.is_none()
                 && held.only_reads()
                 && are_few
                 && held.bytes() < turn.front.limits.long_command / 3

@@ -25,6 +25,7 @@ mod monitor;
 mod orders;
 mod output;
 mod parameters;
+mod reads;
 mod registry;
 mod server;
 mod session;
@@ -48,6 +49,7 @@ use warlock_paxos::{Instant, LogTime};
 
 pub use answers::Connections;
 pub use connection::Connection;
+pub use reads::Reads;
 pub use registry::Client;
 pub(crate) use topology::split_address;
 pub use turn::Turn;

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use warlock_paxos::Span;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::entry::{ConnectionId, User};
-use warlock_store::{Bond, Class, CommandSpec, ConnectionCommand};
+use warlock_store::{Bond, Class, CommandSpec, ConnectionCommand, Reader};
 
 use super::output::Output;
 use super::registry::{Client, Standing};
@@ -167,9 +167,10 @@ impl Session {
 pub(super) fn check(
     session: &Session,
     request: Request<'_>,
+    store: &Reader,
     loading: bool,
 ) -> Result<&'static CommandSpec, String> {
-    let spec = warlock_store::check(&request)?;
+    let spec = store.check(&request)?;
     if !session.authenticated && !spec.has_flag("no_auth") {
         return Err("NOAUTH Authentication required.".to_owned());
     }
@@ -520,7 +521,8 @@ mod tests {
         let mut parser = RequestParser::new(RequestLimits::AUTHENTICATED);
         let progress = parser.parse(input.as_bytes(), &mut spans);
         assert!(matches!(progress, Ok(Progress::Complete { .. })), "{line}");
-        check(session, spans.request(input.as_bytes()), false).map(|spec| spec.name)
+        check(session, spans.request(input.as_bytes()), &warlock_store::new(1).1, false)
+            .map(|spec| spec.name)
     }
 
     #[test]

@@ -25,6 +25,7 @@ use super::limits::{
     TICKETS_IN_FLIGHT, TURN_MAX, UNHURRIED_HELD_MAX,
 };
 use super::orders::Pause;
+use super::reads::Reads;
 use super::tally::Tally;
 use super::tracking::Tracked;
 
@@ -66,6 +67,9 @@ pub struct Turn {
     calls: Vec<Caller>,
     /// How many of them nobody is in a hurry for.
     pub(super) unhurried: usize,
+    /// What the side server is to answer, and how many times it was asked before.
+    reads: Option<Reads>,
+    reads_number: u64,
     /// Connections whose reads wait for a ticket that has not been asked for.
     unasked: Vec<ConnectionId>,
     tickets: Vec<Ticket>,
@@ -146,6 +150,8 @@ impl Turn {
             entries: Vec::new(),
             calls: Vec::new(),
             unhurried: 0,
+            reads: None,
+            reads_number: 0,
             unasked: Vec::new(),
             tickets: Vec::new(),
             next_ticket: 1,
@@ -364,6 +370,35 @@ impl Turn {
             self.send_chunk(weight);
         }
         length
+    }
+
+    /// Puts a read among those for the side server, and gives its length there, in bytes.
+    pub(super) fn pass(
+        &mut self,
+        caller: Caller,
+        db: u8,
+        request: Request<'_>,
+        is_leased: bool,
+    ) -> usize {
+        let (worker, now_us) = (self.worker, self.log_time_us());
+        let reads = self.reads.get_or_insert_with(|| Reads::new(worker, now_us));
+        let length = reads.push(caller, db, request, is_leased);
+        self.in_flight += length;
+        length
+    }
+
+    /// Differs for reads that do not go to the side server together.
+    pub(super) const fn reads_number(&self) -> u64 {
+        self.reads_number
+    }
+
+    /// The reads that have gathered for the side server. Whoever takes them has them
+    /// [run](Reads::run), where that holds up nobody.
+    pub fn take_reads(&mut self) -> Option<Reads> {
+        let reads = self.reads.take()?;
+        self.reads_number += 1;
+        self.unanswered += reads.chunk.calls.len();
+        Some(reads)
     }
 
     /// Notes that commands of `bytes` in all were answered, or have nobody left to answer.

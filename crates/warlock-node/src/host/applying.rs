@@ -22,6 +22,9 @@ const SLOW_BATCH: Span = Span::from_millis(5);
 /// For how long after one all batches are taken for long.
 const SLOW_LASTS: Span = Span::from_millis(1000);
 
+/// A master whose side server takes longer for one batch hands over.
+const SIDE_PATIENCE: Span = Span::from_millis(1500);
+
 /// Scripts get so much fuel for each byte that a short batch may have: about two milliseconds.
 const FUEL_PER_BYTE: u64 = 2;
 
@@ -63,6 +66,8 @@ impl Host {
         let mut work = Work::new(machine, decided);
         // Before everything on disk is applied there is nothing that it could hold up.
         let is_applied = match self.recovered {
+            // A side server may not answer for any time, or fail.
+            _ if self.shared.store.has_side() => false,
             Some(_) => {
                 !is_long && work.run_with(Some(FUEL_PER_BYTE.saturating_mul(long_batch as u64)))
             }
@@ -83,6 +88,15 @@ impl Host {
         self.snapshots.paced = self.snapshots.paced.plus(took);
         if took > SLOW_BATCH {
             self.slow_until = Some(now.after(SLOW_LASTS));
+        }
+    }
+
+    /// Keeps this node from leading while its side server does not answer: a master decides no more
+    /// than it applies, and those of its peers may be well.
+    pub(super) fn give_way(&self, now: Instant, out: &mut Vec<Effect>) {
+        let is_stuck = self.at_work.is_some_and(|since| now.since(since) > SIDE_PATIENCE);
+        if is_stuck && self.shared.store.has_side() {
+            out.push(Effect::Transfer(None));
         }
     }
 

@@ -42,6 +42,7 @@ use warlock_paxos::{
     Acceptor, Incarnation, Instant, Leader, Life, Membership, Message, NodeId, Replica, Rules,
     Slot, Span, Timing,
 };
+use warlock_store::SideFault;
 use warlock_wal::FsDisk;
 
 use self::applying::Ways;
@@ -53,6 +54,7 @@ use crate::peer::{self, LocalIdentity, PeerEvent, StartBook, Streams, Transport}
 use crate::service::{Manager, Reporter, StartWatch, announce_readiness};
 use crate::settings::Settings;
 use crate::shutdown::Shutdown;
+use crate::side;
 use crate::watcher::Watcher;
 
 use disk::DiskEvent;
@@ -70,6 +72,9 @@ const STOP_PATIENCE: Duration = Duration::from_millis(1000);
 
 /// For how long a port may be taken by the process that had it before.
 const PORT_PATIENCE: Span = Span::from_millis(1000);
+
+/// A side server that fails again and again has the node start no more often than this.
+const STARTS_APART: Duration = Duration::from_secs(1);
 
 /// How long a stopping node lets replies go out.
 const REPLY_PATIENCE: Span = Span::from_millis(100);
@@ -188,10 +193,13 @@ async fn run_node(
     mut watcher: Watcher,
     manager: &Manager,
 ) -> Result<(), RunError> {
+    side::await_server(&settings);
+    let began = tokio::time::Instant::now();
     let shutdown = Shutdown::install().and_then(Shutdown::without_terminal);
     let shutdown = shutdown.map_err(RunError::System)?;
     let listeners = Listeners::bind(&settings).await?;
     let mut recovery = recovery::run(&settings, start, manager)?;
+    settings.backend.name = recovery.reader.backend();
     let contested = |reason| RunError::Data { path: settings.data_dir.clone(), reason };
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
     joining::refuse_own_cluster(&settings, identity, membership).await.map_err(contested)?;
@@ -208,6 +216,7 @@ async fn run_node(
     let fatal = tokio::select! {
         () = shutdown.requested() => None,
         fatal = node.fatals.recv() => fatal,
+        fault = side::fault() => return Err(node.give_up(&settings, fault, began).await),
     };
     node.stop(matches!(fatal, None | Some(Fatal::Reset(_) | Fatal::Recompute))).await;
     match fatal {
@@ -253,7 +262,7 @@ impl Running {
         recovery: Recovery<FsDisk>,
         manager: &Manager,
     ) -> Result<Self, RunError> {
-        let (found, backend) = (found(&recovery), settings.backend.kind.name());
+        let (found, backend) = (found(&recovery), settings.backend.name);
         let (membership, founding) = joining::beginning(settings, &found, &recovery.identity)?;
         let removed = joining::removal(settings, &found, &membership);
         let shared = Arc::new(shared(&recovery, settings, &membership));
@@ -270,7 +279,7 @@ impl Running {
         let (identity, starts) = start_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
             listeners.peer,
-            (local_identity(settings, incarnation), backend),
+            local_identity(settings, incarnation),
             key,
             peer_inbox,
             Arc::clone(&starts),
@@ -315,6 +324,32 @@ impl Running {
         tokio::task::spawn_local(announce_readiness(Arc::clone(&shared), clients));
         let manager = manager.clone();
         Ok(Self { manager, shared, router, front, http, fatals, hand_overs, removed, _watch })
+    }
+
+    /// Ends a node that `began` then, and whose side server has failed.
+    async fn give_up(
+        self,
+        settings: &Settings,
+        fault: SideFault,
+        began: tokio::time::Instant,
+    ) -> RunError {
+        self.shared.recovered.store(false, Ordering::Release);
+        let error = match fault {
+            SideFault::Lost(reason) => {
+                tracing::error!(%reason, "the side server has failed: starting again, to refill it");
+                RunError::Recompute
+            }
+            SideFault::Unfit(reason) => RunError::Data {
+                path: settings.data_dir.clone(),
+                reason: format!(
+                    "{}: {reason}. Give it the version and the modules that its peers have",
+                    side::called(settings)
+                ),
+            },
+        };
+        self.stop(true).await;
+        tokio::time::sleep_until(began + STARTS_APART).await;
+        error
     }
 
     /// Ends the node; if `orderly`, its mastership is handed over and replies go out first.
@@ -472,7 +507,7 @@ fn timing(settings: &Settings) -> Timing {
 
 fn overview(settings: &Settings, membership: &Membership) -> Overview {
     let own = PeerFacts {
-        backend: settings.backend.kind.name().to_owned(),
+        backend: settings.backend.name.to_owned(),
         version: VERSION.to_owned(),
         client_addr: settings.client.advertise.clone(),
     };
@@ -500,6 +535,7 @@ pub(super) fn local_identity(settings: &Settings, incarnation: Incarnation) -> L
         clock_error_per_mille: settings.consensus.clock_error_per_mille,
         version: VERSION.to_owned(),
         client_address: settings.client.advertise.clone(),
+        backend: settings.backend.name.to_owned(),
     }
 }
 

@@ -14,6 +14,7 @@ use warlock_wal::{FsDisk, Secret};
 use super::{RunError, Start, engine, timing};
 use crate::service::{Manager, Progress, StartWatch};
 use crate::settings::{BackendKind, Durability, Settings};
+use crate::side;
 
 /// A log file takes no more than one part in so many of its disk.
 const LOG_FILE_SHARE: u64 = 32;
@@ -88,10 +89,11 @@ pub(super) fn with_backend<'a>(
     disk: &FsDisk,
 ) -> Result<RecoveryOptions<'a>, String> {
     let open = || engine::open(disk, settings.backend.cache_max);
-    let backend = match settings.backend.kind {
-        BackendKind::Memory => Backend::Memory,
-        BackendKind::Ordered => Backend::Ordered,
-        BackendKind::Disk => Backend::Disk(open()?),
+    let backend = match (side::open(settings)?, settings.backend.kind) {
+        (Some(side), _) => Backend::Redis(side),
+        (None, BackendKind::Ordered) => Backend::Ordered,
+        (None, BackendKind::Disk) => Backend::Disk(open()?),
+        (None, BackendKind::Memory | BackendKind::Redis) => Backend::Memory,
     };
     let is_left = settings.backend.kind != BackendKind::Disk && engine::exists(disk)?;
     let former = is_left.then(open).transpose()?;

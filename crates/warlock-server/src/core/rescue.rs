@@ -19,6 +19,7 @@ use warlock_node::{
     WRONG_CLUSTER, lineage_after, restore as restore_into,
 };
 use warlock_paxos::{Incarnation, Member, Membership, NodeId, Seat, Slot};
+use warlock_store::RestoreError;
 use warlock_wal::{
     Claim, ClusterKey, FsDisk, FsFile, Identity, Lineage, Notes, Rivals, SnapshotReader,
 };
@@ -27,7 +28,8 @@ use super::recovery::{open_directory, recovery_options, with_backend};
 use super::router::Router;
 use crate::clock;
 use crate::peer::{self, Callers, Kin, LocalIdentity, Original, StartBook};
-use crate::settings::{Durability, Settings};
+use crate::settings::{BackendKind, Durability, Settings};
+use crate::side;
 
 /// Puts the state of the backup in `file` into the empty data directory of `settings`, as the
 /// beginning of a new cluster; says what it is and what to do next. If that `is_copy`, it lives
@@ -45,6 +47,10 @@ pub fn restore(
         || FsFile::open(file).map_err(|error| format!("the backup {}: {error}", file.display()));
     // Before the directory is touched.
     let backup = Backup::read(open()?).map_err(|error| format!("{}: {error}", file.display()))?;
+    let has_side = settings.backend.kind == BackendKind::Redis;
+    if has_side != backup.contents.keys.is_none() {
+        return Err(format!("{}: {}", file.display(), RestoreError::OtherKind));
+    }
     let options = recovery_options(settings)?;
     let in_directory = |reason| about_directory(settings, reason);
     let reader = SnapshotReader::open(open()?, "the backup").map_err(|error| error.to_string())?;
@@ -57,12 +63,16 @@ pub fn restore(
     let claim = if is_copy { Claim::NONE } else { claim_against(Rivals::Anybody) };
     let disk = open_directory(&settings.data_dir, Durability::Fsync).map_err(in_directory)?;
     restore_into(disk, &options, address, reader, claim).map_err(in_directory)?;
+    if has_side {
+        side::make_directory(&settings.data_dir)
+            .map_err(|error| in_directory(error.to_string()))?;
+    }
     give_to_owner(&settings.data_dir);
     Ok(format!(
         "{} keys of cluster {:?} as of {} are in {}\nWhat has expired by the clock of this \
          machine, which shows {}, is gone when the node starts.\nLocks and sessions are those of \
          then: stop all who hold later ones.\n{warning}{}",
-        backup.contents.keys,
+        backup.contents.keys.map_or_else(|| "The".to_owned(), |keys| keys.to_string()),
         backup.meta.cluster,
         backup.date(),
         settings.data_dir.display(),

@@ -16,6 +16,7 @@
 mod accept;
 mod answers;
 mod limits;
+mod passer;
 mod process;
 mod socket;
 mod worker;

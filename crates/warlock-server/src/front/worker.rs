@@ -11,12 +11,13 @@ use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::mpsc::Sender;
 use std::thread;
 use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
-use warlock_node::front::{Connection, Connections, Turn};
+use warlock_node::front::{Connection, Connections, Reads, Turn};
 use warlock_node::seam::{Answer, Ask, ConnectionId};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
@@ -25,6 +26,7 @@ use super::Halt;
 use super::accept::{Arrival, Inbox};
 use super::answers::AnswerQueue;
 use super::limits::{GATHERINGS_MAX, READ_LENGTH};
+use super::passer;
 use super::socket::{Served, Socket};
 
 const WAKE: Token = Token(usize::MAX);
@@ -42,6 +44,8 @@ pub(super) struct Worker {
     inbox: Arc<Inbox>,
     halt: Arc<Halt>,
     asks: UnboundedSender<Ask>,
+    /// Where reads go that a side server answers, if there is one.
+    passer: Option<Sender<Reads>>,
     sockets: Vec<Option<Box<Socket>>>,
     /// Free places in `sockets`.
     free: Vec<usize>,
@@ -71,9 +75,13 @@ impl Worker {
     pub(super) fn new(turn: Turn, halt: Arc<Halt>, asks: UnboundedSender<Ask>) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKE)?;
+        let (queue, shared) = (Arc::new(AnswerQueue::new(waker)), Arc::clone(&turn.shared));
+        let has_side = shared.store.has_side();
+        let passer = has_side.then(|| passer::start(shared, Arc::clone(&queue), asks.clone()));
         Ok(Self {
             poll,
-            inbox: Arc::new(Inbox::new(Arc::new(AnswerQueue::new(waker)))),
+            passer: passer.transpose()?,
+            inbox: Arc::new(Inbox::new(queue)),
             halt,
             asks,
             sockets: Vec::new(),
@@ -341,12 +349,22 @@ impl Worker {
         if self.turn.has_commands() {
             self.plan_sweep();
         }
+        self.send_reads();
         let sockets = &mut self.sockets;
         self.turn.finish(|id, ticket| {
             let socket = sockets.get_mut(place(id)).and_then(Option::as_mut);
             socket.is_some_and(|it| it.connection.id() == id && it.connection.cover(ticket))
         });
         self.send_asks();
+    }
+
+    fn send_reads(&mut self) {
+        if let Some(passer) = &self.passer
+            && let Some(reads) = self.turn.take_reads()
+        {
+            passer.send(reads).expect("the thread lasts as long as this worker");
+            self.plan_sweep();
+        }
     }
 
     fn send_asks(&mut self) {
@@ -464,6 +482,7 @@ impl Worker {
             self.plan_sweep();
         }
         self.flush_dirty();
+        self.send_reads();
         self.send_asks();
     }
 

@@ -199,7 +199,7 @@ impl Door {
         Reply::Accept(Accept {
             incarnation: local.incarnation,
             software: local.version.clone(),
-            backend: self.context.backend.to_owned(),
+            backend: self.context.local.backend.clone(),
             client_address: local.client_address.clone(),
             lanes: Lane::COUNT,
             life: self.context.starts.life(),

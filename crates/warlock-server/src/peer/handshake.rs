@@ -8,9 +8,9 @@
 //!                    | line feed
 //! acceptor: welcome: 0 u8 | version u16 | nonce               refuse: see below, without a proof
 //! dialler:  hello:   cluster's name | from u16 | incarnation u128 | to u16 | lease_ns u64
-//!                    | clock_error_per_mille u64 | software version | client address | lane u8
-//!                    | what the lane needs | life | date u64 until which its cluster worked
-//!                    | membership in force
+//!                    | clock_error_per_mille u64 | software version | client address | back end
+//!                    | lane u8 | what the lane needs | life | date u64 until which its cluster
+//!                    worked | membership in force
 //! acceptor: accept:  0 u8 | incarnation u128 | software version | client address | lanes u8
 //!                    | life
 //!           refuse:  1 u8 | reason | misfit | membership in force, if the dialler is not part of
@@ -69,6 +69,8 @@ pub(crate) struct LocalIdentity {
     pub(crate) version: String,
     /// Where its clients connect, `host:port`.
     pub(crate) client_address: String,
+    /// What keeps its data.
+    pub(crate) backend: String,
 }
 
 /// A number that was never used before.
@@ -413,6 +415,7 @@ impl Hello {
         body.put_u64_le(self.identity.clock_error_per_mille);
         put_string(&mut body, &self.identity.version);
         put_string(&mut body, &self.identity.client_address);
+        put_string(&mut body, &self.identity.backend);
         match &self.purpose {
             Purpose::Messages(lane) => body.put_u8(*lane as u8),
             Purpose::Join { address, observer, seed } => {
@@ -444,7 +447,7 @@ impl Hello {
         let lease = Span::from_nanos(body.try_get_u64_le().ok()?);
         let clock_error_per_mille = body.try_get_u64_le().ok()?;
         let version = take_string(body)?;
-        let client_address = take_string(body)?;
+        let (client_address, backend) = (take_string(body)?, take_string(body)?);
         let purpose = match Lane::of(body.try_get_u8().ok()?)? {
             lane @ (Lane::Main | Lane::Snapshots | Lane::Content) => Purpose::Messages(lane),
             Lane::Join => {
@@ -465,6 +468,7 @@ impl Hello {
             clock_error_per_mille,
             version,
             client_address,
+            backend,
         };
         Some(Self { identity, to, purpose, life, charter, worked_until })
     }
@@ -492,6 +496,14 @@ impl Hello {
                 return Err("the data directory is not the one that it says to be".to_owned());
             }
             Purpose::Messages(_) | Purpose::Join { .. } | Purpose::Found(_) | Purpose::Call => {}
+        }
+        let has_side = [remote, local].iter().any(|it| it.backend.starts_with("redis"));
+        if has_side && remote.backend != local.backend {
+            return Err(format!(
+                "backend.kind differs: {:?} on {}, {:?} on {}; all nodes use redis, with the same \
+                 modules, or none does",
+                remote.backend, remote.node, local.backend, local.node
+            ));
         }
         if remote.lease != local.lease {
             return Err(format!(
@@ -776,6 +788,7 @@ mod tests {
             clock_error_per_mille: 50,
             version: "0.1.0".into(),
             client_address: "127.0.0.1:6379".into(),
+            backend: "memory".into(),
         }
     }
 

@@ -146,8 +146,6 @@ pub(crate) struct Transport {
 /// What the tasks of all connections share.
 struct Context {
     local: LocalIdentity,
-    /// What keeps the data of this node.
-    backend: &'static str,
     links: RwLock<BTreeMap<NodeId, Arc<Link>>>,
     /// What proves to members that this node is one.
     key: Mutex<Option<ClusterKey>>,
@@ -293,7 +291,7 @@ impl Transport {
     /// Must be called within the runtime of the core; every task lives there.
     pub(crate) fn start(
         listener: TcpListener,
-        (local, backend): (LocalIdentity, &'static str),
+        local: LocalIdentity,
         key: Option<ClusterKey>,
         inbox: mpsc::UnboundedSender<PeerEvent>,
         starts: Arc<StartBook>,
@@ -302,7 +300,6 @@ impl Transport {
     ) -> Self {
         let context = Arc::new(Context {
             local,
-            backend,
             links: RwLock::default(),
             key: Mutex::new(key),
             membership: Mutex::new(Membership::unknown()),

@@ -38,6 +38,7 @@ fn identity(number: u16) -> LocalIdentity {
         clock_error_per_mille: 50,
         version: format!("0.{number}"),
         client_address: format!("client-{number}:6379"),
+        backend: "disk".to_owned(),
     }
 }
 
@@ -102,15 +103,8 @@ impl Node {
         let (local, streams) = (identity(number), Streams::start().expect("a thread"));
         let directory = tempfile::tempdir().unwrap();
         let starts = start_book(&local, directory.path(), inbox.clone());
-        let transport = Transport::start(
-            listener,
-            (local, "disk"),
-            Some(key()),
-            inbox,
-            starts,
-            &metrics,
-            streams,
-        );
+        let transport =
+            Transport::start(listener, local, Some(key()), inbox, starts, &metrics, streams);
         transport.enter(&membership(1, members), &BTreeMap::new());
         Self { transport, events, metrics, _directory: directory }
     }

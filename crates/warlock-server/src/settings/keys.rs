@@ -26,6 +26,8 @@ pub(super) enum Kind {
     Name,
     /// A path.
     Path,
+    /// Any text, or none.
+    Text,
     /// An IP address and port to listen on.
     Listen,
     /// `host:port` to connect to, or nothing.
@@ -85,6 +87,7 @@ impl Key {
             Kind::Ratio(_) => "FRACTION",
             Kind::Name => "NAME",
             Kind::Path => "DIR",
+            Kind::Text => "TEXT",
             Kind::Listen => "IP:PORT",
             Kind::Advertise => "HOST:PORT",
             Kind::Choice(_) => "WORD",
@@ -295,8 +298,8 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "backend.kind",
-        comment: "memory, ordered (keys by prefix and range) or disk; nodes may differ.",
-        kind: Kind::Choice(&["memory", "ordered", "disk"]),
+        comment: "memory, ordered (keys by prefix), disk: nodes may differ; redis: all or none.",
+        kind: Kind::Choice(&["memory", "ordered", "disk", "redis"]),
         standard: Standard::Default("\"memory\""),
     },
     Key {
@@ -310,6 +313,24 @@ const DEFAULTS: &[Key] = &[
         comment: "Bytes of memory for a node of the kind disk, however much data it has.",
         kind: Kind::Number(MIB, 1024 * GIB),
         standard: Standard::Default("536870912"),
+    },
+    Key {
+        path: "backend.program",
+        comment: "What a node of the kind redis starts as its side server, with any arguments.",
+        kind: Kind::Text,
+        standard: Standard::Default("\"redis-server\""),
+    },
+    Key {
+        path: "backend.address",
+        comment: "host:port or socket path of a side server that runs already; it is emptied.",
+        kind: Kind::Text,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "backend.password_file",
+        comment: "A file with the password of that server, if it wants one.",
+        kind: Kind::Text,
+        standard: Standard::Default("\"\""),
     },
     Key {
         path: "log.level",

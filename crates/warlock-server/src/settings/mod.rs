@@ -163,7 +163,7 @@ impl fmt::Display for Durability {
 }
 
 /// Section `[backend]`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackendSettings {
     /// What keeps the data.
     pub kind: BackendKind,
@@ -171,17 +171,35 @@ pub struct BackendSettings {
     pub memory_max: u64,
     /// Bytes of memory that a node of the kind `disk` takes, however much data it has.
     pub cache_max: u64,
+    /// The command line of the side server that a node of the kind `redis` starts.
+    pub program: String,
+    /// Where one runs already: `host:port`, or the path of a Unix socket.
+    pub address: Option<String>,
+    /// The file with its password.
+    pub password_file: Option<PathBuf>,
+    /// What peers and operators are told: the kind, and once it runs the modules of a side server.
+    pub(crate) name: &'static str,
 }
 
 impl BackendSettings {
     fn of(values: &Values) -> Self {
         let named = |kind: &BackendKind| kind.name() == values.text("backend.kind");
-        let kind = [BackendKind::Ordered, BackendKind::Disk].into_iter().find(named);
+        let kind =
+            [BackendKind::Ordered, BackendKind::Disk, BackendKind::Redis].into_iter().find(named);
         let kind = kind.unwrap_or(BackendKind::Memory);
         let standard =
             if kind == BackendKind::Disk { || DATA_MAX } else { machine::memory_for_data };
         let memory_max = given_or_else(values, "backend.memory_max", standard);
-        Self { kind, memory_max, cache_max: values.number("backend.cache_max") }
+        let given = |path| Some(values.text(path).to_owned()).filter(|text| !text.is_empty());
+        Self {
+            kind,
+            memory_max,
+            cache_max: values.number("backend.cache_max"),
+            program: values.text("backend.program").to_owned(),
+            address: given("backend.address"),
+            password_file: given("backend.password_file").map(PathBuf::from),
+            name: kind.name(),
+        }
     }
 }
 
@@ -194,6 +212,8 @@ pub enum BackendKind {
     Ordered,
     /// An engine in the data directory.
     Disk,
+    /// A Redis or Valkey beside the node.
+    Redis,
 }
 
 impl BackendKind {
@@ -204,6 +224,7 @@ impl BackendKind {
             Self::Memory => "memory",
             Self::Ordered => "ordered",
             Self::Disk => "disk",
+            Self::Redis => "redis",
         }
     }
 }

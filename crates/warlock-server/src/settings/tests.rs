@@ -131,7 +131,8 @@ fn wrong_value_is_named_with_key_place_and_what_is_allowed() {
     );
     assert_eq!(
         complaint(&with("[backend]\nkind = \"tape\"")),
-        "w.toml:11: backend.kind = \"tape\": must be one of \"memory\", \"ordered\", \"disk\""
+        "w.toml:11: backend.kind = \"tape\": must be one of \"memory\", \"ordered\", \"disk\", \
+         \"redis\""
     );
 }
 

@@ -147,6 +147,11 @@ impl Kind {
                 .filter(|path| !path.is_empty() && !path.contains('\0'))
                 .map(|path| Value::Text(path.to_owned()))
                 .ok_or_else(|| "must be a path in quotes".to_owned()),
+            Self::Text => given
+                .text()
+                .filter(|text| !text.contains('\0'))
+                .map(|text| Value::Text(text.to_owned()))
+                .ok_or_else(|| "must be a text in quotes".to_owned()),
             Self::Listen => listen_address(given),
             Self::Advertise => advertised_address(given),
             Self::Choice(words) => choice(given, words),

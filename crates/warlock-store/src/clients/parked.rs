@@ -154,11 +154,16 @@ impl Parked {
 
     /// A key has changed.
     pub(crate) fn note_change(&mut self, db: usize, key: Key<'_>) {
-        let first = self.queues.range(Seat::front(db, key.hash, Wanted::Element)..).next();
         let is_last = self.ready.back().is_some_and(|(it, last)| (*it, &**last) == (db, key.bytes));
-        if first.is_some_and(|(seat, _)| (seat.db, seat.hash) == (db, key.hash)) && !is_last {
+        if self.is_awaited(db, key) && !is_last {
             self.ready.push_back((db, key.bytes.to_vec()));
         }
+    }
+
+    /// Whether somebody waits for anything at a key.
+    pub(crate) fn is_awaited(&self, db: usize, key: Key<'_>) -> bool {
+        let first = self.queues.range(Seat::front(db, key.hash, Wanted::Element)..).next();
+        first.is_some_and(|(seat, _)| (seat.db, seat.hash) == (db, key.hash))
     }
 
     /// Has the keys of those looked at again who are meant, by client and database.
@@ -316,7 +321,15 @@ impl Applier {
     /// Whether a key is of the type that has what is wanted.
     fn may_have(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
         let mut scope = Scope::of_log(&self.shared, db, &self.core, 0);
-        let kind = scope.get(key).ok().flatten().map(|item| item.kind());
+        let kind = match self.shared.side {
+            Some(_) => match &scope.ask_side(&[b"TYPE", key.bytes])[..] {
+                b"+list\r\n" => Some(Kind::List),
+                b"+zset\r\n" => Some(Kind::SortedSet),
+                b"+stream\r\n" => Some(Kind::Stream),
+                _ => None,
+            },
+            None => scope.get(key).ok().flatten().map(|item| item.kind()),
+        };
         match wanted {
             Wanted::Element => kind == Some(Kind::List),
             Wanted::Member => kind == Some(Kind::SortedSet),

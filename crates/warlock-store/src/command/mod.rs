@@ -139,6 +139,29 @@ impl CommandSpec {
     /// Words before the command that `LOCK.GUARD` executes.
     pub(crate) const GUARD_LENGTH: usize = 3;
 
+    /// A command of a module of the side server. `place` is behind those of the table.
+    pub(crate) const fn of_module(
+        name: &'static str,
+        arity: i8,
+        only_reads: bool,
+        flags: &'static str,
+        place: usize,
+    ) -> Self {
+        let class = if only_reads { Class::Read } else { Class::Write };
+        Self { place, ..command(name, arity, class, None, flags, "module").light() }
+    }
+
+    pub(crate) const fn is_of_module(&self) -> bool {
+        self.place >= COUNT
+    }
+
+    /// Whether a side server executes it, if there is one: it is about keys.
+    pub(crate) fn is_passed(&self) -> bool {
+        !matches!(self.class, Class::Connection(_))
+            && !matches!(self.group, "lock" | "pubsub" | "scripting")
+            && self.name != "time"
+    }
+
     /// It has this key.
     pub(crate) const fn key(self, flags: &'static str) -> Self {
         self.key_at(1, flags)

@@ -1,5 +1,6 @@
 //! What `COMMAND` and `HELP` say, from the table alone.
 
+use smallvec::SmallVec;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::usage::{Argument, parse};
@@ -222,9 +223,21 @@ impl CommandSpec {
     /// The keys that `request` names.
     #[must_use]
     pub fn keys_named<'a>(&self, request: &Request<'a>) -> Vec<&'a [u8]> {
-        let words: Vec<&[u8]> = request.args().collect();
-        let keys = self.specific(request).unwrap_or(self).keys_of(&words);
-        keys.into_iter().flatten().map(|(key, _)| key).collect()
+        self.keys_with_flags(request).map(|(key, _)| key).collect()
+    }
+
+    /// Those of them that it may change.
+    pub(crate) fn keys_changed<'a>(&self, request: &Request<'a>) -> impl Iterator<Item = &'a [u8]> {
+        let keys = self.keys_with_flags(request);
+        keys.filter(|(_, flags)| !flags.starts_with("RO")).map(|(key, _)| key)
+    }
+
+    fn keys_with_flags<'a>(
+        &self,
+        request: &Request<'a>,
+    ) -> impl Iterator<Item = (&'a [u8], &'static str)> {
+        let words: SmallVec<[&[u8]; 8]> = request.args().collect();
+        self.specific(request).unwrap_or(self).keys_of(&words).into_iter().flatten()
     }
 
     /// The keys among the words of a request, each with its flags; `None` if their number is wrong.

@@ -29,7 +29,7 @@ impl<'s> Step<'s, '_, '_> {
     }
 
     /// Whether others came first, whose node is in doubt.
-    fn is_reserved(&self, key: Key<'_>, wanted: Wanted) -> bool {
+    pub(super) fn is_reserved(&self, key: Key<'_>, wanted: Wanted) -> bool {
         matches!(self.patience, Patience::Newcomer)
             && self.scope.core().clients.parked.has_queue(self.scope.db, key, wanted)
             && !mutant!(QueueJumped)

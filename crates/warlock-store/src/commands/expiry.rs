@@ -89,6 +89,14 @@ impl<'a> Expiry<'a> {
         Ok(Deadline::new(ms.ok_or(CommandError::ExpireTime)?, self.is_date))
     }
 
+    /// The deadline, unless it is past. One before 1970 is as past as any other, and so is now.
+    pub(super) fn future(&self, scope: &Scope<'_>) -> Result<Option<Deadline>, CommandError> {
+        let ms = u64::try_from(self.ms(scope)?).ok();
+        let is_past = !self.is_date && parse_integer(self.amount)? <= 0;
+        let deadline = ms.filter(|_| !is_past).map(|ms| Deadline::new(ms, self.is_date));
+        Ok(deadline.filter(|deadline| !scope.moment.log.is_due(*deadline)))
+    }
+
     /// The same in milliseconds, in the past as well.
     pub(super) fn ms(&self, scope: &Scope<'_>) -> Result<i64, CommandError> {
         let amount = parse_integer(self.amount)?;
@@ -117,14 +125,8 @@ fn pexpireat(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn expire_at(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
     let options = Options::parse(step.args(3))?;
-    let ms = Expiry { unit, is_date, amount: step.arg(2) }.ms(step.scope)?;
-    let key = step.key(1);
-    let clock = step.scope.moment.log;
-    // A deadline before 1970 is as past as any other, and so is now.
-    let is_past = !is_date && step.integer(2)? <= 0;
-    let deadline = u64::try_from(ms).ok().filter(|_| !is_past);
-    let deadline = deadline.map(|ms| Deadline::new(ms, is_date));
-    let deadline = deadline.filter(|deadline| !clock.is_due(*deadline));
+    let deadline = Expiry { unit, is_date, amount: step.arg(2) }.future(step.scope)?;
+    let (key, clock) = (step.key(1), step.scope.moment.log);
     let Some(item) = step.scope.get(key)? else { return step.count(0) };
     let old_ms = item.deadline().map(|deadline| clock.date_ms(deadline));
     let is_allowed = options.allow(old_ms, deadline.map_or(0, |it| clock.date_ms(it)));
@@ -179,7 +181,7 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64)
 }
 
 /// As in Redis, seconds are rounded.
-const fn seconds(ms: u64) -> u64 {
+pub(super) const fn seconds(ms: u64) -> u64 {
     (ms + MILLISECONDS.unsigned_abs() / 2) / MILLISECONDS.unsigned_abs()
 }
 
@@ -197,7 +199,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    fn parse(mut args: Args<'_>) -> Result<Self, CommandError> {
+    pub(super) fn parse(mut args: Args<'_>) -> Result<Self, CommandError> {
         let mut options = Self::default();
         while !args.is_empty() {
             match () {

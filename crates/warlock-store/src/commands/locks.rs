@@ -6,7 +6,7 @@ use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::{CommandError, OVERFULL, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
 use crate::clients::{Client, Patience, Wait};
-use crate::command::{Class, CommandSpec, check, read, write};
+use crate::command::{Class, CommandSpec, read, write};
 use crate::events::Event;
 use crate::limits::{LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX};
 use crate::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED};
@@ -268,7 +268,8 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
     parse_number(step.arg(2))?;
     let request = step.request.skip(CommandSpec::GUARD_LENGTH);
-    let spec = check(&request).map_err(|text| CommandError::Refused(text.into()))?;
+    let spec =
+        step.scope.shared.check(&request).map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
     if !is_on_data || spec.is_subscription() || spec.guarded(&request).is_some() {
         return Err(CommandError::refused("ERR this command cannot be guarded"));

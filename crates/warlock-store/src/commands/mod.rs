@@ -20,6 +20,7 @@ pub(crate) mod lists;
 pub(crate) mod locks;
 pub(crate) mod memory;
 pub(crate) mod numbers;
+pub(crate) mod passed;
 pub(crate) mod pubsub;
 mod random;
 pub(crate) mod ranges;
@@ -84,6 +85,9 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
 
     /// Executes its request, which is in the log.
     pub(crate) fn run(&mut self, spec: &CommandSpec) {
+        if self.scope.shared.passes(spec) {
+            return self.pass(spec);
+        }
         let is_read = spec.class == Class::Read;
         // Whether a read waits is for all replicas to know.
         if is_read && self.reply.is_for_nobody() && matches!(self.patience, Patience::None) {
@@ -211,7 +215,7 @@ pub(crate) enum Retry {
 /// After so many replies that were too long, the reads of a transaction are not even tried.
 const CUT_REPLIES_MAX: u64 = 16;
 
-const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or than \
+pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or than \
                               client.memory_max leaves: ask for less";
 
 /// Why a command did nothing.

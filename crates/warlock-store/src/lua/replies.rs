@@ -8,10 +8,11 @@ use super::number;
 use super::value::{Id, Value};
 use super::vm::{Fault, Vm};
 
-/// Takes a reply that a command of this store has written.
+/// Takes a reply that a command of this store has written, or a side server.
 pub(super) fn read(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Value, Fault> {
     vm.heap.spend(8)?;
-    let line = take(rest, memchr::memchr(b'\r', rest).expect("a reply is whole"));
+    let end = memchr::memchr_iter(b'\r', rest).find(|end| rest.get(end + 1) == Some(&b'\n'));
+    let line = take(rest, end.expect("a reply is whole"));
     let (kind, text) = (line[0], &line[1..]);
     let length = || std::str::from_utf8(text).ok()?.parse::<usize>().ok();
     Ok(match (kind, length()) {

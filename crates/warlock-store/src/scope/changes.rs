@@ -184,6 +184,25 @@ impl Scope<'_> {
         self.core_mut().notify(db, key.bytes, notification);
     }
 
+    /// Has the [shadow](crate::side) of `key` show this deadline, or removes it. Nobody is told.
+    pub(crate) fn shadow(&mut self, key: Key<'_>, deadline: Option<Deadline>) {
+        let hasher = self.hasher;
+        let shown = self.parts(key.hash).0.find(hasher, key).and_then(|item| item.deadline());
+        let item = || Item::new(key.bytes, Encoding::String, value_of(b""), deadline);
+        match deadline {
+            _ if shown == deadline => {}
+            Some(_) => _ = self.change(key, |_| Some(item())),
+            None => _ = self.take(key),
+        }
+    }
+
+    /// Tells of a change that a side server has made.
+    pub(crate) fn touch(&mut self, key: Key<'_>, notification: Notification) {
+        let (table, core) = (self.table, self.core_mut());
+        core.touched.note(table, key.hash, core.slot);
+        self.announce(key, Change::OTHER, notification);
+    }
+
     /// Removes every key of the databases from `first` to `last`.
     pub(crate) fn clear(&mut self, first: usize, last: usize) {
         self.lock_all().expect(WRITER);
@@ -335,7 +354,9 @@ impl Scope<'_> {
         key: Key<'_>,
         edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
     ) -> Change {
-        let (db, hasher, clock, pins) = (self.table, self.hasher, self.moment.log, self.pins);
+        let (db, hasher, clock) = (self.table, self.hasher, self.moment.log);
+        // What a script makes may be a lock.
+        let pins = self.is_scripted;
         let (table, core) = self.parts(key.hash);
         if db < DATABASES {
             core.touched.note(db, key.hash, core.slot);

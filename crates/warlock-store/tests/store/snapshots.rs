@@ -85,7 +85,7 @@ fn an_audit_finds_what_a_restore_would() {
     };
     let contents = audit(&chunks).unwrap();
     assert_eq!(contents.checkpoint, replica.reader.checkpoint());
-    assert_eq!(contents.keys, 3_001);
+    assert_eq!(contents.keys, Some(3_001));
     assert_eq!(audit(&chunks[..chunks.len() - 1]), Err(RestoreError::Incomplete));
     let mut twice = chunks.clone();
     twice.insert(1, chunks[1].clone());
@@ -152,6 +152,7 @@ fn two_replicas_write_the_same_bytes_for_the_same_slot() {
                 SnapshotStep::Chunk(chunk) => moving.push(chunk),
                 SnapshotStep::More => write(&mut two, key * 3, "during"),
                 SnapshotStep::End => break,
+                SnapshotStep::Failed(error) => panic!("{error}"),
                 SnapshotStep::Inexact => panic!("the image is exact"),
             }
         }
@@ -199,7 +200,7 @@ fn large_items_are_found_and_given_many_at_a_time() {
         match stream.step() {
             SnapshotStep::Chunk(chunk) => chunks.push(chunk),
             SnapshotStep::More => steps += 1,
-            SnapshotStep::End | SnapshotStep::Inexact => break,
+            SnapshotStep::End | SnapshotStep::Inexact | SnapshotStep::Failed(_) => break,
         }
     }
     assert!(steps < 50, "{steps} steps");

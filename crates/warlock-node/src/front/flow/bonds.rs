@@ -62,7 +62,9 @@ impl Flow {
     /// The head of an entry that is about to be sent to the log.
     pub(super) fn head(&mut self, kind: Kind, bond: Option<Bond>, turn: &mut Turn) -> Head {
         let skips_own = self.session.tracking.as_ref().is_some_and(|it| it.skips_own);
-        let caller = (bond.is_some() || skips_own).then(|| self.caller());
+        // All side servers are to answer in the protocol of the client.
+        let is_named = bond.is_some() || skips_own || turn.shared.store.has_side();
+        let caller = is_named.then(|| self.caller());
         if let Some(bond) = bond {
             self.bind(
                 if bond == Bond::Waits { Pending::Wait } else { Pending::Subscription },

@@ -1,0 +1,82 @@
+//! A side server that the node starts by itself, and that never outlives it.
+
+use std::fs::{self, File};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+use std::{io, thread};
+
+use rustix::process::{WaitOptions, wait};
+
+use super::link::Target;
+
+/// Becomes the server, and leaves a shell that ends their process group when standard input does:
+/// also if the node is killed.
+const LIFELINE: &str = "exec 3<&0; (read -r _ <&3; kill -9 0) & exec \"$@\" 3<&-";
+
+const SOCKET: &str = "socket";
+const LOG: &str = "log";
+/// That of the server before, which may say why it has ended.
+const OLD_LOG: &str = "log.old";
+/// What it leaves of a snapshot that a module could not take from a socket.
+const RDB: &str = "dump.rdb";
+
+/// How often a server that starts is tried, and how many times.
+const RETRY: Duration = Duration::from_millis(5);
+const RETRIES: u32 = 12_000;
+
+/// A running server.
+#[derive(Debug)]
+pub(super) struct OwnServer {
+    child: Child,
+    /// The way to the socket: its path may be longer than the address of one can be.
+    _directory: File,
+}
+
+impl OwnServer {
+    /// Starts `program`, a command and its arguments, in `directory`; returns when it answers.
+    pub(super) fn start(program: &str, directory: &Path) -> io::Result<(Self, Target)> {
+        // That of an earlier start of this process.
+        while matches!(wait(WaitOptions::NOHANG), Ok(Some(_))) {}
+        let _ = fs::rename(directory.join(LOG), directory.join(OLD_LOG));
+        for name in [SOCKET, RDB] {
+            let _ = fs::remove_file(directory.join(name));
+        }
+        let log = File::create(directory.join(LOG))?;
+        let mut command = Command::new("sh");
+        command.args(["-c", LIFELINE, "warlockd"]).args(program.split_whitespace());
+        command.args(["--port", "0", "--unixsocket", SOCKET, "--unixsocketperm", "600"]);
+        command.args(["--databases", "17", "--daemonize", "no", "--save", ""]);
+        command.args(["--appendonly", "no", "--dir", ".", "--dbfilename", RDB, "--logfile", ""]);
+        command.current_dir(directory).process_group(0).env_remove("NOTIFY_SOCKET");
+        let child = command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).spawn()?;
+        let opened = File::open(directory)?;
+        let target = Target::of(&format!("/proc/self/fd/{}/{SOCKET}", opened.as_raw_fd()));
+        let mut server = Self { child, _directory: opened };
+        for _ in 0..RETRIES {
+            if target.probe().is_ok() {
+                return Ok((server, target));
+            }
+            if server.child.try_wait()?.is_some() {
+                break;
+            }
+            thread::sleep(RETRY);
+        }
+        let said = fs::read_to_string(directory.join(LOG)).unwrap_or_default();
+        let lines: Vec<&str> = said.lines().filter(|line| !line.trim().is_empty()).collect();
+        Err(io::Error::other(format!(
+            "it does not start, and says: {}. It has to be Redis or Valkey, 7.0 or later (on \
+             Debian: apt install redis-server)",
+            lines[lines.len().saturating_sub(2)..].join(" ")
+        )))
+    }
+}
+
+impl Drop for OwnServer {
+    fn drop(&mut self) {
+        // This closes its standard input first.
+        let _ = self.child.wait();
+    }
+}

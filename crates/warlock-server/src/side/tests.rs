@@ -1,0 +1,23 @@
+//! The conformance suite against real servers, started and reached as a node does it.
+//! `WARLOCK_SIDE_PROGRAM` names another one than `redis-server`.
+
+use std::env;
+
+use parking_lot::Mutex;
+use warlock_store::{Backend, conformance};
+
+use super::*;
+
+#[test]
+fn a_side_server_conforms() {
+    let program = env::var("WARLOCK_SIDE_PROGRAM").unwrap_or_else(|_| "redis-server".to_owned());
+    let directories = Mutex::new(Vec::new());
+    conformance::check_all(|| {
+        let directory = tempfile::tempdir().unwrap();
+        let (server, target) = OwnServer::start(&program, directory.path()).unwrap();
+        directories.lock().push(directory);
+        let mut link = Link::open(target, Some(server)).unwrap();
+        link.set_up().unwrap();
+        Backend::Redis(Arc::new(Side::open(Box::new(link), |fault| panic!("{fault:?}")).unwrap()))
+    });
+}

@@ -1,0 +1,258 @@
+//! Commands that a [side server](crate::side) executes: what its answers mean, and the few that
+//! take more than one exchange.
+
+mod wording;
+
+use std::mem;
+
+use smallvec::SmallVec;
+use warlock_resp::{Frames, Protocol, ReplyWriter, Request, decimal};
+
+pub(crate) use self::wording::{Wording, reword};
+
+use super::args::Args;
+use super::blocking::parse_seconds;
+use super::streams::Reading;
+use super::{Outcome, REPLY_TOO_LONG, Step, databases, expiry};
+use crate::clients::{Patience, Wait, Wanted};
+use crate::command::{Class, CommandSpec};
+use crate::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
+use crate::scope::Scope;
+use crate::side::{Catalog, Exchange, Run, deadline_of};
+
+/// Whether a command is one request to the side server, whatever that answers.
+pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>) -> bool {
+    match spec.name {
+        "flushall" | "flushdb" | "swapdb" => false,
+        "xadd" => !request.args().any(|word| word == b"*"),
+        _ => spec.is_passed() && spec.bond(request).is_none(),
+    }
+}
+
+/// The keys that a write in database `db` may change, each with its database.
+pub(crate) fn keys_changed<'r>(
+    spec: &CommandSpec,
+    request: &Request<'r>,
+    db: usize,
+) -> SmallVec<[(usize, &'r [u8]); 2]> {
+    let mut keys: SmallVec<_> = spec.keys_changed(request).map(|key| (db, key)).collect();
+    let names_db = |index: &usize| request[*index - 1].eq_ignore_ascii_case(b"DB");
+    let (target, other) = match spec.name {
+        "move" => (1, Some(2)),
+        "copy" => (2, (4..request.len()).rfind(names_db)),
+        _ => return keys,
+    };
+    if let Some(Ok(other)) = other.map(|index| databases::parse(&request[index])) {
+        keys.extend(request.arg(target).map(|key| (other, key)));
+    }
+    keys
+}
+
+/// Whether a write with this answer may have changed its keys. Who waits for a lock tries often,
+/// and must not spoil the `WATCH` of who releases it.
+pub(crate) fn may_have_changed(spec: &CommandSpec, request: &Request<'_>, answer: &[u8]) -> bool {
+    const COUNTING: &str = "copy del expire expireat hdel hsetnx lrem move msetnx persist pexpire \
+                            pexpireat pfadd renamenx sadd setnx smove srem unlink zrem";
+    match gist(answer) {
+        _ if spec.is_of_module() => true,
+        b"-" => false,
+        b"_" => matches!(spec.name, "set" | "getset") && spec.returns_value(request),
+        b":0\r\n" => !COUNTING.split(' ').any(|name| name == spec.name),
+        _ => true,
+    }
+}
+
+/// What all side servers have to agree on in an answer: that it is an error or a null, or which
+/// integer. The rest may be in another order or in other words.
+pub(crate) fn gist(answer: &[u8]) -> &[u8] {
+    match answer {
+        [b':', ..] => answer,
+        [b'-' | b'!', ..] => b"-",
+        [b'_', ..] | [_, b'-', b'1', b'\r', b'\n'] => b"_",
+        _ => b"+",
+    }
+}
+
+/// Replies what the side server has answered.
+pub(crate) fn show(
+    spec: &CommandSpec,
+    answer: &[u8],
+    scope: &Scope<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
+    let integer = || decimal::parse(answer.strip_prefix(b":")?.trim_ascii_end());
+    let now = scope.moment.now;
+    match spec.name {
+        "ttl" | "pttl" | "expiretime" | "pexpiretime" => match integer().and_then(deadline_of) {
+            Some(deadline) => {
+                let is_left = spec.name.ends_with("ttl");
+                let ms = if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
+                let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
+                reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
+            }
+            None => reply.encoded(answer),
+        },
+        _ if !scope.is_scripted || gist(answer) != b"+" => reply.encoded(answer),
+        "keys" | "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
+        "hgetall" => sorted(answer, 2, reply),
+        "hvals" => {
+            let pairs = groups(answer, 2);
+            reply.array(pairs.len());
+            pairs.iter().for_each(|pair| reply.encoded(pair[1]));
+        }
+        _ => reply.encoded(answer),
+    }
+}
+
+/// Replies an aggregate whose order is another one on each side server.
+fn sorted(answer: &[u8], width: usize, reply: &mut ReplyWriter<'_>) {
+    reply.encoded(&answer[..answer.len() - Frames::body(answer).len()]);
+    groups(answer, width).iter().flatten().for_each(|element| reply.encoded(element));
+}
+
+/// The strings of an aggregate, so many at a time, in the order of the first of each.
+fn groups(answer: &[u8], width: usize) -> Vec<SmallVec<[&[u8]; 2]>> {
+    let elements: Vec<&[u8]> = Frames::split(Frames::body(answer)).collect();
+    let mut groups: Vec<SmallVec<_>> = elements.chunks_exact(width).map(SmallVec::from).collect();
+    groups.sort_unstable_by_key(|group| string(group[0]));
+    groups
+}
+
+/// The bytes of a bulk string.
+fn string(reply: &[u8]) -> &[u8] {
+    Frames::body(reply).strip_suffix(b"\r\n").unwrap_or_default()
+}
+
+impl Step<'_, '_, '_> {
+    /// Has the side server execute its request, unless that was sent ahead, and replies.
+    pub(crate) fn pass(&mut self, spec: &CommandSpec) {
+        let is_read = spec.class == Class::Read;
+        let mut run = mem::take(&mut self.scope.core_mut().passing.run);
+        let is_idle = self.reply.is_for_nobody() && matches!(self.patience, Patience::None);
+        if is_read && is_idle && run.is_empty() {
+            return;
+        }
+        self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
+        let outcome =
+            if run.is_empty() { self.pass_alone(spec) } else { self.take(spec, &mut run) };
+        self.scope.core_mut().passing.run = run;
+        if self.scope.is_scripted {
+            let work =
+                if spec.is_heavy(&self.request) { HEAVY_EXCHANGE_WORK } else { EXCHANGE_WORK };
+            self.scope.note_work(work + self.reply.length() as u64 / ELEMENT_BYTES);
+        }
+        if let Err(error) = outcome {
+            self.reply.take_back();
+            self.reply.error(&error.text(spec));
+        }
+        if is_read {
+            self.reply.refuse_if_cut(REPLY_TOO_LONG);
+        }
+    }
+
+    fn pass_alone(&mut self, spec: &CommandSpec) -> Outcome {
+        if let Some(why) = self.scope.side().catalog.refusal(spec) {
+            return Err(Catalog::refused(spec, why));
+        }
+        let request = self.request;
+        let wording = reword(spec, &request, self.scope)?;
+        let may_wait = !matches!(self.patience, Patience::None);
+        match spec.name {
+            "flushall" | "flushdb" | "swapdb" => self.pass_to_databases(spec),
+            "xadd" => self.pass_entry(spec, wording),
+            "xread" | "xreadgroup" if may_wait => self.pass_reading(spec, &wording),
+            _ if may_wait => self.pass_pop(spec, wording),
+            _ => {
+                let mut run = self.send(spec, &wording);
+                self.take(spec, &mut run)
+            }
+        }
+    }
+
+    /// What happens to whole databases happens to their shadows too.
+    fn pass_to_databases(&mut self, spec: &CommandSpec) -> Outcome {
+        spec.function.expect("it is a command of the table")(self)?;
+        let (mut exchange, own) = (Exchange::default(), self.scope.db);
+        match spec.name {
+            "swapdb" => _ = exchange.push(own, Protocol::Resp2, self.request.args()),
+            // `FLUSHALL` would end a snapshot that is under way.
+            "flushall" => (0..DATABASES).for_each(|db| _ = exchange.push_plain(db, &[b"FLUSHDB"])),
+            _ => _ = exchange.push_plain(own, &[b"FLUSHDB"]),
+        }
+        self.scope.change_side(exchange);
+        Ok(())
+    }
+
+    /// `XADD`, whose `*` is the date of the log, or that of the last entry if that is later.
+    fn pass_entry(&mut self, spec: &CommandSpec, mut wording: Wording<'_>) -> Outcome {
+        let place = wording.place_of_chosen_id();
+        if let Some(place) = place {
+            wording.put(place, format!("{}-*", self.date_ms()?));
+        }
+        let mut run = self.send(spec, &wording);
+        if let Some(place) = place.filter(|_| gist(run.answer()) == b"-") {
+            let facts = self.scope.ask_side(&[b"XINFO", b"STREAM", self.arg(1)]);
+            let mut facts = Frames::split(Frames::body(&facts)).map(string);
+            if let Some(last) = facts.find(|it| it == b"last-generated-id").and(facts.next()) {
+                let last = super::streams::parse_id(last, 0)?;
+                wording.put(place, last.next().unwrap_or(last).to_string());
+                run = self.send(spec, &wording);
+            }
+        }
+        self.take(spec, &mut run)
+    }
+
+    /// `XREAD` and `XREADGROUP` that may wait.
+    fn pass_reading(&mut self, spec: &CommandSpec, wording: &Wording<'_>) -> Outcome {
+        let reading = Reading::parse(Args::new(self.request, 1), spec.name == "xreadgroup")?;
+        let mut run = self.send(spec, wording);
+        let Some(wait) = reading.wait().filter(|_| gist(run.answer()) == b"_") else {
+            return self.take(spec, &mut run);
+        };
+        // What `$` means is decided now.
+        let ids = reading.streams.iter().map(|&(key, id)| match id {
+            b"$" | b"+" => {
+                let last = self.scope.ask_side(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
+                let id = Frames::split(Frames::body(Frames::body(&last))).next();
+                id.map_or(&b"0-0"[..], string).to_vec()
+            }
+            id => id.to_vec(),
+        });
+        let before = self.request.args().take(self.request.len() - reading.streams.len());
+        let words = Some(before.map(<[u8]>::to_vec).chain(ids).collect());
+        self.park(Wait { words, ..wait })
+    }
+
+    /// A pop that may wait. The side server is shown only the keys at which it is its turn.
+    fn pass_pop(&mut self, spec: &CommandSpec, mut wording: Wording<'_>) -> Outcome {
+        let wanted = if spec.group == "list" { Wanted::Element } else { Wanted::Member };
+        let (timeout, keys) = wording::places_of_pop(spec, &self.request);
+        let names: Vec<&[u8]> = keys.clone().map(|index| self.arg(index)).collect();
+        let open: Vec<&[u8]> = match self.patience {
+            Patience::Turn(key) => names.iter().copied().filter(|name| *name == key).collect(),
+            Patience::None | Patience::Newcomer => {
+                let is_open = |name: &&[u8]| !self.is_reserved(self.scope.key(name), wanted);
+                names.iter().copied().filter(is_open).collect()
+            }
+        };
+        if names.is_empty() || !open.is_empty() {
+            wording.keep_keys(spec, keys, &open);
+            let mut run = self.send(spec, &wording);
+            if gist(run.answer()) != b"_" {
+                return self.take(spec, &mut run);
+            }
+        }
+        self.wait_at(&names, wanted, parse_seconds(self.arg(timeout))?)
+    }
+
+    fn send(&mut self, spec: &CommandSpec, wording: &Wording<'_>) -> Run {
+        // A module may answer otherwise in RESP3, and all replicas must get the same.
+        let caller = self.scope.core().caller.filter(|_| !self.scope.is_scripted);
+        let protocol = caller.map_or(self.reply.protocol(), |caller| caller.protocol);
+        self.scope.send_alone((spec, &self.request), wording, protocol)
+    }
+
+    fn take(&mut self, spec: &CommandSpec, run: &mut Run) -> Outcome {
+        self.scope.conclude(run, (spec, &self.request), self.reply)
+    }
+}

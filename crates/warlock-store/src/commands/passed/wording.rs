@@ -1,0 +1,267 @@
+//! Puts a command so that every side server does the same, whatever its clock and its chance.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use smallvec::SmallVec;
+use warlock_resp::{Request, decimal};
+
+use crate::command::CommandSpec;
+use crate::commands::args::Args;
+use crate::commands::blocking::parse_seconds;
+use crate::commands::expiry::{self, Expiry, Unit};
+use crate::commands::streams::Reading;
+use crate::commands::{CommandError, TOO_MUCH, databases, parse_integer};
+use crate::deadline::{Deadline, MICROSECONDS};
+use crate::limits::STEP_WORK_MAX;
+use crate::scope::Scope;
+use crate::side::{Catalog, FAR_MS};
+
+/// The words that the side server is sent.
+#[derive(Debug)]
+pub(crate) struct Wording<'r> {
+    words: SmallVec<[Cow<'r, [u8]>; 6]>,
+    /// They give a key a deadline.
+    pub(crate) has_deadline: bool,
+}
+
+/// The words for `request`. Where it is wrong they are left so, for the side server to say how.
+pub(crate) fn reword<'r>(
+    spec: &CommandSpec,
+    request: &Request<'r>,
+    scope: &Scope<'_>,
+) -> Result<Wording<'r>, CommandError> {
+    let mut it =
+        Wording { words: request.args().map(Cow::Borrowed).collect(), has_deadline: false };
+    if let Some(why) = refusal(spec, request, scope.is_scripted) {
+        return Err(Catalog::refused(spec, why));
+    }
+    let unit = if spec.name.starts_with('p') { Unit::Milliseconds } else { Unit::Seconds };
+    match spec.name {
+        "set" => it.time_options(spec, 3, request, scope)?,
+        "getex" => it.time_options(spec, 2, request, scope)?,
+        "setex" | "psetex" => {
+            let deadline = Expiry { unit, is_date: false, amount: &request[2] }.deadline(scope)?;
+            it.put(0, "SET");
+            it.words.swap(2, 3);
+            it.words.insert(3, Cow::Borrowed(b"PXAT"));
+            it.put_deadline(4, Some(deadline), scope);
+        }
+        "expire" | "pexpire" | "expireat" | "pexpireat" => {
+            expiry::Options::parse(Args::new(*request, 3))?;
+            let expiry = Expiry { unit, is_date: spec.name.ends_with("at"), amount: &request[2] };
+            it.put(0, "PEXPIREAT");
+            it.put_deadline(2, expiry.future(scope)?, scope);
+        }
+        "copy" | "move" => it.hide_databases(spec),
+        "restore" => it.time_of_restore(request, scope)?,
+        "ttl" | "pttl" | "expiretime" => it.put(0, "PEXPIRETIME"),
+        // With one key it would write what it has counted into the value, on this node only.
+        "pfcount" if request.len() == 2 => it.words.push(it.words[1].clone()),
+        "hvals" if scope.is_scripted => it.put(0, "HGETALL"),
+        "xadd" | "xtrim" => it.trim_exactly(),
+        "xread" | "xreadgroup" => it.never_block(spec, request)?,
+        "blmove" | "blmpop" | "blpop" | "brpop" | "brpoplpush" | "bzmpop" | "bzpopmax"
+        | "bzpopmin" => {
+            let (timeout, _) = places_of_pop(spec, request);
+            if parse_seconds(&request[timeout]).is_ok() {
+                it.put(timeout, "0");
+            }
+        }
+        // The side server would write the whole reply, with repetitions, before it sends any.
+        "hrandfield" | "srandmember" | "zrandmember" => {
+            let count = request.arg(2).and_then(decimal::parse).unwrap_or(0);
+            if count < -STEP_WORK_MAX.cast_signed() {
+                return Err(TOO_MUCH);
+            }
+        }
+        _ => {}
+    }
+    Ok(it)
+}
+
+/// Why no words would have all side servers do the same.
+fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Option<&'static str> {
+    const OF_NODE: &str = "dump hrandfield hscan memory object randomkey scan srandmember sscan \
+                           xinfo xpending zrandmember zscan";
+    let has = |word: &[u8]| request.args().skip(2).any(|it| it.eq_ignore_ascii_case(word));
+    match spec.name {
+        "xclaim" | "xautoclaim" if &request[4] != b"0" => {
+            Some("each side server would count idle times by its own clock: give 0")
+        }
+        "sort" | "sort_ro" if has(b"BY") && (is_scripted || (has(b"STORE") && has(b"ALPHA"))) => {
+            Some("with BY each side server may come to another order")
+        }
+        _ if !is_scripted => None,
+        name if OF_NODE.split(' ').any(|it| it == name) || spec.has_flag("random") => {
+            Some("in a script each side server would give another answer")
+        }
+        _ => None,
+    }
+}
+
+/// Where the timeout of a pop that may wait stands, and the keys at which it waits.
+pub(super) fn places_of_pop(spec: &CommandSpec, request: &Request<'_>) -> (usize, Range<usize>) {
+    let last = request.len() - 1;
+    match spec.name {
+        "blmpop" | "bzmpop" => (1, 3..3 + spec.keys_named(request).len()),
+        "blmove" | "brpoplpush" => (last, 1..2),
+        _ => (last, 1..last),
+    }
+}
+
+impl Wording<'_> {
+    pub(crate) fn words(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        self.words.iter().map(|word| &**word)
+    }
+
+    pub(super) fn put(&mut self, place: usize, word: impl Into<String>) {
+        self.words[place] = Cow::Owned(word.into().into_bytes());
+    }
+
+    /// Has a pop name only these of its keys, which stand at `places`.
+    pub(super) fn keep_keys(&mut self, spec: &CommandSpec, places: Range<usize>, keys: &[&[u8]]) {
+        if keys.len() < places.len() {
+            self.words.drain(places.clone());
+            self.words.insert_many(places.start, keys.iter().map(|key| key.to_vec().into()));
+            if spec.name.ends_with("mpop") {
+                self.put(2, keys.len().to_string());
+            }
+        }
+    }
+
+    /// Where `XADD` has its id, if that is `*`.
+    pub(super) fn place_of_chosen_id(&self) -> Option<usize> {
+        let mut place = 2;
+        loop {
+            place += match &self.words.get(place)?.to_ascii_uppercase()[..] {
+                b"*" => return Some(place),
+                b"NOMKSTREAM" | b"KEEPREF" | b"DELREF" | b"ACKED" => 1,
+                b"MAXLEN" | b"MINID" if self.is(place + 1, "=") || self.is(place + 1, "~") => 3,
+                b"MAXLEN" | b"MINID" | b"LIMIT" => 2,
+                _ => return None,
+            };
+        }
+    }
+
+    /// The side server has more databases than a client may name.
+    fn hide_databases(&mut self, spec: &CommandSpec) {
+        for place in 2..self.words.len() {
+            let is_database = spec.name == "move" || (place > 3 && self.is(place - 1, "DB"));
+            let number = decimal::parse(&self.words[place]).and_then(|it| i32::try_from(it).ok());
+            if is_database && number.is_some() && databases::parse(&self.words[place]).is_err() {
+                self.put(place, "-1");
+            }
+        }
+    }
+
+    /// How much `~` leaves depends on how a side server has laid the stream out.
+    fn trim_exactly(&mut self) {
+        let (mut place, mut limit, mut is_rough) = (2, None, false);
+        while place + 1 < self.words.len() {
+            place += match &self.words[place].to_ascii_uppercase()[..] {
+                b"NOMKSTREAM" | b"KEEPREF" | b"DELREF" | b"ACKED" => 1,
+                b"MAXLEN" | b"MINID" if self.is(place + 1, "=") || self.is(place + 1, "~") => {
+                    is_rough |= self.is(place + 1, "~");
+                    self.put(place + 1, "=");
+                    3
+                }
+                b"MAXLEN" | b"MINID" => 2,
+                b"LIMIT" => {
+                    limit = Some(place);
+                    2
+                }
+                _ => break,
+            };
+        }
+        if let Some(place) = limit.filter(|_| is_rough) {
+            self.words.drain(place..place + 2);
+        }
+    }
+
+    /// It is this store that has a reader of streams wait.
+    fn never_block(
+        &mut self,
+        spec: &CommandSpec,
+        request: &Request<'_>,
+    ) -> Result<(), CommandError> {
+        let reading = Reading::parse(Args::new(*request, 1), spec.name == "xreadgroup")?;
+        let streams = self.words.len() - 2 * reading.streams.len() - 1;
+        let mut place = 1;
+        while place < streams {
+            if self.is(place, "BLOCK") {
+                self.put(place + 1, "0");
+            }
+            place += match &self.words[place].to_ascii_uppercase()[..] {
+                b"NOACK" => 1,
+                b"GROUP" => 3,
+                _ => 2,
+            };
+        }
+        Ok(())
+    }
+
+    /// `EX` and its like, among the options from `place` on. Of several the last one counts.
+    fn time_options(
+        &mut self,
+        spec: &CommandSpec,
+        mut place: usize,
+        request: &Request<'_>,
+        scope: &Scope<'_>,
+    ) -> Result<(), CommandError> {
+        let (mut expiry, mut places) = (None, SmallVec::<[usize; 2]>::new());
+        while place + 1 < request.len() {
+            place += match &request[place].to_ascii_uppercase()[..] {
+                b"EX" | b"PX" | b"EXAT" | b"PXAT" => {
+                    Expiry::take(&mut Args::new(*request, place), &mut expiry)?;
+                    places.push(place);
+                    2
+                }
+                b"SESSION" => return Err(Catalog::refused(spec, "keys cannot have a SESSION")),
+                b"IFEQ" | b"IFNE" | b"IFDEQ" | b"IFDNE" => 2,
+                _ => 1,
+            };
+        }
+        let deadline = expiry.map(|expiry| expiry.deadline(scope));
+        for place in places {
+            match &deadline {
+                Some(Ok(deadline)) => {
+                    self.put(place, "PXAT");
+                    self.put_deadline(place + 1, Some(*deadline), scope);
+                }
+                Some(Err(CommandError::ExpireTime)) => self.put(place + 1, "0"),
+                Some(Err(_)) | None => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn time_of_restore(
+        &mut self,
+        request: &Request<'_>,
+        scope: &Scope<'_>,
+    ) -> Result<(), CommandError> {
+        if parse_integer(&request[2]).is_ok_and(|ms| ms > 0) {
+            let is_date = (4..request.len()).any(|place| self.is(place, "ABSTTL"));
+            let expiry = Expiry { unit: Unit::Milliseconds, is_date, amount: &request[2] };
+            self.put_deadline(2, Some(expiry.deadline(scope)?), scope);
+            self.words.insert(4, Cow::Borrowed(b"ABSTTL"));
+        }
+        Ok(())
+    }
+
+    /// Puts a date for the side server: one that it never reaches, or one that it is long past.
+    fn put_deadline(&mut self, place: usize, deadline: Option<Deadline>, scope: &Scope<'_>) {
+        let clock = scope.moment.log;
+        let ms = deadline.filter(|deadline| !clock.is_due(*deadline)).map_or(1, |deadline| {
+            let ms = if deadline.is_date() { clock.log_ms(deadline.ms()) } else { deadline.ms() };
+            ms.max(clock.log_time_us / MICROSECONDS + 1).saturating_add(FAR_MS)
+        });
+        self.put(place, ms.min(Deadline::MAX_MS).to_string());
+        self.has_deadline = true;
+    }
+
+    fn is(&self, place: usize, word: &str) -> bool {
+        self.words.get(place).is_some_and(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+    }
+}

@@ -1,0 +1,403 @@
+//! Commands of the log on their way through the side server, and what follows from the answers.
+//!
+//! An exchange costs as much as fifty commands. So those that follow each other in a batch or a
+//! transaction, and need nothing of this store in between, are sent ahead as one *run*. Each is
+//! still a step: it finds its answer waiting. Where a run ends follows from the log alone.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::mem;
+use std::sync::Arc;
+
+use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Answers, ClosedGate, Exchange, FAR_MS, Side};
+use crate::applier::Applier;
+use crate::command::{Class, CommandSpec};
+use crate::commands::CommandError;
+use crate::commands::passed::{self, Wording};
+use crate::deadline::Deadline;
+use crate::entry::{Entries, Head, Kind, User};
+use crate::events::Notification;
+use crate::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
+use crate::parts::STRINGS;
+use crate::reader::Reader;
+use crate::scope::Scope;
+
+/// What the applier has under way with its side server.
+#[derive(Debug, Default)]
+pub(crate) struct Passing {
+    gate: Option<ClosedGate>,
+    pub(crate) run: Run,
+    /// Of the answers in this batch that all replicas get.
+    sum: u64,
+}
+
+/// Commands that are sent together.
+#[derive(Debug, Default)]
+pub(crate) struct Run {
+    exchange: Exchange,
+    calls: VecDeque<Call>,
+    answers: Answers,
+    /// One of them may change a deadline, which those behind it may carry to other keys.
+    is_probed: bool,
+    /// Keys that a module has given a deadline by the clock of the side server.
+    strays: BTreeSet<(usize, Vec<u8>)>,
+}
+
+#[derive(Debug)]
+enum Call {
+    /// The index of its answer. Those behind it tell the deadlines of its keys, if it is probed.
+    Sent {
+        index: usize,
+        is_probed: bool,
+    },
+    Refused(CommandError),
+    /// A read for which nobody waits here.
+    Unheard,
+}
+
+impl Run {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.calls.is_empty()
+    }
+
+    /// The answer to the next command, if that was sent.
+    pub(crate) fn answer(&self) -> &[u8] {
+        match self.calls.front() {
+            Some(Call::Sent { index, .. }) => self.answers.get(*index),
+            Some(Call::Refused(_) | Call::Unheard) | None => &[],
+        }
+    }
+}
+
+impl Applier {
+    /// Whether there is a side server that has executed no entry ahead of its turn.
+    #[must_use]
+    pub fn may_send_ahead(&self) -> bool {
+        self.shared.side.is_some() && self.core.passing.run.is_empty()
+    }
+
+    /// Has the side server execute the first of these entries, as many as it can together. With
+    /// each part comes whether its replies are for anybody. They must be applied next.
+    ///
+    /// # Panics
+    /// Outside a batch, or unless it [may](Self::may_send_ahead).
+    pub fn send_ahead<'e>(&mut self, parts: impl Iterator<Item = (Entries<'e>, bool)>) {
+        self.scope(0).send_ahead(parts, None);
+    }
+
+    /// Begins a batch: removes the keys that are due, all of them, as the side server shows them to
+    /// anybody who asks.
+    pub(crate) fn begin_passing(&mut self, side: &Side) {
+        self.core.passing.gate = Some(side.close_gate());
+        loop {
+            let mut scope = self.scope(0);
+            let due: Vec<_> = std::iter::from_fn(|| scope.take_due()).take(RUN_COMMANDS).collect();
+            drop(scope);
+            if due.is_empty() {
+                return;
+            }
+            self.expire_keys(side, due);
+        }
+    }
+
+    /// A module may have replaced a key without naming it, so the side server is asked first.
+    fn expire_keys(&mut self, side: &Side, due: Vec<(usize, Vec<u8>)>) {
+        let (mut probes, mut removals) = (Exchange::default(), Exchange::default());
+        due.iter().for_each(|(db, key)| _ = probes.push_plain(*db, &[PROBE, key]));
+        let deadlines = side.execute(probes);
+        let clock = self.core.clock;
+        for (index, (db, key)) in due.iter().enumerate() {
+            let mut scope = self.scope(*db);
+            match deadlines.integer(index).and_then(deadline_of) {
+                Some(deadline) if clock.is_due(deadline) => {
+                    removals.push_plain(*db, &[b"UNLINK", key]);
+                    scope.touch(scope.key(key), Notification::EXPIRED);
+                }
+                other => scope.shadow(scope.key(key), other),
+            }
+        }
+        self.scope(0).change_side(removals);
+    }
+
+    /// Ends a batch. Its answers become a part of the state, so that digests tell if side servers
+    /// have done different things.
+    pub(crate) fn end_passing(&mut self) {
+        assert!(self.core.passing.run.is_empty(), "what was sent ahead is applied");
+        let sum = mem::take(&mut self.core.passing.sum);
+        if sum != 0 {
+            let mut scope = self.scope(PARTS);
+            let key = scope.key(ANSWERS);
+            let old = scope.string(key).expect(STRINGS).map(|it| it.bytes().into_owned());
+            let new = xxh3_64_with_seed(&old.unwrap_or_default(), sum);
+            scope.put_string(key, &new.to_le_bytes(), None);
+        }
+        self.core.passing.gate.take().into_iter().for_each(ClosedGate::open);
+    }
+}
+
+impl<'a> Scope<'a> {
+    pub(crate) fn side(&self) -> &'a Arc<Side> {
+        self.shared.side.as_ref().expect("only the back end redis passes commands on")
+    }
+
+    /// Sends a run of the first entries. Those that name no caller speak `protocol`, if it is known.
+    pub(crate) fn send_ahead<'e>(
+        &mut self,
+        parts: impl Iterator<Item = (Entries<'e>, bool)>,
+        protocol: Option<Protocol>,
+    ) {
+        assert!(self.core().passing.run.is_empty(), "one run at a time");
+        let (mut run, mut spans, mut bytes) = (Run::default(), RequestSpans::default(), 0);
+        'run: for (mut entries, is_heard) in parts {
+            while let Some(entry) = entries.next(&mut spans) {
+                let Ok((Head { kind: Kind::Command(db), user: User::DEFAULT, caller }, request)) =
+                    entry
+                else {
+                    break 'run;
+                };
+                let spec = self.side().catalog.check(&request).ok();
+                let spec = spec.filter(|spec| passed::is_plain(spec, &request));
+                let db = Some(usize::from(db)).filter(|db| *db < DATABASES);
+                let protocol = caller.map(|caller| caller.protocol).or(protocol);
+                let (Some(spec), Some(db), Some(protocol)) = (spec, db, protocol) else {
+                    break 'run;
+                };
+                self.select(db);
+                match passed::reword(spec, &request, self) {
+                    _ if spec.class == Class::Read && !is_heard => {
+                        run.calls.push_back(Call::Unheard);
+                    }
+                    Ok(wording) => self.add(&mut run, (spec, &request), &wording, protocol),
+                    Err(error) => run.calls.push_back(Call::Refused(error)),
+                }
+                bytes += request.args().map(<[u8]>::len).sum::<usize>();
+                let is_full = run.calls.len() >= RUN_COMMANDS || bytes >= RUN_BYTES;
+                if is_full || self.is_awaited(spec, &request) {
+                    break 'run;
+                }
+            }
+        }
+        self.core_mut().passing.run = self.send(run);
+    }
+
+    /// Sends a run of one command, in other words than those of its request.
+    pub(crate) fn send_alone(
+        &mut self,
+        command: (&CommandSpec, &Request<'_>),
+        wording: &Wording<'_>,
+        protocol: Protocol,
+    ) -> Run {
+        let mut run = Run::default();
+        self.add(&mut run, command, wording, protocol);
+        self.send(run)
+    }
+
+    /// Draws the consequences of the next command of a run, and replies.
+    pub(crate) fn conclude(
+        &mut self,
+        run: &mut Run,
+        (spec, request): (&CommandSpec, &Request<'_>),
+        reply: &mut ReplyWriter<'_>,
+    ) -> Result<(), CommandError> {
+        let outcome = match run.calls.pop_front().expect("each command of a run has a call") {
+            Call::Sent { index, is_probed } => {
+                if spec.class == Class::Write {
+                    self.follow(run, (spec, request), index, is_probed);
+                }
+                let answer = run.answers.get(index);
+                if spec.class == Class::Write || self.is_scripted {
+                    let sum = &mut self.core_mut().passing.sum;
+                    *sum = xxh3_64_with_seed(passed::gist(answer), *sum);
+                }
+                passed::show(spec, answer, self, reply);
+                Ok(())
+            }
+            Call::Refused(error) => Err(error),
+            Call::Unheard => Ok(()),
+        };
+        if run.is_empty() {
+            let mut exchange = Exchange::default();
+            for (db, key) in mem::take(run).strays {
+                exchange.push_plain(db, &[b"PERSIST", &key]);
+            }
+            self.change_side(exchange);
+        }
+        outcome
+    }
+
+    /// Has commands executed whose answers say nothing.
+    pub(crate) fn change_side(&self, mut exchange: Exchange) {
+        if !exchange.is_empty() {
+            exchange.slot = Some(self.core().slot);
+            self.side().execute(exchange);
+        }
+    }
+
+    /// The answer to a read of the node itself, in RESP2.
+    pub(crate) fn ask_side(&self, words: &[&[u8]]) -> Vec<u8> {
+        assert!(self.core().passing.run.is_empty(), "the side server is ahead of this step");
+        let mut exchange = Exchange::default();
+        exchange.push_plain(self.db, words);
+        self.side().execute(exchange).get(0).to_vec()
+    }
+
+    fn add(
+        &mut self,
+        run: &mut Run,
+        (spec, request): (&CommandSpec, &Request<'_>),
+        wording: &Wording<'_>,
+        protocol: Protocol,
+    ) {
+        let index = run.exchange.push(self.db, protocol, wording.words());
+        let is_write = spec.class == Class::Write;
+        if is_write {
+            run.exchange.slot = Some(self.core().slot);
+            run.is_probed = run.is_probed
+                || wording.has_deadline
+                || spec.is_of_module()
+                || self.names_shadow(spec, request);
+        }
+        let is_probed = is_write && run.is_probed;
+        if is_probed {
+            for (db, key) in passed::keys_changed(spec, request, self.db) {
+                run.exchange.push_plain(db, &[PROBE, key]);
+            }
+        }
+        run.calls.push_back(Call::Sent { index, is_probed });
+    }
+
+    fn send(&mut self, mut run: Run) -> Run {
+        let exchange = mem::take(&mut run.exchange);
+        if !exchange.is_empty() {
+            // Readers of locks need not wait for it, unless they would see half a step.
+            self.release().expect("the applier meets nobody");
+            run.answers = self.side().execute(exchange);
+        }
+        run
+    }
+
+    /// Has shadows, `WATCH`, parked clients and tracked keys follow a write.
+    fn follow(
+        &mut self,
+        run: &mut Run,
+        (spec, request): (&CommandSpec, &Request<'_>),
+        index: usize,
+        is_probed: bool,
+    ) {
+        let has_changed = passed::may_have_changed(spec, request, run.answers.get(index));
+        for (probe, (db, key)) in (index + 1..).zip(passed::keys_changed(spec, request, self.db)) {
+            self.within(db, |scope| {
+                let key = scope.key(key);
+                if let Some(ms) = is_probed.then(|| run.answers.integer(probe)).flatten() {
+                    scope.shadow(key, deadline_of(ms));
+                    if ms >= 0 && deadline_of(ms).is_none() {
+                        run.strays.insert((db, key.bytes.to_vec()));
+                    } else if !run.strays.is_empty() {
+                        run.strays.remove(&(db, key.bytes.to_vec()));
+                    }
+                }
+                if has_changed {
+                    scope.touch(key, Notification::UNNAMED);
+                }
+            });
+        }
+        if spec.is_of_module() {
+            // Nobody knows which keys it has changed beside those that it names.
+            let core = self.core_mut();
+            core.touched.note_all(core.slot);
+        }
+    }
+
+    /// Whether a key that a write names has a deadline, which it may clear or carry to another.
+    fn names_shadow(&mut self, spec: &CommandSpec, request: &Request<'_>) -> bool {
+        if self.core().accounts.databases[..DATABASES].iter().all(|account| account.keys == 0) {
+            return false;
+        }
+        let mut keys = passed::keys_changed(spec, request, self.db);
+        keys.extend(request.arg(1).filter(|_| spec.name == "copy").map(|key| (self.db, key)));
+        keys.into_iter().any(|(db, key)| {
+            self.within(db, |scope| scope.get(scope.key(key)).is_ok_and(|it| it.is_some()))
+        })
+    }
+
+    /// Whether a parked client may be served behind this command, before the next.
+    fn is_awaited(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {
+        let parked = &self.core().clients.parked;
+        !parked.is_empty()
+            && spec.class == Class::Write
+            && passed::keys_changed(spec, request, self.db)
+                .into_iter()
+                .any(|(db, key)| parked.is_awaited(db, self.key(key)))
+    }
+
+    /// Removes a shadow that is due; gives its database and key.
+    fn take_due(&mut self) -> Option<(usize, Vec<u8>)> {
+        let clock = self.moment.log;
+        let mut accounts = self.core().accounts.databases[..DATABASES].iter().enumerate();
+        let (table, (deadline, hash)) = accounts.find_map(|(table, account)| {
+            let first = Some(account).filter(|it| it.keys > 0)?.deadlines.first(clock)?;
+            clock.is_due(first.0).then_some((table, first))
+        })?;
+        self.select_table(table);
+        let key = self.key_with_hash(hash, &|item| item.deadline() == Some(deadline));
+        let Some(key) = key else { unreachable!("an item has each deadline of the index") };
+        self.shadow(self.key(&key), None);
+        Some((self.db, key))
+    }
+}
+
+impl Reader {
+    /// Whether a side server can answer this read in database `db` [beside the log](Self::pass).
+    /// Not if a key should have expired when log time is `now_us`.
+    #[must_use]
+    pub fn passes(&self, spec: &CommandSpec, db: u8, now_us: u64) -> bool {
+        let first_due_us = self.shared.first_due_us(self.shared.order().table(db.into()));
+        self.has_side() && spec.is_passed() && (now_us < first_due_us || first_due_us == u64::MAX)
+    }
+
+    /// Has the side server answer entries that [may pass](Self::passes), and waits for it. Gives
+    /// each reply to `take`, in the protocol of its caller.
+    ///
+    /// # Panics
+    /// If one of them is no such read.
+    pub fn pass(&self, entries: &[u8], now_us: u64, mut take: impl FnMut(&[u8])) {
+        let now_us = if now_us == u64::MAX { 0 } else { now_us };
+        let scope = Scope::of_reader(&self.shared, 0, now_us, None);
+        let (mut entries, mut spans) = (Entries::new(entries), RequestSpans::default());
+        let (mut exchange, mut calls) = (Exchange::default(), Vec::new());
+        while let Some(Ok((head, request))) = entries.next(&mut spans) {
+            let spec = self.lookup(request.name()).filter(|spec| spec.class == Class::Read);
+            let (Some(spec), Kind::Command(db)) = (spec, head.kind) else {
+                unreachable!("only reads pass the log by")
+            };
+            let protocol = head.caller.map_or(Protocol::Resp2, |caller| caller.protocol);
+            let wording = passed::reword(spec, &request, &scope);
+            let index = wording.map(|it| exchange.push(db.into(), protocol, it.words()));
+            calls.push((spec, protocol, index));
+        }
+        let (answers, mut bytes) = (scope.side().read(exchange), Vec::new());
+        for (spec, protocol, index) in calls {
+            bytes.clear();
+            let mut reply = ReplyWriter::new(&mut bytes, protocol);
+            reply.limit(self.shared.reply_max());
+            match index {
+                Ok(index) => passed::show(spec, answers.get(index), &scope, &mut reply),
+                Err(error) => reply.error(&error.text(spec)),
+            }
+            reply.refuse_if_cut(crate::commands::REPLY_TOO_LONG);
+            take(&bytes);
+        }
+    }
+}
+
+/// The deadline of the log for which a side server has this answer to a [`PROBE`].
+pub(crate) fn deadline_of(side_ms: i64) -> Option<Deadline> {
+    Some(Deadline::new(u64::try_from(side_ms).ok()?.checked_sub(FAR_MS)?, false))
+}
+
+const PROBE: &[u8] = b"PEXPIRETIME";
+
+/// Key of the hidden database.
+const ANSWERS: &[u8] = b"ANSWERS";
