@@ -73,7 +73,7 @@ impl Rig {
     }
 
     fn refills(&self, id: u16) -> usize {
-        self.cluster.node(id).log_text().matches("starting again, to refill it").count()
+        self.cluster.node(id).log_text().matches("restarting to refill it").count()
     }
 }
 

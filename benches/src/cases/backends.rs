@@ -82,9 +82,8 @@ pub fn redis(warlock: &mut Warlock, alone: &dyn System, plan: Plan) -> Result<Ve
         ("SET, 16 in flight, back end redis", deep.clone(), Floor::AtLeast(0.2)),
         ("GET, 16 in flight, back end redis", Workload { reads_percent: 100, ..deep }, Floor::None),
     ] {
-        // Only the throughput: the processor time would be without that of the side servers.
         let contest = Contest { case: "redis", name, workload, floor };
-        bars.extend(contest.run(warlock, alone, plan)?.0.into_iter().next());
+        bars.extend(contest.run(warlock, alone, plan)?.0);
     }
     Ok(bars)
 }

@@ -292,8 +292,15 @@ impl System for Warlock {
         &self.description
     }
 
+    /// Side servers come behind the nodes.
     fn pids(&self) -> Vec<u32> {
-        self.nodes.iter().map(Node::pid).collect()
+        let read = |path: String| fs::read_to_string(path).unwrap_or_default();
+        let nodes = self.nodes.iter().map(Node::pid);
+        let children = nodes.clone().map(|pid| read(format!("/proc/{pid}/task/{pid}/children")));
+        let children = children.collect::<Vec<_>>().join(" ");
+        let children = children.split_whitespace().filter_map(|pid| pid.parse().ok());
+        let is_side = |pid: &u32| read(format!("/proc/{pid}/comm")).ends_with("-server\n");
+        nodes.chain(children.filter(is_side)).collect()
     }
 
     /// All connections go to the master.

@@ -327,7 +327,8 @@ impl Machine {
     }
 
     /// Applies the entries of a proposal but the first so many, up to one that takes too long;
-    /// gives the place of that. `later` are the proposals behind it, and whether each is of this node.
+    /// gives the place of that. `later` are the proposals behind it, and whether each is of this
+    /// node.
     fn apply_commands<'p>(
         &mut self,
         (proposal, chunk): (&'p Proposal, Option<&Chunk>),

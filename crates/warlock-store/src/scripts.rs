@@ -353,7 +353,7 @@ const TOO_LONG: &str = "ERR the script was stopped, as it would hold up everybod
                         effect. Do less in one script";
 const TOO_LARGE: &str = "ERR the script was stopped, as it needs too much memory: it has had no \
                          effect. Do less in one script";
-const STOPPED: &str = "ERR the script was stopped, as it would hold up everybody: with the back end \
-                       redis, what it has done so far stays. Do less in one script";
+const STOPPED: &str = "ERR the script was stopped, as it would hold up everybody: with the back \
+                       end redis, what it has done so far stays. Do less in one script";
 const BUSY: &str = "BUSY scripts before this one have taken too long: it has had no effect. Try \
                     again";

@@ -336,7 +336,7 @@ impl Running {
         self.shared.recovered.store(false, Ordering::Release);
         let error = match fault {
             SideFault::Lost(reason) => {
-                tracing::error!(%reason, "the side server has failed: starting again, to refill it");
+                tracing::error!(%reason, "the side server has failed: restarting to refill it");
                 RunError::Recompute
             }
             SideFault::Unfit(reason) => RunError::Data {

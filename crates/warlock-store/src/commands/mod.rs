@@ -215,8 +215,8 @@ pub(crate) enum Retry {
 /// After so many replies that were too long, the reads of a transaction are not even tried.
 const CUT_REPLIES_MAX: u64 = 16;
 
-pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or than \
-                              client.memory_max leaves: ask for less";
+pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or \
+                                         than client.memory_max leaves: ask for less";
 
 /// Why a command did nothing.
 #[derive(Clone, PartialEq, Eq, Debug)]

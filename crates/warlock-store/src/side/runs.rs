@@ -142,7 +142,8 @@ impl<'a> Scope<'a> {
         self.shared.side.as_ref().expect("only the back end redis passes commands on")
     }
 
-    /// Sends a run of the first entries. Those that name no caller speak `protocol`, if it is known.
+    /// Sends a run of the first entries. Those that name no caller speak `protocol`, if it is
+    /// known.
     pub(crate) fn send_ahead<'e>(
         &mut self,
         parts: impl Iterator<Item = (Entries<'e>, bool)>,
