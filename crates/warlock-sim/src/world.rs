@@ -81,6 +81,8 @@ pub(crate) struct World {
     time_losses: Vec<(u64, u64)>,
     /// Some clock stood still without seeing it.
     has_frozen: bool,
+    /// When the last node tries again that could not write a snapshot of its engine.
+    rest_end: u64,
 }
 
 /// What watches every event.
@@ -156,6 +158,7 @@ impl World {
             served: None,
             time_losses: vec![(0, u64::MAX)],
             has_frozen: false,
+            rest_end: 0,
             random,
             weather,
         };

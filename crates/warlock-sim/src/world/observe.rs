@@ -196,7 +196,10 @@ impl World {
         // One that forgot its promises gets everything from peers, which may have only snapshots.
         let is_fed = process.node.acceptor.has_amnesia();
         let counts = !site.is_replaced && self.is_member(index) && !is_wrong && !is_fed;
-        if self.is_calm && counts && time > since + SETTLED + self.weather.applying {
+        if self.is_calm
+            && counts
+            && time > since.max(self.rest_end) + SETTLED + self.weather.applying
+        {
             let (id, millis) = (site.id, (time - since) / MILLISECOND);
             let sentence =
                 format!("{id} gives commands up though it has known {ballot} for {millis} ms");

@@ -214,12 +214,11 @@ impl World {
     }
 
     /// A snapshot could not be written, and the next is not tried at once. Who needs one of a node
-    /// with an engine waits for that, so a master counts as known from then on only.
+    /// with an engine waits for that, so any master counts as known from then on only.
     fn observe_unwritten(&mut self, index: NodeIndex, error: &str) {
         self.trace_site(index, || format!("cannot write a snapshot: {error}"));
-        let processes = self.sites.iter_mut().filter_map(|site| site.process.as_mut());
-        for process in processes.filter(|_| self.weather.has_backends) {
-            process.master.1 = self.time + SNAPSHOT_REST.nanos();
+        if self.weather.has_backends {
+            self.rest_end = self.time + SNAPSHOT_REST.nanos();
         }
     }
 
