@@ -147,6 +147,7 @@ fn a_module_is_replicated_and_comes_to_a_node_that_was_down() {
     rig.cluster.node_mut(away).kill();
     let mut client = rig.cluster.node(master).connect();
     assert!(client.text(&["INFO"]).contains("warlock_backend:redis+ft\r\n"));
+    expect(&mut client, &[("MODULE LIST", "[[name ft ver ")]);
     let made = [
         ("FT.CREATE books SCHEMA title TEXT", "OK"),
         ("FT.ADD books b1 1 FIELDS title paxos", "OK"),
@@ -165,8 +166,10 @@ fn a_module_is_replicated_and_comes_to_a_node_that_was_down() {
         );
     }
     assert!(rig.cluster.node(away).metric("warlock_snapshot_received_bytes_total").unwrap() > 0.0);
-    // One without the module must not take part.
+    // One without the module must not take part, with its data or without.
     rig.cluster.node_mut(away).kill();
+    let unfit = rig.cluster.node_mut(away).start_and_fail();
+    assert!(unfit.log.contains("Give it the version and the modules"), "{}", unfit.log);
     rig.cluster.node(away).become_newcomer(4, &rig.cluster.node(master).peer.to_string());
     rig.cluster.node_mut(away).start();
     rig.cluster.node(away).await_log("all nodes use redis, with the same modules, or none does");

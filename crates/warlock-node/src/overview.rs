@@ -205,7 +205,11 @@ impl Overview {
         let at_work =
             self.at_work.filter(|at| node == self.local && now.since(*at) > WORK_PATIENCE);
         if at_work.is_some() {
-            let reason = "it executes a long command, and what comes behind it waits".to_owned();
+            let what = match member.facts.backend.starts_with("redis") {
+                true => "its side server is stopped, or executes a long command",
+                false => "it executes a long command",
+            };
+            let reason = format!("{what}, and what comes behind it waits");
             return Some(Trouble { reason, is_refused: false, lasts_ms: at_work.and_then(lasts) });
         }
         let (fault, since) = member.fault?;

@@ -23,6 +23,11 @@ const DIRECTORY: &str = "side";
 /// In that: the address of the server that this node has emptied last.
 const ADDRESS_FILE: &str = "address";
 
+/// There too, if the side server has failed soon after the last start.
+const PAUSE_FILE: &str = "pause";
+/// For so long the next start waits then. Peers see that the node is down, and do not count on it.
+const PAUSE: Duration = Duration::from_secs(2);
+
 /// How often an idle side server is looked at.
 const INSPECTION: Duration = Duration::from_millis(200);
 /// How often one that is not there is tried, and after how many tries the log says that again.
@@ -38,6 +43,9 @@ static FAULTED: Notify = Notify::const_new();
 /// Returns when the side server that the settings name answers, if they name one. Nothing has been
 /// begun yet, so any signal may end the wait.
 pub(crate) fn await_server(settings: &Settings) {
+    if fs::remove_file(settings.data_dir.join(DIRECTORY).join(PAUSE_FILE)).is_ok() {
+        thread::sleep(PAUSE);
+    }
     let backend = &settings.backend;
     let Some(address) = backend.address.as_ref().filter(|_| backend.kind == BackendKind::Redis)
     else {
@@ -49,6 +57,14 @@ pub(crate) fn await_server(settings: &Settings) {
             tracing::warn!(%error, %address, "waiting for the side server (backend.address)");
         }
         thread::sleep(RETRY);
+    }
+}
+
+/// Has the next start wait a moment, if this one has lasted hardly longer.
+pub(crate) fn pace(settings: &Settings, lasted: Duration) {
+    if lasted < PAUSE {
+        // Without the file it only starts sooner.
+        let _ = fs::write(settings.data_dir.join(DIRECTORY).join(PAUSE_FILE), "");
     }
 }
 

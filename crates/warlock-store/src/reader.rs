@@ -164,6 +164,12 @@ impl Reader {
         self.shared.side.as_ref().map_or_else(|| self.shared.storage.name(), |side| side.name())
     }
 
+    /// Name and version of each module of the side server.
+    pub fn modules(&self) -> impl Iterator<Item = (&str, i64)> {
+        let loaded = self.shared.side.iter().flat_map(|side| &side.catalog.loaded);
+        loaded.map(|(name, version)| (name.as_str(), *version))
+    }
+
     /// Whether a [`Side`](crate::Side) holds the keys: any batch may wait for it then.
     #[must_use]
     #[inline]

@@ -59,7 +59,7 @@ impl fmt::Display for RestoreError {
             Self::Foreign => f.write_str("snapshot of a cluster with another hash seed"),
             Self::OtherKind => f.write_str(
                 "a snapshot of the back end redis is of no use to another one, nor the other way \
-                 round: set backend.kind to what it was",
+                 round: set backend.kind to redis only if it was that",
             ),
             Self::Incomplete => f.write_str("snapshot ends before its last chunk"),
             Self::Digest => f.write_str("snapshot does not have the digest that it claims"),

@@ -23,7 +23,7 @@ use parking_lot::{ArcMutexGuard, Mutex, MutexGuard, RawMutex};
 use warlock_resp::{Frames, Protocol};
 
 pub(crate) use self::catalog::Catalog;
-pub(crate) use self::line::{Answers, Exchange};
+pub(crate) use self::line::{Answers, Exchange, integer};
 pub(crate) use self::runs::{Passing, Run, deadline_of};
 
 use self::line::{Line, field};
@@ -48,7 +48,8 @@ pub trait SideServer: Debug + Send {
     /// which nobody can write to.
     ///
     /// # Errors
-    /// The server may hold anything.
+    /// The server may hold anything. [`Unsupported`](io::ErrorKind::Unsupported) if it would fail
+    /// again.
     fn load(&mut self, rdb: &[Vec<u8>]) -> io::Result<()>;
 }
 
@@ -181,7 +182,10 @@ impl Side {
     }
 
     fn or_give_up<T>(&self, result: io::Result<T>) -> T {
-        result.unwrap_or_else(|error| self.give_up(SideFault::Lost(error.to_string())))
+        result.unwrap_or_else(|error| match error.kind() == io::ErrorKind::Unsupported {
+            true => self.give_up(SideFault::Unfit(error.to_string())),
+            false => self.give_up(SideFault::Lost(error.to_string())),
+        })
     }
 }
 

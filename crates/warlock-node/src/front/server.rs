@@ -72,11 +72,22 @@ pub(super) fn latency(request: Request<'_>, reply: &mut ReplyWriter<'_>) {
 }
 
 /// Answers `MODULE`.
-pub(super) fn module(request: Request<'_>, reply: &mut ReplyWriter<'_>) {
+pub(super) fn module(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
     match request.arg(1).unwrap_or_default().to_ascii_lowercase().as_slice() {
-        b"list" => reply.array(0),
+        b"list" => list_modules(turn, reply),
         b"help" => help(b"module", reply),
-        _ => reply.error("ERR MODULE command not allowed: Warlock has no modules"),
+        _ => reply
+            .error("ERR MODULE command not allowed: a side server loads them (backend.program)"),
+    }
+}
+
+/// Those of the side server, if there is one.
+pub(super) fn list_modules(turn: &Turn, reply: &mut ReplyWriter<'_>) {
+    reply.array(turn.shared.store.modules().count());
+    for (name, version) in turn.shared.store.modules() {
+        reply.map(2);
+        [b"name", name.as_bytes(), b"ver"].into_iter().for_each(|word| reply.bulk(word));
+        reply.integer(version);
     }
 }
 

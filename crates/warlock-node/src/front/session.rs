@@ -262,7 +262,7 @@ fn answer(
         ConnectionCommand::Latency => server::latency(request, reply),
         ConnectionCommand::Lolwut => server::lolwut(turn, reply),
         ConnectionCommand::Memory => memory::run(turn, request, reply),
-        ConnectionCommand::Module => server::module(request, reply),
+        ConnectionCommand::Module => server::module(turn, request, reply),
         ConnectionCommand::SlowLog => slow_log::run(&turn.front, request, reply),
         ConnectionCommand::Debug => reply.error(server::NO_DEBUG),
         ConnectionCommand::Shutdown => reply.error(server::NO_SHUTDOWN),
@@ -491,7 +491,7 @@ fn hello(session: &mut Session, turn: &Turn, request: Request<'_>, out: &mut Vec
     reply.bulk(b"role");
     reply.bulk(if topology::poses_as_master(turn) { b"master" } else { b"replica" });
     reply.bulk(b"modules");
-    reply.array(0);
+    server::list_modules(turn, &mut reply);
     After::Continue
 }
 

@@ -73,9 +73,6 @@ const STOP_PATIENCE: Duration = Duration::from_millis(1000);
 /// For how long a port may be taken by the process that had it before.
 const PORT_PATIENCE: Span = Span::from_millis(1000);
 
-/// A side server that fails again and again has the node start no more often than this.
-const STARTS_APART: Duration = Duration::from_secs(1);
-
 /// How long a stopping node lets replies go out.
 const REPLY_PATIENCE: Span = Span::from_millis(100);
 
@@ -194,7 +191,6 @@ async fn run_node(
     manager: &Manager,
 ) -> Result<(), RunError> {
     side::await_server(&settings);
-    let began = tokio::time::Instant::now();
     let shutdown = Shutdown::install().and_then(Shutdown::without_terminal);
     let shutdown = shutdown.map_err(RunError::System)?;
     let listeners = Listeners::bind(&settings).await?;
@@ -212,11 +208,17 @@ async fn run_node(
     watcher.start(recovery.snapshots.disk().slow_to_close());
     let mut node = Running::start(&settings, settings_file, listeners, recovery, manager)?;
     node.router.transport.be_watched(watcher);
-    let node_removed = node.removed.take();
+    let (node_removed, began) = (node.removed.take(), tokio::time::Instant::now());
+    let mut requested = std::pin::pin!(shutdown.requested());
     let fatal = tokio::select! {
-        () = shutdown.requested() => None,
+        () = &mut requested => None,
         fatal = node.fatals.recv() => fatal,
-        fault = side::fault() => return Err(node.give_up(&settings, fault, began).await),
+        fault = side::fault() => {
+            side::pace(&settings, began.elapsed());
+            let error = node.give_up(&settings, fault).await;
+            // Who was told to stop meanwhile does not start again.
+            return tokio::time::timeout(Duration::ZERO, requested).await.or(Err(error));
+        }
     };
     node.stop(matches!(fatal, None | Some(Fatal::Reset(_) | Fatal::Recompute))).await;
     match fatal {
@@ -326,13 +328,8 @@ impl Running {
         Ok(Self { manager, shared, router, front, http, fatals, hand_overs, removed, _watch })
     }
 
-    /// Ends a node that `began` then, and whose side server has failed.
-    async fn give_up(
-        self,
-        settings: &Settings,
-        fault: SideFault,
-        began: tokio::time::Instant,
-    ) -> RunError {
+    /// Ends a node whose side server has failed.
+    async fn give_up(self, settings: &Settings, fault: SideFault) -> RunError {
         self.shared.recovered.store(false, Ordering::Release);
         let error = match fault {
             SideFault::Lost(reason) => {
@@ -342,13 +339,13 @@ impl Running {
             SideFault::Unfit(reason) => RunError::Data {
                 path: settings.data_dir.clone(),
                 reason: format!(
-                    "{}: {reason}. Give it the version and the modules that its peers have",
+                    "{}: {reason}. Give it the version and the modules that it had, or that its \
+                     peers have; or remove this node, and have it join with an empty directory",
                     side::called(settings)
                 ),
             },
         };
         self.stop(true).await;
-        tokio::time::sleep_until(began + STARTS_APART).await;
         error
     }
 

@@ -6,7 +6,7 @@ use warlock_paxos::NodeId;
 
 use super::problem::Problem;
 use super::value::Values;
-use super::{ClusterStart, Durability, Settings};
+use super::{BackendKind, ClusterStart, Durability, Settings};
 
 /// Heartbeats that must fit into a lease, so that one lost message does not end it.
 const HEARTBEATS_PER_LEASE_MIN: u64 = 4;
@@ -142,6 +142,11 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
              happens to a majority at the same time, the cluster is lost",
             settings.durability
         ));
+    }
+    let backend = &settings.backend;
+    let names_server = backend.address.is_some() || backend.program != "redis-server";
+    if names_server && backend.kind != BackendKind::Redis {
+        doubts.push("no side server is used unless backend.kind = \"redis\"".to_owned());
     }
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         members.iter().partition(|(_, address)| is_loopback(address));

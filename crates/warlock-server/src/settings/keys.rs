@@ -32,6 +32,8 @@ pub(super) enum Kind {
     Listen,
     /// `host:port` to connect to, or nothing.
     Advertise,
+    /// The same, or the absolute path of a Unix socket.
+    Server,
     /// One of these words.
     Choice(&'static [&'static str]),
     /// Addresses by node id.
@@ -90,6 +92,7 @@ impl Key {
             Kind::Text => "TEXT",
             Kind::Listen => "IP:PORT",
             Kind::Advertise => "HOST:PORT",
+            Kind::Server => "HOST:PORT|PATH",
             Kind::Choice(_) => "WORD",
             Kind::Members => "ID=HOST:PORT,...",
         }
@@ -323,7 +326,7 @@ const DEFAULTS: &[Key] = &[
     Key {
         path: "backend.address",
         comment: "host:port or socket path of a side server that runs already; it is emptied.",
-        kind: Kind::Text,
+        kind: Kind::Server,
         standard: Standard::Default("\"\""),
     },
     Key {

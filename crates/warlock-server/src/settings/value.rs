@@ -154,6 +154,12 @@ impl Kind {
                 .ok_or_else(|| "must be a text in quotes".to_owned()),
             Self::Listen => listen_address(given),
             Self::Advertise => advertised_address(given),
+            Self::Server => match given.text().filter(|text| text.starts_with('/')) {
+                Some(path) => Ok(Value::Text(path.to_owned())),
+                None => advertised_address(given).map_err(|_| {
+                    "must be \"host:port\", the absolute path of a socket, or \"\"".to_owned()
+                }),
+            },
             Self::Choice(words) => choice(given, words),
             Self::Members => members(given),
         }

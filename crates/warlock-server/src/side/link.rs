@@ -134,10 +134,9 @@ impl Link {
         })
     }
 
-    /// Refuses a server that has keys, unless it has been a side server before.
+    /// Refuses a server that has keys.
     pub(super) fn refuse_data_of_others(&mut self) -> io::Result<()> {
-        let has_keys = self.socket.call(&["INFO", "keyspace"])?.contains(":keys=");
-        if has_keys && self.socket.call(&["EXISTS", "warlock:applied"])? != ":1" {
+        if self.socket.call(&["INFO", "keyspace"])?.contains(":keys=") {
             return Err(io::Error::other(
                 "it has keys, which the node would remove. If nobody needs them, send it FLUSHALL",
             ));
@@ -148,6 +147,9 @@ impl Link {
     pub(super) fn set_up(&mut self) -> io::Result<()> {
         for [name, value] in PARAMETERS {
             self.socket.call(&["CONFIG", "SET", name, value])?;
+        }
+        if !self.socket.call(&["COMMAND", "INFO", "SYNC"])?.contains("sync") {
+            return Err(io::Error::other("it lacks SYNC, without which there are no snapshots"));
         }
         self.socket.call(&["REPLICAOF", "NO", "ONE"]).map(drop)
     }
@@ -201,9 +203,11 @@ impl SideServer for Link {
         if sent.is_ok() && lines.any(|line| line == "ACK") {
             return Ok(());
         }
-        Err(io::Error::other(
-            "it does not take a snapshot; its log says why. Is it older than the one that has \
-             made it, or does it lack a module?",
+        // One that has ended meanwhile gets another try.
+        self.socket.call(&["INFO", "server"])?;
+        Err(io::Error::new(
+            ErrorKind::Unsupported,
+            "it does not take the snapshot; its log says why",
         ))
     }
 }

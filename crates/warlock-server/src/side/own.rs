@@ -68,7 +68,7 @@ impl OwnServer {
         let lines: Vec<&str> = said.lines().filter(|line| !line.trim().is_empty()).collect();
         Err(io::Error::other(format!(
             "it does not start, and says: {}. It has to be Redis or Valkey, 7.0 or later (on \
-             Debian: apt install redis-server)",
+             Debian: apt install redis-server), and paths in its arguments absolute",
             lines[lines.len().saturating_sub(2)..].join(" ")
         )))
     }

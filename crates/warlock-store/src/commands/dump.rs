@@ -5,6 +5,7 @@ use crate::command::{CommandSpec, read, write};
 use crate::deadline::Deadline;
 use crate::item::Item;
 use crate::rdb::{self, Malformed, Room};
+use crate::side::Catalog;
 use crate::value::{Encoding, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -75,6 +76,20 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
         false => step.scope.put_item(key, Item::new(key.bytes, encoding, value, deadline)),
     }
     step.ok()
+}
+
+/// The value that `RESTORE` was given, checked and in its plainest form. A side server would
+/// believe what makes it crash later, and at each start again.
+pub(super) fn rewritten(
+    step: &mut Step<'_, '_, '_>,
+    spec: &CommandSpec,
+) -> Result<Vec<u8>, CommandError> {
+    let (encoding, value) = unpack(step)?;
+    let item = Item::new(b"", encoding, value, None);
+    match item.first_field_deadline() {
+        Some(_) => Err(Catalog::refused(spec, Catalog::FIELDS_EXPIRE)),
+        None => Ok(rdb::write(&item, step.scope.hasher, step.scope.moment.log)),
+    }
 }
 
 /// The value that `RESTORE` was given.

@@ -6,26 +6,40 @@ mod wording;
 use std::mem;
 
 use smallvec::SmallVec;
-use warlock_resp::{Frames, Protocol, ReplyWriter, Request, decimal};
+use warlock_resp::{Frames, Protocol, ReplyWriter, Request};
 
 pub(crate) use self::wording::{Wording, reword};
 
+use self::wording::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::streams::Reading;
-use super::{Outcome, REPLY_TOO_LONG, Step, databases, expiry};
+use super::{Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry};
 use crate::clients::{Patience, Wait, Wanted};
 use crate::command::{Class, CommandSpec};
 use crate::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
+use crate::number::parse_double;
 use crate::scope::Scope;
-use crate::side::{Catalog, Exchange, Run, deadline_of};
+use crate::side::{Catalog, Exchange, Run, deadline_of, integer};
 
 /// Whether a command is one request to the side server, whatever that answers.
 pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>) -> bool {
     match spec.name {
-        "flushall" | "flushdb" | "swapdb" => false,
-        "xadd" => !request.args().any(|word| word == b"*"),
+        "flushall" | "flushdb" | "restore" | "swapdb" => false,
+        "xadd" => !request.args().any(|word| is_option(word, "*")),
+        _ if spec.class == Class::Write && lexical_source(spec, request).is_some() => false,
         _ => spec.is_passed() && spec.bond(request).is_none(),
+    }
+}
+
+/// The sorted set in which a command looks for a range of names, if it does.
+fn lexical_source<'r>(spec: &CommandSpec, request: &Request<'r>) -> Option<&'r [u8]> {
+    let has_option = || request.args().skip(4).any(|word| is_option(word, "BYLEX"));
+    match spec.name {
+        "zlexcount" | "zrangebylex" | "zremrangebylex" | "zrevrangebylex" => request.arg(1),
+        "zrange" if has_option() => request.arg(1),
+        "zrangestore" if has_option() => request.arg(2),
+        _ => None,
     }
 }
 
@@ -36,7 +50,7 @@ pub(crate) fn keys_changed<'r>(
     db: usize,
 ) -> SmallVec<[(usize, &'r [u8]); 2]> {
     let mut keys: SmallVec<_> = spec.keys_changed(request).map(|key| (db, key)).collect();
-    let names_db = |index: &usize| request[*index - 1].eq_ignore_ascii_case(b"DB");
+    let names_db = |index: &usize| is_option(&request[*index - 1], "DB");
     let (target, other) = match spec.name {
         "move" => (1, Some(2)),
         "copy" => (2, (4..request.len()).rfind(names_db)),
@@ -80,18 +94,20 @@ pub(crate) fn show(
     scope: &Scope<'_>,
     reply: &mut ReplyWriter<'_>,
 ) {
-    let integer = || decimal::parse(answer.strip_prefix(b":")?.trim_ascii_end());
     let now = scope.moment.now;
     match spec.name {
-        "ttl" | "pttl" | "expiretime" | "pexpiretime" => match integer().and_then(deadline_of) {
-            Some(deadline) => {
-                let is_left = spec.name.ends_with("ttl");
-                let ms = if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
-                let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
-                reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
+        "ttl" | "pttl" | "expiretime" | "pexpiretime" => {
+            match integer(answer).and_then(deadline_of) {
+                Some(deadline) => {
+                    let is_left = spec.name.ends_with("ttl");
+                    let ms =
+                        if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
+                    let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
+                    reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
+                }
+                None => reply.encoded(answer),
             }
-            None => reply.encoded(answer),
-        },
+        }
         _ if !scope.is_scripted || gist(answer) != b"+" => reply.encoded(answer),
         "keys" | "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
         "hgetall" => sorted(answer, 2, reply),
@@ -155,7 +171,13 @@ impl Step<'_, '_, '_> {
             return Err(Catalog::refused(spec, why));
         }
         let request = self.request;
-        let wording = reword(spec, &request, self.scope)?;
+        let mut wording = reword(spec, &request, self.scope)?;
+        if spec.name == "restore" {
+            wording.put(3, dump::rewritten(self, spec)?);
+        }
+        if spec.class == Class::Write || self.scope.is_scripted {
+            self.refuse_unordered(spec)?;
+        }
         let may_wait = !matches!(self.patience, Patience::None);
         match spec.name {
             "flushall" | "flushdb" | "swapdb" => self.pass_to_databases(spec),
@@ -165,6 +187,21 @@ impl Step<'_, '_, '_> {
             _ => {
                 let mut run = self.send(spec, &wording);
                 self.take(spec, &mut run)
+            }
+        }
+    }
+
+    /// Among different scores, where a name is found depends on the chance of each side server.
+    fn refuse_unordered(&self, spec: &CommandSpec) -> Outcome {
+        let Some(key) = lexical_source(spec, &self.request) else { return Ok(()) };
+        let [first, last] = [&b"0"[..], b"-1"].map(|rank| {
+            let pair = self.scope.ask_side(&[b"ZRANGE", key, rank, rank, b"WITHSCORES"]);
+            Frames::split(Frames::body(&pair)).nth(1).and_then(|it| parse_double(string(it)))
+        });
+        match first == last {
+            true => Ok(()),
+            false => {
+                Err(Catalog::refused(spec, "names have an order only if all scores are equal"))
             }
         }
     }

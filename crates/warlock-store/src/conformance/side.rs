@@ -15,6 +15,7 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     every_command_does_what_it_does_in_memory(make);
     deadlines_follow_their_keys_however_commands_are_sent(make);
     scripts_see_no_order_and_no_chance_of_the_side_server(make);
+    no_spelling_lets_a_side_server_go_its_own_way(make);
     a_snapshot_is_the_state_when_it_was_taken(make);
 }
 
@@ -75,6 +76,42 @@ fn scripts_see_no_order_and_no_chance_of_the_side_server(make: &impl Fn() -> (Ap
         ["'keys','*'", "'smembers','set'", "'hgetall','hash'", "'hvals','hash'"].map(call)
     });
     assert!(one == two && one.iter().all(|reply| reply.len() > 5000));
+}
+
+fn no_spelling_lets_a_side_server_go_its_own_way(make: &impl Fn() -> (Applier, Reader)) {
+    let (mut replica, mut memory) = (Replica::new(make()), Replica::new(crate::new(SHARDS)));
+    replica.text("ZADD scores 1 b 2 a");
+    replica.text("SADD set a\0b a\0c");
+    replica.text("SET k v");
+    for line in [
+        "ZREMRANGEBYLEX scores - [a",
+        "ZRANGESTORE to scores - [a BYLEX\0",
+        "EVAL return(redis.call('zlexcount','scores','-','[a')) 0",
+        "EVAL return(redis.call('sort','set','alpha')) 0",
+        "EVAL return(redis.call('sort','set','by\\0','nosort')) 0",
+        "SORT set BY\0 w* ALPHA\0 STORE\0 to",
+        "COPY k warlock:applied DB\0 16 REPLACE",
+        "MOVE k 16",
+        "SET k v PX\0 100",
+        "XADD stream MAXLEN ~ 1 LIMIT -1 * f v",
+    ] {
+        assert!(replica.text(line).starts_with("-ERR"), "{line}");
+    }
+    let id = format!("$15\r\n{}-0\r\n", replica.log_time_us / 1000);
+    replica.expect("XADD stream NOMKSTREAM\0 * f v", "$-1\r\n");
+    replica.expect("XADD stream MAXLEN\0 ~\0 1 *\0 f v", &id);
+    let mut restore = |value: &[u8]| replica.apply(&[b"RESTORE", b"new", b"0", value]);
+    let mut dump = |line: &str| {
+        memory.text(line);
+        let reply = memory.apply(&[b"DUMP", b"hash"]);
+        Frames::body(&reply).strip_suffix(b"\r\n").expect("a string").to_vec()
+    };
+    let [plain, expiring] = ["HSET hash f 1 g 2", "HPEXPIRE hash 100 FIELDS 1 f"].map(&mut dump);
+    let no_number = b"\x11\x0f\x0f\0\0\0\x02\0\x81a\x02\x83nan\x04\xff\n\0\
+                      \xb6\x81\xfc\xba\x8d\xdf\xd6\xf0";
+    assert!(restore(no_number).starts_with(b"-ERR Bad data format"));
+    assert!(restore(&expiring).starts_with(b"-ERR the back end redis refuses"));
+    assert_eq!(restore(&plain), b"+OK\r\n");
 }
 
 fn a_snapshot_is_the_state_when_it_was_taken(make: &impl Fn() -> (Applier, Reader)) {

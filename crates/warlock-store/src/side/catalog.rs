@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use warlock_resp::{Frames, Request, decimal};
+use warlock_resp::{Frames, Request};
 
 use super::SideServer;
-use super::line::{encode, unexpected};
+use super::line::{encode, integer, unexpected};
 use crate::command::{COMMANDS, Class, CommandSpec, check, lookup, wrong_arity};
 use crate::commands::CommandError;
 
@@ -14,6 +14,8 @@ use crate::commands::CommandError;
 #[derive(Debug)]
 pub(crate) struct Catalog {
     pub(super) name: &'static str,
+    /// The version of each module, by its name.
+    pub(crate) loaded: BTreeMap<String, i64>,
     /// Why a command of the table is refused, by its place there.
     refusals: Vec<Option<&'static str>>,
     /// The commands of its modules, by their names in lower case.
@@ -21,6 +23,8 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
+    pub(crate) const FIELDS_EXPIRE: &str = "fields would expire by the clock of each side server";
+
     pub(super) fn ask(server: &mut dyn SideServer) -> io::Result<Self> {
         let mut requests = Vec::new();
         encode(&["COMMAND", "MODULE LIST"], &mut requests);
@@ -43,14 +47,16 @@ impl Catalog {
             _ if !spec.is_passed() => None,
             "spop" => Some(BY_CHANCE),
             "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hgetex" | "hsetex" => {
-                Some("fields would expire by the clock of each side server")
+                Some(Self::FIELDS_EXPIRE)
             }
             name => (!known.contains(name)).then_some(LACKING),
         };
-        let names = elements(replies[1]).filter_map(|module| elements(module).nth(1)).map(text);
-        let names: BTreeSet<String> = names.map(|name| format!("+{name}")).collect();
-        let name = format!("redis{}", names.into_iter().collect::<String>()).leak();
-        Ok(Self { name, refusals: COMMANDS.iter().map(refusal).collect(), modules })
+        // Valkey calls its own Lua a module.
+        let loaded = elements(replies[1]).filter_map(name_and_version).filter(|it| it.0 != "lua");
+        let loaded: BTreeMap<String, i64> = loaded.collect();
+        let name = loaded.keys().fold("redis".to_owned(), |all, name| format!("{all}+{name}"));
+        let refusals = COMMANDS.iter().map(refusal).collect();
+        Ok(Self { name: name.leak(), loaded, refusals, modules })
     }
 
     /// The command called `name`, in any case.
@@ -94,10 +100,7 @@ fn of_module(name: &str, command: &[u8], place: usize) -> Option<CommandSpec> {
     let has = |part: usize, word: &str| {
         parts.get(part).is_some_and(|words| elements(words).any(|it| text(it) == word))
     };
-    let number = |part: usize| {
-        let digits = parts.get(part)?.get(1..)?.trim_ascii_end();
-        i8::try_from(decimal::parse(digits)?).ok()
-    };
+    let number = |part: usize| i8::try_from(integer(parts.get(part)?)?).ok();
     if !has(FLAGS, "module") || has(FLAGS, "admin") {
         return None;
     }
@@ -111,6 +114,11 @@ fn of_module(name: &str, command: &[u8], place: usize) -> Option<CommandSpec> {
         [first, last, step] if first > 0 && step > 0 => spec.keys(first, last, step, "RW"),
         _ => spec,
     })
+}
+
+fn name_and_version(module: &[u8]) -> Option<(String, i64)> {
+    let mut values = elements(module).skip(1).step_by(2);
+    Some((text(values.next()?), integer(values.next()?)?))
 }
 
 fn elements(aggregate: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -102,8 +102,13 @@ impl Answers {
 
     /// The answer, if it is an integer.
     pub(crate) fn integer(&self, index: usize) -> Option<i64> {
-        decimal::parse(self.get(index).strip_prefix(b":")?.trim_ascii_end())
+        integer(self.get(index))
     }
+}
+
+/// The number in a reply, if that is an integer.
+pub(crate) fn integer(reply: &[u8]) -> Option<i64> {
+    decimal::parse(reply.strip_prefix(b":")?.trim_ascii_end())
 }
 
 /// The one connection with a side server.

@@ -209,8 +209,11 @@ impl<'a> Scope<'a> {
                 }
                 let answer = run.answers.get(index);
                 if spec.class == Class::Write || self.is_scripted {
+                    // A script may have made them of any answer.
+                    let words = self.is_scripted.then(|| request.args());
                     let sum = &mut self.core_mut().passing.sum;
-                    *sum = xxh3_64_with_seed(passed::gist(answer), *sum);
+                    let parts = words.into_iter().flatten().chain([passed::gist(answer)]);
+                    *sum = parts.fold(*sum, |sum, part| xxh3_64_with_seed(part, sum));
                 }
                 passed::show(spec, answer, self, reply);
                 Ok(())

@@ -84,20 +84,30 @@ pub(crate) fn reword<'r>(
 fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Option<&'static str> {
     const OF_NODE: &str = "dump hrandfield hscan memory object randomkey scan srandmember sscan \
                            xinfo xpending zrandmember zscan";
-    let has = |word: &[u8]| request.args().skip(2).any(|it| it.eq_ignore_ascii_case(word));
+    let has = |word| request.args().skip(2).any(|it| is_option(it, word));
     match spec.name {
         "xclaim" | "xautoclaim" if &request[4] != b"0" => {
             Some("each side server would count idle times by its own clock: give 0")
         }
-        "sort" | "sort_ro" if has(b"BY") && (is_scripted || (has(b"STORE") && has(b"ALPHA"))) => {
-            Some("with BY each side server may come to another order")
-        }
+        "sort" if has("STORE") => (has("BY") && has("ALPHA")).then_some(NO_ORDER),
+        "sort" | "sort_ro" if is_scripted && (has("BY") || has("ALPHA")) => Some(NO_ORDER),
         _ if !is_scripted => None,
         name if OF_NODE.split(' ').any(|it| it == name) || spec.has_flag("random") => {
             Some("in a script each side server would give another answer")
         }
         _ => None,
     }
+}
+
+const NO_ORDER: &str = "what weighs the same would come in another order on each side server";
+
+/// What Redis takes `word` for where an option may stand: it stops at a NUL.
+fn option(word: &[u8]) -> SmallVec<[u8; 16]> {
+    word.iter().take(16).take_while(|byte| **byte != 0).map(u8::to_ascii_uppercase).collect()
+}
+
+pub(super) fn is_option(word: &[u8], name: &str) -> bool {
+    option(word)[..] == *name.as_bytes()
 }
 
 /// Where the timeout of a pop that may wait stands, and the keys at which it waits.
@@ -115,8 +125,8 @@ impl Wording<'_> {
         self.words.iter().map(|word| &**word)
     }
 
-    pub(super) fn put(&mut self, place: usize, word: impl Into<String>) {
-        self.words[place] = Cow::Owned(word.into().into_bytes());
+    pub(super) fn put(&mut self, place: usize, word: impl Into<Vec<u8>>) {
+        self.words[place] = Cow::Owned(word.into());
     }
 
     /// Has a pop name only these of its keys, which stand at `places`.
@@ -134,7 +144,7 @@ impl Wording<'_> {
     pub(super) fn place_of_chosen_id(&self) -> Option<usize> {
         let mut place = 2;
         loop {
-            place += match &self.words.get(place)?.to_ascii_uppercase()[..] {
+            place += match &option(self.words.get(place)?)[..] {
                 b"*" => return Some(place),
                 b"NOMKSTREAM" | b"KEEPREF" | b"DELREF" | b"ACKED" => 1,
                 b"MAXLEN" | b"MINID" if self.is(place + 1, "=") || self.is(place + 1, "~") => 3,
@@ -159,7 +169,7 @@ impl Wording<'_> {
     fn trim_exactly(&mut self) {
         let (mut place, mut limit, mut is_rough) = (2, None, false);
         while place + 1 < self.words.len() {
-            place += match &self.words[place].to_ascii_uppercase()[..] {
+            place += match &option(&self.words[place])[..] {
                 b"NOMKSTREAM" | b"KEEPREF" | b"DELREF" | b"ACKED" => 1,
                 b"MAXLEN" | b"MINID" if self.is(place + 1, "=") || self.is(place + 1, "~") => {
                     is_rough |= self.is(place + 1, "~");
@@ -174,7 +184,9 @@ impl Wording<'_> {
                 _ => break,
             };
         }
-        if let Some(place) = limit.filter(|_| is_rough) {
+        let is_count =
+            |place: &usize| parse_integer(&self.words[place + 1]).is_ok_and(|it| it >= 0);
+        if let Some(place) = limit.filter(|_| is_rough).filter(is_count) {
             self.words.drain(place..place + 2);
         }
     }
@@ -192,7 +204,7 @@ impl Wording<'_> {
             if self.is(place, "BLOCK") {
                 self.put(place + 1, "0");
             }
-            place += match &self.words[place].to_ascii_uppercase()[..] {
+            place += match &option(&self.words[place])[..] {
                 b"NOACK" => 1,
                 b"GROUP" => 3,
                 _ => 2,
@@ -211,7 +223,7 @@ impl Wording<'_> {
     ) -> Result<(), CommandError> {
         let (mut expiry, mut places) = (None, SmallVec::<[usize; 2]>::new());
         while place + 1 < request.len() {
-            place += match &request[place].to_ascii_uppercase()[..] {
+            place += match &option(&request[place])[..] {
                 b"EX" | b"PX" | b"EXAT" | b"PXAT" => {
                     Expiry::take(&mut Args::new(*request, place), &mut expiry)?;
                     places.push(place);
@@ -262,6 +274,6 @@ impl Wording<'_> {
     }
 
     fn is(&self, place: usize, word: &str) -> bool {
-        self.words.get(place).is_some_and(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+        self.words.get(place).is_some_and(|it| is_option(it, word))
     }
 }
