@@ -122,6 +122,20 @@ fn whatever_is_done_to_a_side_server_is_noticed_and_loses_nothing() {
 }
 
 #[test]
+fn a_node_has_recovered_only_when_its_side_server_is_filled() {
+    let mut cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
+    let mut client = cluster.node(1).connect();
+    (0..300).for_each(|_| _ = client.ok(&["INCR", "n"]));
+    cluster.await_agreement();
+    cluster.node_mut(1).terminate();
+    cluster.node_mut(1).start();
+    cluster.node(1).await_log("recovered from disk applied=s");
+    let log = cluster.node(1).log_text();
+    let (_, rest) = log.split_once("recovered from disk applied=s").unwrap();
+    assert!(rest.lines().next().unwrap().parse::<u64>().unwrap() >= 300, "{log}");
+}
+
+#[test]
 fn a_master_whose_side_server_is_paused_gives_way() {
     let mut rig = Rig::start(&[]);
     let master = rig.cluster.master();

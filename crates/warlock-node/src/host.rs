@@ -138,6 +138,8 @@ pub struct Host {
     deadline_told: Option<u64>,
     /// When everything that was on disk was applied.
     recovered: Option<Instant>,
+    /// That will be so when every slot below is.
+    replay_end: Option<Slot>,
     /// Tickets of reads: who asked, and with which ticket of theirs.
     reads: BTreeMap<u64, (usize, u64)>,
     next_read: u64,
@@ -277,6 +279,7 @@ impl Host {
             applied,
             deadline_told: None,
             recovered: None,
+            replay_end: None,
             transfers: Transfers::new(),
             is_joining: false,
             backups: Backups::default(),
@@ -857,7 +860,7 @@ impl Host {
             return;
         }
         let rests = plan.rests_until.is_some_and(|until| now < until);
-        if plan.running || rests || self.applied == Slot::FIRST {
+        if plan.running || rests || self.applied == Slot::FIRST || self.replay_end.is_some() {
             return;
         }
         let grown = plan.recovered_bytes + written - plan.written_before;

@@ -91,11 +91,20 @@ impl Host {
         }
     }
 
-    /// Keeps this node from leading while its side server does not answer: a master decides no more
-    /// than it applies, and those of its peers may be well.
+    /// The replica has handed on what is on disk, all below `end`. A side server may be at it
+    /// still.
+    pub fn handle_replayed(&mut self, now: Instant, end: Slot) {
+        self.replay_end = Some(end).filter(|end| self.applied < *end);
+        if self.replay_end.is_none() {
+            self.handle_recovered(now);
+        }
+    }
+
+    /// Keeps this node from leading while its side server is being filled, or does not answer: a
+    /// master decides no more than it applies, and those of its peers may be well.
     pub(super) fn give_way(&self, now: Instant, out: &mut Vec<Effect>) {
         let is_stuck = self.at_work.is_some_and(|since| now.since(since) > SIDE_PATIENCE);
-        if is_stuck && self.shared.store.has_side() {
+        if (is_stuck || self.replay_end.is_some()) && self.shared.store.has_side() {
             out.push(Effect::Transfer(None));
         }
     }
@@ -120,6 +129,9 @@ impl Host {
         let begins_span = span(machine.log_time()) != span(began);
         self.attendance.note_state(now, &mut machine);
         self.machine = Some(machine);
+        if let Some(end) = self.replay_end {
+            self.handle_replayed(now, end);
+        }
         self.tell_deadline(out);
         if begins_span {
             self.tell_digest(out);

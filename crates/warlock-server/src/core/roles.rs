@@ -78,7 +78,7 @@ pub(super) async fn run_replica(mut replica: Replica, router: Rc<Router>, mut re
         router.carry_out_in_turn(&mut out);
     }
     router.carry_out_in_turn(&mut out);
-    router.with_host(|host, now, _| host.handle_recovered(now));
+    router.with_host(|host, now, _| host.handle_replayed(now, replica.applied()));
     while router.replica.wait(replica.next_timeout()).await {
         let now = clock::now();
         while let Some(item) = router.replica.pop() {

@@ -28,8 +28,9 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
     let side = both[0].reader.shared.side.clone().expect("it has a side server");
     let specs = COMMANDS.iter().filter(|it| it.is_passed() && side.catalog.refusal(it).is_none());
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.split(' ').any(|no| no == it.name)).collect();
-    // Where all weigh the same, any order will do.
-    let is_certain = |item: &Vec<Words>| !item.iter().flatten().any(|word| word == b"BY");
+    // Where all weigh the same, any order will do. Newer servers know more of the other two.
+    let is_open = |word: &Vec<u8>| [&b"BY"[..], b"TYPE", b"+"].contains(&&word[..]);
+    let is_certain = |item: &Vec<Words>| !item.iter().flatten().any(is_open);
     for round in 0..600 {
         let items = std::iter::repeat_with(|| draw.commands(&specs)).filter(is_certain);
         let items: Vec<_> = items.take(20).map(|item| (0, item)).collect();
@@ -37,7 +38,13 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
         for ((own, expected), (_, item)) in own.iter().zip(&expected).zip(&items) {
             let text = item.concat().join(&b' ').escape_ascii().to_string();
             let replies = [own, expected].map(|reply| reply.escape_ascii().to_string());
-            assert!(gist(own) == gist(expected), "round {round}: {text}: {replies:?}");
+            // Valkey finds a wrong time also if there is no key.
+            let is_stricter =
+                text.starts_with("getex") && gist(own) == b"-" && gist(expected) == b"_";
+            assert!(
+                gist(own) == gist(expected) || is_stricter,
+                "round {round}: {text}: {replies:?}"
+            );
         }
         if round % 5 == 0 {
             assert_eq!(contents(&mut both[0]), contents(&mut both[1]), "round {round}");
