@@ -99,7 +99,7 @@ pub(super) struct Link {
     socket: Socket,
     target: Target,
     own_address: IpAddr,
-    _server: Option<OwnServer>,
+    server: Option<OwnServer>,
 }
 
 impl Link {
@@ -121,7 +121,7 @@ impl Link {
         if socket.call(&["SELECT", "16"]).is_err() {
             return Err(io::Error::other("start it with `databases 17`, and not as a cluster"));
         }
-        Ok(Self { socket, target, own_address, _server: server })
+        Ok(Self { socket, target, own_address, server })
     }
 
     /// Says that the node called `name` uses the server, and refuses one that another node does.
@@ -203,8 +203,12 @@ impl SideServer for Link {
         if sent.is_ok() && lines.any(|line| line == "ACK") {
             return Ok(());
         }
-        // One that has ended meanwhile gets another try.
-        self.socket.call(&["INFO", "server"])?;
+        // One that was killed meanwhile gets another try.
+        if let Err(error) = self.socket.call(&["INFO", "server"])
+            && !self.server.as_mut().is_some_and(OwnServer::has_given_up)
+        {
+            return Err(error);
+        }
         Err(io::Error::new(
             ErrorKind::Unsupported,
             "it does not take the snapshot; its log says why",

@@ -26,6 +26,8 @@ const RDB: &str = "dump.rdb";
 /// How often a server that starts is tried, and how many times.
 const RETRY: Duration = Duration::from_millis(5);
 const RETRIES: u32 = 12_000;
+/// The same for one that ends.
+const ENDING_RETRIES: u32 = 200;
 
 /// A running server.
 #[derive(Debug)]
@@ -71,6 +73,16 @@ impl OwnServer {
              Debian: apt install redis-server), and paths in its arguments absolute",
             lines[lines.len().saturating_sub(2)..].join(" ")
         )))
+    }
+
+    /// Whether a server that has closed its connections did so for an error of its own finding.
+    pub(super) fn has_given_up(&mut self) -> bool {
+        // With its standard input still open, so that nothing else ends it.
+        let status = (0..ENDING_RETRIES).find_map(|_| {
+            thread::sleep(RETRY);
+            self.child.try_wait().ok()?
+        });
+        status.is_some_and(|status| status.code() == Some(1))
     }
 }
 

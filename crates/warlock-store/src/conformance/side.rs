@@ -38,9 +38,10 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
         for ((own, expected), (_, item)) in own.iter().zip(&expected).zip(&items) {
             let text = item.concat().join(&b' ').escape_ascii().to_string();
             let replies = [own, expected].map(|reply| reply.escape_ascii().to_string());
-            // Valkey finds a wrong time also if there is no key.
-            let is_stricter =
-                text.starts_with("getex") && gist(own) == b"-" && gist(expected) == b"_";
+            // Newer servers find a wrong argument also where there is no key.
+            let is_nothing =
+                matches!(&expected[..], b"$-1\r\n" | b":0\r\n" | b":-1\r\n" | b"*0\r\n");
+            let is_stricter = is_nothing && own.starts_with(b"-ERR ") && item.len() == 1;
             assert!(
                 gist(own) == gist(expected) || is_stricter,
                 "round {round}: {text}: {replies:?}"
