@@ -16,7 +16,8 @@ const SOME: u64 = 20;
 fn killing_masters_loses_and_doubles_no_element_and_leaves_nobody_waiting() {
     let rounds = env::var("WARLOCK_KILLED_MASTERS").map_or(ROUNDS, |it| it.parse().unwrap());
     let mut cluster = Cluster::start();
-    let audience = Audience::start(&cluster.addresses(), rounds, Phase::Steady, Instant::now());
+    let audience =
+        Audience::start(&cluster.addresses(), false, rounds, Phase::Steady, Instant::now());
     for _ in 0..rounds {
         await_work(&audience);
         let master = cluster.master();

@@ -47,12 +47,20 @@ struct Stage {
 
 impl Audience {
     /// Sets them to work on these nodes, which count from 1. Times are those since `began`.
+    /// Nodes that have side servers get no script that they would have to take back.
     #[must_use]
-    pub fn start(nodes: &[SocketAddr], seed: u64, phase: Phase, began: Instant) -> Self {
+    pub fn start(
+        nodes: &[SocketAddr],
+        have_sides: bool,
+        seed: u64,
+        phase: Phase,
+        began: Instant,
+    ) -> Self {
         let (journal, is_over) = (Mutex::default(), AtomicBool::new(false));
         let stage = Arc::new(Stage { nodes: nodes.to_vec(), began, journal, is_over });
         stage.journal().phase = phase;
         stage.journal().hides_places = true;
+        stage.journal().lacks_undo = have_sides;
         let roles = [
             Role::of_queues(QUIET_PER_MILLE),
             Role::of_messages(),

@@ -128,7 +128,11 @@ pub fn run(options: &Options, interrupted: &AtomicBool) -> Verdict {
     };
     let meter = Arc::new(Meter::new());
     let nodes: Vec<SocketAddr> = arena.nodes().iter().map(|node| node.client).collect();
-    let audience = Audience::start(&nodes, options.seed, Phase::Restless, meter.began());
+    let is_redis =
+        |(key, value): &(String, String)| key == "backend.kind" && value.contains("redis");
+    let have_sides = options.settings.iter().any(is_redis);
+    let audience =
+        Audience::start(&nodes, have_sides, options.seed, Phase::Restless, meter.began());
     let mut judge = None;
     let performed = panic::catch_unwind(AssertUnwindSafe(|| {
         judge = Some(perform(options, interrupted, &mut arena, &meter, &audience));

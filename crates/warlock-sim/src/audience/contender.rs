@@ -121,7 +121,7 @@ impl Actor {
 
     pub(super) fn run_script(&mut self, now_ns: u64, journal: &mut Journal) {
         let effort = [Effort::Short, Effort::Short, Effort::Long, Effort::Excessive];
-        let effort = self.random.pick(&effort);
+        let effort = self.random.pick(&effort[..effort.len() - usize::from(journal.lacks_undo)]);
         self.make(Move::Run(effort), now_ns, journal);
     }
 

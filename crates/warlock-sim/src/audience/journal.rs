@@ -13,6 +13,8 @@ pub struct Journal {
     /// A pop may enter the log much later than the write that was sent with it: nodes take even
     /// short commands for long, or their turns end on time. Then `CLIENT LIST` tells who waits.
     pub hides_places: bool,
+    /// What a script does stays if it is beyond its budget, as with a side server: none is.
+    pub lacks_undo: bool,
     /// In the order in which they were asked.
     pub(crate) deeds: Vec<Deed>,
     pub(crate) hearings: Vec<Hearing>,

@@ -167,10 +167,8 @@ fn pexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64) -> Outcome {
     let (key, now) = (step.key(1), step.scope.moment.now);
     let mut deadline = step.scope.get(key)?.map(|item| item.deadline());
-    if let Some(id) = deadline.flatten().and_then(Session::marked)
-        && let Some(session) = step.scope.locks(|locks| locks.session_record(id))?
-    {
-        deadline = Some(Some(Deadline::new(session.deadline_ms, false)));
+    if let Some(Some(own)) = &mut deadline {
+        *own = of_session(*own, step.scope)?.unwrap_or(*own);
     }
     step.reply.integer(match deadline {
         None => NO_KEY,
@@ -178,6 +176,16 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64)
         Some(Some(deadline)) => i64::try_from(shown(now, deadline)).unwrap_or(i64::MAX),
     });
     Ok(())
+}
+
+/// When the session ends that a key with this deadline belongs to, if there is one.
+pub(super) fn of_session(
+    deadline: Deadline,
+    scope: &mut Scope<'_>,
+) -> Result<Option<Deadline>, CommandError> {
+    let Some(id) = Session::marked(deadline) else { return Ok(None) };
+    let session = scope.locks(|locks| locks.session_record(id))?;
+    Ok(session.map(|session| Deadline::new(session.deadline_ms, false)))
 }
 
 /// As in Redis, seconds are rounded.

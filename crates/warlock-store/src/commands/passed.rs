@@ -14,10 +14,11 @@ use self::wording::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::streams::Reading;
-use super::{Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry};
+use super::{Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set};
 use crate::clients::{Patience, Wait, Wanted};
 use crate::command::{Class, CommandSpec};
 use crate::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
+use crate::locks::Session;
 use crate::number::parse_double;
 use crate::scope::Scope;
 use crate::side::{Catalog, Exchange, Run, deadline_of, integer};
@@ -26,6 +27,7 @@ use crate::side::{Catalog, Exchange, Run, deadline_of, integer};
 pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>) -> bool {
     match spec.name {
         "flushall" | "flushdb" | "restore" | "swapdb" => false,
+        "set" => !request.args().skip(3).any(|word| is_option(word, "SESSION")),
         "xadd" => !request.args().any(|word| is_option(word, "*")),
         _ if spec.class == Class::Write && lexical_source(spec, request).is_some() => false,
         _ => spec.is_passed() && spec.bond(request).is_none(),
@@ -91,7 +93,7 @@ pub(crate) fn gist(answer: &[u8]) -> &[u8] {
 pub(crate) fn show(
     spec: &CommandSpec,
     answer: &[u8],
-    scope: &Scope<'_>,
+    scope: &mut Scope<'_>,
     reply: &mut ReplyWriter<'_>,
 ) {
     let now = scope.moment.now;
@@ -99,6 +101,8 @@ pub(crate) fn show(
         "ttl" | "pttl" | "expiretime" | "pexpiretime" => {
             match integer(answer).and_then(deadline_of) {
                 Some(deadline) => {
+                    let deadline =
+                        expiry::of_session(deadline, scope).ok().flatten().unwrap_or(deadline);
                     let is_left = spec.name.ends_with("ttl");
                     let ms =
                         if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
@@ -172,6 +176,12 @@ impl Step<'_, '_, '_> {
         }
         let request = self.request;
         let mut wording = reword(spec, &request, self.scope)?;
+        if let Some(place) = wording.session {
+            set::check_options(request)?;
+            let (id, _) = sessions::named(self, self.arg(place + 1))?;
+            wording.put(place, "PXAT");
+            wording.put_deadline(place + 1, Some(Session::mark(id)), self.scope);
+        }
         if spec.name == "restore" {
             wording.put(3, dump::rewritten(self, spec)?);
         }

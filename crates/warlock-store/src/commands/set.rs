@@ -1,5 +1,7 @@
 //! `SET` with its options, and the commands that are abbreviations of it.
 
+use warlock_resp::Request;
+
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
 use super::{CommandError, Outcome, SYNTAX, Step, reply_string, sessions};
@@ -88,6 +90,11 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.reply.simple("OK");
     }
     Ok(())
+}
+
+/// Refuses what is wrong with the options of a `SET`.
+pub(super) fn check_options(request: Request<'_>) -> Outcome {
+    Options::parse(Args::new(request, 3)).map(drop)
 }
 
 fn setnx(step: &mut Step<'_, '_, '_>) -> Outcome {

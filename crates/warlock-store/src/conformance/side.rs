@@ -16,6 +16,7 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     deadlines_follow_their_keys_however_commands_are_sent(make);
     scripts_see_no_order_and_no_chance_of_the_side_server(make);
     no_spelling_lets_a_side_server_go_its_own_way(make);
+    keys_end_with_their_session(make);
     a_snapshot_is_the_state_when_it_was_taken(make);
 }
 
@@ -120,6 +121,23 @@ fn no_spelling_lets_a_side_server_go_its_own_way(make: &impl Fn() -> (Applier, R
     assert!(restore(no_number).starts_with(b"-ERR Bad data format"));
     assert!(restore(&expiring).starts_with(b"-ERR the back end redis refuses"));
     assert_eq!(restore(&plain), b"+OK\r\n");
+}
+
+fn keys_end_with_their_session(make: &impl Fn() -> (Applier, Reader)) {
+    let [own, expected] = [make(), crate::new(SHARDS)].map(Replica::new).map(|mut replica| {
+        let [one, two] = [(); 2].map(|()| replica.text("SESSION.OPEN 5000")[1..].trim().to_owned());
+        let lines = format!(
+            "SET a 1 SESSION {one};SET b 1 SESSION {one};SET c 1 SESSION {two};SET d 1 SESSION 7;\
+             SET d 1 SESSION {one} PX 5;RENAME a moved;SET b own;PTTL moved;SESSION.CLOSE {one};\
+             MGET moved b c"
+        );
+        let mut replies: Vec<String> = lines.split(';').map(|line| replica.text(line)).collect();
+        replica.advance_ms(5000);
+        replies.push(replica.text("MGET b c"));
+        replies
+    });
+    assert_eq!(own, expected);
+    assert_eq!(own[10], "*2\r\n$3\r\nown\r\n$-1\r\n");
 }
 
 fn a_snapshot_is_the_state_when_it_was_taken(make: &impl Fn() -> (Applier, Reader)) {

@@ -8,6 +8,7 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::{Claim, Locks, number_of, numbered};
+use crate::accounts::Deadlines;
 use crate::commands::CommandError;
 use crate::deadline::Deadline;
 use crate::events::Notification;
@@ -62,6 +63,11 @@ impl Locks<'_, '_> {
         if let Some(session) = self.session_record(id)? {
             // None of its claims is granted from here on.
             self.put(&key, &Session { deadline_ms: 0, ..session });
+        }
+        if self.scope.shared.side.is_some() {
+            let mark = Session::mark(id);
+            let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
+            *most -= self.scope.expire_keys(*most, next, |deadline| deadline == mark);
         }
         while *most > 0 {
             if !self.remove_key(id) {

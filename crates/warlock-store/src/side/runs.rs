@@ -12,6 +12,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Answers, ClosedGate, Exchange, FAR_MS, Side};
+use crate::accounts::Deadlines;
 use crate::applier::Applier;
 use crate::command::{Class, CommandSpec};
 use crate::commands::CommandError;
@@ -91,34 +92,9 @@ impl Applier {
     /// anybody who asks.
     pub(crate) fn begin_passing(&mut self, side: &Side) {
         self.core.passing.gate = Some(side.close_gate());
-        loop {
-            let mut scope = self.scope(0);
-            let due: Vec<_> = std::iter::from_fn(|| scope.take_due()).take(RUN_COMMANDS).collect();
-            drop(scope);
-            if due.is_empty() {
-                return;
-            }
-            self.expire_keys(side, due);
-        }
-    }
-
-    /// A module may have replaced a key without naming it, so the side server is asked first.
-    fn expire_keys(&mut self, side: &Side, due: Vec<(usize, Vec<u8>)>) {
-        let (mut probes, mut removals) = (Exchange::default(), Exchange::default());
-        due.iter().for_each(|(db, key)| _ = probes.push_plain(*db, &[PROBE, key]));
-        let deadlines = side.execute(probes);
         let clock = self.core.clock;
-        for (index, (db, key)) in due.iter().enumerate() {
-            let mut scope = self.scope(*db);
-            match deadlines.integer(index).and_then(deadline_of) {
-                Some(deadline) if clock.is_due(deadline) => {
-                    removals.push_plain(*db, &[b"UNLINK", key]);
-                    scope.touch(scope.key(key), Notification::EXPIRED);
-                }
-                other => scope.shadow(scope.key(key), other),
-            }
-        }
-        self.scope(0).change_side(removals);
+        let first_due = |deadlines: &Deadlines| deadlines.first(clock);
+        while self.scope(0).expire_keys(RUN_COMMANDS, first_due, |it| clock.is_due(it)) > 0 {}
     }
 
     /// Ends a batch. Its answers become a part of the state, so that digests tell if side servers
@@ -231,6 +207,39 @@ impl<'a> Scope<'a> {
         outcome
     }
 
+    /// Removes up to so many keys whose deadline `is_over`, as `next` finds them with their hashes;
+    /// says how many it has found. A module may have replaced one without naming it, so the side
+    /// server is asked first.
+    pub(crate) fn expire_keys(
+        &mut self,
+        most: usize,
+        next: impl Fn(&Deadlines) -> Option<(Deadline, u64)>,
+        is_over: impl Fn(Deadline) -> bool,
+    ) -> usize {
+        let own = self.db;
+        let found = std::iter::from_fn(|| self.take_shadow(&next, &is_over));
+        let found: Vec<_> = found.take(most).collect();
+        if found.is_empty() {
+            return 0;
+        }
+        let (mut probes, mut removals) = (Exchange::default(), Exchange::default());
+        found.iter().for_each(|(db, key)| _ = probes.push_plain(*db, &[PROBE, key]));
+        let deadlines = self.side().execute(probes);
+        for (index, (db, key)) in found.iter().enumerate() {
+            self.select(*db);
+            match deadlines.integer(index).and_then(deadline_of) {
+                Some(deadline) if is_over(deadline) => {
+                    removals.push_plain(*db, &[b"UNLINK", key]);
+                    self.touch(self.key(key), Notification::EXPIRED);
+                }
+                other => self.shadow(self.key(key), other),
+            }
+        }
+        self.select(own);
+        self.change_side(removals);
+        found.len()
+    }
+
     /// Has commands executed whose answers say nothing.
     pub(crate) fn change_side(&self, mut exchange: Exchange) {
         if !exchange.is_empty() {
@@ -291,6 +300,10 @@ impl<'a> Scope<'a> {
         is_probed: bool,
     ) {
         let has_changed = passed::may_have_changed(spec, request, run.answers.get(index));
+        // Of other writes the answer does not tell what they have done.
+        let is_set =
+            spec.notification.name == "set" && !(spec.name == "set" && spec.returns_value(request));
+        let notification = if is_set { spec.notification } else { Notification::UNNAMED };
         for (probe, (db, key)) in (index + 1..).zip(passed::keys_changed(spec, request, self.db)) {
             self.within(db, |scope| {
                 let key = scope.key(key);
@@ -303,7 +316,7 @@ impl<'a> Scope<'a> {
                     }
                 }
                 if has_changed {
-                    scope.touch(key, Notification::UNNAMED);
+                    scope.touch(key, notification);
                 }
             });
         }
@@ -336,13 +349,17 @@ impl<'a> Scope<'a> {
                 .any(|(db, key)| parked.is_awaited(db, self.key(key)))
     }
 
-    /// Removes a shadow that is due; gives its database and key.
-    fn take_due(&mut self) -> Option<(usize, Vec<u8>)> {
-        let clock = self.moment.log;
+    /// Removes the shadow that `next` finds in any database, if that `is_over`; gives its database
+    /// and key.
+    fn take_shadow(
+        &mut self,
+        next: impl Fn(&Deadlines) -> Option<(Deadline, u64)>,
+        is_over: impl Fn(Deadline) -> bool,
+    ) -> Option<(usize, Vec<u8>)> {
         let mut accounts = self.core().accounts.databases[..DATABASES].iter().enumerate();
         let (table, (deadline, hash)) = accounts.find_map(|(table, account)| {
-            let first = Some(account).filter(|it| it.keys > 0)?.deadlines.first(clock)?;
-            clock.is_due(first.0).then_some((table, first))
+            let found = next(&Some(account).filter(|it| it.keys > 0)?.deadlines)?;
+            is_over(found.0).then_some((table, found))
         })?;
         self.select_table(table);
         let key = self.key_with_hash(hash, &|item| item.deadline() == Some(deadline));
@@ -368,7 +385,7 @@ impl Reader {
     /// If one of them is no such read.
     pub fn pass(&self, entries: &[u8], now_us: u64, mut take: impl FnMut(&[u8])) {
         let now_us = if now_us == u64::MAX { 0 } else { now_us };
-        let scope = Scope::of_reader(&self.shared, 0, now_us, None);
+        let scope = || Scope::of_reader(&self.shared, 0, now_us, None);
         let (mut entries, mut spans) = (Entries::new(entries), RequestSpans::default());
         let (mut exchange, mut calls) = (Exchange::default(), Vec::new());
         while let Some(Ok((head, request))) = entries.next(&mut spans) {
@@ -377,17 +394,17 @@ impl Reader {
                 unreachable!("only reads pass the log by")
             };
             let protocol = head.caller.map_or(Protocol::Resp2, |caller| caller.protocol);
-            let wording = passed::reword(spec, &request, &scope);
+            let wording = passed::reword(spec, &request, &scope());
             let index = wording.map(|it| exchange.push(db.into(), protocol, it.words()));
             calls.push((spec, protocol, index));
         }
-        let (answers, mut bytes) = (scope.side().read(exchange), Vec::new());
+        let (answers, mut bytes) = (scope().side().read(exchange), Vec::new());
         for (spec, protocol, index) in calls {
             bytes.clear();
             let mut reply = ReplyWriter::new(&mut bytes, protocol);
             reply.limit(self.shared.reply_max());
             match index {
-                Ok(index) => passed::show(spec, answers.get(index), &scope, &mut reply),
+                Ok(index) => passed::show(spec, answers.get(index), &mut scope(), &mut reply),
                 Err(error) => reply.error(&error.text(spec)),
             }
             reply.refuse_if_cut(crate::commands::REPLY_TOO_LONG);

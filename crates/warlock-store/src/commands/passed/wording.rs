@@ -23,6 +23,8 @@ pub(crate) struct Wording<'r> {
     words: SmallVec<[Cow<'r, [u8]>; 6]>,
     /// They give a key a deadline.
     pub(crate) has_deadline: bool,
+    /// Where they name a session, which is still to be put as a deadline.
+    pub(super) session: Option<usize>,
 }
 
 /// The words for `request`. Where it is wrong they are left so, for the side server to say how.
@@ -31,8 +33,11 @@ pub(crate) fn reword<'r>(
     request: &Request<'r>,
     scope: &Scope<'_>,
 ) -> Result<Wording<'r>, CommandError> {
-    let mut it =
-        Wording { words: request.args().map(Cow::Borrowed).collect(), has_deadline: false };
+    let mut it = Wording {
+        words: request.args().map(Cow::Borrowed).collect(),
+        has_deadline: false,
+        session: None,
+    };
     if let Some(why) = refusal(spec, request, scope.is_scripted) {
         return Err(Catalog::refused(spec, why));
     }
@@ -229,7 +234,10 @@ impl Wording<'_> {
                     places.push(place);
                     2
                 }
-                b"SESSION" => return Err(Catalog::refused(spec, "keys cannot have a SESSION")),
+                b"SESSION" if spec.name == "set" => {
+                    self.session = Some(place);
+                    2
+                }
                 b"IFEQ" | b"IFNE" | b"IFDEQ" | b"IFDNE" => 2,
                 _ => 1,
             };
@@ -263,7 +271,12 @@ impl Wording<'_> {
     }
 
     /// Puts a date for the side server: one that it never reaches, or one that it is long past.
-    fn put_deadline(&mut self, place: usize, deadline: Option<Deadline>, scope: &Scope<'_>) {
+    pub(super) fn put_deadline(
+        &mut self,
+        place: usize,
+        deadline: Option<Deadline>,
+        scope: &Scope<'_>,
+    ) {
         let clock = scope.moment.log;
         let ms = deadline.filter(|deadline| !clock.is_due(*deadline)).map_or(1, |deadline| {
             let ms = if deadline.is_date() { clock.log_ms(deadline.ms()) } else { deadline.ms() };
