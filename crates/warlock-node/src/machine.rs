@@ -29,7 +29,7 @@ const REPLIES_BYTES: usize = 4 * 1024 * 1024;
 /// wait for their turn, and so they are all executed at once.
 const REPLIED_MAX: usize = 64 * 1024 * 1024;
 
-const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
+pub(crate) const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
 
 /// Replies to one worker.
 #[derive(Debug, Default)]

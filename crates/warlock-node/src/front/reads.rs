@@ -5,9 +5,10 @@
 //! after all.
 
 use warlock_paxos::Instant;
-use warlock_resp::Request;
+use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::entry::{self, Head, Kind};
 
+use crate::machine::TOO_MANY_REPLIES;
 use crate::seam::{Answer, Ask, Caller, Chunk, Replies, Undelivered};
 use crate::shared::Shared;
 
@@ -51,8 +52,10 @@ impl Reads {
     pub fn run(self, shared: &Shared, clock: impl FnOnce() -> Instant) -> Result<Answer, Ask> {
         let (mut bytes, mut ends, mut calls) = (Vec::new(), Vec::new(), self.chunk.calls.iter());
         shared.store.pass(&self.chunk.entries, self.now_us, |reply| {
-            let is_too_much = bytes.len() > REPLIED_MAX;
-            bytes.extend_from_slice(if is_too_much { TOO_MANY_REPLIES } else { reply });
+            match bytes.len() > REPLIED_MAX {
+                true => ReplyWriter::new(&mut bytes, Protocol::Resp2).error(TOO_MANY_REPLIES),
+                false => bytes.extend_from_slice(reply),
+            }
             let end = u32::try_from(bytes.len()).expect("replies have a limit");
             ends.extend(calls.next().map(|call| (call.connection, end)));
         });
@@ -65,4 +68,3 @@ impl Reads {
 
 /// Bytes of replies after which further reads of the same turn are refused.
 const REPLIED_MAX: usize = 256 * 1024 * 1024;
-const TOO_MANY_REPLIES: &[u8] = b"-ERR the replies before this one are too long: ask again\r\n";
