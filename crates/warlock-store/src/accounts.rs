@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::deadline::{Clock, Deadline};
-use crate::item::Item;
-use crate::limits::TABLES;
+use crate::item::{Item, Stub};
+use crate::limits::{SHORT_VALUE, TABLES};
 use crate::placement::Hasher;
 use crate::storage::Table;
 
@@ -110,6 +110,17 @@ impl Share {
             is_pinned: item.is_pinned(),
             deadline: item.deadline(),
             fields: item.first_field_deadline(),
+        }
+    }
+
+    /// That of the item that `stub` stands for.
+    pub(crate) fn of_stub(stub: &Stub, db: usize) -> Self {
+        let is_long = stub.length as usize > SHORT_VALUE;
+        Self {
+            digest: stub.digest(db),
+            bytes: stub.footprint(),
+            is_long,
+            ..Self::of(&stub.item, db)
         }
     }
 }

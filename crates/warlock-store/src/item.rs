@@ -59,6 +59,29 @@ impl Large {
     }
 }
 
+/// What must be known of a small item to replace it: a back end on disk need not read its value.
+#[derive(Debug)]
+pub(crate) struct Stub {
+    /// The item with an empty value.
+    pub(crate) item: Item,
+    /// Of all bytes of the real item.
+    pub(crate) checksum: u64,
+    /// Bytes of the real value.
+    pub(crate) length: u32,
+}
+
+impl Stub {
+    /// As [`Item::digest`] of the real item.
+    pub(crate) const fn digest(&self, db: usize) -> u64 {
+        digest_in(db, self.checksum)
+    }
+
+    /// As [`Item::footprint`] of the real item.
+    pub(crate) fn footprint(&self) -> u64 {
+        self.item.head_footprint(self.length as usize)
+    }
+}
+
 // Tables of keys have one place for each.
 const _: () = assert!(size_of::<Item>() == 2 * size_of::<usize>());
 
@@ -285,8 +308,21 @@ impl Item {
             Self::Small(_) => 0,
             Self::Large(_) => LARGE + self.value().footprint(),
         };
-        let block = (self.head().len() + BLOCK_HEADER).next_multiple_of(BLOCK_UNIT);
-        large + (block + PLACE + if self.is_volatile() { DEADLINE_PLACE } else { 0 }) as u64
+        large + self.head_footprint(0)
+    }
+
+    /// What its head would take with so many bytes more.
+    fn head_footprint(&self, more: usize) -> u64 {
+        let block = (self.head().len() + more + BLOCK_HEADER).next_multiple_of(BLOCK_UNIT);
+        (block + PLACE + if self.is_volatile() { DEADLINE_PLACE } else { 0 }) as u64
+    }
+
+    /// What stands for it, if it is small.
+    pub(crate) fn stub(&self) -> Option<Stub> {
+        let Self::Small(bytes) = self else { return None };
+        let (value, rest) = bytes.split_at(value_end(bytes));
+        let length = u32::try_from(value.len()).ok()?;
+        Some(Stub { item: Self::Small(rest.into()), checksum: xxh3_64(bytes), length })
     }
 
     /// What the item adds to the digest of database `db`, computed from nothing but what it is.
@@ -295,8 +331,7 @@ impl Item {
             Self::Small(bytes) => xxh3_64(bytes),
             Self::Large(large) => xxh3_64(&large.head) ^ self.value().digest(),
         };
-        let mixed = contents.wrapping_mul(ODD ^ ((db as u64) << 1));
-        mixed ^ (mixed >> (u64::BITS / 2))
+        digest_in(db, contents)
     }
 
     /// Gets it on its way from memory, one place further with each `depth`. Says whether there is
@@ -338,6 +373,11 @@ impl Item {
             Self::Large(large) => &mut large.head,
         }
     }
+}
+
+const fn digest_in(db: usize, checksum: u64) -> u64 {
+    let mixed = checksum.wrapping_mul(ODD ^ ((db as u64) << 1));
+    mixed ^ (mixed >> (u64::BITS / 2))
 }
 
 /// Moves the trees of a value into their item, if it has room for them.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use self::disk::{Disk, DiskOptions, DiskTable};
 use self::memory::{Memory, Segments};
 use self::ordered::Ordered;
-use crate::item::Item;
+use crate::item::{Item, Stub};
 use crate::limits::TABLES;
 use crate::placement::{Hasher, Key};
 use crate::side::Side;
@@ -103,6 +103,12 @@ pub(crate) trait Table: Debug + Send + Sync {
 
     /// The item, to be changed in place; not its key.
     fn find_mut(&mut self, hasher: Hasher, key: Key<'_>) -> Option<&mut Item>;
+
+    /// Has a stub stand for the item of `key`, if that saves reading it, and gives that stub. The
+    /// caller replaces the item before anybody else sees it.
+    fn stub(&mut self, _key: Key<'_>) -> Option<Stub> {
+        None
+    }
 
     /// An item with this hash that `is_it` holds of. Several keys may share a hash.
     fn find_hash(&self, hasher: Hasher, hash: u64, is_it: Test<'_>) -> Option<Cow<'_, Item>>;

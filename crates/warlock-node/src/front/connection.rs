@@ -139,6 +139,9 @@ impl Connection {
         // A long request is not looked at again with each piece.
         let is_worth = session.authenticated && self.input.len() <= BUFFER_RETAINED;
         let mut fetch = store.fetch().filter(|_| is_worth)?;
+        if session.has_transaction() {
+            fetch.note_transaction();
+        }
         let input = [&self.input, bytes].concat();
         let (mut parser, mut rest) = (RequestParser::new(turn.front.limits.request), &input[..]);
         while let Ok(Progress::Complete { consumed }) = parser.parse(rest, spans) {

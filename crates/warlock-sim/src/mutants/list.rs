@@ -397,6 +397,8 @@ pub const MUTANTS: &[Mutant] = &[
     stored("locks", "DeadWaiterGranted", "a waiter is granted whose session is over", LOCKS),
     stored("back ends", "RemovedKeyStaysListed", "the index keeps a key that is gone", BACKENDS),
     stored("back ends", "OldDeadlineStays", "an engine keeps a deadline that is gone", BACKENDS),
+    stored("back ends", "OldStubStays", "an engine keeps the stub of an old value", BACKENDS),
+    stored("back ends", "StubUndone", "a stub comes back instead of its value", BACKENDS),
     stored("back ends", "SpaceOfRestoreSwept", "what is being restored is removed", BACKENDS),
     tested(
         "back ends",

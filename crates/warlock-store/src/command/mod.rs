@@ -100,6 +100,8 @@ pub struct CommandSpec {
     heavy_word: Option<(usize, usize)>,
     /// It changes a key and replies what that was, or does with this option.
     returns_value: Option<&'static str>,
+    /// Whether a request overwrites its keys without a look at what they hold.
+    pub(crate) is_blind: fn(Request<'_>) -> bool,
     /// It makes its client a part of the state, or does with this option.
     bond: Option<(Bond, &'static str)>,
     /// Another command follows its first words.
@@ -226,6 +228,16 @@ impl CommandSpec {
     /// others it is assumed that they look at, or change, much more than they name.
     pub(crate) const fn light(self) -> Self {
         self.heavy_from(usize::MAX)
+    }
+
+    /// It overwrites its keys without a look at what they hold.
+    pub(crate) const fn blind(self) -> Self {
+        self.blind_if(|_| true)
+    }
+
+    pub(crate) const fn blind_if(mut self, is_blind: fn(Request<'_>) -> bool) -> Self {
+        self.is_blind = is_blind;
+        self
     }
 
     /// It may take long though Redis calls it fast.
@@ -477,6 +489,7 @@ const fn command(
         heavy_from: if is_fast { usize::MAX } else { 0 },
         heavy_word: None,
         returns_value: None,
+        is_blind: |_| false,
         bond: None,
         is_guard: false,
         is_unhurried: false,

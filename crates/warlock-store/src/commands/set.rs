@@ -13,6 +13,7 @@ use crate::value::string::Text;
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("set", -3, set, "denyoom", "string")
         .light()
+        .blind_if(is_blind)
         .returning_value("GET")
         .key("RW access update variable_flags")
         .docs("1.0.0", "O(1)", "Set the string value of a key")
@@ -29,12 +30,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("setex", 4, setex, "denyoom", "string")
         .notifies("set")
         .light()
+        .blind()
         .key("OW update")
         .docs("2.0.0", "O(1)", "Set the value and expiration of a key")
         .usage("key seconds value"),
     write("psetex", 4, psetex, "denyoom", "string")
         .notifies("set")
         .light()
+        .blind()
         .key("OW update")
         .docs("2.6.0", "O(1)", "Set the value and expiration in milliseconds of a key")
         .usage("key milliseconds value"),
@@ -90,6 +93,10 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.reply.simple("OK");
     }
     Ok(())
+}
+
+fn is_blind(request: Request<'_>) -> bool {
+    Options::parse(Args::new(request, 3)).is_ok_and(|options| !options.looks_at_old())
 }
 
 /// Refuses what is wrong with the options of a `SET`.

@@ -39,6 +39,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("mset", -3, mset, "denyoom", "string")
         .notifies("set")
         .light()
+        .blind()
         .keys(1, -1, 2, "OW update")
         .tips("request_policy:multi_shard response_policy:all_succeeded")
         .docs("1.0.1", "O(N) for N keys", "Set multiple keys to multiple values")

@@ -73,6 +73,7 @@ pub(super) fn check(make: &impl Fn() -> Arc<dyn Engine>) {
     an_edition_stays_as_it_is(&*make());
     a_crash_between_any_two_writes_loses_nothing(make());
     a_large_value_is_read_and_written_in_parts(make());
+    a_value_is_overwritten_without_being_read(make());
     what_is_removed_leaves_nothing(make());
     what_was_fetched_is_not_read_again(make());
     a_restore_that_cannot_be_written_fails(make());
@@ -219,6 +220,38 @@ fn a_large_value_is_read_and_written_in_parts(engine: Arc<dyn Engine>) {
     let moved = engine.bytes.load(Ordering::Relaxed);
     assert!(moved < whole / 30, "{moved} bytes for four elements in values of {whole}");
     assert_is_whole(&mut replica);
+}
+
+fn a_value_is_overwritten_without_being_read(engine: Arc<dyn Engine>) {
+    let engine = Watched::new(engine);
+    let (mut disk, mut memory) = (engine.start(1 << 20), Replica::new(crate::new(SHARDS)));
+    let long = |length: usize| "v".repeat(length);
+    let undone = format!("redis.call('set',KEYS[1],'{}') while true do end", long(500));
+    let steps: [(&[&str], bool); 12] = [
+        (&["SET", "k", &long(9000), "NX", "EX", "1000"], false),
+        (&["SET", "k", &long(1000), "EX", "2000"], true),
+        (&["SET", "k", ""], true),
+        (&["SET", "k", &long(1000)], false),
+        (&["EVAL", &undone, "1", "k"], false),
+        (&["APPEND", "k", "more"], false),
+        (&["MSET", "k", &long(20_000)], true),
+        (&["SET", "k", &long(1000), "PX", "5000"], false),
+        (&["PERSIST", "k"], false),
+        (&["SETEX", "k", "1000", &long(300)], true),
+        (&["DEL", "k"], false),
+        (&["SET", "k", "short"], true),
+    ];
+    for (words, is_blind) in steps {
+        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+        engine.bytes.store(0, Ordering::Relaxed);
+        assert_eq!(disk.apply(&words), memory.apply(&words));
+        let read = engine.bytes.load(Ordering::Relaxed);
+        assert!(!is_blind || read < 100, "{read} bytes were read to overwrite them");
+        disk.write_back().expect("it is written");
+        let totals = |Replica { reader, .. }: &Replica| (reader.digest(), reader.used_bytes());
+        assert_eq!(totals(&disk), totals(&memory));
+        assert_is_whole(&mut disk);
+    }
 }
 
 fn a_restore_that_cannot_be_written_fails(engine: Arc<dyn Engine>) {

@@ -38,7 +38,8 @@ impl Scope<'_> {
         value: Value<'_>,
         deadline: Option<Deadline>,
     ) {
-        let change = self.change(key, |old| {
+        let stubbed = if self.shared.has_engine { self.stub(key) } else { None };
+        let change = self.change_from(key, stubbed, |old| {
             if let Some(item) = old
                 && item.overwrite(encoding, &value, deadline)
             {
@@ -348,10 +349,29 @@ impl Scope<'_> {
         }
     }
 
+    /// Saves reading the item of `key`, which is about to be replaced, unless that may have to be
+    /// taken back; gives its share then. A snapshot has the engine keep what it needs.
+    fn stub(&mut self, key: Key<'_>) -> Option<Share> {
+        let db = self.table;
+        let (table, core) = self.parts(key.hash);
+        let stub = if core.undo.is_none() || mutant!(StubUndone) { table.stub(key) } else { None };
+        stub.map(|stub| Share::of_stub(&stub, db))
+    }
+
     /// Changes the item of `key` in place, or puts what `edit` returns instead. A pin stays.
     fn change(
         &mut self,
         key: Key<'_>,
+        edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
+    ) -> Change {
+        self.change_from(key, None, edit)
+    }
+
+    /// The same where the table may have a stub for the item, whose share is known.
+    fn change_from(
+        &mut self,
+        key: Key<'_>,
+        stubbed: Option<Share>,
         edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
     ) -> Change {
         let (db, hasher, clock) = (self.table, self.hasher, self.moment.log);
@@ -363,7 +383,7 @@ impl Scope<'_> {
         }
         let mut present = table.find_mut(hasher, key);
         core.keep(hasher.shard(key.hash), db, key, present.as_deref());
-        let before = present.as_deref().map(|item| Share::of(item, db));
+        let before = stubbed.or_else(|| present.as_deref().map(|item| Share::of(item, db)));
         let has_expired = present.as_deref().is_some_and(|item| item.is_due(clock));
         if let Some(item) = present.as_deref_mut().filter(|_| has_expired) {
             item.set_pinned(false);

@@ -11,6 +11,7 @@
 //! items      by hash    the items with that hash; of a large value only the roots of its trees
 //! nodes      by id      a node of such a tree
 //! deadlines  by hash    when those items expire: the index of that is loaded at the start
+//! stubs      by hash    a lone item without its long value: enough to overwrite it
 //! ```
 
 mod fetch;
@@ -32,7 +33,7 @@ pub(crate) use self::write_back::{Frozen, NodeWriter};
 pub use self::write_back::{Pressure, WriteBack};
 use super::engine::{Change, Edition, Engine};
 use super::{Holder, Page, Storage, Table, Test};
-use crate::item::Item;
+use crate::item::{Item, Stub};
 use crate::placement::{Hasher, Key};
 use crate::value::tree::Source;
 
@@ -77,6 +78,7 @@ enum Kind {
     Items,
     Nodes,
     Deadlines,
+    Stubs,
 }
 
 impl Space {
@@ -204,13 +206,15 @@ struct Bucket {
     /// What the engine has beside the items that these replace.
     had_nodes: bool,
     had_deadlines: bool,
+    had_stub: bool,
 }
 
 impl Bucket {
     /// One that is about to be changed.
     fn replacing(items: SmallVec<[Item; 1]>) -> Self {
         let had_nodes = items.iter().any(|item| matches!(item, Item::Large(_)));
-        Self { had_nodes, had_deadlines: items.iter().any(record::expires), items }
+        let had_deadlines = items.iter().any(record::expires);
+        Self { had_nodes, had_deadlines, had_stub: record::has_stub(&items), items }
     }
 }
 
@@ -277,6 +281,22 @@ impl Table for DiskTable {
     fn find_mut(&mut self, _: Hasher, key: Key<'_>) -> Option<&mut Item> {
         // As a rule it is put next if it is not there, and need not be looked for again.
         self.items_mut(key.hash, true)?.iter_mut().find(|item| item.key() == key.bytes)
+    }
+
+    fn stub(&mut self, key: Key<'_>) -> Option<Stub> {
+        if !self.space.is_written() || self.in_memory(key.hash).is_some() {
+            return None;
+        }
+        let (edition, recent) = (self.edition(), &self.disk.recent);
+        if recent.has(&edition, self.space.key(Kind::Items, key.hash)) {
+            return None;
+        }
+        let record = recent.read(&edition, self.space.key(Kind::Stubs, key.hash));
+        let stub = record::decode_stub(&record).filter(|stub| stub.item.key() == key.bytes)?;
+        self.disk.read_bytes.fetch_add(BUCKET_BYTES, Ordering::Relaxed);
+        let bucket = Bucket::replacing([stub.item.clone()].into());
+        self.changed.insert(key.hash, Bucket { had_stub: true, ..bucket });
+        Some(stub)
     }
 
     fn find_hash(&self, _: Hasher, hash: u64, is_it: Test<'_>) -> Option<Cow<'_, Item>> {

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use warlock_resp::Request;
 
 use super::{Disk, Kind};
-use crate::command::lookup;
+use crate::command::{Class, lookup};
 use crate::limits::DATABASES;
 use crate::reader::Reader;
 use crate::storage::Holder;
@@ -20,14 +20,26 @@ use crate::storage::engine::Edition;
 #[derive(Debug)]
 pub struct Fetch {
     disk: Arc<Disk>,
-    keys: Vec<u128>,
+    keys: Vec<Wanted>,
+    /// How many of the commands change keys.
+    writes: usize,
+    /// The commands may have to be taken back, for which a stub is not enough.
+    is_transaction: bool,
+}
+
+/// The key of some items, and that of their stub if that would do.
+#[derive(Clone, Copy, Debug)]
+struct Wanted {
+    items: u128,
+    stub: Option<u128>,
 }
 
 impl Reader {
     /// An empty one, if the back end has an engine.
     #[must_use]
     pub fn fetch(&self) -> Option<Fetch> {
-        Some(Fetch { disk: self.shared.storage.disk()?, keys: Vec::new() })
+        let disk = self.shared.storage.disk()?;
+        Some(Fetch { disk, keys: Vec::new(), writes: 0, is_transaction: false })
     }
 }
 
@@ -38,16 +50,31 @@ impl Fetch {
         let (shared, edition) = (&reader.shared, self.disk.edition());
         let (hasher, table) = (shared.hasher(), shared.order().table(db.into()));
         let room = self.disk.recent.0.len().saturating_sub(self.keys.len());
+        self.is_transaction |= spec.is_some_and(|spec| spec.name == "multi");
+        self.writes += usize::from(spec.is_some_and(|spec| spec.class == Class::Write));
+        let is_blind = !self.is_transaction && spec.is_some_and(|spec| (spec.is_blind)(*request));
         for key in spec.iter().flat_map(|spec| spec.keys_named(request)).take(room) {
             let hash = hasher.hash(key);
             let Some(shard) = shared.try_read(hasher.shard(hash)) else { continue };
             let Holder::Disk(table) = &shard.tables[table] else { continue };
-            let key = table.space.key(Kind::Items, hash);
+            let items = table.space.key(Kind::Items, hash);
+            let stub = is_blind.then(|| table.space.key(Kind::Stubs, hash));
             let is_cold = table.space.is_written() && table.in_memory(hash).is_none();
-            if is_cold && self.disk.recent.find(&edition, key).is_none() {
-                self.keys.push(key);
+            if is_cold && !self.disk.recent.has(&edition, items) {
+                self.keys.push(Wanted { items, stub });
             }
         }
+    }
+
+    /// Takes note that the next commands belong to a transaction.
+    pub const fn note_transaction(&mut self) {
+        self.is_transaction = true;
+    }
+
+    /// How many of the commands change keys.
+    #[must_use]
+    pub const fn writes(&self) -> usize {
+        self.writes
     }
 
     /// How many keys there are to read.
@@ -58,13 +85,17 @@ impl Fetch {
 
     /// The same in parts of at most so many keys, for several threads.
     pub fn parts(&self, most: usize) -> impl Iterator<Item = Self> {
-        self.keys.chunks(most).map(|keys| Self { disk: Arc::clone(&self.disk), keys: keys.into() })
+        let part = |keys: &[_]| Self { disk: Arc::clone(&self.disk), keys: keys.into(), ..*self };
+        self.keys.chunks(most).map(part)
     }
 
     /// Reads them. It takes no lock of the store.
     pub fn run(&self) {
-        for key in &self.keys {
-            self.disk.recent.read(&self.disk.edition(), *key);
+        let read = |key| self.disk.recent.read(&self.disk.edition(), key);
+        for Wanted { items, stub } in &self.keys {
+            if stub.is_none_or(|stub| read(stub).is_empty()) {
+                read(*items);
+            }
         }
     }
 }
@@ -97,6 +128,10 @@ impl Recent {
             }
             record
         })
+    }
+
+    pub(super) fn has(&self, edition: &Arc<dyn Edition>, key: u128) -> bool {
+        self.find(edition, key).is_some()
     }
 
     fn find(&self, edition: &Arc<dyn Edition>, key: u128) -> Option<Arc<Vec<u8>>> {

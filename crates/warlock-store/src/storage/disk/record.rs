@@ -4,6 +4,7 @@
 //! items:      (length of the item, item, whether it is large (1))*
 //!             a large one has, in the place of its value, a reference to the root of each tree
 //! deadlines:  (0 of a key, 1 of a pinned key, 2 of a field (1), deadline (8))*
+//! stub:       checksum of the item (8), length of its value (4), the item without that
 //! ```
 
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::deadline::Deadline;
-use crate::item::Item;
+use crate::item::{Item, Stub};
 use crate::value::tree::{Source, Tree};
 use crate::value::{Value, packed};
 
@@ -62,6 +63,28 @@ pub(super) fn decode_deadlines(record: &[u8]) -> impl Iterator<Item = (Deadline,
         .iter()
         .map(|&[kind, bytes @ ..]| (Deadline::from_bytes(bytes), kind == FIELD, kind == 1))
 }
+
+/// Whether the engine has a stub beside these items.
+pub(super) fn has_stub(items: &[Item]) -> bool {
+    matches!(items, [item @ Item::Small(_)] if item.value().long_bytes() >= STUBBED_BYTES)
+}
+
+/// The record of that, if it has.
+pub(super) fn encode_stub(items: &[Item]) -> Option<Vec<u8>> {
+    let Stub { item, checksum, length } = items.first().filter(|_| has_stub(items))?.stub()?;
+    Some([&checksum.to_le_bytes()[..], &length.to_le_bytes(), item.head()].concat())
+}
+
+/// Nothing if the record is empty.
+pub(super) fn decode_stub(record: &[u8]) -> Option<Stub> {
+    let (checksum, rest) = record.split_first_chunk()?;
+    let (length, item) = rest.split_first_chunk()?;
+    let (checksum, length) = (u64::from_le_bytes(*checksum), u32::from_le_bytes(*length));
+    Some(Stub { item: Item::from_bytes(item)?, checksum, length })
+}
+
+/// A shorter value is read as quickly as its stub.
+const STUBBED_BYTES: u64 = 256;
 
 const FIELD: u8 = 2;
 

@@ -170,7 +170,7 @@ impl Applier {
 }
 
 fn load_deadlines(edition: &dyn Edition, space: &Space, sum: &mut Sum) {
-    let (mut from, end) = (space.key(Kind::Deadlines, 0), first_key(space.number + 1));
+    let (mut from, end) = (space.key(Kind::Deadlines, 0), space.key(Kind::Stubs, 0));
     while let keys @ [.., last] = &edition.keys(from..end, SWEPT)[..] {
         for key in keys {
             let record = edition.get(*key).expect(record::KEPT);
@@ -279,7 +279,7 @@ impl Frozen {
         records.extend(root.map(|root| (ROOT, Record::Encoded(Some(root.to_vec())))));
         for (space, layers) in self.layers.values() {
             for (&hash, bucket) in layers.iter().flat_map(|layer| layer.iter()) {
-                let Bucket { items, had_nodes, had_deadlines } = bucket;
+                let Bucket { items, had_nodes, had_deadlines, had_stub } = bucket;
                 let key = space.key(Kind::Items, hash);
                 if *had_nodes || items.iter().any(|item| matches!(item, Item::Large(_))) {
                     let trees = nodes.save(space, (key, items), &mut records)?;
@@ -290,6 +290,10 @@ impl Frozen {
                 let deadlines = record::encode_deadlines(items);
                 if (*had_deadlines && !mutant!(OldDeadlineStays)) || deadlines.is_some() {
                     records.push((space.key(Kind::Deadlines, hash), Record::Encoded(deadlines)));
+                }
+                let stub = record::encode_stub(items);
+                if (*had_stub && !mutant!(OldStubStays)) || stub.is_some() {
+                    records.push((space.key(Kind::Stubs, hash), Record::Encoded(stub)));
                 }
                 space.is_written.store(true, Ordering::Release);
             }
