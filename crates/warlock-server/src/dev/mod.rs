@@ -28,6 +28,9 @@ const PORT_SPAN: u16 = 100;
 /// Most nodes of a development cluster.
 pub const NODES_MAX: u16 = 7;
 
+/// How often people are told what a cluster that is not ready waits for.
+const REPORTED_EVERY: Duration = Duration::from_secs(5);
+
 /// How long a cluster may take to be ready.
 const READY_TIME_MAX: Duration = Duration::from_secs(60);
 
@@ -286,8 +289,13 @@ impl Cluster {
     async fn wait_until_ready(&mut self) -> Result<(), DevError> {
         let deadline = Instant::now() + READY_TIME_MAX;
         let mut watcher = Watcher::new(self.https());
+        let mut report = Instant::now() + REPORTED_EVERY;
         while !watcher.all_ready() {
             tokio::select! {
+                () = sleep_until(report) => {
+                    complain(&format!("not ready yet: {}", watcher.reasons()));
+                    report += REPORTED_EVERY;
+                }
                 exit = next_exit(&mut self.children) => {
                     return Err(DevError::Cluster(format!(
                         "{exit} before the cluster was ready\n{}",
