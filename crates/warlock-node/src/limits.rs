@@ -1,7 +1,7 @@
 //! Every bound of what a node keeps for others, with the reason for its value. The limits of its
 //! clients are in [`front::limits`](crate::front::limits).
 
-use warlock_paxos::{Message, Span};
+use warlock_paxos::Span;
 
 /// Length of a batch from which on it is applied on a thread of its own, in bytes: small ones are
 /// done sooner than that thread would wake.
@@ -86,13 +86,3 @@ pub const LOG_IN_MEMORY_SHARE: u64 = 8;
 /// Bytes of content that may wait for the disk or the state machine. A node that is slower than the
 /// others would otherwise gather in memory what they write, for as long as that lasts.
 pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
-
-/// Whether a node takes a message in while so many bytes wait for these, and at most `most` may.
-/// What it leaves out counts as lost on the way: it is told again. That there is a snapshot for it
-/// is never left out, as that makes room.
-#[must_use]
-pub fn takes_in(message: &Message, waiting: usize, most: usize) -> bool {
-    let is_content = matches!(message, Message::P2a(_))
-        || matches!(message, Message::Learned(learned) if !learned.batches.is_empty());
-    waiting < most || !is_content
-}

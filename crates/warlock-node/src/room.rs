@@ -39,6 +39,12 @@ impl Room {
         self.bytes
     }
 
+    /// What the way took of late at best, if anything has gone it.
+    #[must_use]
+    pub const fn quickest(&self) -> Option<Span> {
+        self.quickest
+    }
+
     /// Takes note that more was to be sent than there was room for.
     pub const fn note_full(&mut self) {
         self.was_full = true;

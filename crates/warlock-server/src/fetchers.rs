@@ -44,11 +44,11 @@ pub(crate) fn submit(fetch: &Fetch, then: impl Fn() + Send + Sync + 'static) {
     enqueue(fetch, PART, Ending(Box::new(then)));
 }
 
-/// Returns when `fetch` has run, on as many threads as there are.
+/// Returns when `fetch` has run, on as many threads as are worth a wake.
 pub(crate) fn run(fetch: &Fetch) {
     if fetch.count() > 1 {
         let (done, wait) = mpsc::channel();
-        let part = fetch.count().div_ceil(THREADS);
+        let part = fetch.count().div_ceil(THREADS).max(PART / 2);
         enqueue(fetch, part, Ending(Box::new(move || _ = done.send(()))));
         let _ = wait.recv();
     }

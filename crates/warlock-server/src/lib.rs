@@ -4,6 +4,7 @@ mod clock;
 mod core;
 pub mod dev;
 mod fetchers;
+mod files;
 mod front;
 mod http;
 pub mod log;

@@ -298,6 +298,7 @@ impl World {
             Event::LogDone { node, .. } => self.log_done(node),
             Event::JobDone { node, .. } => self.job_done(node),
             Event::Applied { node, .. } => self.applied(node),
+            Event::Vote { node, to, message, .. } => self.dispatch(node, to, &message),
             Event::Tick { node, .. } => self.tick(node),
             Event::Turn { node, .. } => self.turn(node),
             Event::Start { node } => self.start(node),
@@ -332,6 +333,7 @@ impl World {
             | Event::LogDone { node, start }
             | Event::JobDone { node, start }
             | Event::Applied { node, start }
+            | Event::Vote { node, start, .. }
             | Event::Tick { node, start }
             | Event::Turn { node, start } => Some((*node, Some(*start))),
             Event::ToNode { client, connection, .. } | Event::NodeClosed { client, connection } => {

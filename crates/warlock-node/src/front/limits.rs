@@ -141,6 +141,14 @@ pub const PIPELINE_BYTES: usize = 256 * 1024;
 /// The least that it becomes: a slot's worth on the slowest links.
 pub const PIPELINE_BYTES_MIN: usize = 64 * 1024;
 
+/// Bytes of commands of one worker that keep the log of a back end on disk busy: for each
+/// microsecond that a round takes at best, and at least. More only adds to the wait of others.
+pub(super) const ADMITTED_BYTES_PER_MICRO: u64 = 24;
+pub(super) const ADMITTED_BYTES_MIN: usize = 40 * 1024;
+
+/// How long a pipeline waits at most to be [admitted](super::Admission).
+pub(super) const ADMISSION_WAIT_MAX: Span = Span::from_millis(200);
+
 /// Commands at which a chunk is sent before the turn ends, however short they are; half as many do
 /// not wait for the chunk before. To apply them takes as long as a sync, so two slots overlap.
 pub const CHUNK_COMMANDS: usize = 400;

@@ -10,6 +10,7 @@
 //! without a lease or a ticket that was asked for after the read arrived (L3), or hold more memory
 //! for a client than [`limits`] allow.
 
+mod admission;
 mod answers;
 mod client;
 mod connection;
@@ -47,6 +48,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use warlock_paxos::{Instant, LogTime};
 
+pub use admission::Admission;
 pub use answers::Connections;
 pub use connection::Connection;
 pub use reads::Reads;

@@ -20,9 +20,9 @@ use crate::status::NodeStatus;
 
 use super::Front;
 use super::limits::{
-    BUFFER_RETAINED, CHUNK_COMMANDS, CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH,
-    CHUNK_RESERVED, HEAVY_REPLY, PIPELINE_BYTES, PIPELINE_BYTES_MIN, REPLY_ALWAYS, ROOM_PAUSE,
-    TICKETS_IN_FLIGHT, TURN_MAX, UNHURRIED_HELD_MAX,
+    ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, BUFFER_RETAINED, CHUNK_COMMANDS,
+    CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, HEAVY_REPLY, PIPELINE_BYTES,
+    PIPELINE_BYTES_MIN, REPLY_ALWAYS, ROOM_PAUSE, TICKETS_IN_FLIGHT, TURN_MAX, UNHURRIED_HELD_MAX,
 };
 use super::orders::Pause;
 use super::reads::Reads;
@@ -469,6 +469,14 @@ impl Turn {
             self.is_full.set(true);
         }
         is_full
+    }
+
+    /// How many bytes of commands the log of a back end on disk lacks to be busy.
+    #[must_use]
+    pub fn room_for_pipelines(&self) -> usize {
+        let round = self.room.quickest().map_or(0, |round| round.nanos() / 1000);
+        let busy = usize::try_from(round * ADMITTED_BYTES_PER_MICRO).unwrap_or(usize::MAX);
+        busy.max(ADMITTED_BYTES_MIN).saturating_sub(self.in_flight)
     }
 
     /// Until when the commands that gathered wait for the answers to those before; `None` if they

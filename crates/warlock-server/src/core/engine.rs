@@ -16,7 +16,8 @@ use std::{fmt, io, thread};
 use lsm_tree::compaction::Leveled;
 use lsm_tree::config::PinningPolicy;
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, Config, Guard, KvSeparationOptions, SequenceNumberCounter,
+    AbstractTree, AnyTree, Cache, Config, DescriptorTable, Guard, KvSeparationOptions,
+    SequenceNumberCounter,
 };
 use parking_lot::{Mutex, RwLock};
 use warlock_store::{Change, DiskOptions, Edition, Engine};
@@ -109,11 +110,16 @@ impl Lsm {
         let _ = make_room(disk, 1024 * 1024);
         let [sequence, visible] = [(); 2].map(|()| SequenceNumberCounter::default());
         let apart = KvSeparationOptions::default().separation_threshold(APART_BYTES);
+        let open_files = usize::try_from(crate::files::of_engine() / 2).unwrap_or(usize::MAX);
         let tree = Config::new(path, sequence.clone(), visible.clone())
+            .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files))))
             .use_cache(Arc::new(Cache::with_capacity_bytes(memory / CACHE_SHARE)))
             // Two bytes a key. In the cache, values would push them out all the time.
             .filter_block_pinning_policy(PinningPolicy::all(true))
             .index_block_pinning_policy(PinningPolicy::all(true))
+            // In parts they would go through the cache all the same.
+            .filter_block_partitioning_policy(PinningPolicy::all(false))
+            .index_block_partitioning_policy(PinningPolicy::all(false))
             .with_kv_separation(Some(apart.staleness_threshold(0.5).age_cutoff(1.0)))
             .open()
             .map_err(plain)?;

@@ -6,11 +6,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
-use warlock_node::limits::{UNWRITTEN_BYTES_MAX, takes_in};
+use warlock_node::backlog::{takes_in, vote_delay};
 use warlock_node::{Effect, Fatal, Host, JoinReply, JoinWish, Reminder, Work, outdated};
 use warlock_paxos::{
     Ballot, Batch, Change, ChangeRequest, Commander, Durable, Fault, Input, Instant, LogTime,
@@ -288,7 +289,7 @@ impl Router {
     /// Delivers a message of `from` to the roles that it is for.
     pub(super) fn receive(&self, from: NodeId, message: Message) {
         let waiting = self.unwritten.get() + self.unapplied.get();
-        if from != self.node && !takes_in(&message, waiting, UNWRITTEN_BYTES_MAX) {
+        if from != self.node && !takes_in(&message, waiting) {
             return;
         }
         if message.rules() > RULES {
@@ -402,7 +403,7 @@ impl Router {
     fn carry_out_one(self: &Rc<Self>, output: Output) {
         match output {
             Output::Send { to, message } if to == self.node => self.receive(to, message),
-            Output::Send { to, message } => self.transport.send(to, &message),
+            Output::Send { to, message } => self.send(to, message),
             Output::Broadcast { to, message } => self.broadcast(&to, message),
             Output::Persist { record, then } => self.persist(record, then),
             Output::Tell(tell) => self.deliver(addressee(&tell), Input::Tell(tell)),
@@ -498,6 +499,17 @@ impl Router {
                 let _ = self.outlets.handed_over.send(());
             }
         }
+    }
+
+    fn send(self: &Rc<Self>, to: NodeId, message: Message) {
+        let Some(delay) = vote_delay(&message, self.unapplied.get()) else {
+            return self.transport.send(to, &message);
+        };
+        let router = Rc::clone(self);
+        tokio::task::spawn_local(async move {
+            tokio::time::sleep(Duration::from_nanos(delay.nanos())).await;
+            router.transport.send(to, &message);
+        });
     }
 
     fn broadcast(self: &Rc<Self>, to: &[NodeId], message: Message) {

@@ -13,6 +13,9 @@ pub(super) const READ_LENGTH: usize = 64 * 1024;
 /// neighbours.
 pub(super) const READS_PER_TURN: usize = 4;
 
+/// Keys from the disk whose reads are answered in one turn: a few hundred microseconds of work.
+pub(super) const FETCHED_PER_TURN: usize = 48;
+
 /// How long a client may go on sending after it was told that it sent what nobody can read.
 pub(super) const FAREWELL: Span = Span::from_millis(5000);
 

@@ -31,7 +31,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
 use parking_lot::Mutex;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::Shared;
 use warlock_node::front::limits::Limits;
@@ -102,7 +101,7 @@ pub(crate) fn start(
     let Some(first) = addresses.first() else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "no listener for clients"));
     };
-    limits.connections = affordable_connections(limits.connections)?;
+    limits.connections = affordable_connections(limits.connections, shared.store.has_engine())?;
     let surroundings = Box::new(Process);
     let front = Arc::new(Front::new(limits, identity, first.port(), workers, surroundings));
     let halt = Arc::new(Halt::default());
@@ -172,22 +171,17 @@ impl Drop for FrontHandle {
     }
 }
 
-/// The connections that the limit of open files of this process leaves room for, once that is as
-/// high as it may be.
-fn affordable_connections(wanted: usize) -> io::Result<usize> {
-    let limit = getrlimit(Resource::Nofile);
-    // What cannot be raised stays as it is.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
-    let files = getrlimit(Resource::Nofile).current;
-    if let Some(files) = files.filter(|files| *files < FILES_MIN) {
+/// The connections that the limit of open files of this process leaves room for.
+fn affordable_connections(wanted: usize, has_engine: bool) -> io::Result<usize> {
+    let files = crate::files::limit();
+    if files < FILES_MIN {
         return Err(io::Error::other(format!(
             "this process may have {files} open files, and needs {FILES_MIN} at least: raise the \
              limit (ulimit -n, or LimitNOFILE of the unit)"
         )));
     }
-    let room = files.map_or(usize::MAX, |files| {
-        usize::try_from(files.saturating_sub(FILES_RESERVED)).unwrap_or(usize::MAX).max(1)
-    });
+    let reserved = FILES_RESERVED + if has_engine { crate::files::of_engine() } else { 0 };
+    let room = usize::try_from(files.saturating_sub(reserved)).unwrap_or(usize::MAX).max(1);
     if room < wanted {
         tracing::warn!(wanted, room, "the limit of open files leaves room for fewer clients");
     }

@@ -31,8 +31,19 @@ pub(super) struct Socket {
     leaves_at: Option<Instant>,
     /// Bytes that were read, and that the connection gets when their keys have come from the disk.
     deferred: Vec<u8>,
-    /// They have not come yet.
-    pub(super) is_fetching: bool,
+    /// What they are, while their keys have not come, or they wait for admission.
+    pub(super) fetching: Option<Deferred>,
+}
+
+/// What commands are that wait for the disk.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Deferred {
+    /// They are about one key: somebody waits for exactly that.
+    Single,
+    /// They read so many keys.
+    Reads(usize),
+    /// They have several writes, and so many bytes.
+    Writes(usize),
 }
 
 /// What serving a connection led to.
@@ -62,7 +73,7 @@ impl Socket {
             hung_up: false,
             leaves_at: None,
             deferred: Vec::new(),
-            is_fetching: false,
+            fetching: None,
         }
     }
 
@@ -90,7 +101,7 @@ impl Socket {
         }
         self.connection.resume(spans, turn);
         for _ in 0..READS_PER_TURN {
-            if !self.connection.wants_input(turn) || self.is_fetching {
+            if !self.connection.wants_input(turn) || self.fetching.is_some() {
                 return Served::Idle;
             }
             if !self.deferred.is_empty() {
@@ -108,7 +119,12 @@ impl Socket {
                     self.readable = length == scratch.len() || self.hung_up;
                     let bytes = &scratch[..length];
                     if let Some(fetch) = self.connection.fetch(bytes, spans, turn) {
-                        (self.deferred, self.is_fetching) = (bytes.to_vec(), true);
+                        self.deferred = bytes.to_vec();
+                        self.fetching = Some(match fetch.count() {
+                            _ if fetch.writes() > 1 => Deferred::Writes(length),
+                            1 => Deferred::Single,
+                            keys => Deferred::Reads(keys),
+                        });
                         return Served::Waits(fetch);
                     }
                     self.connection.receive(bytes, spans, turn);

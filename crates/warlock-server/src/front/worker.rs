@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
-use warlock_node::front::{Connection, Connections, Reads, Turn};
+use warlock_node::front::{Admission, Connection, Connections, Reads, Turn};
 use warlock_node::seam::{Answer, Ask, ConnectionId};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
@@ -25,9 +25,9 @@ use warlock_resp::RequestSpans;
 use super::Halt;
 use super::accept::{Arrival, Inbox};
 use super::answers::AnswerQueue;
-use super::limits::{GATHERINGS_MAX, READ_LENGTH};
+use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, READ_LENGTH};
 use super::passer;
-use super::socket::{Served, Socket};
+use super::socket::{Deferred, Served, Socket};
 
 const WAKE: Token = Token(usize::MAX);
 
@@ -54,6 +54,10 @@ pub(super) struct Worker {
     ready: Vec<usize>,
     /// The list of connections that is being served; kept for its memory.
     serving: Vec<usize>,
+    /// Places of connections whose keys have come from the disk, and that wait for room in the log.
+    writers: Admission<usize>,
+    /// The same for room in a turn.
+    readers: Admission<usize>,
     /// The log had too much to do: connections may have stalled for that reason alone.
     was_flooded: bool,
     /// Places of connections to flush at the end of this turn.
@@ -89,6 +93,8 @@ impl Worker {
             turn,
             ready: Vec::new(),
             serving: Vec::new(),
+            writers: Admission::default(),
+            readers: Admission::default(),
             was_flooded: false,
             dirty: Vec::new(),
             told: Vec::new(),
@@ -172,13 +178,14 @@ impl Worker {
 
     /// How long the thread may sleep; `None` until something happens.
     fn patience(&self) -> Option<Duration> {
-        if self.woken || !self.ready.is_empty() {
+        if self.woken || !self.ready.is_empty() || self.readers.deadline().is_some() {
             return Some(Duration::ZERO);
         }
         let deadline = self.halt.deadline();
         let held = self.turn.held_until();
         let paused = self.turn.paused_until();
-        let wake = [deadline, self.next_sweep, held, paused].into_iter().flatten().min()?;
+        let wakes = [deadline, self.next_sweep, held, paused, self.writers.deadline()];
+        let wake = wakes.into_iter().flatten().min()?;
         // Rounded up: waking a moment before the deadline would only mean to sleep again.
         Some(
             Duration::from_nanos(wake.since(crate::clock::now()).nanos())
@@ -277,9 +284,20 @@ impl Worker {
     /// Goes on with the connections that have waited for the disk. One that has taken the place of
     /// another may go on too early, and reads by itself then.
     fn take_fetched(&mut self) {
+        let (now, mut singles) = (self.turn.now, Vec::new());
         for place in self.inbox.queue().take_fetched() {
+            match self.sockets[place].as_ref().and_then(|socket| socket.fetching) {
+                Some(Deferred::Single) => singles.push(place),
+                Some(Deferred::Reads(keys)) => self.readers.push(now, place, keys),
+                Some(Deferred::Writes(bytes)) => self.writers.push(now, place, bytes),
+                None => {}
+            }
+        }
+        let writers = self.writers.admit(now, self.turn.room_for_pipelines());
+        let readers = self.readers.admit(now, FETCHED_PER_TURN);
+        for place in singles.into_iter().chain(writers).chain(readers) {
             if let Some(socket) = &mut self.sockets[place] {
-                socket.is_fetching = false;
+                socket.fetching = None;
                 mark(&mut socket.queued, &mut self.ready, place);
             }
         }

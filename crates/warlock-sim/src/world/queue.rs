@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 use bytes::Bytes;
-use warlock_paxos::{NodeId, Start};
+use warlock_paxos::{Message, NodeId, Start};
 
 /// Index of a node in the world, from 0.
 pub(super) type NodeIndex = usize;
@@ -32,6 +32,8 @@ pub(super) enum Event {
     JobDone { node: NodeIndex, start: u32 },
     /// The applying thread of a node has applied a long batch.
     Applied { node: NodeIndex, start: u32 },
+    /// A node sends a vote that it has kept back.
+    Vote { node: NodeIndex, start: u32, to: NodeId, message: Box<Message> },
     /// A node does what it does every tenth of a second.
     Tick { node: NodeIndex, start: u32 },
     /// The I/O worker of a node looks at its connections.

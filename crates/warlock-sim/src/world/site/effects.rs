@@ -88,7 +88,7 @@ impl World {
             }
             for effect in effects {
                 match effect {
-                    NodeEffect::Send { to, message } => self.send(index, to, &message),
+                    NodeEffect::Send { to, message } => self.send_in_time(index, to, message),
                     NodeEffect::Persist { record, then } => {
                         self.write_log(index, LogOp::Persist { record, then });
                     }

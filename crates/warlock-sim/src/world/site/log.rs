@@ -18,9 +18,6 @@ const STUCK_LEASES: u64 = 3;
 /// How long a log that finds no room waits before it looks again.
 const ROOM_LOOK: u64 = 100 * MILLISECOND;
 
-/// Bytes of content that may wait for a disk: little, as values here are short.
-pub(super) const UNWRITTEN_BYTES_MAX: usize = 16 * 1024;
-
 /// Work for the log thread.
 #[derive(Debug)]
 pub(in super::super) enum LogOp {

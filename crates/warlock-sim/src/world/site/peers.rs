@@ -1,7 +1,7 @@
 //! Messages between nodes, and the connections that carry them.
 
 use bytes::Bytes;
-use warlock_node::limits::takes_in;
+use warlock_node::backlog::{takes_in, vote_delay};
 use warlock_node::status::{NodeStatus, State};
 use warlock_node::{StartRegister, outdated};
 use warlock_paxos::{Instant, Membership, Message, NodeId, decode, encode};
@@ -10,13 +10,20 @@ use super::super::World;
 use super::super::network::{BACKLOG_MAX, Cut, Frame, UNACKNOWLEDGED_MAX};
 use super::super::queue::{Event, NodeIndex};
 use super::super::weather::{MICROSECOND, MILLISECOND, SECOND};
-use super::log::UNWRITTEN_BYTES_MAX;
 use super::start::peer_facts;
+
+/// A byte that waits for the disk or the state machine counts for so many: values here are short.
+const BACKLOG_SCALE: usize = 4096;
 
 impl World {
     /// Sends a message, if the connection stands.
     pub(super) fn send(&mut self, from: NodeIndex, to: NodeId, message: &Message) {
         self.observe_sent(from, to, message);
+        self.dispatch(from, to, message);
+    }
+
+    /// Puts a message on its way that its sender has made before.
+    pub(in super::super) fn dispatch(&mut self, from: NodeIndex, to: NodeId, message: &Message) {
         let to = Self::index_of(to);
         let link = self.network.link(from, to);
         if !self.network.links[link].is_open {
@@ -197,13 +204,25 @@ impl World {
             return self.left_behind(to, &reason);
         }
         let waiting = || process.unwritten() + process.node.unapplied_bytes();
-        if takes_in(&message, if message.is_content() { waiting() } else { 0 }, UNWRITTEN_BYTES_MAX)
-        {
+        if takes_in(&message, if message.is_content() { waiting() * BACKLOG_SCALE } else { 0 }) {
             process.node.receive(from, message);
             self.settle(to);
         } else {
             self.counters.content_left_out += 1;
         }
+    }
+
+    /// Sends a message when the backlog of its sender allows.
+    pub(super) fn send_in_time(&mut self, node: NodeIndex, to: NodeId, message: Message) {
+        let site = &self.sites[node];
+        let backlog = site.process.as_ref().map_or(0, |process| process.node.unapplied_bytes());
+        let Some(delay) = vote_delay(&message, backlog * BACKLOG_SCALE) else {
+            return self.send(node, to, &message);
+        };
+        let start = site.start;
+        self.observe_sent(node, to, &message);
+        let vote = Event::Vote { node, start, to, message: Box::new(message) };
+        self.queue.push(self.time + delay.nanos(), vote);
     }
 
     /// Has a node try to connect again after a while.

@@ -1,0 +1,67 @@
+//! What a node does whose disk or state machine is slower than the master's.
+//!
+//! First it votes later. A master that needs its vote then proposes no more than this node applies,
+//! and one that does not goes on. If that does not help, it leaves content out. Neither can do
+//! harm: any network may delay and lose messages.
+
+use warlock_paxos::{Message, Span};
+
+use crate::limits::UNWRITTEN_BYTES_MAX;
+
+/// Whether a node takes a message in while so many bytes wait for its disk and its state machine.
+///
+/// What it leaves out is told again. What it has missed gets half of the room only, so that it can
+/// vote while it catches up. That there is a snapshot for it is never left out, as that makes room.
+#[must_use]
+pub fn takes_in(message: &Message, waiting: usize) -> bool {
+    if let Message::Learned(learned) = message {
+        return learned.batches.is_empty() || waiting < UNWRITTEN_BYTES_MAX / 2;
+    }
+    !matches!(message, Message::P2a(_)) || waiting < UNWRITTEN_BYTES_MAX
+}
+
+/// For how long a node keeps a message back, if at all, while so many decided bytes are unapplied.
+///
+/// It grows with the square: a pause of the state machine costs clients little, and a quorum that
+/// is slow for good finds its pace long before it has to leave anything out.
+#[must_use]
+pub fn vote_delay(message: &Message, unapplied: usize) -> Option<Span> {
+    let steps = (unapplied.min(UNWRITTEN_BYTES_MAX) / STEP_BYTES) as u64;
+    (steps > 0 && matches!(message, Message::P2b(_))).then(|| Span::from_millis(steps * steps))
+}
+
+/// So many bytes delay a vote by a millisecond. The most is 256 ms, which is less than the lease
+/// that a master waits by default before it asks again.
+const STEP_BYTES: usize = UNWRITTEN_BYTES_MAX / 16;
+
+#[cfg(test)]
+mod tests {
+    use warlock_paxos::{Ballot, Batch, Learned, LogTime, P2a, P2b, Rules, Slot, Stamp};
+
+    use super::*;
+
+    const SLOT: Slot = Slot::FIRST;
+
+    #[test]
+    fn a_node_that_catches_up_has_room_left_to_vote() {
+        let batch = Batch::no_op(Stamp { log_time: LogTime::ZERO, seed: 0, rules: Rules::FIRST });
+        let missed =
+            Learned { from: SLOT, batches: vec![batch.clone()], decided: SLOT, snapshot: None };
+        let offer = Learned { batches: Vec::new(), snapshot: Some(SLOT), ..missed };
+        let proposal = P2a { ballot: Ballot::ZERO, slot: SLOT, batch, decided: SLOT };
+        let messages = [Message::Learned(missed), Message::P2a(proposal), Message::Learned(offer)];
+        let taken = |waiting| messages.each_ref().map(|message| takes_in(message, waiting));
+        assert_eq!(taken(UNWRITTEN_BYTES_MAX / 2 - 1), [true; 3]);
+        assert_eq!(taken(UNWRITTEN_BYTES_MAX - 1), [false, true, true]);
+        assert_eq!(taken(UNWRITTEN_BYTES_MAX), [false, false, true]);
+    }
+
+    #[test]
+    fn a_vote_is_late_only_behind_megabytes_and_comes_in_any_case() {
+        let (asked, promised) = (Ballot::ZERO, Ballot::ZERO);
+        let vote = Message::P2b(P2b { asked, promised, slot: SLOT, held: SLOT });
+        assert_eq!(vote_delay(&vote, STEP_BYTES - 1), None);
+        assert_eq!(vote_delay(&vote, 4 * STEP_BYTES), Some(Span::from_millis(16)));
+        assert_eq!(vote_delay(&vote, usize::MAX), Some(Span::from_millis(256)));
+    }
+}
