@@ -3,8 +3,6 @@
 
 use warlock_paxos::Span;
 
-use crate::{http, peer};
-
 /// Bytes that one read of a socket asks for. Long enough for a pipeline of a thousand small
 /// commands, short enough that the buffer, which connections share, stays in the cache.
 pub(super) const READ_LENGTH: usize = 64 * 1024;
@@ -22,10 +20,3 @@ pub(super) const FAREWELL: Span = Span::from_millis(5000);
 /// How often a worker looks for further commands before those that it has leave for the log. Each
 /// look costs two system calls, and the next finds less.
 pub(super) const GATHERINGS_MAX: usize = 4;
-
-/// Open files that are not client connections: all that peers and HTTP may have, and some for the
-/// log, snapshots and the runtime. Whoever connects must never leave the log without its next file.
-pub(super) const FILES_RESERVED: u64 = (peer::FILES_MAX + http::CONNECTIONS_MAX + 64) as u64;
-
-/// Fewer open files than this would leave some of them to chance.
-pub(super) const FILES_MIN: u64 = 128;

@@ -43,7 +43,6 @@ use crate::clock;
 pub(crate) use answers::AnswerQueue;
 
 use accept::Acceptor;
-use limits::{FILES_MIN, FILES_RESERVED};
 use process::Process;
 use worker::Worker;
 
@@ -173,15 +172,7 @@ impl Drop for FrontHandle {
 
 /// The connections that the limit of open files of this process leaves room for.
 fn affordable_connections(wanted: usize, has_engine: bool) -> io::Result<usize> {
-    let files = crate::files::limit();
-    if files < FILES_MIN {
-        return Err(io::Error::other(format!(
-            "this process may have {files} open files, and needs {FILES_MIN} at least: raise the \
-             limit (ulimit -n, or LimitNOFILE of the unit)"
-        )));
-    }
-    let reserved = FILES_RESERVED + if has_engine { crate::files::of_engine() } else { 0 };
-    let room = usize::try_from(files.saturating_sub(reserved)).unwrap_or(usize::MAX).max(1);
+    let room = crate::files::of_clients(has_engine)?;
     if room < wanted {
         tracing::warn!(wanted, room, "the limit of open files leaves room for fewer clients");
     }
