@@ -582,7 +582,7 @@ impl Host {
 
     /// Takes note of what a peer's heartbeat says of itself.
     pub fn note_heartbeat(&mut self, now: Instant, from: NodeId, heartbeat: &Heartbeat) {
-        self.options.overview.note_heartbeat(now, from, heartbeat);
+        self.options.overview.note_heartbeat(now, from, heartbeat, self.applied);
         if let Some(wall) = heartbeat.wall {
             self.note_wall_clock(now, from, wall.date_micros());
         }

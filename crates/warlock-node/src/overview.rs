@@ -11,6 +11,9 @@ use crate::status::{NodeStatus, Role, State, Status, Trouble};
 /// A node with more slots to catch up than this shows as recovering.
 const LAG_MAX: u64 = 10_000;
 
+/// The same for one that has not yet made up for the time when it was away.
+const MISSED_MAX: u64 = 100;
+
 /// A refusal says why a member is not there for so long: whoever is refused comes again sooner.
 const REFUSAL_COUNTS: Span = Span::from_millis(5000);
 
@@ -53,6 +56,8 @@ struct Member {
     amnesia: Option<Instant>,
     applied: Slot,
     recorded: Slot,
+    /// How far others were when it was first heard on this connection, or last met one.
+    goal: Option<Slot>,
     /// What is wrong with it though it answers, and since when.
     fault: Option<(Fault, Instant)>,
     shortage: Option<Shortage>,
@@ -144,6 +149,7 @@ impl Overview {
                 amnesia: None,
                 applied: Slot::FIRST,
                 recorded: Slot::FIRST,
+                goal: None,
                 fault: None,
                 shortage: None,
                 rules: Rules::FIRST,
@@ -333,12 +339,24 @@ impl Overview {
         self.lease_end = end;
     }
 
-    pub(super) fn note_heartbeat(&mut self, now: Instant, from: NodeId, heartbeat: &Heartbeat) {
-        if let Some(member) = self.members.get_mut(&from) {
-            member.heard = Some(now);
-            member.applied = member.applied.max(heartbeat.applied);
-            member.shortage = heartbeat.shortage;
-            member.rules = heartbeat.rules;
+    /// Records a heartbeat that comes when this node has `applied` every slot below.
+    pub(super) fn note_heartbeat(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        heartbeat: &Heartbeat,
+        applied: Slot,
+    ) {
+        let Some(member) = self.members.get_mut(&from) else { return };
+        member.heard = Some(now);
+        member.applied = member.applied.max(heartbeat.applied);
+        member.shortage = heartbeat.shortage;
+        member.rules = heartbeat.rules;
+        if member.goal.is_none() {
+            member.goal = Some(applied);
+            if let Some(own) = self.members.get_mut(&self.local) {
+                own.goal = own.goal.max(Some(heartbeat.applied));
+            }
         }
     }
 
@@ -401,7 +419,7 @@ impl Overview {
                 member.facts = facts;
                 member.refusal = None;
                 // A node that lost its data starts again from the beginning.
-                (member.applied, member.recorded) = (Slot::FIRST, Slot::FIRST);
+                (member.applied, member.recorded, member.goal) = (Slot::FIRST, Slot::FIRST, None);
             }
         }
     }
@@ -440,7 +458,7 @@ impl Overview {
                     addr: member.facts.client_addr.clone(),
                     peer: member.peer_addr.clone(),
                     role: role(member.seat, master == Some(node)),
-                    state: self.state(now, node, lag),
+                    state: self.state(now, node, applied, lag),
                     trouble: self.trouble(now, node),
                     applied: applied.position() - 1,
                     lag,
@@ -459,7 +477,11 @@ impl Overview {
             cluster: self.cluster.clone(),
             view: self.membership.view().number(),
             master: master.map(NodeId::number),
-            unready: self.unready(now),
+            unready: self.unready(now).or_else(|| {
+                let lag = master_applied.distance_from(applied);
+                let reason = || format!("this node catches up: it lacks {lag} slots");
+                self.has_missed(self.local, applied, lag).then(reason)
+            }),
             nodes,
             local: self.local.number(),
             ballot: self.master.map(|ballot| ballot.to_string()).unwrap_or_default(),
@@ -467,13 +489,20 @@ impl Overview {
         }
     }
 
-    fn state(&self, now: Instant, node: NodeId, lag: u64) -> State {
+    /// Whether a node that has come to `applied`, `lag` slots behind the master, still lacks what
+    /// was decided without it. To lag under load is another thing.
+    fn has_missed(&self, node: NodeId, applied: Slot, lag: u64) -> bool {
+        let goal = self.members.get(&node).and_then(|member| member.goal);
+        goal.is_some_and(|goal| goal.distance_from(applied).min(lag) > MISSED_MAX)
+    }
+
+    fn state(&self, now: Instant, node: NodeId, applied: Slot, lag: u64) -> State {
         let fault = self.members.get(&node).and_then(|member| member.fault);
         match fault {
             _ if !self.answers(now, node) => State::Down,
             Some((Fault::Behind, _)) => State::Recovering,
             Some(_) => State::Faulty,
-            None if lag > LAG_MAX => State::Recovering,
+            None if lag > LAG_MAX || self.has_missed(node, applied, lag) => State::Recovering,
             None => State::Up,
         }
     }
@@ -522,6 +551,22 @@ mod tests {
 
     fn unready(overview: &Overview, now: Instant) -> Option<String> {
         overview.status(now, Slot::FIRST).unready
+    }
+
+    #[test]
+    fn a_node_that_was_away_recovers_until_it_has_what_it_missed() {
+        let beat = |slot| Heartbeat { applied: Slot::new(slot), ..Heartbeat::first(View::new(1)) };
+        let (mut own, mut master) = (overview(), overview());
+        own.note_master(Some(Ballot { view: View::new(1), round: 1, node: node(2) }));
+        own.note_heartbeat(at(0), node(2), &beat(500), Slot::FIRST);
+        assert_eq!(unready(&own, at(0)).unwrap(), "this node catches up: it lacks 499 slots");
+        own.note_heartbeat(at(0), node(2), &beat(900), Slot::new(500));
+        assert_eq!(own.status(at(0), Slot::new(500)).unready, None, "it merely lags");
+        master.note_master(Some(Ballot { view: View::new(1), round: 1, node: node(1) }));
+        for (other, applied, state) in [(1, 500, State::Recovering), (500, 900, State::Up)] {
+            master.note_heartbeat(at(0), node(2), &beat(other), Slot::new(applied));
+            assert_eq!(master.status(at(0), Slot::new(applied)).nodes[1].state, state);
+        }
     }
 
     #[test]
