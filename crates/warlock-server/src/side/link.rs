@@ -25,7 +25,7 @@ const RETRIES: u32 = 15_000;
 const MARK: usize = 40;
 
 /// What the side server has to be like. Whoever else uses it had better leave these alone.
-const PARAMETERS: [[&str; 2]; 19] = [
+const PARAMETERS: [[&str; 2]; 20] = [
     // It keeps nothing: the node has it all.
     ["save", ""],
     ["appendonly", "no"],
@@ -39,6 +39,8 @@ const PARAMETERS: [[&str; 2]; 19] = [
     // It does the same as they do.
     ["proto-max-bulk-len", "512mb"],
     ["hll-sparse-max-bytes", "3000"],
+    // A packed sorted set has no score -0, and whether one is packed depends on its past.
+    ["zset-max-listpack-entries", "0"],
     ["sanitize-dump-payload", "clients"],
     // Snapshots go by way of sockets, at once, and for as long as they take.
     ["repl-diskless-sync", "yes"],

@@ -18,6 +18,7 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     no_spelling_lets_a_side_server_go_its_own_way(make);
     keys_end_with_their_session(make);
     a_snapshot_is_the_state_when_it_was_taken(make);
+    a_score_does_not_tell_whether_it_has_been_in_a_snapshot(make);
 }
 
 /// What tells of the server itself, or is a matter of chance or of its clock.
@@ -162,6 +163,15 @@ fn a_snapshot_is_the_state_when_it_was_taken(make: &impl Fn() -> (Applier, Reade
     (100..200).for_each(|round| work(&mut copy, round, true));
     assert_eq!(copy.reader.checkpoint(), replica.reader.checkpoint());
     assert!(contents(&mut copy) == contents(&mut replica));
+}
+
+fn a_score_does_not_tell_whether_it_has_been_in_a_snapshot(make: &impl Fn() -> (Applier, Reader)) {
+    let (mut replica, mut copy) = (Replica::new(make()), Replica::new(make()));
+    let long = "x".repeat(65);
+    replica.text(&format!("ZADD z 1 {long} -0 a"));
+    replica.text(&format!("ZREM z {long}"));
+    copy.restore(&replica.applier.snapshot().collect::<Vec<_>>()).expect("a whole snapshot");
+    assert_eq!(copy.text("ZSCORE z a"), replica.text("ZSCORE z a"));
 }
 
 /// A batch of a workload that depends on its number alone.
