@@ -69,7 +69,8 @@ pub(super) fn log(event: &Event, machine: Option<&mut Machine>) {
         Event::Lost(slot) => tracing::error!(
             %slot,
             "decided, and so many copies are damaged that its content is lost: nobody can lead \
-             before a data directory that has it is restored"
+             before a data directory that has it is restored (with the back end disk, its \
+             directory engine too)"
         ),
         Event::Amnesia { waiting } if waiting.is_empty() => tracing::error!(
             "{}. Acknowledged writes may be lost, so the cluster does not go on by itself: keep \

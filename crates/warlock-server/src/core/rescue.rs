@@ -371,6 +371,7 @@ impl fmt::Display for Rescue<'_> {
         }
         if survivor.lost > 0 {
             writeln!(f, "  {} slots cannot be read: what they held is LOST", survivor.lost)?;
+            writeln!(f, "  (with the back end disk: is its directory engine the right one?)")?;
         }
         if survivor.may_lack_end {
             writeln!(f, "  more may have been written here at the end: that is LOST")?;

@@ -25,7 +25,7 @@ const RDB: &str = "dump.rdb";
 
 /// How often a server that starts is tried, and how many times.
 const RETRY: Duration = Duration::from_millis(5);
-const RETRIES: u32 = 12_000;
+const RETRIES: u32 = 3_000;
 /// The same for one that ends.
 const ENDING_RETRIES: u32 = 200;
 
