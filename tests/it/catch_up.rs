@@ -63,6 +63,8 @@ fn snapshots_keep_the_log_small_and_bring_a_node_up_that_was_down() {
     for id in &live {
         let node = cluster.node(*id);
         eventually("snapshots have replaced the log", || {
+            // The log behind the snapshot before the last one stays, and in a burst that is long.
+            fill(&cluster, master, 1, 1, 100_000);
             let bytes = node.data_bytes();
             if bytes <= 20 * MIB { Ok(()) } else { Err(format!("n{id} holds {bytes} bytes")) }
         });
