@@ -71,13 +71,14 @@ fn read(settings: &Settings, start: Start, disk: FsDisk) -> Result<Recovery<FsDi
     drop(options);
     let is_behind = recovery.roles.leader.applied < recovery.log_start;
     if is_behind && start == Start::Kept && (has_former || recovery.reader.has_engine()) {
-        // It may be the last copy of something, and stays.
         tracing::error!(
             "the directory engine does not have the data that the log begins with: it is missing, \
              older, or that of another node. Peers will send the data. If there are none, stop \
              this node and put the right directory in the place of the one that is there now"
         );
-    } else if has_former {
+    }
+    // Else it may be the last copy of something, and stays.
+    if has_former && !is_behind {
         engine::remove(&disk)?;
     }
     Ok(recovery)
