@@ -118,3 +118,18 @@ fn a_follower_whose_disk_stalls_holds_nobody_up() {
     ledger.check(&mut cluster.clients());
     cluster.await_agreement();
 }
+
+#[test]
+fn a_follower_votes_for_nothing_that_its_disk_has_not_taken() {
+    let disks = disks();
+    let mut cluster = on(&disks).start();
+    let master = cluster.master();
+    let mut client = cluster.node(master).connect();
+    client.ok(&["SET", "lock", "first"]);
+    let followers = cluster.others(master).into_iter();
+    let stalled: Vec<_> = followers.map(|node| disks[usize::from(node) - 1].stall()).collect();
+    let fate = client.fate(&["SET", "lock", "second"]);
+    drop(stalled);
+    assert!(!matches!(fate, Fate::Done(_)), "it is on one disk of three");
+    eventually("writes are taken again", || client.fate(&["SET", "lock", "third"]).done());
+}

@@ -2,8 +2,9 @@
 //! snapshots, and reads the log for peers that lag.
 //!
 //! The log thread takes everything that queued while it was syncing, and makes it durable with one
-//! write and one sync (group commit).
+//! write and one sync (group commit). Then it sends the votes that waited for that.
 
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant as StdInstant};
 
@@ -15,7 +16,7 @@ use warlock_wal::{FsDisk, Snapshots, Wal, WalError};
 
 use crate::clock;
 use crate::metrics::SharedMetrics;
-use crate::peer::ChunkSender;
+use crate::peer::{ChunkSender, StartBook, Votes};
 
 /// How long a step towards a snapshot is rested from, as a multiple of what it took. Clients wait
 /// for what a snapshot takes from processors and disk; but the longer it takes, the more of the
@@ -33,7 +34,7 @@ const FREE_LOOK: Duration = Duration::from_secs(1);
 const ROOM_LOOK: Duration = Duration::from_millis(100);
 
 enum LogOp {
-    Append(Vec<Record>),
+    Append(Vec<Record>, Votes),
     Truncate(Slot),
     /// Write nothing any more, and say when the log is closed.
     Close(oneshot::Sender<()>),
@@ -60,11 +61,11 @@ pub(super) struct LogHandle {
 }
 
 impl LogHandle {
-    /// Queues records; [`DiskEvent::Synced`] says when they are durable. Of records that came one
-    /// by one the first would often get a sync of its own.
-    pub(super) fn append(&self, records: Vec<Record>) {
+    /// Queues records. When they are durable `votes` are sent, and [`DiskEvent::Synced`] says so.
+    /// Of records that came one by one the first would often get a sync of its own.
+    pub(super) fn append(&self, records: Vec<Record>, votes: Votes) {
         // The thread ends only after it has reported a failure, which stops the node.
-        let _ = self.ops.send(LogOp::Append(records));
+        let _ = self.ops.send(LogOp::Append(records, votes));
     }
 
     /// Has log files dropped that hold only slots below `slot`.
@@ -83,12 +84,13 @@ impl LogHandle {
 /// Starts the thread that owns the log. It ends when every handle is dropped.
 pub(super) fn start_log(
     wal: Wal<FsDisk>,
+    starts: &Arc<StartBook>,
     events: UnboundedSender<DiskEvent>,
     metrics: SharedMetrics,
 ) -> std::io::Result<LogHandle> {
-    let (ops, queue) = channel();
+    let ((ops, queue), starts) = (channel(), Arc::clone(starts));
     std::thread::Builder::new().name("wal".to_owned()).spawn(move || {
-        if let Err(error) = run_log(wal, &queue, &events, &metrics) {
+        if let Err(error) = run_log(wal, &queue, &starts, &events, &metrics) {
             let _ = events.send(DiskEvent::Failed(error.to_string()));
         }
     })?;
@@ -98,6 +100,7 @@ pub(super) fn start_log(
 fn run_log(
     mut wal: Wal<FsDisk>,
     queue: &Receiver<LogOp>,
+    starts: &StartBook,
     events: &UnboundedSender<DiskEvent>,
     metrics: &SharedMetrics,
 ) -> Result<(), WalError> {
@@ -125,7 +128,8 @@ fn run_log(
         if reminder.ends() {
             tracing::info!("the log goes on");
         }
-        let Group { records, covered, closed } = group;
+        let Group { records, votes, covered, closed } = group;
+        votes.send(starts);
         if records > 0 {
             if wal.stats().syncs > before {
                 metrics.synced(began.elapsed());
@@ -152,6 +156,7 @@ fn run_log(
 #[derive(Default)]
 struct Group {
     records: u64,
+    votes: Votes,
     /// Files are to be dropped that hold only slots below.
     covered: Option<Slot>,
     closed: Option<oneshot::Sender<()>>,
@@ -160,7 +165,8 @@ struct Group {
 impl Group {
     fn take(&mut self, op: LogOp, wal: &mut Wal<FsDisk>) {
         match op {
-            LogOp::Append(records) => {
+            LogOp::Append(records, votes) => {
+                self.votes.append(&votes);
                 records.iter().for_each(|record| wal.append(record));
                 self.records += records.len() as u64;
             }

@@ -29,7 +29,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::task::LocalSet;
 use warlock_node::front::Identity;
 use warlock_node::front::limits::Limits;
 use warlock_node::limits::{LONG_BATCH, LONG_COMMAND};
@@ -176,11 +175,11 @@ pub fn run(
 ) -> Result<(), RunError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build()
+        .build_local(tokio::runtime::LocalOptions::default())
         .map_err(RunError::System)?;
     let manager = Manager::of_this_process();
     let node = run_node(settings, settings_file, start, watcher, &manager);
-    LocalSet::new().block_on(&runtime, node).inspect_err(|error| manager.tell_failure(error))
+    runtime.block_on(node).inspect_err(|error| manager.tell_failure(error))
 }
 
 async fn run_node(
@@ -288,7 +287,7 @@ impl Running {
             &metrics,
             Streams::start().map_err(RunError::System)?,
         );
-        let log = disk::start_log(wal, disk_inbox.clone(), Arc::clone(&metrics))
+        let log = disk::start_log(wal, &starts, disk_inbox.clone(), Arc::clone(&metrics))
             .map_err(RunError::System)?;
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())
             .map_err(RunError::System)?;

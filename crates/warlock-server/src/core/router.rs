@@ -24,9 +24,12 @@ use super::mailbox::Mailbox;
 use super::roles;
 use crate::clock;
 use crate::front::AnswerQueue;
-use crate::peer::{StartBook, Transport};
+use crate::peer::{StartBook, Transport, Votes};
 
 const RULES: Rules = Rules::new(warlock_store::RULES);
+
+/// To apply a batch of so many bytes takes longer than to begin a sync.
+const YIELDING_BYTES: usize = 1024;
 
 /// What the acceptor's task takes.
 #[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
@@ -125,6 +128,10 @@ pub(super) struct Router {
     log: LogHandle,
     /// Records on their way there; empty between calls.
     records: RefCell<Vec<Record>>,
+    /// Votes that go with them.
+    votes: RefCell<Votes>,
+    /// The thread of the log was given records, and may not have run since.
+    has_woken_log: Cell<bool>,
     /// That somebody sends what this program does not know.
     unknown: RefCell<Reminder>,
     /// What will be on disk when everything that was handed to the log is.
@@ -189,6 +196,8 @@ impl Router {
             misfit: RefCell::default(),
             log,
             records: RefCell::default(),
+            votes: RefCell::default(),
+            has_woken_log: Cell::new(false),
             unknown: RefCell::default(),
             written: Cell::new(Durable::NONE),
             waiting: RefCell::default(),
@@ -326,7 +335,8 @@ impl Router {
             self.carry_out_one(output);
         }
         if !self.records.borrow().is_empty() {
-            self.log.append(self.records.take());
+            self.log.append(self.records.take(), self.votes.take());
+            self.has_woken_log.set(true);
         }
     }
 
@@ -375,6 +385,7 @@ impl Router {
                 released.extend(waiting.pop_front().into_iter().flat_map(|front| front.then));
             }
         }
+        self.has_woken_log.set(false);
         assert!(left == 0, "P1: more records were synced than written");
         self.starts.note_durable(&memory);
         self.acceptor.push(AcceptorItem::Synced(entries));
@@ -401,6 +412,11 @@ impl Router {
     }
 
     fn carry_out_one(self: &Rc<Self>, output: Output) {
+        if output.unapplied_bytes() >= YIELDING_BYTES && self.has_woken_log.take() {
+            // The thread of the log may have been woken for this very processor. Once it has asked
+            // the disk, the batch is applied while it waits.
+            std::thread::yield_now();
+        }
         match output {
             Output::Send { to, message } if to == self.node => self.receive(to, message),
             Output::Send { to, message } => self.send(to, message),
@@ -519,7 +535,7 @@ impl Router {
         }
     }
 
-    fn persist(self: &Rc<Self>, record: Option<Record>, then: Vec<Output>) {
+    fn persist(self: &Rc<Self>, record: Option<Record>, mut then: Vec<Output>) {
         let is_record = record.is_some();
         let bytes = record.as_ref().map_or(0, Record::content_bytes);
         if let Some(record) = record {
@@ -530,6 +546,7 @@ impl Router {
             memory.note(&record);
             self.written.set(memory);
             self.records.borrow_mut().push(record);
+            then.retain(|output| !self.leaves_with_record(output, memory));
         } else if self.waiting.borrow().is_empty() {
             self.acceptor.push(AcceptorItem::Synced(1));
             then.into_iter().for_each(|output| self.carry_out_one(output));
@@ -538,6 +555,16 @@ impl Router {
         let memory = self.written.get();
         self.unwritten.set(self.unwritten.get() + bytes);
         self.waiting.borrow_mut().push_back(Waiting { is_record, bytes, memory, then });
+    }
+
+    /// Has the thread of the log send `output`, if that is a vote which a peer waits for.
+    fn leaves_with_record(&self, output: &Output, memory: Durable) -> bool {
+        let Output::Send { to, message: vote @ Message::P2b(_) } = output else { return false };
+        let is_urgent = *to != self.node && vote_delay(vote, self.unapplied.get()).is_none();
+        if is_urgent {
+            self.transport.prepare(&mut self.votes.borrow_mut(), *to, vote, memory);
+        }
+        is_urgent
     }
 
     fn deliver(&self, role: RoleName, input: Input) {

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use rustix::net::sockopt;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::Interest;
 use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::{Instant, sleep, timeout};
 use warlock_node::{
     Answer, JoinReply, JoinWish, Misfit, NO_CLUSTER, PeerFacts, Rejection, Statement,
@@ -107,18 +106,19 @@ impl Dialler {
         link.lanes.send_replace(accept.lanes);
         let version = &accept.software;
         tracing::info!(%peer, %address, ?lane, %version, "connected to the peer");
-        self.outboxes().for_each(Outbox::open);
+        let (stream, content) = (Arc::new(streams.0), streams.1.map(Arc::new));
+        let sockets = content.iter().chain([&stream]);
+        self.outboxes().zip(sockets).for_each(|(outbox, socket)| outbox.open(socket));
         let is_main = lane == Lane::Main;
         let Accept { software: version, backend, client_address: client_addr, .. } = accept;
         let up = PeerEvent::Up { node: peer, facts: PeerFacts { backend, version, client_addr } };
         let wanted = !is_main || self.context.inbox.send(up).is_ok();
-        let (mut stream, content) = streams;
-        let pumped = pump(&mut stream, link, &link.lane(lane).outbox, !is_main);
+        let pumped = pump(&stream, link, &link.lane(lane).outbox, !is_main);
         let reason = match content {
             None => pumped.await,
-            Some(mut content) => tokio::select! {
+            Some(content) => tokio::select! {
                 reason = pumped => reason,
-                reason = pump(&mut content, link, &link.content.outbox, true) => reason,
+                reason = pump(&content, link, &link.content.outbox, true) => reason,
             },
         };
         self.outboxes().for_each(Outbox::close);
@@ -406,26 +406,25 @@ fn hasten(stream: &TcpStream) {
 
 /// Writes what is queued, each time all of it, until the connection breaks; says why it did. Of
 /// `content` the system gets no more than leaves room for heartbeats.
-async fn pump(stream: &mut TcpStream, link: &Link, outbox: &Outbox, content: bool) -> String {
+async fn pump(stream: &TcpStream, link: &Link, outbox: &Outbox, content: bool) -> String {
     let mut buffer = 0;
     let mut frames = VecDeque::new();
     loop {
         let length = outbox.take(&mut frames);
         if content && length != buffer {
             buffer = length;
-            if let Err(error) = sockopt::set_socket_send_buffer_size(&*stream, buffer) {
+            if let Err(error) = sockopt::set_socket_send_buffer_size(stream, buffer) {
                 return error.to_string();
             }
         }
-        let (mut input, mut output) = stream.split();
         if frames.is_empty() {
             tokio::select! {
                 () = outbox.filled() => continue,
-                reason = silence(&mut input) => return reason,
+                reason = silence(stream) => return reason,
             }
         }
         let (count, bytes) = (frames.len(), frames.iter().map(Bytes::len).sum::<usize>());
-        if let Err(error) = write_all(&mut output, &mut frames, outbox).await {
+        if let Err(error) = write_all(stream, &mut frames, outbox).await {
             return error.to_string();
         }
         link.metrics.sent_messages.inc_by(count.try_into().unwrap_or(u64::MAX));
@@ -434,8 +433,8 @@ async fn pump(stream: &mut TcpStream, link: &Link, outbox: &Outbox, content: boo
 }
 
 /// Ends when the peer closes; after the handshake it has nothing to say on this connection.
-async fn silence(input: &mut ReadHalf<'_>) -> String {
-    match input.read(&mut [0]).await {
+async fn silence(stream: &TcpStream) -> String {
+    match stream.async_io(Interest::READABLE, || stream.try_read(&mut [0])).await {
         Ok(0) => "closed by the peer".to_owned(),
         Ok(_) => "the peer wrote on a connection that it only reads".to_owned(),
         Err(error) => error.to_string(),
@@ -444,7 +443,7 @@ async fn silence(input: &mut ReadHalf<'_>) -> String {
 
 /// Writes all frames with as few system calls as the socket allows.
 async fn write_all(
-    output: &mut WriteHalf<'_>,
+    stream: &TcpStream,
     frames: &mut VecDeque<Bytes>,
     outbox: &Outbox,
 ) -> io::Result<()> {
@@ -455,7 +454,8 @@ async fn write_all(
             *slice = IoSlice::new(frame);
             filled += 1;
         }
-        let write = output.write_vectored(&slices[..filled]);
+        let write =
+            stream.async_io(Interest::WRITABLE, || stream.try_write_vectored(&slices[..filled]));
         let stalled = || io::Error::new(io::ErrorKind::TimedOut, "the peer takes no bytes");
         let mut written = timeout(WRITE_STALL_MAX, write).await.map_err(|_| stalled())??;
         if written == 0 {

@@ -29,6 +29,7 @@ mod queue;
 mod retry;
 mod starts;
 mod streams;
+mod votes;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 use warlock_node::{Answer, JoinReply, JoinWish, PeerFacts, Statement};
-use warlock_paxos::{Charter, InForce, Incarnation, Membership, Message, NodeId, Start};
+use warlock_paxos::{Charter, Durable, InForce, Incarnation, Membership, Message, NodeId, Start};
 
 use warlock_wal::ClusterKey;
 
@@ -56,6 +57,7 @@ pub(crate) use handshake::{Admission, GIVES_WAY, Kin, Original};
 pub(crate) use limits::{FILES_MAX, SEEK_TIME, SEEK_TIME_MAX};
 pub(crate) use starts::StartBook;
 pub(crate) use streams::{ChunkSender, Streams};
+pub(crate) use votes::Votes;
 
 use accept::Acceptor;
 use dial::Dialler;
@@ -451,6 +453,13 @@ impl Transport {
     /// Queues `message` for `to`; drops and counts it if that is not connected or its queue full.
     pub(crate) fn send(&self, to: NodeId, message: &Message) {
         self.send_to_many(&[to], message);
+    }
+
+    /// Adds `vote` to those that leave when a record is durable, and with it `memory`.
+    pub(crate) fn prepare(&self, votes: &mut Votes, to: NodeId, vote: &Message, memory: Durable) {
+        if let Some((link, frame)) = self.links.borrow().get(&to).zip(frame::encode(vote)) {
+            votes.add(&link.main.outbox, &frame, memory);
+        }
     }
 
     /// Tells all peers whom this node has met.

@@ -1,13 +1,16 @@
-//! Where the core leaves frames for one peer, and the writing task finds them.
+//! Frames on their way to one peer.
 //!
-//! But for the lane of snapshots, core and tasks share a thread, so that nobody waits for the lock.
+//! A short frame with nothing before it is written at once, by whatever thread has it. All others
+//! are queued for the writing task. No write blocks, so that nobody waits long for the lock.
 
 use std::collections::VecDeque;
 use std::pin::pin;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
 use warlock_node::Room;
@@ -43,8 +46,8 @@ pub(super) struct Outbox {
 #[derive(Debug)]
 struct State {
     queue: SendQueue,
-    /// A connection stands.
-    open: bool,
+    /// The connection, while one stands. It is the writing task's, and ends with that.
+    socket: Option<Weak<TcpStream>>,
     /// Frames were taken and are not written yet.
     writing: bool,
     /// Heartbeat rounds that are not answered, and when each was asked.
@@ -61,7 +64,7 @@ impl Default for State {
     fn default() -> Self {
         Self {
             queue: SendQueue::default(),
-            open: false,
+            socket: None,
             writing: false,
             asked: VecDeque::new(),
             filler: None,
@@ -94,13 +97,32 @@ impl Outbox {
 
     /// Whether frames can be queued, as there is a connection.
     pub(super) fn is_open(&self) -> bool {
-        self.state.lock().open
+        self.state.lock().socket.is_some()
     }
 
-    /// Queues one frame, or drops and counts it.
+    /// Sends or queues one frame, or drops and counts it.
     pub(super) fn push(&self, frame: Bytes) {
+        self.push_joined(frame, 1);
+    }
+
+    /// The same for the frames of so many messages, one behind the other.
+    pub(super) fn push_joined(&self, mut frame: Bytes, messages: usize) {
         let mut state = self.state.lock();
-        if state.open && state.queue.push(frame) {
+        if state.queue.is_empty()
+            && !state.writing
+            && frame.len() <= BUFFER_LENGTH_MIN
+            && let Some(socket) = state.socket.as_ref().and_then(Weak::upgrade)
+            // If the connection is broken, the writing task finds that out too.
+            && let Ok(written) = socket.try_write(&frame)
+        {
+            frame.advance(written);
+            self.metrics.sent_bytes.inc_by(written as u64);
+            if frame.is_empty() {
+                self.metrics.sent_messages.inc_by(messages as u64);
+                return;
+            }
+        }
+        if state.socket.is_some() && state.queue.push(frame) {
             state.held_until = None;
             drop(state);
             self.filled.notify_one();
@@ -113,7 +135,7 @@ impl Outbox {
     pub(super) fn hold(&self, frame: Bytes) {
         let mut state = self.state.lock();
         let is_first = state.queue.is_empty();
-        let may_wait = state.open && (is_first || state.held_until.is_some());
+        let may_wait = state.socket.is_some() && (is_first || state.held_until.is_some());
         if !may_wait || state.queue.bytes() + frame.len() > HELD_BYTES_MAX {
             drop(state);
             return self.push(frame);
@@ -172,8 +194,8 @@ impl Outbox {
     }
 
     /// Opens the queue for a new connection. It is empty: nothing outlives a connection.
-    pub(super) fn open(&self) {
-        *self.state.lock() = State { open: true, ..State::default() };
+    pub(super) fn open(&self, socket: &Arc<TcpStream>) {
+        *self.state.lock() = State { socket: Some(Arc::downgrade(socket)), ..State::default() };
         if self.is_main {
             self.metrics.up.set(1);
         }
@@ -218,7 +240,7 @@ impl Outbox {
             emptied.as_mut().enable();
             {
                 let state = self.state.lock();
-                if !state.open || (state.queue.is_empty() && !state.writing) {
+                if state.socket.is_none() || (state.queue.is_empty() && !state.writing) {
                     return;
                 }
             }
@@ -239,13 +261,15 @@ impl Outbox {
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use super::*;
     use crate::metrics::Metrics;
 
     fn outbox() -> Outbox {
         let peer = warlock_paxos::NodeId::new(2);
         let outbox = Outbox::new(Metrics::new([peer]).peer(peer), false);
-        outbox.open();
+        outbox.state.lock().socket = Some(Weak::new());
         outbox
     }
 
@@ -282,6 +306,30 @@ mod tests {
         outbox.push(frame(1));
         outbox.hold(frame(2));
         assert_eq!(taken(&outbox), [1, 2]);
+    }
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn short_frames_are_written_at_once_and_pass_nothing() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = Arc::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+        let (mut peer, outbox) = (listener.accept().unwrap().0, outbox());
+        socket.writable().await.unwrap();
+        outbox.open(&socket);
+        // Until the system takes no more, perhaps in the middle of a frame.
+        let mut pushed = 0;
+        while outbox.state.lock().queue.is_empty() {
+            outbox.push(frame(9999));
+            pushed += 9999;
+        }
+        let rest = outbox.state.lock().queue.bytes();
+        assert!(pushed > rest);
+        io::Read::read_exact(&mut peer, &mut vec![0; pushed - rest]).unwrap();
+        // There is room again: but first the rest is in the queue, and then it is being written.
+        socket.writable().await.unwrap();
+        outbox.push(frame(1));
+        assert_eq!(taken(&outbox), [rest, 1]);
+        outbox.push(frame(2));
+        assert_eq!(taken(&outbox), [2]);
     }
 
     #[tokio::test(flavor = "current_thread")]
