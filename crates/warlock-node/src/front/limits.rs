@@ -55,6 +55,8 @@ pub struct Limits {
     /// A connection that sends nothing for this long while it waits for no reply is closed;
     /// `None` (the default, as in Redis) never does.
     pub idle: Option<Span>,
+    /// For how long a worker [polls](super::Polling) for the answer to a few commands.
+    pub polling: Span,
     /// Longest client or library name, in bytes.
     pub name_length: usize,
     /// Reads of a connection in `READONLY` mode show a state no older than this.
@@ -78,6 +80,7 @@ impl Limits {
         output_crowded: MIB,
         output_stall: Span::from_millis(60_000),
         idle: None,
+        polling: Span::from_millis(2),
         name_length: 256,
         staleness: Span::from_millis(500),
     };
@@ -163,6 +166,10 @@ pub const CHUNK_HELD_MAX: Span = Span::from_millis(2);
 
 /// The same for a chunk that has nothing but renewals of sessions.
 pub(super) const UNHURRIED_HELD_MAX: Span = Span::from_millis(10);
+
+/// A worker polls for the answers to so many commands at most. More share the cost of a wake, and
+/// have work for the processor.
+pub(super) const POLLED_COMMANDS_MAX: usize = 4;
 
 /// Commands that take long run for so long in one turn; then it is the turn of other connections,
 /// each of which runs one at least.

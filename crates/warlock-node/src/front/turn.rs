@@ -22,9 +22,11 @@ use super::Front;
 use super::limits::{
     ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, BUFFER_RETAINED, CHUNK_COMMANDS,
     CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, HEAVY_REPLY, PIPELINE_BYTES,
-    PIPELINE_BYTES_MIN, REPLY_ALWAYS, ROOM_PAUSE, TICKETS_IN_FLIGHT, TURN_MAX, UNHURRIED_HELD_MAX,
+    PIPELINE_BYTES_MIN, POLLED_COMMANDS_MAX, REPLY_ALWAYS, ROOM_PAUSE, TICKETS_IN_FLIGHT, TURN_MAX,
+    UNHURRIED_HELD_MAX,
 };
 use super::orders::Pause;
+use super::polling::Awaited;
 use super::reads::Reads;
 use super::tally::Tally;
 use super::tracking::Tracked;
@@ -82,6 +84,8 @@ pub struct Turn {
     unanswered: usize,
     /// When the last chunk left.
     sent: Instant,
+    /// What a client that is alone in the log has the worker wait for, and since when.
+    awaited: Option<(Awaited, Instant)>,
     /// What one connection may have in the log, in bytes.
     room: Room,
     /// A connection has more to say than there is room for.
@@ -159,6 +163,7 @@ impl Turn {
             in_flight: 0,
             unanswered: 0,
             sent: Instant::from_nanos(0),
+            awaited: None,
             commands: 0,
             input: 0,
             output: 0,
@@ -434,10 +439,16 @@ impl Turn {
         self.bulletins.push(bulletin);
     }
 
-    /// Whether commands for the log have gathered that leave with this turn.
+    /// How many commands for the log have gathered that leave with this turn.
     #[must_use]
-    pub fn has_commands(&self) -> bool {
-        !self.calls.is_empty() && self.held_until().is_none()
+    pub fn leaving(&self) -> usize {
+        if self.held_until().is_none() { self.calls.len() } else { 0 }
+    }
+
+    /// What is worth [polling](super::Polling) for, if anything, and since when.
+    #[must_use]
+    pub const fn awaited(&self) -> Option<(Awaited, Instant)> {
+        self.awaited
     }
 
     /// Notes that the core answered this many commands of [`Ask::Write`], whoever is left to hear
@@ -448,6 +459,9 @@ impl Turn {
     pub(super) fn answered(&mut self, commands: usize) {
         assert!(self.unanswered >= commands, "a command was answered twice");
         self.unanswered -= commands;
+        if self.unanswered == 0 && commands > 0 {
+            self.awaited = self.awaited.map(|_| (Awaited::Command, self.now));
+        }
         match &mut self.probe {
             Some((at, left)) if *left <= commands => {
                 if self.is_full.take() {
@@ -592,7 +606,7 @@ impl Turn {
     /// for a ticket, if reads need one. `cover` tells a connection that all its reads of now wait
     /// for this ticket, and answers whether there are any.
     pub fn finish(&mut self, cover: impl FnMut(ConnectionId, u64) -> bool) {
-        if self.has_commands() {
+        if self.leaving() > 0 {
             self.send_chunk(0);
         }
         self.send_ticket(cover);
@@ -637,6 +651,8 @@ impl Turn {
             cancelled: Vec::new(),
         };
         self.unanswered += chunk.calls.len();
+        let is_lone = self.unanswered <= POLLED_COMMANDS_MAX && self.unhurried < chunk.calls.len();
+        self.awaited = is_lone.then_some((Awaited::Answer, self.now));
         (self.sent, self.unhurried) = (self.now, 0);
         self.probe.get_or_insert((self.now, self.unanswered));
         self.ask(Ask::Write(chunk));

@@ -582,6 +582,7 @@ fn front_limits(settings: &Settings) -> Limits {
     limits.pipeline_depth = client.pipeline_max;
     limits.answer = span(client.request_timeout);
     limits.idle = client.idle_timeout.map(span);
+    limits.polling = span(client.polling);
     limits.data = settings.backend.memory_max;
     limits.staleness = settings.consensus.lease;
     limits.memory = client.memory_max;

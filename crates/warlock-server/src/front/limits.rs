@@ -19,4 +19,4 @@ pub(super) const FAREWELL: Span = Span::from_millis(5000);
 
 /// How often a worker looks for further commands before those that it has leave for the log. Each
 /// look costs two system calls, and the next finds less.
-pub(super) const GATHERINGS_MAX: usize = 4;
+pub(super) const GATHERINGS_MAX: usize = 16;

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
-use warlock_node::front::{Admission, Connection, Connections, Reads, Turn};
+use warlock_node::front::{Admission, Connection, Connections, Polling, Reads, Turn};
 use warlock_node::seam::{Answer, Ask, ConnectionId};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
@@ -28,6 +28,7 @@ use super::answers::AnswerQueue;
 use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, READ_LENGTH};
 use super::passer;
 use super::socket::{Deferred, Served, Socket};
+use crate::clock;
 
 const WAKE: Token = Token(usize::MAX);
 
@@ -73,6 +74,7 @@ pub(super) struct Worker {
     next_sweep: Option<Instant>,
     /// The core or the accepting thread woke the worker while it gathered.
     woken: bool,
+    polling: Polling,
 }
 
 impl Worker {
@@ -84,6 +86,7 @@ impl Worker {
         let passer = has_side.then(|| passer::start(shared, Arc::clone(&queue), asks.clone()));
         Ok(Self {
             poll,
+            polling: Polling::new(turn.front.limits.polling),
             passer: passer.transpose()?,
             inbox: Arc::new(Inbox::new(queue)),
             halt,
@@ -119,8 +122,7 @@ impl Worker {
     pub(super) fn run(mut self, all: &[Arc<AnswerQueue>]) {
         let mut events = Events::with_capacity(1024);
         loop {
-            let patience = self.patience();
-            self.poll(&mut events, patience);
+            self.await_events(&mut events);
             self.note_events(&events);
             // Whatever it was woken for is looked at now.
             self.woken = false;
@@ -146,6 +148,24 @@ impl Worker {
         }
     }
 
+    /// Returns when something has happened, or is due.
+    fn await_events(&mut self, events: &mut Events) {
+        let patience = self.patience();
+        let awaited = self.turn.awaited().filter(|_| patience != Some(Duration::ZERO));
+        let until = awaited.and_then(|awaited| self.polling.until(clock::now(), awaited));
+        let Some(((awaited, _), until)) = awaited.zip(until) else {
+            return self.poll(events, patience);
+        };
+        loop {
+            thread::yield_now();
+            self.poll(events, Some(Duration::ZERO));
+            let now = clock::now();
+            if !events.is_empty() || now >= until {
+                return self.polling.note_end(now, awaited, until);
+            }
+        }
+    }
+
     fn poll(&mut self, events: &mut Events, patience: Option<Duration>) {
         match self.poll.poll(events, patience) {
             Ok(()) => {}
@@ -159,10 +179,12 @@ impl Worker {
     ///
     /// Clients that wait for each other's slots answer in bursts, so that the rest of a burst is
     /// a moment behind its beginning. Nothing is waited for: the thread lets others run that want
-    /// to, and looks again only as long as it finds something.
+    /// to, and looks again only as long as it finds more such commands.
     fn gather(&mut self, events: &mut Events) {
+        let mut gathered = 0;
         for _ in 0..GATHERINGS_MAX {
-            if !self.turn.has_commands() {
+            let leaving = self.turn.leaving();
+            if leaving <= mem::replace(&mut gathered, leaving) {
                 return;
             }
             thread::yield_now();
@@ -187,10 +209,7 @@ impl Worker {
         let wakes = [deadline, self.next_sweep, held, paused, self.writers.deadline()];
         let wake = wakes.into_iter().flatten().min()?;
         // Rounded up: waking a moment before the deadline would only mean to sleep again.
-        Some(
-            Duration::from_nanos(wake.since(crate::clock::now()).nanos())
-                + Duration::from_millis(1),
-        )
+        Some(Duration::from_nanos(wake.since(clock::now()).nanos()) + Duration::from_millis(1))
     }
 
     fn note_events(&mut self, events: &Events) {
@@ -364,7 +383,7 @@ impl Worker {
 
     /// Sends what this turn has gathered to the core.
     fn send(&mut self) {
-        if self.turn.has_commands() {
+        if self.turn.leaving() > 0 {
             self.plan_sweep();
         }
         self.send_reads();

@@ -258,6 +258,12 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("0"),
     },
     Key {
+        path: "client.polling_us",
+        comment: "Microseconds that a thread spins for a lone write, 0 to 2000; 0 saves CPU.",
+        kind: Kind::Number(0, 2000),
+        standard: Standard::Default("2000"),
+    },
+    Key {
         path: "peer.listen",
         comment: "Where other nodes connect.",
         kind: Kind::Listen,

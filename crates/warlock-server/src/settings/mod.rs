@@ -111,6 +111,8 @@ pub struct ClientSettings {
     pub request_timeout: Duration,
     /// A connection that says nothing for so long is closed.
     pub idle_timeout: Option<Duration>,
+    /// For so long a worker polls for the answer to a lone write before it sleeps.
+    pub polling: Duration,
 }
 
 /// Section `[peer]`.
@@ -372,6 +374,7 @@ fn client_settings(values: &Values) -> ClientSettings {
             0 => None,
             milliseconds => Some(Duration::from_millis(milliseconds)),
         },
+        polling: Duration::from_micros(values.number("client.polling_us")),
     }
 }
 

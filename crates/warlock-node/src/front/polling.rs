@@ -1,0 +1,107 @@
+//! When a worker looks for events again and again, and does not sleep.
+//!
+//! A client that is alone in its slot pays for each wake of a thread by itself, and most for that
+//! of an idle processor. So its worker stays awake until the log has answered, and a moment longer
+//! for the next command. That is of no use if log or client are slow, and does harm if other
+//! programs want the processor: a thread that sleeps gets it back sooner than one that has yielded.
+//! In all these cases what is awaited comes late, and then the worker rests from polling.
+
+use warlock_paxos::{Instant, Span};
+
+/// What a worker may poll for.
+#[derive(Clone, Copy, Debug)]
+pub enum Awaited {
+    /// That the log answers.
+    Answer,
+    /// That the client which has its reply goes on.
+    Command,
+}
+
+/// Whether polling has been of use lately.
+#[derive(Debug)]
+pub struct Polling {
+    /// For each kind of what is [`Awaited`].
+    kinds: [Patience; 2],
+}
+
+#[derive(Debug)]
+struct Patience {
+    /// For how long to poll at most.
+    span: Span,
+    /// For how long not to poll after the next time that it was in vain.
+    rest: Span,
+    rests_until: Instant,
+}
+
+impl Polling {
+    /// Polls so long for an answer, and a tenth of that for a command; never if it is zero.
+    #[must_use]
+    pub fn new(span: Span) -> Self {
+        let patience =
+            |span| Patience { span, rest: REST_MIN, rests_until: Instant::from_nanos(0) };
+        Self { kinds: [span, span.per_mille(100)].map(patience) }
+    }
+
+    /// Until when to poll for what is awaited `since` then, if at all.
+    #[must_use]
+    pub fn until(&self, now: Instant, (awaited, since): (Awaited, Instant)) -> Option<Instant> {
+        let Patience { span, rests_until, .. } = self.kinds[awaited as usize];
+        Some(since.after(span)).filter(|until| (rests_until..*until).contains(&now))
+    }
+
+    /// Records that polling has ended `now`, which was allowed `until` then.
+    pub fn note_end(&mut self, now: Instant, awaited: Awaited, until: Instant) {
+        let Patience { rest, rests_until, .. } = &mut self.kinds[awaited as usize];
+        if now < until {
+            *rest = rest.per_mille(900).max(REST_MIN);
+        } else {
+            *rests_until = now.after(*rest);
+            *rest = rest.plus(*rest).min(REST_MAX);
+        }
+    }
+}
+
+const REST_MIN: Span = Span::from_millis(1);
+
+/// Where polling is never of use, it is tried once in this time.
+const REST_MAX: Span = Span::from_millis(1000);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The share of the time, in percent, for which a worker polls while a client writes for ten
+    /// seconds; `round` gives the microseconds that the log takes for each write.
+    fn polled(polling: &mut Polling, now: &mut Instant, round: impl Fn(u64) -> u64) -> u64 {
+        let (began, mut polled) = (*now, 0);
+        for write in 0.. {
+            let answered = now.after(Span::from_nanos(1000 * round(write)));
+            if let Some(until) = polling.until(*now, (Awaited::Answer, *now)) {
+                polling.note_end(answered.min(until), Awaited::Answer, until);
+                polled += answered.min(until).since(*now).nanos();
+            }
+            *now = answered;
+            if now.since(began).millis() >= 10_000 {
+                break;
+            }
+        }
+        100 * polled / now.since(began).nanos()
+    }
+
+    #[test]
+    fn a_worker_polls_while_the_log_is_quick_and_only_then() {
+        let (mut polling, mut now) = (Polling::new(Span::from_millis(1)), Instant::from_nanos(0));
+        assert_eq!(polled(&mut polling, &mut now, |_| 400), 100);
+        assert_eq!(polled(&mut polling, &mut now, |_| 1100), 0);
+        // As where another program takes the processor every other time.
+        assert_eq!(polled(&mut polling, &mut now, |write| 400 + write % 2 * 2600), 0);
+        let seldom_late = |write| if write % 20 == 0 { 1100 } else { 400 };
+        assert!(polled(&mut polling, &mut now, seldom_late) > 60);
+    }
+
+    #[test]
+    fn without_time_for_it_nobody_polls() {
+        let (mut polling, mut now) = (Polling::new(Span::ZERO), Instant::from_nanos(0));
+        assert_eq!(polled(&mut polling, &mut now, |_| 1), 0);
+    }
+}
