@@ -12,6 +12,7 @@ use std::mem;
 use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request, mutant};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::applier::Applier;
 use crate::command::{Class, CommandSpec, ConnectionCommand};
@@ -275,10 +276,7 @@ impl Commands<'_, '_> {
         match spec.class_of(&request) {
             Class::Connection(Echo | Ping | Select) => {}
             Class::Connection(_) => return Err(NOT_ALLOWED),
-            // As in a transaction, it finds something at once or nothing.
-            _ if specific.has_flag("noscript") && !spec.has_flag("blocking") => {
-                return Err(NOT_ALLOWED);
-            }
+            _ if specific.is_unscriptable => return Err(NOT_ALLOWED),
             Class::Read => {}
             Class::Write if self.only_reads => {
                 return Err("ERR Write commands are not allowed from read-only scripts.");
@@ -337,7 +335,7 @@ impl Host for Commands<'_, '_> {
 
     fn seed(&mut self) -> u64 {
         let own = if mutant!(ScriptChanceOfNode) { (&raw const *self).addr() as u64 } else { 0 };
-        self.seed = self.scope.hasher.hash(&self.seed.wrapping_add(ODD).to_le_bytes()) ^ own;
+        self.seed = xxh3_64(&self.seed.wrapping_add(ODD).to_le_bytes()) ^ own;
         self.seed
     }
 }

@@ -8,7 +8,7 @@ use warlock_store::Restored;
 use warlock_wal::SnapshotMeta;
 
 use super::log_plan::LogPlan;
-use super::{Effect, Fatal, Host, NOT_EXECUTED, UNKNOWN, count, refuse};
+use super::{Effect, Fatal, Host, NOT_EXECUTED, SnapshotPlan, UNKNOWN, count, refuse};
 use crate::machine::{Decided, Machine, Work};
 use crate::recovery::outdated;
 use crate::snapshots::SnapshotJob;
@@ -114,7 +114,11 @@ impl Host {
         let Work { mut machine, decided, began, progress, effects } = work;
         out.extend(effects);
         if let Some(since) = self.at_work.take() {
-            self.snapshots.worked = self.snapshots.worked.plus(now.since(since));
+            let (took, store) = (now.since(since), &self.shared.store);
+            let was_long = took > SLOW_BATCH || store.has_engine() || store.has_side();
+            let SnapshotPlan { worked, paced, .. } = &mut self.snapshots;
+            let total = if was_long { worked } else { paced };
+            *total = total.plus(took);
             self.uploads.note_standstill(now, since);
         }
         let reset = machine.take_reset(self.options.node);

@@ -106,6 +106,8 @@ pub struct CommandSpec {
     bond: Option<(Bond, &'static str)>,
     /// Another command follows its first words.
     is_guard: bool,
+    /// Scripts may not call it. One that blocks they may: it finds something at once, or nothing.
+    pub(crate) is_unscriptable: bool,
     /// It may wait a moment for others to share its slot.
     pub is_unhurried: bool,
     /// What subscribers are told of the keys that it changes.
@@ -384,8 +386,8 @@ impl CommandSpec {
 
     /// Whether `COMMAND` says this word of it, such as `denyoom`.
     #[must_use]
-    pub fn has_flag(&self, flag: &str) -> bool {
-        self.flags.split(' ').any(|word| word == flag)
+    pub const fn has_flag(&self, flag: &str) -> bool {
+        has_word(self.flags, flag)
     }
 
     /// Its place among [`COMMANDS`].
@@ -492,6 +494,7 @@ const fn command(
         is_blind: |_| false,
         bond: None,
         is_guard: false,
+        is_unscriptable: has_word(flags, "noscript") && !has_word(flags, "blocking"),
         is_unhurried: false,
         notification: Notification::of_group(group, name),
         flags,
@@ -507,6 +510,21 @@ const fn command(
         options: &[],
         subcommands: &[],
     }
+}
+
+/// Whether `word` is one of those in `text`, which has a space between any two.
+const fn has_word(text: &str, word: &str) -> bool {
+    let (mut rest, mut is_start) = (text.as_bytes(), true);
+    while let [first, behind @ ..] = rest {
+        if is_start
+            && let Some((start, [] | [b' ', ..])) = rest.split_at_checked(word.len())
+            && start.eq_ignore_ascii_case(word.as_bytes())
+        {
+            return true;
+        }
+        (rest, is_start) = (behind, *first == b' ');
+    }
+    false
 }
 
 const GROUPS: &[&[CommandSpec]] = &[
@@ -595,12 +613,13 @@ pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
     }
 }
 
-/// Whether one of these commands of the log may take long. If clients are parked, so may one that
-/// brings a whole value to a key.
+/// Whether these commands of the log may take long: they are many, or one of them may. If clients
+/// are parked, so may one that brings a whole value to a key.
 #[must_use]
 pub fn is_heavy(commands: &[u8], has_parked: bool, spans: &mut RequestSpans) -> bool {
     let mut entries = Entries::new(commands);
-    while let Some(Ok((head, request))) = entries.next(spans) {
+    for _ in 0..MANY_COMMANDS {
+        let Some(Ok((head, request))) = entries.next(spans) else { return false };
         let is_heavy = match head.kind {
             // Many reads may have long replies.
             Kind::Transaction => {
@@ -616,8 +635,11 @@ pub fn is_heavy(commands: &[u8], has_parked: bool, spans: &mut RequestSpans) -> 
             return true;
         }
     }
-    false
+    true
 }
+
+/// So many of the lightest commands take as long as a sync, which can go on beside them.
+const MANY_COMMANDS: usize = 128;
 
 /// A transaction of so many bytes is no long one for the number of its commands.
 const SHORT_TRANSACTION: usize = 512;
@@ -625,14 +647,18 @@ const SHORT_TRANSACTION: usize = 512;
 /// Letters at the start of a name that are compared at once; most names have no more.
 const START: usize = size_of::<u64>();
 
-/// These letters, in lower case.
+/// These letters, in lower case. Of a shorter name some come twice, which saves a loop.
 const fn start_of(name: &[u8]) -> u64 {
-    let (mut start, mut index) = (0, 0);
-    while index < name.len() && index < START {
-        start = start << 8 | name[index].to_ascii_lowercase() as u64;
-        index += 1;
-    }
-    start
+    let mut letters = match (name, name.last_chunk()) {
+        (&[a, b, c, d, e, f, g, h, ..], _) | (&[a, b, c, d, ..], Some(&[e, f, g, h])) => {
+            [a, b, c, d, e, f, g, h]
+        }
+        (&[a, b, c], _) => [a, b, c, 0, 0, 0, 0, 0],
+        (&[a, b], _) => [a, b, 0, 0, 0, 0, 0, 0],
+        _ => [0; START],
+    };
+    letters.make_ascii_lowercase();
+    u64::from_le_bytes(letters)
 }
 
 static STARTS: [u64; COUNT] = {

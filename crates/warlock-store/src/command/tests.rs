@@ -86,3 +86,14 @@ fn wrong_numbers_of_words_are_refused_in_the_words_of_redis() {
     });
     with_request(&[b"COMMAND"], |request| assert!(check(request).is_ok()));
 }
+
+#[test]
+fn many_light_commands_are_heavy_together() {
+    let mut commands = Vec::new();
+    for count in 1..=MANY_COMMANDS {
+        let words = [&b"INCR"[..], b"key"].into_iter();
+        crate::entry::encode(crate::entry::Head::command(0), words, &mut commands);
+        let is_heavy = is_heavy(&commands, false, &mut RequestSpans::default());
+        assert_eq!(is_heavy, count == MANY_COMMANDS, "{count}");
+    }
+}

@@ -4,7 +4,9 @@
 //! *slot* counts from that bottom. The compiler knows how deep the stack is at every instruction,
 //! but behind a call or a `...` that gives all its values.
 
-use super::value::Text;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use super::value::{Id, Text};
 
 /// A compiled script.
 #[derive(Debug)]
@@ -14,6 +16,28 @@ pub(crate) struct Chunk {
     /// Its functions; the last one is the script itself.
     pub(super) prototypes: Vec<Prototype>,
     pub(super) strings: Vec<Text>,
+    /// One for each string.
+    pub(super) hints: Vec<Hint>,
+}
+
+/// In which library a string was last found as a key, and where. Libraries never change, and are
+/// the same in every interpreter.
+#[derive(Default, Debug)]
+pub(super) struct Hint(AtomicU32);
+
+impl Hint {
+    /// The place of the entry, if the hint is about this table.
+    #[inline]
+    pub(super) fn place_in(&self, table: Id) -> Option<usize> {
+        let hint = self.0.load(Ordering::Relaxed) as usize;
+        (hint >> u16::BITS == table.place() + 1).then_some(hint & usize::from(u16::MAX))
+    }
+
+    pub(super) fn set(&self, table: Id, place: usize) {
+        let [table, place] = [table.place() + 1, place]
+            .map(|it| u32::from(u16::try_from(it).expect("libraries are few, and small")));
+        self.0.store(table << u16::BITS | place, Ordering::Relaxed);
+    }
 }
 
 impl Chunk {

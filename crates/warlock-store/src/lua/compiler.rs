@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::mem;
 
 use self::expressions::{Expression, Place};
-use super::code::{Capture, Chunk, Condition, Name, Op, Prototype, Wanted};
+use super::code::{Capture, Chunk, Condition, Hint, Name, Op, Prototype, Wanted};
 use super::lexer::{Lexer, SyntaxError, Token};
 use super::value::Text;
 
@@ -25,7 +25,8 @@ pub(crate) fn compile(name: &str, source: &[u8]) -> Result<Chunk, String> {
     compiler.script().map_err(|SyntaxError(text)| format!("{name}:{text}"))?;
     let Compiler { function, mut prototypes, strings, .. } = compiler;
     prototypes.push(function.prototype);
-    Ok(Chunk { name: name.to_owned(), prototypes, strings })
+    let hints = strings.iter().map(|_| Hint::default()).collect();
+    Ok(Chunk { name: name.to_owned(), prototypes, strings, hints })
 }
 
 struct Compiler<'s> {

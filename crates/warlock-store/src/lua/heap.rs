@@ -5,10 +5,10 @@
 
 use std::cell::Cell;
 use std::ops::{Index, IndexMut};
-use std::sync::Arc;
 
+use super::code::Hint;
 use super::table::Table;
-use super::value::{Id, Text, Value};
+use super::value::{Bytes, Id, Text, Value};
 use super::vm::{Coroutine, Function};
 use super::{Allowance, Exhausted, number};
 use crate::placement::ODD;
@@ -75,9 +75,12 @@ impl Heap {
         self.spend(bytes / BYTES_PER_FUEL)
     }
 
+    #[inline]
     pub(super) fn new_string(&mut self, bytes: &[u8]) -> Result<Value, Exhausted> {
         self.allocate(OBJECT_BYTES + bytes.len())?;
-        Ok(Value::String(self.strings.texts.add(Text::new(bytes))))
+        let id = self.strings.texts.add(Text::default());
+        self.strings.texts[id].fill(bytes);
+        Ok(Value::String(id))
     }
 
     /// Adds strings whose ids follow each other; gives the place of the first.
@@ -155,8 +158,23 @@ impl Heap {
         u64::try_from(self.strings.fuel.get()).unwrap_or(0)
     }
 
+    #[inline]
     pub(super) fn get(&self, table: Id, key: Value) -> Value {
         self.tables[table].get(key, &self.strings)
+    }
+
+    /// What a permanent table has under the name that `hint` is about; nil for any other table.
+    #[inline]
+    pub(super) fn library_field(&self, table: Id, name: Value, hint: &Hint) -> Value {
+        let library = &self.tables[table];
+        let place = hint.place_in(table).or_else(|| {
+            // It costs nothing, as another replica may have the hint.
+            let fuel = self.strings.fuel.get();
+            let place = library.is_read_only.then(|| library.place_of(name, &self.strings))?;
+            self.strings.fuel.set(fuel);
+            place.inspect(|place| hint.set(table, *place))
+        });
+        place.map_or(Value::Nil, |place| library.at(place))
     }
 
     pub(super) fn field(&self, table: Id, name: &str) -> Value {
@@ -197,13 +215,13 @@ impl Heap {
     }
 
     /// The bytes of a string, or the digits of a number.
-    pub(super) fn coerced(&self, value: Value) -> Option<Arc<[u8]>> {
+    pub(super) fn coerced(&self, value: Value) -> Option<Bytes> {
         if let Value::Number(number) = value {
             self.strings.charge(if number::exact(number).is_some() { 16 } else { DIGITS_FUEL });
-            return Some(number::show(number).into());
+            return Some(number::show(number)[..].into());
         }
         let Value::String(id) = value else { return None };
-        Some(Arc::clone(&self.strings[id].bytes))
+        Some(self.strings[id].bytes.clone())
     }
 
     /// A number, or what a string spells.
@@ -241,7 +259,12 @@ impl Heap {
                 OBJECT_BYTES
             }
             Value::String(_) | Value::Table(_) | Value::Function(_) | Value::Thread(_) => 0,
-            Value::Cell(_) | Value::Nil | Value::Boolean(_) | Value::Number(_) | Value::Null => 0,
+            Value::Cell(_)
+            | Value::Nil
+            | Value::False
+            | Value::True
+            | Value::Number(_)
+            | Value::Null => 0,
         }
     }
 }
@@ -283,7 +306,7 @@ impl Strings {
             // There are two zeros.
             Value::Number(number) => (number + 0.0).to_bits(),
             Value::Table(id) | Value::Function(id) | Value::Thread(id) => id.place() as u64,
-            Value::Nil | Value::Boolean(_) | Value::Null | Value::Cell(_) => 0,
+            Value::Nil | Value::False | Value::True | Value::Null | Value::Cell(_) => 0,
         };
         (bits ^ bits >> u32::BITS).wrapping_mul(ODD)
     }

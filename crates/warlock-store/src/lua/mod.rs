@@ -160,3 +160,56 @@ fn describe(vm: &Vm<'_>, error: Value) -> String {
     }
     format!("ERR {}", lossy(error).unwrap_or_else(|| error.describe()))
 }
+
+#[cfg(test)]
+mod tests {
+    use warlock_resp::Protocol;
+
+    use super::*;
+
+    struct Nobody;
+
+    impl Host for Nobody {
+        fn call(
+            &mut self,
+            _: Request<'_>,
+            reply: &mut ReplyWriter<'_>,
+            _: u64,
+        ) -> Result<u64, Exhausted> {
+            reply.null();
+            Ok(0)
+        }
+
+        fn log(&mut self, _: &[u8]) {}
+
+        fn seed(&mut self) -> u64 {
+            0
+        }
+    }
+
+    /// One replica has just compiled a script that another has run many times.
+    #[test]
+    fn a_script_gives_and_costs_the_same_the_first_time_and_later() {
+        let source = "local own, all = {len = 'own', unpack = 'own'}, {}
+            for _, library in ipairs{string, table, own, cmsgpack, struct, string} do
+                all[#all + 1] = type(library.len) .. ' ' .. type(library.unpack)
+            end
+            redis.replicate_commands()
+            return table.concat(all, ',') .. tostring(redis.call('get', KEYS[1]))";
+        let chunk = Arc::new(compile("script", source.as_bytes()).unwrap());
+        let mut interpreter = Interpreter::new();
+        let runs = [(); 2].map(|()| {
+            let invocation =
+                Invocation { chunk: &chunk, function: None, keys: &[b"key"], arguments: &[] };
+            let (mut allowance, mut out) =
+                (Allowance { fuel: 10_000, memory: 1 << 20 }, Vec::new());
+            let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
+            interpreter.run(invocation, &mut allowance, &mut Nobody, &mut reply).unwrap();
+            (String::from_utf8(out).unwrap(), allowance.fuel)
+        });
+        assert_eq!(runs[0], runs[1]);
+        let expected = "function nil,nil nil,string string,nil function,nil function,\
+                        function nilfalse\r\n";
+        assert!(runs[0].0.ends_with(expected), "{}", runs[0].0);
+    }
+}

@@ -1,6 +1,6 @@
 //! Replies of commands become values, and what a script returns becomes a reply.
 
-use warlock_resp::{Protocol, ReplyWriter};
+use warlock_resp::{Protocol, ReplyWriter, decimal};
 
 use super::heap::{DIGITS_FUEL, OBJECT_BYTES};
 use super::library::DEPTH_MAX;
@@ -11,27 +11,30 @@ use super::vm::{Fault, Vm};
 /// Takes a reply that a command of this store has written, or a side server.
 pub(super) fn read(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Value, Fault> {
     vm.heap.spend(8)?;
-    let end = memchr::memchr_iter(b'\r', rest).find(|end| rest.get(end + 1) == Some(&b'\n'));
+    let end = rest.windows(2).position(|pair| pair == b"\r\n");
     let line = take(rest, end.expect("a reply is whole"));
     let (kind, text) = (line[0], &line[1..]);
-    let length = || std::str::from_utf8(text).ok()?.parse::<usize>().ok();
-    Ok(match (kind, length()) {
+    let integer = decimal::parse(text);
+    Ok(match (kind, integer.and_then(|integer| usize::try_from(integer).ok())) {
         (b'+', _) => vm.new_record("ok", text)?,
         (b'-', _) => vm.new_record("err", text)?,
         (b'(', _) => vm.new_record("big_number", text)?,
-        (b':', _) => Value::Number(number::parse(text).unwrap_or_default()),
+        (b':', _) => {
+            let number = integer.map(|integer| integer as f64).or_else(|| number::parse(text));
+            Value::Number(number.unwrap_or_default())
+        }
         (b',', _) => {
             vm.new_wrapper("double", Value::Number(number::parse(text).unwrap_or_default()))?
         }
-        (b'#', _) => Value::Boolean(text == b"t"),
+        (b'#', _) => Value::boolean(text == b"t"),
         (b'_', _) => Value::Nil,
-        (_, None) => Value::Boolean(false),
+        (_, None) => Value::False,
         (b'$' | b'=', Some(length)) => vm.heap.new_string(take(rest, length))?,
         (b'%' | b'~', Some(length)) => {
             let table = vm.heap.new_table(Vec::new())?;
             for _ in 0..length {
                 let key = read(vm, rest)?;
-                let value = if kind == b'%' { read(vm, rest)? } else { Value::Boolean(true) };
+                let value = if kind == b'%' { read(vm, rest)? } else { Value::True };
                 vm.set_raw(table, key, value)?;
             }
             vm.new_wrapper(if kind == b'%' { "map" } else { "set" }, Value::Table(table))?
@@ -68,10 +71,10 @@ impl Writer<'_, '_, '_> {
     fn value(&mut self, value: Value, depth: usize) -> Result<(), Fault> {
         self.vm.heap.allocate(OBJECT_BYTES / 2)?;
         match value {
-            Value::Boolean(boolean) if self.vm.scratch.protocol == Protocol::Resp3 => {
-                self.reply.boolean(boolean);
+            Value::False | Value::True if self.vm.scratch.protocol == Protocol::Resp3 => {
+                self.reply.boolean(value.is_true());
             }
-            Value::Boolean(true) => self.reply.integer(1),
+            Value::True => self.reply.integer(1),
             Value::Number(number) => self.reply.integer(number::truncate(number)),
             Value::String(string) => {
                 self.vm.heap.allocate(self.vm.heap.strings[string].bytes.len())?;
@@ -90,7 +93,7 @@ impl Writer<'_, '_, '_> {
                     .try_for_each(|index| self.value(element(self.vm, index), depth + 1))?;
             }
             Value::Function(_) | Value::Thread(_) | Value::Cell(_) => self.reply.null(),
-            Value::Nil | Value::Null | Value::Boolean(false) => self.reply.null(),
+            Value::Nil | Value::Null | Value::False => self.reply.null(),
         }
         Ok(())
     }

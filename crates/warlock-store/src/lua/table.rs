@@ -16,7 +16,7 @@ pub(super) struct Table {
     /// One whose value is nil keeps its place until room is needed, for whoever traverses.
     entries: Vec<Entry>,
     /// The newest entry of each chain; none while there are few entries.
-    chains: Vec<Option<Id>>,
+    chains: Vec<Option<u32>>,
     pub(super) metatable: Option<Id>,
     pub(super) is_read_only: bool,
 }
@@ -26,7 +26,7 @@ struct Entry {
     key: Value,
     value: Value,
     hash: u64,
-    older: Option<Id>,
+    older: Option<u32>,
 }
 
 impl Table {
@@ -64,6 +64,22 @@ impl Table {
         }
     }
 
+    /// The place of the entry of `key`, which stays the same while no key is added.
+    pub(super) fn place_of(&self, key: Value, strings: &Strings) -> Option<usize> {
+        self.find(key, strings)
+    }
+
+    /// The value of the entry that is there.
+    pub(super) fn at(&self, place: usize) -> Value {
+        self.entries[place].value
+    }
+
+    /// Gives the key whose entry is there a value or none.
+    pub(super) fn set_at(&mut self, place: usize, value: Value) {
+        self.entries[place].value = value;
+    }
+
+    #[inline]
     pub(super) fn get(&self, key: Value, strings: &Strings) -> Value {
         if let Some(value) = index_of(key).and_then(|index| self.array.get(index)) {
             return *value;
@@ -136,13 +152,15 @@ impl Table {
 
     fn link(&mut self, place: usize) {
         let chain = self.chain(self.entries[place].hash);
-        self.entries[place].older = self.chains[chain].replace(Id::at(place));
+        let newest = u32::try_from(place).expect("memory ends before the numbers do");
+        self.entries[place].older = self.chains[chain].replace(newest);
     }
 
     fn chain(&self, hash: u64) -> usize {
         (hash >> u32::BITS) as usize & (self.chains.len() - 1)
     }
 
+    #[inline]
     fn find(&self, key: Value, strings: &Strings) -> Option<usize> {
         if self.entries.is_empty() {
             return None;
@@ -150,15 +168,16 @@ impl Table {
         self.search(strings.hash(key), |other| strings.are_equal(key, other), strings)
     }
 
+    #[inline]
     fn search(&self, hash: u64, is_it: impl Fn(Value) -> bool, strings: &Strings) -> Option<usize> {
         let has_it = |entry: &Entry| entry.hash == hash && is_it(entry.key);
         if self.chains.is_empty() {
             return self.entries.iter().position(has_it);
         }
-        let mut place = self.chains[self.chain(hash)]?.place();
+        let mut place = self.chains[self.chain(hash)]? as usize;
         while !has_it(&self.entries[place]) {
             strings.charge(1);
-            place = self.entries[place].older?.place();
+            place = self.entries[place].older? as usize;
         }
         Some(place)
     }

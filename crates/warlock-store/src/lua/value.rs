@@ -1,29 +1,42 @@
 //! What a variable holds.
 
+use std::borrow::Borrow;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The place of an object among those of its type.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(super) struct Id(u32);
+/// The place of an object among those of its type, in the bits of a number: see [`Value`].
+#[derive(Clone, Copy, Default, Debug)]
+pub(super) struct Id(f64);
 
 impl Id {
-    pub(super) fn at(place: usize) -> Self {
-        Self(u32::try_from(place).expect("memory ends before the numbers do"))
+    pub(super) const fn at(place: usize) -> Self {
+        Self(f64::from_bits(place as u64))
     }
 
+    #[expect(clippy::cast_possible_truncation, reason = "it was one before")]
     pub(super) const fn place(self) -> usize {
-        self.0 as usize
+        self.0.to_bits() as usize
+    }
+}
+
+impl PartialEq for Id {
+    fn eq(&self, other: &Self) -> bool {
+        self.place() == other.place()
     }
 }
 
 /// A value of Lua. Two strings may be equal though their ids are not.
+///
+/// Whatever a variant holds is an `f64`, so that the compiler keeps a value in two registers. If
+/// not, it writes the parts and reads the whole, and the processor stalls for each copy.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
 pub(super) enum Value {
     #[default]
     Nil,
-    Boolean(bool),
+    False,
+    True,
     Number(f64),
     String(Id),
     Table(Id),
@@ -36,6 +49,10 @@ pub(super) enum Value {
 }
 
 impl Value {
+    pub(super) const fn boolean(truth: bool) -> Self {
+        if truth { Self::True } else { Self::False }
+    }
+
     pub(super) const fn count(count: usize) -> Self {
         Self::Number(count as f64)
     }
@@ -45,14 +62,14 @@ impl Value {
     }
 
     pub(super) const fn is_true(self) -> bool {
-        !matches!(self, Self::Nil | Self::Boolean(false))
+        !matches!(self, Self::Nil | Self::False)
     }
 
     /// As `type` says it.
     pub(super) const fn type_name(self) -> &'static str {
         match self {
             Self::Nil => "nil",
-            Self::Boolean(_) => "boolean",
+            Self::False | Self::True => "boolean",
             Self::Number(_) => "number",
             Self::String(_) => "string",
             Self::Table(_) => "table",
@@ -65,9 +82,9 @@ impl Value {
     /// As `tostring` says it, of what is neither a number nor a string.
     pub(super) fn describe(self) -> String {
         match self {
-            Self::Boolean(boolean) => boolean.to_string(),
+            Self::False | Self::True => self.is_true().to_string(),
             Self::Table(id) | Self::Function(id) | Self::Thread(id) => {
-                format!("{}: {:#010x}", self.type_name(), id.0)
+                format!("{}: {:#010x}", self.type_name(), id.place())
             }
             Self::Null => "userdata: (nil)".to_owned(),
             Self::Nil | Self::Number(_) | Self::String(_) | Self::Cell(_) => {
@@ -80,7 +97,7 @@ impl Value {
 /// The bytes of a string, with their hash.
 #[derive(Clone, Default, Debug)]
 pub(super) struct Text {
-    pub(super) bytes: Arc<[u8]>,
+    pub(super) bytes: Bytes,
     pub(super) hash: u64,
 }
 
@@ -88,4 +105,71 @@ impl Text {
     pub(super) fn new(bytes: &[u8]) -> Self {
         Self { bytes: bytes.into(), hash: xxh3_64(bytes) }
     }
+
+    /// The same in the place of an empty one, which saves a copy.
+    #[inline]
+    pub(super) fn fill(&mut self, bytes: &[u8]) {
+        self.bytes.fill(bytes);
+        self.hash = xxh3_64(bytes);
+    }
 }
+
+/// Bytes that are cheap to copy: a few are here, and more are shared.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Bytes {
+    /// Behind them are zeros.
+    Few {
+        bytes: [u8; FEW],
+        length: u32,
+    },
+    Shared(Arc<[u8]>),
+}
+
+impl Default for Bytes {
+    fn default() -> Self {
+        Self::Few { bytes: [0; FEW], length: 0 }
+    }
+}
+
+impl Bytes {
+    /// Has these, which are none so far, be the given ones.
+    #[inline]
+    fn fill(&mut self, given: &[u8]) {
+        match (&mut *self, u32::try_from(given.len())) {
+            (Self::Few { bytes, length }, Ok(count)) if given.len() <= FEW => {
+                bytes[..given.len()].copy_from_slice(given);
+                *length = count;
+            }
+            _ => *self = Self::Shared(given.into()),
+        }
+    }
+}
+
+impl From<&[u8]> for Bytes {
+    fn from(given: &[u8]) -> Self {
+        let mut bytes = Self::default();
+        bytes.fill(given);
+        bytes
+    }
+}
+
+impl Deref for Bytes {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Few { bytes, length } => &bytes[..*length as usize],
+            Self::Shared(bytes) => bytes,
+        }
+    }
+}
+
+impl Borrow<[u8]> for Bytes {
+    fn borrow(&self) -> &[u8] {
+        self
+    }
+}
+
+/// Enough for most keys, and for the random values by which libraries know their locks.
+const FEW: usize = 40;

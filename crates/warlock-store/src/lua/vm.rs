@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use super::code::{Chunk, Prototype, Wanted};
 use super::heap::{Heap, OBJECT_BYTES};
+use super::library::redis::Buffers;
 use super::library::{self, Arguments, Libraries, Native, Scratch};
 use super::value::{Id, Value};
 use super::{Allowance, Exhausted, Host};
@@ -41,7 +42,7 @@ pub(super) struct Function {
 
 impl Function {
     pub(super) fn bytes(&self) -> usize {
-        OBJECT_BYTES + 4 * self.upvalues.len()
+        OBJECT_BYTES + 8 * self.upvalues.len()
     }
 }
 
@@ -107,6 +108,7 @@ pub(super) struct State {
     heap: Heap,
     libraries: Libraries,
     spare: Spare,
+    buffers: Option<Box<Buffers>>,
 }
 
 /// Empty, and kept for their memory: to ask for that takes as long as a short script.
@@ -115,7 +117,6 @@ struct Spare {
     stack: Vec<Value>,
     callers: Vec<Frame>,
     chunks: Vec<(Arc<Chunk>, usize)>,
-    buffers: library::redis::Buffers,
 }
 
 impl State {
@@ -124,7 +125,7 @@ impl State {
         heap.begin(Allowance { fuel: u64::MAX, memory: usize::MAX / 4 });
         let libraries = library::install(&mut heap).expect("there is no limit");
         heap.keep_for_ever();
-        Self { heap, libraries, spare: Spare::default() }
+        Self { heap, libraries, spare: Spare::default(), buffers: None }
     }
 }
 
@@ -135,6 +136,8 @@ pub(super) struct Vm<'a> {
     pub(super) libraries: Libraries,
     /// What libraries remember.
     pub(super) scratch: Scratch,
+    /// For the words of a command and its reply; taken out meanwhile.
+    pub(super) buffers: &'a mut Option<Box<Buffers>>,
     pub(super) globals: Id,
     pub(super) thread: Thread,
     /// The coroutines that are active, the running one last, each with the nesting it began at.
@@ -150,13 +153,14 @@ pub(super) struct Vm<'a> {
 
 impl<'a> Vm<'a> {
     pub(super) fn new(state: &'a mut State, allowance: Allowance, host: &'a mut dyn Host) -> Self {
-        let Spare { stack, callers, chunks, buffers } = mem::take(&mut state.spare);
+        let Spare { stack, callers, chunks } = mem::take(&mut state.spare);
         state.heap.begin(allowance);
         Self {
             heap: &mut state.heap,
             host,
             libraries: state.libraries,
-            scratch: Scratch::with(buffers),
+            scratch: Scratch::default(),
+            buffers: &mut state.buffers,
             globals: state.libraries.globals,
             thread: Thread { stack, callers, ..Thread::default() },
             resumed: Vec::new(),
@@ -180,9 +184,8 @@ impl<'a> Vm<'a> {
     }
 
     pub(super) fn set_keys_and_arguments(&mut self, lists: [Value; 2]) {
-        let Heap { tables, strings, .. } = &mut *self.heap;
-        for (name, list) in self.libraries.list_names.into_iter().zip(lists) {
-            tables[self.libraries.globals].set(name, list, strings);
+        for (place, list) in self.libraries.list_places.into_iter().zip(lists) {
+            self.heap.tables[self.libraries.globals].set_at(place, list);
         }
     }
 
@@ -272,8 +275,10 @@ impl<'a> Vm<'a> {
 
     /// A table of these strings.
     pub(super) fn new_strings(&mut self, strings: &[&[u8]]) -> Result<Value, Fault> {
-        let strings = strings.iter().map(|string| self.heap.new_string(string));
-        let array = strings.collect::<Result<_, _>>()?;
+        let mut array = Vec::with_capacity(strings.len());
+        for string in strings {
+            array.push(self.heap.new_string(string)?);
+        }
         Ok(Value::Table(self.heap.new_table(array)?))
     }
 
@@ -425,7 +430,6 @@ impl Drop for Vm<'_> {
             stack: emptied(&mut self.thread.stack),
             callers: emptied(&mut self.thread.callers),
             chunks: emptied(&mut self.chunks),
-            buffers: mem::take(&mut self.scratch.buffers),
         };
     }
 }

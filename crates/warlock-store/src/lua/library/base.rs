@@ -65,7 +65,7 @@ fn error(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
 
 fn protected_call(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     arguments.any(vm, 0)?;
-    vm.push(Value::Boolean(true));
+    vm.push(Value::True);
     let start = vm.thread.stack.len();
     vm.give_all(arguments.rest(vm, 0))?;
     let Some(mut error) = vm.try_call(start)? else { return Ok(()) };
@@ -75,17 +75,17 @@ fn protected_call(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     {
         error = text;
     }
-    vm.thread.stack[start - 1] = Value::Boolean(false);
+    vm.thread.stack[start - 1] = Value::False;
     vm.give(error)
 }
 
 fn handled_call(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     let handler = arguments.any(vm, 1)?;
-    vm.push(Value::Boolean(true));
+    vm.push(Value::True);
     let start = vm.thread.stack.len();
     vm.push(arguments.get(vm, 0));
     let Some(error) = vm.try_call(start)? else { return Ok(()) };
-    vm.thread.stack[start - 1] = Value::Boolean(false);
+    vm.thread.stack[start - 1] = Value::False;
     vm.give_all([handler, error])?;
     if vm.try_call(start)?.is_some() {
         return vm.give_string(b"error in error handling");
@@ -166,7 +166,7 @@ fn set_metatable(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
 
 fn raw_equal(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     let (first, second) = (arguments.any(vm, 0)?, arguments.any(vm, 1)?);
-    vm.give(Value::Boolean(vm.heap.strings.are_equal(first, second)))
+    vm.give(Value::boolean(vm.heap.strings.are_equal(first, second)))
 }
 
 fn raw_get(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
@@ -231,7 +231,7 @@ fn collect_garbage(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     match option.as_deref().unwrap_or(b"collect") {
         b"count" => vm.give(Value::Number(vm.heap.bytes() as f64 / KIB as f64)),
         b"collect" => vm.collect().and_then(|()| vm.give(Value::count(0))),
-        b"step" => vm.give(Value::Boolean(true)),
+        b"step" => vm.give(Value::True),
         b"stop" | b"restart" | b"setpause" | b"setstepmul" => vm.give(Value::count(0)),
         _ => Err(vm.bad_argument(0, "invalid option")),
     }
@@ -251,7 +251,7 @@ fn load(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
 fn load_string(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     const SHOWN: usize = 43;
     let source = arguments.string(vm, 0)?;
-    let name = vm.heap.coerced(arguments.get(vm, 1)).unwrap_or_else(|| Arc::clone(&source));
+    let name = vm.heap.coerced(arguments.get(vm, 1)).unwrap_or_else(|| source.clone());
     let length = name.iter().take(SHOWN).take_while(|it| !matches!(it, b'\r' | b'\n')).count();
     let shown = String::from_utf8_lossy(&name[..length]);
     let name = match shown.strip_prefix(['=', '@']) {

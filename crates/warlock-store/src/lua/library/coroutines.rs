@@ -29,8 +29,8 @@ fn wrap(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
 fn resume(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     let coroutine = first(vm, arguments)?;
     match go_on(vm, coroutine, &arguments.rest(vm, 1))? {
-        Ok(results) => vm.give_all([Value::Boolean(true)].into_iter().chain(results)),
-        Err(error) => vm.give_all([Value::Boolean(false), error]),
+        Ok(results) => vm.give_all([Value::True].into_iter().chain(results)),
+        Err(error) => vm.give_all([Value::False, error]),
     }
 }
 

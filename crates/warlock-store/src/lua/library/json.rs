@@ -68,7 +68,7 @@ fn switch(vm: &mut Vm<'_>, it: Arguments, of: fn(&mut Settings) -> &mut bool) ->
         *of(&mut vm.scratch.json) = given.is_true() && !is_off;
     }
     let is_on = *of(&mut vm.scratch.json);
-    vm.give(Value::Boolean(is_on))
+    vm.give(Value::boolean(is_on))
 }
 
 fn set(
@@ -97,7 +97,8 @@ fn encode(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
 fn write(vm: &mut Vm<'_>, value: Value, depth: usize, out: &mut Vec<u8>) -> Result<(), Fault> {
     match value {
         Value::Nil | Value::Null => vm.extend(out, b"null"),
-        Value::Boolean(boolean) => vm.extend(out, if boolean { b"true" } else { b"false" }),
+        Value::False => vm.extend(out, b"false"),
+        Value::True => vm.extend(out, b"true"),
         Value::Number(number) => write_number(vm, number, out),
         Value::String(string) => write_string(vm, &vm.heap.strings[string].bytes, out),
         Value::Table(_) if depth > vm.scratch.json.encode_depth.min(DEPTH_MAX) => {
@@ -270,8 +271,8 @@ impl Decoder<'_, '_> {
             [b':', ..] => (1, Value::Nil, "T_COLON"),
             [b',', ..] => (1, Value::Nil, "T_COMMA"),
             [b'"', ..] => return self.string(),
-            _ if rest.starts_with(b"true") => (4, Value::Boolean(true), "T_BOOLEAN"),
-            _ if rest.starts_with(b"false") => (5, Value::Boolean(false), "T_BOOLEAN"),
+            _ if rest.starts_with(b"true") => (4, Value::True, "T_BOOLEAN"),
+            _ if rest.starts_with(b"false") => (5, Value::False, "T_BOOLEAN"),
             _ if rest.starts_with(b"null") => (4, Value::Null, "T_NULL"),
             _ => return Ok(self.number()),
         };

@@ -19,12 +19,11 @@ mod tables;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
-use std::sync::Arc;
 
 use warlock_resp::Protocol;
 
 use super::heap::Heap;
-use super::value::{Id, Value};
+use super::value::{Bytes, Id, Value};
 use super::vm::{Body, Fault, Function, Vm};
 use super::{Exhausted, number};
 
@@ -42,8 +41,8 @@ pub(super) struct Libraries {
     /// The globals while the top level of a library of functions runs.
     registering: Id,
     pub(super) string_metatable: Id,
-    /// `KEYS` and `ARGV`.
-    pub(super) list_names: [Value; 2],
+    /// Where `KEYS` and `ARGV` are among the globals.
+    pub(super) list_places: [usize; 2],
 }
 
 /// What libraries remember during a run.
@@ -55,15 +54,9 @@ pub(super) struct Scratch {
     random: Option<math::Random>,
     /// While the top level of a library runs, its functions by their names in lower case.
     registered: Option<BTreeMap<String, (redis::Registered, Value)>>,
-    /// For the words of a command and its reply.
-    pub(super) buffers: redis::Buffers,
 }
 
 impl Scratch {
-    pub(super) fn with(buffers: redis::Buffers) -> Self {
-        Self { buffers, ..Self::default() }
-    }
-
     pub(super) fn roots(&self) -> impl Iterator<Item = Value> {
         self.registered.iter().flat_map(|all| all.values()).map(|(_, callback)| *callback)
     }
@@ -91,7 +84,7 @@ pub(super) fn install(heap: &mut Heap) -> Result<Libraries, Exhausted> {
         heap.set_field(globals, name, Value::Table(library))?;
     }
     let list_names = [heap.new_string(b"KEYS")?, heap.new_string(b"ARGV")?];
-    for value in [Value::Boolean(true), Value::Nil] {
+    for value in [Value::True, Value::Nil] {
         // Their entries are there before any run, so that none finds another table.
         for name in list_names {
             heap.change(globals, |table, strings| table.set(name, value, strings))?;
@@ -105,7 +98,9 @@ pub(super) fn install(heap: &mut Heap) -> Result<Libraries, Exhausted> {
     }
     let string_metatable = heap.new_table(Vec::new())?;
     heap.set_field(string_metatable, "__index", Value::Table(string))?;
-    Ok(Libraries { globals, registering, string_metatable, list_names })
+    let place_of = |name| heap.tables[globals].place_of(name, &heap.strings);
+    let list_places = list_names.map(|name| place_of(name).expect("it was set above"));
+    Ok(Libraries { globals, registering, string_metatable, list_places })
 }
 
 fn table_of(heap: &mut Heap, functions: &'static [Native]) -> Result<Id, Exhausted> {
@@ -164,7 +159,7 @@ impl Arguments {
         value.ok_or_else(|| self.mismatch(vm, index, "function"))
     }
 
-    fn string(self, vm: &mut Vm<'_>, index: usize) -> Result<Arc<[u8]>, Fault> {
+    fn string(self, vm: &mut Vm<'_>, index: usize) -> Result<Bytes, Fault> {
         vm.heap.coerced(self.get(vm, index)).ok_or_else(|| self.mismatch(vm, index, "string"))
     }
 

@@ -31,7 +31,8 @@ fn write(vm: &Vm<'_>, value: Value, depth: usize, out: &mut Vec<u8>) -> Result<(
     /// Tables that are deeper are written as nil, which also ends a cycle.
     const NESTING_MAX: usize = 16;
     match value {
-        Value::Boolean(boolean) => out.push(0xc2 + u8::from(boolean)),
+        Value::False => out.push(0xc2),
+        Value::True => out.push(0xc3),
         Value::Number(number) => write_number(number, out),
         Value::String(string) => {
             let string = &vm.heap.strings[string].bytes;
@@ -132,7 +133,7 @@ fn read(vm: &mut Vm<'_>, rest: &mut &[u8], depth: usize) -> Result<Value, Fault>
     let length = match tag {
         0x00..=0x7f | 0xe0..=0xff => return Ok(integer(tag.cast_signed().into())),
         0xc0 => return Ok(Value::Nil),
-        0xc2 | 0xc3 => return Ok(Value::Boolean(tag == 0xc3)),
+        0xc2 | 0xc3 => return Ok(Value::boolean(tag == 0xc3)),
         0xca | 0xcb => return Ok(Value::Number(number::from_float_bytes(behind(0xca, 4)?))),
         0xcc..=0xcf => return Ok(Value::Number(number::from_bytes(behind(0xcc, 1)?, false))),
         0xd0..=0xd3 => return Ok(Value::Number(number::from_bytes(behind(0xd0, 1)?, true))),

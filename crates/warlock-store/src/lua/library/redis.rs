@@ -1,7 +1,6 @@
 //! `redis`: commands, and what a library of functions says of itself.
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::sync::Arc;
 
 use sha1::{Digest as _, Sha1};
@@ -9,19 +8,19 @@ use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 
 use super::{Arguments, Native, integer, table_of};
 use crate::lua::heap::{BYTES_PER_FUEL, DIGITS_FUEL, Heap};
-use crate::lua::value::{Id, Value};
+use crate::lua::value::{Bytes, Id, Value};
 use crate::lua::vm::{Fault, Vm};
 use crate::lua::{Chunk, Exhausted, number, replies};
 
 const FUNCTIONS: &[Native] = &[
     Native("acl_check_cmd", may_call),
-    Native("breakpoint", |vm, _| vm.give(Value::Boolean(false))),
+    Native("breakpoint", |vm, _| vm.give(Value::False)),
     Native("call", |vm, arguments| call(vm, arguments, true)),
     Native("debug", |_, _| Ok(())),
     Native("error_reply", error_reply),
     Native("log", log),
     Native("pcall", |vm, arguments| call(vm, arguments, false)),
-    Native("replicate_commands", |vm, _| vm.give(Value::Boolean(true))),
+    Native("replicate_commands", |vm, _| vm.give(Value::True)),
     Native("set_repl", set_replication),
     Native("setresp", set_protocol),
     Native("sha1hex", sha1),
@@ -141,7 +140,7 @@ pub(in crate::lua) fn callback(
 
 fn call(vm: &mut Vm<'_>, arguments: Arguments, raises: bool) -> Result<(), Fault> {
     const RETAINED: usize = 64 * 1024;
-    let mut buffers = mem::take(&mut vm.scratch.buffers);
+    let mut buffers = vm.buffers.take().unwrap_or_default();
     match gather(vm, arguments, &mut buffers)? {
         Ok(()) => execute(vm, &mut buffers)?,
         Err(text) => ReplyWriter::new(&mut buffers.reply, Protocol::Resp2).error(text),
@@ -151,7 +150,7 @@ fn call(vm: &mut Vm<'_>, arguments: Arguments, raises: bool) -> Result<(), Fault
         buffer.clear();
         buffer.shrink_to(RETAINED);
     }
-    vm.scratch.buffers = buffers;
+    *vm.buffers = Some(buffers);
     if is_error && raises { Err(Fault::Error(value)) } else { vm.give(value) }
 }
 
@@ -197,7 +196,7 @@ fn execute(vm: &mut Vm<'_>, Buffers { words, spans, reply }: &mut Buffers) -> Re
 
 fn may_call(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     match vm.heap.coerced(arguments.get(vm, 0)).and_then(|name| crate::lookup(&name)) {
-        Some(_) => vm.give(Value::Boolean(true)),
+        Some(_) => vm.give(Value::True),
         None => Err(refuse(vm, "Invalid command passed to redis.acl_check_cmd()")),
     }
 }
@@ -218,7 +217,7 @@ fn status_reply(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     vm.give(record)
 }
 
-fn only_string(vm: &Vm<'_>, arguments: Arguments) -> Option<Arc<[u8]>> {
+fn only_string(vm: &Vm<'_>, arguments: Arguments) -> Option<Bytes> {
     let value = Some(arguments.get(vm, 0)).filter(|it| matches!(it, Value::String(_)))?;
     vm.heap.coerced(value).filter(|_| arguments.count == 1)
 }
@@ -333,7 +332,7 @@ fn named_arguments(
     Ok(Err(refusal))
 }
 
-fn described(name: &[u8], description: Option<Arc<[u8]>>) -> Registered {
+fn described(name: &[u8], description: Option<Bytes>) -> Registered {
     let (name, description) =
         (String::from_utf8_lossy(name).into(), description.map(|it| it.to_vec()));
     Registered { name, description, flags: Flags::default() }

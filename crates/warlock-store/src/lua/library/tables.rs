@@ -1,7 +1,7 @@
 //! `table`
 
 use super::{Arguments, Native, integer};
-use crate::lua::value::{Id, Value};
+use crate::lua::value::{Bytes, Id, Value};
 use crate::lua::vm::{Fault, Vm};
 
 pub(super) const FUNCTIONS: &[Native] = &[
@@ -24,7 +24,7 @@ pub(super) fn length(vm: &Vm<'_>, table: Id) -> i64 {
 fn concat(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     let table = arguments.table(vm, 0)?;
     let between = match arguments.get(vm, 1).is_nil() {
-        true => [].into(),
+        true => Bytes::default(),
         false => arguments.string(vm, 1)?,
     };
     let first = arguments.integer_or(vm, 2, 1)?;

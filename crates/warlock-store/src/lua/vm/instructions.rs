@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Body, Fault, Function, Vm};
-use crate::lua::code::{Capture, Condition, Op, Wanted};
+use crate::lua::code::{Capture, Condition, Hint, Op, Wanted};
 use crate::lua::value::{Id, Value};
 
 impl Vm<'_> {
@@ -17,14 +17,14 @@ impl Vm<'_> {
                 && let Body::Lua(same, prototype) = self.thread.frame.body
                 && same == number
             {
-                self.run(&chunk.prototypes[prototype].code, strings)?;
+                self.run(&chunk.prototypes[prototype].code, strings, &chunk.hints)?;
             }
         }
         Ok(())
     }
 
     /// Runs up to the next call or return. The strings of the chunk begin at that place.
-    fn run(&mut self, code: &[Op], strings: usize) -> Result<(), Fault> {
+    fn run(&mut self, code: &[Op], strings: usize, hints: &[Hint]) -> Result<(), Fault> {
         let base = self.thread.frame.base;
         let string = |place: usize| Value::String(Id::at(strings + place));
         loop {
@@ -32,7 +32,7 @@ impl Vm<'_> {
             self.thread.frame.next += 1;
             match code[self.thread.frame.next - 1] {
                 Op::Nil => self.push(Value::Nil),
-                Op::Boolean(boolean) => self.push(Value::Boolean(boolean)),
+                Op::Boolean(boolean) => self.push(Value::boolean(boolean)),
                 Op::Number(number) => self.push(Value::Number(number)),
                 Op::String(place) => self.push(string(place)),
                 Op::Varargs(wanted) => self.push_varargs(wanted)?,
@@ -50,12 +50,9 @@ impl Vm<'_> {
                     self.push(value);
                 }
                 Op::SetUpvalue(place) => *self.upvalue(place) = self.pop(),
-                Op::GetGlobal(name) => self.push_index(Value::Table(self.globals), string(name))?,
+                Op::GetGlobal(name) => self.push_field(self.globals, string(name), &hints[name])?,
                 Op::SetGlobal(name) => self.assign(Value::Table(self.globals), string(name))?,
-                Op::GetIndex => {
-                    let (key, object) = (self.pop(), self.pop());
-                    self.push_index(object, key)?;
-                }
+                Op::GetIndex => self.push_element(strings, hints)?,
                 Op::SetIndex(slot) => {
                     let stack = &self.thread.stack[base + slot..];
                     self.assign(stack[0], stack[1])?;
@@ -66,7 +63,7 @@ impl Vm<'_> {
                 Op::Concat(count) => self.concatenate(count).and_then(|()| self.tidy())?,
                 Op::Not => {
                     let value = self.pop();
-                    self.push(Value::Boolean(!value.is_true()));
+                    self.push(Value::boolean(!value.is_true()));
                 }
                 Op::Length => self.measure()?,
                 Op::Truncate(slot) => self.thread.stack.truncate(base + slot),
@@ -156,6 +153,29 @@ impl Vm<'_> {
     #[inline]
     fn push_index(&mut self, object: Value, key: Value) -> Result<(), Fault> {
         let value = self.index(object, key)?;
+        self.push(value);
+        Ok(())
+    }
+
+    #[inline]
+    fn push_element(&mut self, strings: usize, hints: &[Hint]) -> Result<(), Fault> {
+        let (key, object) = (self.pop(), self.pop());
+        if let (Value::Table(table), Value::String(name)) = (object, key)
+            && let Some(hint) = hints.get(name.place().wrapping_sub(strings))
+        {
+            return self.push_field(table, key, hint);
+        }
+        self.push_index(object, key)
+    }
+
+    /// The same as [`push_index`](Self::push_index) for a string of the chunk. Half of what a short
+    /// script does is to look up names such as `redis`, `call` and `KEYS`.
+    #[inline]
+    fn push_field(&mut self, table: Id, name: Value, hint: &Hint) -> Result<(), Fault> {
+        let value = self.heap.library_field(table, name, hint);
+        if value.is_nil() {
+            return self.push_index(Value::Table(table), name);
+        }
         self.push(value);
         Ok(())
     }

@@ -5,24 +5,34 @@ use std::cmp::Ordering;
 use super::{Fault, Vm};
 use crate::lua::code::{Arithmetic, Comparison};
 use crate::lua::heap::BYTES_PER_FUEL;
-use crate::lua::value::{Id, Value};
+use crate::lua::value::{Bytes, Id, Value};
 
 impl Vm<'_> {
     /// `object[key]`
-    pub(in crate::lua) fn index(&mut self, mut object: Value, key: Value) -> Result<Value, Fault> {
+    #[inline]
+    pub(in crate::lua) fn index(&mut self, object: Value, key: Value) -> Result<Value, Fault> {
+        let value = self.own_value(object, key);
+        if value.is_nil() { self.inherited_value(object, key) } else { Ok(value) }
+    }
+
+    #[inline]
+    fn own_value(&self, object: Value, key: Value) -> Value {
+        let Value::Table(table) = object else { return Value::Nil };
+        self.heap.get(table, key)
+    }
+
+    fn inherited_value(&mut self, mut object: Value, key: Value) -> Result<Value, Fault> {
         for turn in 0..CHAIN_MAX {
-            if let Value::Table(table) = object {
-                let value = self.heap.get(table, key);
-                if !value.is_nil() {
-                    return Ok(value);
-                }
-            }
             object = match (self.metamethod(object, "__index"), object) {
                 (Value::Nil, Value::Table(_)) => return Ok(Value::Nil),
                 (Value::Nil, _) => return Err(self.type_error("index", object, turn)),
                 (handler @ Value::Function(_), _) => return self.call(handler, &[object, key]),
                 (other, _) => other,
             };
+            let value = self.own_value(object, key);
+            if !value.is_nil() {
+                return Ok(value);
+            }
         }
         Err(self.error("loop in gettable"))
     }
@@ -164,7 +174,7 @@ impl Vm<'_> {
             Comparison::Greater => self.is_before(second, first, false)?,
             Comparison::GreaterOrEqual => self.is_before(second, first, true)?,
         };
-        self.push(Value::Boolean(holds));
+        self.push(Value::boolean(holds));
         Ok(())
     }
 
@@ -205,7 +215,7 @@ impl Vm<'_> {
         Ok(())
     }
 
-    fn join(&mut self, parts: &[std::sync::Arc<[u8]>]) -> Result<Value, Fault> {
+    fn join(&mut self, parts: &[Bytes]) -> Result<Value, Fault> {
         self.heap.expect(parts.iter().map(|part| part.len()).sum())?;
         Ok(self.heap.new_string(&parts.concat())?)
     }
