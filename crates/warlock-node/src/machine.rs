@@ -51,6 +51,13 @@ impl Outbox {
         self.hand_over(chunk.worker, None, out);
     }
 
+    /// Makes room for so many short replies at once, instead of growing ten times.
+    fn expect(&mut self, replies: usize) {
+        const SHORT: usize = 24;
+        self.bytes.reserve(SHORT * replies);
+        self.ends.reserve(replies);
+    }
+
     /// A reply was written, before which there were so many events.
     fn note_reply(&mut self, connection: ConnectionId, events: usize) {
         if events > self.marks.last().map_or(0, |(_, before)| *before) {
@@ -340,6 +347,9 @@ impl Machine {
         let mut spans = mem::take(&mut self.spans);
         let mut entries = Entries::new(&proposal.commands);
         let mut calls = chunk.map(|chunk| (chunk.worker, chunk.calls.iter()));
+        if let Some(chunk) = chunk.filter(|_| skipped == 0) {
+            self.outboxes[chunk.worker].expect(chunk.calls.len());
+        }
         self.applier.begin_proposal(process_of(proposal.origin), chunk.is_some());
         for index in 0_usize.. {
             if index.is_multiple_of(LOOKED_AHEAD) {

@@ -41,9 +41,9 @@ use crate::value::sorted::SortedSet;
 /// The wish of an owner for some names.
 #[derive(Clone, Debug, SchemaRead, SchemaWrite)]
 pub(crate) struct Claim {
-    pub(crate) owner: Vec<u8>,
+    pub(crate) owner: Word,
     /// In ascending order.
-    pub(crate) names: Vec<Vec<u8>>,
+    pub(crate) names: SmallVec<[Word; 1]>,
     /// How many may hold each name together: 1, some, or [`SHARED`]. Claims get along only if they
     /// agree on that.
     pub(crate) permits: u32,
@@ -61,6 +61,9 @@ pub(crate) struct Claim {
     /// Who is parked until it is granted.
     pub(crate) client: Option<Client>,
 }
+
+/// An owner or a name. Most need no allocation, which would be a third of what a lock costs.
+pub(crate) type Word = SmallVec<[u8; 40]>;
 
 /// The permits of a claim that gets along with any number of its kind.
 pub(crate) const SHARED: u32 = u32::MAX;
@@ -107,7 +110,7 @@ impl<'a> Scope<'a> {
 pub(crate) struct Locks<'s, 'a> {
     pub(crate) scope: &'s mut Scope<'a>,
     /// Names at which somebody may be next.
-    stirred: VecDeque<Vec<u8>>,
+    stirred: VecDeque<Word>,
 }
 
 impl Locks<'_, '_> {
@@ -208,6 +211,11 @@ impl Locks<'_, '_> {
         self.get(&numbered(CLAIM, number))
     }
 
+    /// Whether anybody holds a name, or waits for it.
+    pub(crate) fn has_line(&mut self, name: &[u8]) -> Result<bool, CommandError> {
+        Ok(self.line(name, |_| Some(()))?.is_some())
+    }
+
     /// The claim that an owner has at a name, with its number.
     pub(crate) fn claim_of(
         &mut self,
@@ -297,8 +305,10 @@ impl Locks<'_, '_> {
         self.forget(number, claim)?;
         for name in &claim.names {
             self.stand(name, &claim.owner, None)?;
+            if self.has_line(name)? {
+                self.stirred.push_back(name.clone());
+            }
         }
-        self.stirred.extend(claim.names.iter().cloned());
         self.call(claim.client);
         match claim.missing {
             None => self.announce(claim, word, number),
@@ -456,7 +466,10 @@ impl Locks<'_, '_> {
     }
 
     fn put<T: SchemaWrite<DefaultConfig, Src = T>>(&mut self, key: &[u8], record: &T) {
-        let bytes = wincode::serialize(record).expect("limits keep records small");
+        const SMALL: &str = "limits keep records small";
+        let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
+        let mut bytes: SmallVec<[u8; 256]> = smallvec![0; length.expect(SMALL)];
+        wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
         self.scope.put_string(self.scope.key(key), &bytes, None);
     }
 }

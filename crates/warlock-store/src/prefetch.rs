@@ -84,10 +84,14 @@ pub(crate) fn commands<'c>(
     // Parts of long commands have no key in front.
     let commands = commands.take(LOOKED_AHEAD).filter(|(db, _)| usize::from(*db) < DATABASES);
     for (db, [name, key, words @ ..]) in commands {
-        // The first key of a script stands behind its name and a count.
-        let is_script =
-            name.first_chunk().is_some_and(|it: &[u8; 4]| it.eq_ignore_ascii_case(b"eval"));
-        let (key, words) = if is_script { (words[1], Default::default()) } else { (key, words) };
+        let start = name.first_chunk().map(|start| start.map(|it| it.to_ascii_lowercase()));
+        let (key, words) = match start.as_ref() {
+            // The first key of a script stands behind its name and a count.
+            Some(b"eval") => (words[1], Default::default()),
+            // The name of a lock is no key.
+            Some(b"lock") => continue,
+            _ => (key, words),
+        };
         let (table, ends) = (order.table(db.into()), Ends::of(name));
         let place = Place { table, hash: hasher.hash(key), ends };
         if places.last().is_none_or(|last| last.hash != place.hash) {

@@ -481,8 +481,8 @@ impl Drop for Scope<'_> {
 }
 
 /// The shards that a command has touched, in ascending order. Most touch one, and
-/// perhaps that of an index.
-type Locks<'a> = SmallVec<[(usize, Guard<'a>); 2]>;
+/// perhaps that of an index; those on locks touch four.
+type Locks<'a> = SmallVec<[(usize, Guard<'a>); 4]>;
 
 #[derive(Debug)]
 enum Guard<'a> {

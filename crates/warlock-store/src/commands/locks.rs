@@ -1,5 +1,6 @@
 //! Commands on native locks. `LOCKS.md` tells users what they promise.
 
+use smallvec::SmallVec;
 use warlock_resp::{ReplyWriter, mutant};
 
 use super::args::Args;
@@ -9,7 +10,7 @@ use crate::clients::{Client, Patience, Wait};
 use crate::command::{Class, CommandSpec, read, write};
 use crate::events::Event;
 use crate::limits::{LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX};
-use crate::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED};
+use crate::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED, Word};
 use crate::pattern::Pattern;
 
 pub(super) const SINCE: &str = "0.1.0";
@@ -101,6 +102,13 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Result<Acqui
     if let Some(id) = claim.session {
         locks.session(id)?.ok_or(CommandError::refused(NO_SESSION))?;
     }
+    if let [name] = &claim.names[..]
+        && !locks.has_line(name)?
+        && !locks.scope.lacks_room()
+    {
+        // As most locks are.
+        return locks.grant(None, claim).map(Acquired::Token);
+    }
     for name in &claim.names {
         let Some((number, old)) = locks.claim_of(name, &claim.owner)? else { continue };
         if locks.lasts(&old)? {
@@ -155,7 +163,7 @@ const USAGE: &str = "ERR syntax error: LOCK.ACQUIRE name owner [PX milliseconds]
                      channel] [ALSO name ...]";
 
 fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
-    let (mut names, owner) = (vec![args.next()?], args.next()?);
+    let (mut names, owner) = (SmallVec::from_buf([args.next()?]), args.next()?);
     let (mut ttl_ms, mut session, mut permits, mut channel) = (None, None, None, None);
     let mut waiting = None;
     let timeout = |args: &mut Args<'_>| Ok(parse_milliseconds(args.next()?)?.min(LOCK_TTL_MS_MAX));
@@ -202,8 +210,8 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
         names.sort_unstable();
         names.dedup();
         let claim = Claim {
-            owner: owner.to_vec(),
-            names: names.into_iter().map(<[u8]>::to_vec).collect(),
+            owner: Word::from_slice(owner),
+            names: names.into_iter().map(Word::from_slice).collect(),
             permits: permits.unwrap_or(1),
             ttl_ms,
             session,
@@ -319,7 +327,7 @@ fn held(step: &mut Step<'_, '_, '_>) -> Result<(u64, Claim), CommandError> {
     step.scope.locks(|locks| {
         let holding = |locks: &mut Locks<'_, '_>, token| -> Result<Option<Claim>, CommandError> {
             let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
-            let claim = claim.filter(|it| it.names.iter().any(|it| it == name));
+            let claim = claim.filter(|it| it.names.iter().any(|it| **it == *name));
             Ok(match claim {
                 Some(claim) if locks.lasts(&claim)? => Some(claim),
                 Some(_) | None => None,
@@ -371,7 +379,7 @@ pub(super) fn lasting(
 pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> Outcome {
     step.reply.array(claims.len());
     for (number, claim) in claims {
-        step.scope.work_on(claim.names.iter().map(Vec::as_slice), 4)?;
+        step.scope.work_on(claim.names.iter().map(Word::as_slice), 4)?;
         let left_ms = step.scope.locks(|locks| left_ms(locks, claim))?;
         let numbers = [
             ("token", Some(*number).filter(|_| claim.missing.is_none())),

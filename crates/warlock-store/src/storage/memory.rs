@@ -31,7 +31,7 @@ impl Storage for Memory {
 
 #[derive(Debug, Default)]
 pub(crate) struct Segments {
-    /// None while there is no key, else a power of two. Up to a million keys in all shards there is
+    /// None before the first key, else a power of two. Up to a million keys in all shards there is
     /// one, and that is here: one place less to wait for.
     segments: SmallVec<[Segment; 1]>,
     keys: usize,
@@ -89,10 +89,11 @@ impl Table for Segments {
         let entry = items.find_entry(spread(key.hash), |item| item.key() == key.bytes).ok()?;
         let (item, _) = entry.remove();
         if items.capacity() > SHRINK_FACTOR * items.len().max(SHRUNK_MIN) {
+            items.iter().for_each(Item::prefetch_key);
             items.shrink_to(2 * items.len(), |item| spread(hasher.hash(item.key())));
         }
         self.keys -= 1;
-        if self.keys == 0 {
+        if self.keys == 0 && self.segments.len() > 1 {
             self.segments = SmallVec::new();
         }
         Some(item)
