@@ -31,7 +31,7 @@ impl Storage for Memory {
 
 #[derive(Debug, Default)]
 pub(crate) struct Segments {
-    /// None before the first key, else a power of two. Up to a million keys in all shards there is
+    /// None while there is no key, else a power of two. Up to a million keys in all shards there is
     /// one, and that is here: one place less to wait for.
     segments: SmallVec<[Segment; 1]>,
     keys: usize,
@@ -93,7 +93,7 @@ impl Table for Segments {
             items.shrink_to(2 * items.len(), |item| spread(hasher.hash(item.key())));
         }
         self.keys -= 1;
-        if self.keys == 0 && self.segments.len() > 1 {
+        if self.keys == 0 {
             self.segments = SmallVec::new();
         }
         Some(item)
