@@ -132,7 +132,7 @@ fn show_locks(locks: &[LockInfo], output: &Output) {
                 match claim.permits {
                     None => "shared".to_owned(),
                     Some(1) => "exclusive".to_owned(),
-                    Some(count) => format!("1 of {count}"),
+                    Some(count) => format!("{count} permits"),
                 },
                 printable(&claim.owner),
                 claim.token.map_or_else(|| "-".to_owned(), |token| token.to_string()),

@@ -259,7 +259,7 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.polling_us",
-        comment: "Microseconds that a thread spins for a lone write, 0 to 2000; 0 saves CPU.",
+        comment: "Microseconds to busy-wait for a write, 0 to 2000; 0: less CPU, more latency.",
         kind: Kind::Number(0, 2000),
         standard: Standard::Default("2000"),
     },
