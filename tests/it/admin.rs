@@ -1,7 +1,7 @@
 //! The operator's program against a real cluster.
 
 use serde_json::Value as Json;
-use warlock_tests::{Cluster, done, operate};
+use warlock_tests::{Cluster, done, eventually, operate};
 
 #[test]
 fn status_shows_every_node_from_any_node() {
@@ -67,8 +67,11 @@ fn exec_and_wait_ready_have_honest_exit_codes() {
         cluster.node_mut(other).kill();
     }
     let node = cluster.node(follower);
-    let not_ready = operate(node, &["wait-ready", "--timeout", "1s"]);
-    assert_eq!(not_ready.status.code(), Some(4), "timed out");
+    // It takes the node a moment to notice that it is alone.
+    eventually("waiting times out", || {
+        let code = operate(node, &["wait-ready", "--timeout", "1s"]).status.code();
+        if code == Some(4) { Ok(()) } else { Err(format!("it ends with {code:?}")) }
+    });
     cluster.node_mut(follower).kill();
     let gone = operate(cluster.node(follower), &["exec", "GET", "k"]);
     assert_eq!(gone.status.code(), Some(3), "cannot connect");
