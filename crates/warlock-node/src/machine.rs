@@ -52,7 +52,7 @@ impl Outbox {
     }
 
     /// Makes room for so many short replies at once, instead of growing ten times.
-    fn expect(&mut self, replies: usize) {
+    fn reserve(&mut self, replies: usize) {
         const SHORT: usize = 24;
         self.bytes.reserve(SHORT * replies);
         self.ends.reserve(replies);
@@ -348,7 +348,7 @@ impl Machine {
         let mut entries = Entries::new(&proposal.commands);
         let mut calls = chunk.map(|chunk| (chunk.worker, chunk.calls.iter()));
         if let Some(chunk) = chunk.filter(|_| skipped == 0) {
-            self.outboxes[chunk.worker].expect(chunk.calls.len());
+            self.outboxes[chunk.worker].reserve(chunk.calls.len());
         }
         self.applier.begin_proposal(process_of(proposal.origin), chunk.is_some());
         for index in 0_usize.. {

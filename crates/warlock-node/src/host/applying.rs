@@ -115,6 +115,7 @@ impl Host {
         out.extend(effects);
         if let Some(since) = self.at_work.take() {
             let (took, store) = (now.since(since), &self.shared.store);
+            // One that was handed over for the number of its commands is as quick to repeat as any.
             let was_long = took > SLOW_BATCH || store.has_engine() || store.has_side();
             let SnapshotPlan { worked, paced, .. } = &mut self.snapshots;
             let total = if was_long { worked } else { paced };

@@ -106,7 +106,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Result<Acqui
         && !locks.has_line(name)?
         && !locks.scope.lacks_room()
     {
-        // As most locks are.
+        // Most locks are free, and then there is no earlier claim to look at.
         return locks.grant(None, claim).map(Acquired::Token);
     }
     for name in &claim.names {
