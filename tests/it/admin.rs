@@ -42,7 +42,7 @@ fn a_dead_node_is_shown_down() {
     let follower = cluster.follower();
     let master = cluster.master();
     cluster.node_mut(follower).kill();
-    warlock_tests::eventually("the dead node is shown down", || {
+    eventually("the dead node is shown down", || {
         let text = done(cluster.node(master), &["--json", "status"]);
         let status: Json = serde_json::from_str(&text).map_err(|error| error.to_string())?;
         let state = &status["nodes"][usize::from(follower) - 1]["state"];
