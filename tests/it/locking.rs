@@ -5,7 +5,7 @@ use std::process::Command as Program;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use tokio::runtime::Builder;
 use tokio::task::yield_now;
 use tokio::time::timeout;
@@ -190,6 +190,9 @@ fn program_runs_under_a_lock_until_that_is_forced() {
     let code = |words: &[&str]| operate(node, words).status.code();
     assert_eq!(code(&["lock", "job", "--", "sh", "-c", "test $WARLOCK_LOCK && exit 42"]), Some(42));
     assert_eq!(code(&["lock", "job", "--", "no-such-program"]), Some(127));
+    let told = operate(node, &["--json", "lock", "job", "--", "printenv", "WARLOCK_TOKEN"]);
+    let [token, grant] = [told.stdout, told.stderr].map(|it| serde_json::from_slice::<Json>(&it));
+    assert_eq!(grant.unwrap(), json!({ "lock": "job", "token": token.unwrap() }));
     let holder = lock(&cluster, "job", "15s", PARENT);
     let (token, child) = holding(&holder);
     for wait in ["0", "50ms"] {

@@ -25,6 +25,9 @@ Environment of the program:
   WARLOCK_LOCK   the name of the lock
   WARLOCK_TOKEN  its fencing token, greater with every grant
 
+Standard output belongs to the program. With --json, the grant is a line on standard error:
+  {\"lock\":\"nightly\",\"token\":1798250000000001}
+
 Exit status:
   that of the program, or 128 and the number of the signal that ended it
   11   the lock was not granted in time; the program did not run
@@ -53,7 +56,8 @@ pub(crate) enum LockAction {
     Sessions,
     /// Take a lock from all who hold it.
     ///
-    /// The next in line gets it at once, perhaps before the old holder has stopped.
+    /// The next in line gets it at once, perhaps before the old holder has stopped. A lock that
+    /// nobody holds is no error; --json tells how many holders have lost it.
     ForceUnlock {
         /// The lock.
         name: String,

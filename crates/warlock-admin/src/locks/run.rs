@@ -8,9 +8,10 @@ use std::time::Duration;
 use std::{fs, io};
 
 use rustix::process::Signal;
+use serde_json::json;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Error, Guard, Loss, Options, Session};
 
 use super::Wish;
@@ -24,6 +25,8 @@ const KILL_PARTS: u32 = 20;
 const WARNING_PARTS: u32 = 4;
 /// Pause before a waiter that has lost its session opens another.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
+/// So long the exit waits for the cluster to take the lock back: long enough for a failover.
+const CLOSE_MAX: Duration = Duration::from_secs(2);
 
 /// What the program gets in the place of this process.
 pub(super) const PASSED_ON: [Signal; 6] =
@@ -52,13 +55,18 @@ pub(super) async fn run(
     };
     output.progress_end();
     let result = match granted {
-        Ok(Ok(ref guard)) => supervise(wish, guard, &mut signals).await,
+        Ok(Ok(ref guard)) => {
+            if output.json {
+                output.remark("", &json!({ "lock": wish.name, "token": guard.token().0 }));
+            }
+            supervise(wish, guard, &mut signals).await
+        }
         Ok(Err(signal)) => Ok(ended_by(signal.as_raw())),
         Err(failure) => Err(failure),
     };
     // If the cluster does not hear of it, the session ends with its TTL.
     tokio::select! {
-        _closed = session.close() => {}
+        _closed = timeout(CLOSE_MAX, session.close()) => {}
         _ = signals.next() => {}
     }
     result
@@ -196,9 +204,11 @@ fn ended_by(signal: i32) -> ExitCode {
 }
 
 fn busy(wish: &Wish) -> Failure {
+    let how =
+        if wish.wait == Some(Duration::ZERO) { "is not free" } else { "was not granted in time" };
     Failure {
         kind: Kind::Busy,
-        message: format!("the lock {} was not granted in time", wish.name),
+        message: format!("the lock {} {how}", wish.name),
         next: "see who holds it with `warlock-admin locks`, or give it more time with --wait",
     }
 }
