@@ -69,7 +69,7 @@ struct Writer<'a, 'v, 'r> {
 
 impl Writer<'_, '_, '_> {
     fn value(&mut self, value: Value, depth: usize) -> Result<(), Fault> {
-        self.vm.heap.allocate(OBJECT_BYTES / 2)?;
+        self.pay(OBJECT_BYTES / 2)?;
         match value {
             Value::False | Value::True if self.vm.scratch.protocol == Protocol::Resp3 => {
                 self.reply.boolean(value.is_true());
@@ -77,7 +77,7 @@ impl Writer<'_, '_, '_> {
             Value::True => self.reply.integer(1),
             Value::Number(number) => self.reply.integer(number::truncate(number)),
             Value::String(string) => {
-                self.vm.heap.allocate(self.vm.heap.strings[string].bytes.len())?;
+                self.pay(self.vm.heap.strings[string].bytes.len())?;
                 self.reply.bulk(&self.vm.heap.strings[string].bytes);
             }
             Value::Table(_) if depth == DEPTH_MAX => {
@@ -114,7 +114,7 @@ impl Writer<'_, '_, '_> {
             && let Some(format) = self.line(verbatim, "format")?
             && let Some(text) = self.vm.heap.coerced(self.vm.heap.field(verbatim, "string"))
         {
-            self.vm.heap.allocate(text.len())?;
+            self.pay(text.len())?;
             self.reply.verbatim(&format, &text);
         } else if let Value::Table(map) = self.vm.heap.field(table, "map") {
             self.reply.map(self.vm.heap.count(map)?);
@@ -140,8 +140,15 @@ impl Writer<'_, '_, '_> {
     /// A field that is a string, as a line.
     fn line(&mut self, table: Id, name: &str) -> Result<Option<String>, Fault> {
         let Value::String(string) = self.vm.heap.field(table, name) else { return Ok(None) };
-        self.vm.heap.allocate(3 * self.vm.heap.strings[string].bytes.len())?;
+        self.pay(3 * self.vm.heap.strings[string].bytes.len())?;
         let bytes = &self.vm.heap.strings[string].bytes;
         Ok(Some(String::from_utf8_lossy(bytes).replace(['\r', '\n'], " ")))
+    }
+
+    /// Takes memory and fuel for so many bytes of the reply. They cost more than those of a string:
+    /// they outlast the run, so that only the fuel of a batch bounds what its scripts leave behind.
+    fn pay(&mut self, bytes: usize) -> Result<(), Fault> {
+        self.vm.heap.allocate(bytes)?;
+        Ok(self.vm.heap.spend(bytes)?)
     }
 }

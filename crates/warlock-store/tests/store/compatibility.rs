@@ -35,7 +35,9 @@ const CLIENT: &str = "`LIST`, `KILL`, `PAUSE`, `UNBLOCK` and `REDIRECT` know the
                       `UNBLOCK` ends no `WAIT` and no pause; no `CACHING` within a transaction";
 const PATTERN: &str = "between two `*`, a pattern with `?` or `[]` has at most 64 places";
 const SCRIPT: &str = "has at most 1 MiB. Beyond about a second of work or 32 to 128 MiB it is \
-                      stopped and has no effect. `pairs` goes in the order of insertion; \
+                      stopped and has no effect; memory is counted when garbage is collected, so \
+                      it may get up to twice as much. A zero byte ends no string in `%s` or a \
+                      status. `pairs` goes in the order of insertion; \
                       `table.sort` is stable, `#` may find another hole, no table is weak, and a \
                       pattern has at most 200 items that may backtrack; no \
                       `string.dump`, `arg`, `cjson.new` or debugger; only the keys that it \

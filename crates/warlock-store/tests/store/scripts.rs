@@ -3,6 +3,7 @@
 use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Replica, with_request};
 use warlock_store::entry::Head;
+use warlock_store::limits::SCRIPT_FUEL;
 
 use crate::oracle::parsed;
 use crate::trio::Trio;
@@ -61,6 +62,28 @@ fn memory_has_an_end() {
         "local t = {('x'):rep(1e6)} for i = 1, 40 do t = {t, t} end return cjson.encode(t)",
         "local t = {('x'):rep(1e6)} for i = 1, 40 do t = {t, t} end return t",
     ]);
+}
+
+/// A few words ask for megabytes, which the node has to hold until the client reads them.
+#[test]
+fn the_scripts_of_a_batch_reply_no_more_than_they_have_fuel_for() {
+    let mut replica = Replica::new(crate::small());
+    for reply in ["a", "{ok = a}", "{verbatim_string = {format = 'txt', string = a}}"] {
+        let script = format!("local a = ('x'):rep(8e6) return {reply}");
+        let mut lengths = Vec::new();
+        replica.batch(|applier| {
+            for _ in 0..50 {
+                let mut out = Vec::new();
+                with_request(&[b"EVAL", script.as_bytes(), b"0"], |request| {
+                    let mut reply = ReplyWriter::new(&mut out, Protocol::Resp3);
+                    applier.apply(Head::command(0), request, &mut reply);
+                });
+                lengths.push(out.len());
+            }
+        });
+        assert!(lengths[0] > 8_000_000, "{reply}: the first has room");
+        assert!((lengths.iter().sum::<usize>() as u64) < 3 * SCRIPT_FUEL / 2, "{reply}");
+    }
 }
 
 #[test]
