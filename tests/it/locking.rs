@@ -234,3 +234,20 @@ fn program_outlives_neither_its_holder_nor_its_session() {
     await_death(&child);
     assert_eq!(alone.finish().code, Some(12));
 }
+
+#[test]
+fn an_outage_is_taken_neither_for_a_busy_lock_nor_for_a_dead_node() {
+    let mut cluster = Cluster::start();
+    cluster.node(1).connect().call(&["LOCK.ACQUIRE", "job", "other", "PX", "600000"]).unwrap();
+    let mut program = Program::new(admin());
+    program.arg("--addr").arg(cluster.node(1).client.to_string());
+    program.args(["lock", "job", "--wait", "8s", "--", "true"]);
+    let waiter = Process::start(&mut program, &cluster.directory().join("waiter.log"));
+    run(await_waiters(&client(&cluster, 1), "job", 1));
+    (2..=3).for_each(|node| cluster.node_mut(node).kill());
+    assert!(matches!(waiter.finish().code, Some(1 | 3 | 4)));
+
+    let late = operate(cluster.node(1), &["lock", "job", "--wait", "0", "--", "true"]);
+    let complaint = String::from_utf8_lossy(&late.stderr);
+    assert!(complaint.contains("no majority") || complaint.contains("no master"), "{complaint}");
+}

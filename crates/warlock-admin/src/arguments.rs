@@ -380,7 +380,7 @@ fn node(text: &str) -> Result<u16, String> {
     number.ok_or_else(|| "write it as n3 or 3, from 1 to 65535".to_owned())
 }
 
-/// Reads a positive time: a whole number with `ms`, `s` or `m`, or of seconds.
+/// Reads a positive time: a whole number with `ms`, `s`, `m` or `h`, or of seconds.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
     let number: u32 = digits
@@ -390,7 +390,8 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
         "ms" => Duration::from_millis(u64::from(number)),
         "s" | "" => Duration::from_secs(u64::from(number)),
         "m" => Duration::from_secs(60 * u64::from(number)),
-        unit => return Err(format!("the unit is ms, s or m, not {unit:?}")),
+        "h" => Duration::from_secs(60 * 60 * u64::from(number)),
+        unit => return Err(format!("the unit is ms, s, m or h, not {unit:?}")),
     };
     if time.is_zero() {
         return Err("a time of zero leaves no time to do anything".to_owned());
@@ -417,7 +418,8 @@ mod tests {
         assert_eq!(duration("5s"), Ok(Duration::from_secs(5)));
         assert_eq!(duration("7"), Ok(Duration::from_secs(7)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
-        for wrong in ["", "s", "1h", "-1s", "1.5s", "0ms", "99999999999s"] {
+        assert_eq!(duration("1h"), Ok(Duration::from_secs(3600)));
+        for wrong in ["", "s", "1d", "-1s", "1.5s", "0ms", "99999999999s"] {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
     }

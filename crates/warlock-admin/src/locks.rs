@@ -30,7 +30,7 @@ Standard output belongs to the program. With --json, the grant is a line on stan
 
 Exit status:
   that of the program, or 128 and the number of the signal that ended it
-  11   the lock was not granted in time; the program did not run
+  11   others had the lock for all of --wait; the program did not run
   12   the lock was lost, or could not be renewed; the program was stopped
   127  the program cannot be started
   1 to 4 as for every command, before the program runs";

@@ -28,16 +28,23 @@ impl Connection {
         options: &Options,
         channel: Option<&[u8]>,
     ) -> Result<Self, String> {
-        match time::timeout(options.connect_timeout, Self::greet(address, options, channel)).await {
+        let (patience, mut answers) = (options.connect_timeout, false);
+        match time::timeout(patience, Self::greet(address, options, channel, &mut answers)).await {
             Ok(result) => result,
-            Err(_) => Err(format!("no answer within {:?}", options.connect_timeout)),
+            // A subscription is an entry of the log.
+            Err(_) if answers => {
+                Err(format!("it runs, but reaches no majority within {patience:?}"))
+            }
+            Err(_) => Err(format!("no answer within {patience:?}")),
         }
     }
 
+    /// Sets `answers` as soon as all but the subscription is done.
     async fn greet(
         address: &str,
         options: &Options,
         channel: Option<&[u8]>,
+        answers: &mut bool,
     ) -> Result<Self, String> {
         let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
@@ -54,7 +61,8 @@ impl Connection {
             greeting.push(ping);
         }
         connection.stream.write_all(&output).await.map_err(|error| error.to_string())?;
-        for _ in &greeting {
+        for index in 1..=greeting.len() {
+            *answers = channel.is_some() && index == greeting.len();
             if let Value::Error(text) = connection.reply().await? {
                 return Err(text);
             }

@@ -25,8 +25,8 @@ const KILL_PARTS: u32 = 20;
 const WARNING_PARTS: u32 = 4;
 /// Pause before a waiter that has lost its session opens another.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
-/// So long the exit waits for the cluster to take the lock back: long enough for a failover.
-const CLOSE_MAX: Duration = Duration::from_secs(2);
+/// So long the exit waits for an answer of the cluster.
+const FAILOVER_MAX: Duration = Duration::from_secs(2);
 
 /// What the program gets in the place of this process.
 pub(super) const PASSED_ON: [Signal; 6] =
@@ -49,13 +49,14 @@ pub(super) async fn run(
     };
     output.progress(&format!("waiting for the lock {}", wish.name));
     let granted = tokio::select! {
-        guard = acquire(wish, &client, &mut session) => guard.map(Ok),
-        () = patience(wish) => Err(busy(wish)),
+        guard = acquire(wish, &client, &mut session, output) => guard.map(Ok),
+        () = patience(wish) => Ok(Ok(None)),
         signal = signals.next() => Ok(Err(signal)),
     };
     output.progress_end();
     let result = match granted {
-        Ok(Ok(ref guard)) => {
+        Ok(Ok(None)) => Err(not_granted(wish, &client).await),
+        Ok(Ok(Some(ref guard))) => {
             if output.json {
                 output.remark("", &json!({ "lock": wish.name, "token": guard.token().0 }));
             }
@@ -66,24 +67,35 @@ pub(super) async fn run(
     };
     // If the cluster does not hear of it, the session ends with its TTL.
     tokio::select! {
-        _closed = timeout(CLOSE_MAX, session.close()) => {}
+        _closed = timeout(FAILOVER_MAX, session.close()) => {}
         _ = signals.next() => {}
     }
     result
 }
 
 /// Nothing depends on a session that only waits, so another takes the place of one that is lost.
-async fn acquire(wish: &Wish, client: &Client, session: &mut Session) -> Result<Guard, Failure> {
+async fn acquire(
+    wish: &Wish,
+    client: &Client,
+    session: &mut Session,
+    output: &Output,
+) -> Result<Option<Guard>, Failure> {
+    let mut reported = None;
     loop {
         let lock = session.lock(&wish.name).permits(wish.permits.unwrap_or(1));
         let lock = if wish.shared { lock.shared() } else { lock };
         if wish.wait == Some(Duration::ZERO) {
-            return lock.try_acquire().await?.ok_or_else(|| busy(wish));
+            return Ok(lock.try_acquire().await?);
         }
         match lock.wait().await {
-            Ok(guard) if guard.remaining() > wish.ttl / WARNING_PARTS => return Ok(guard),
+            Ok(guard) if guard.remaining() > wish.ttl / WARNING_PARTS => return Ok(Some(guard)),
             Ok(_) | Err(Error::Lost(_)) => sleep(REOPEN_PAUSE).await,
             Err(error) => return Err(error.into()),
+        }
+        if reported.replace(session.id()) != Some(session.id()) {
+            let text = "the session could not be renewed, and its place in line is lost: waiting \
+                        anew as soon as the cluster answers";
+            output.remark(text, &json!({ "lock": wish.name, "place_lost": true }));
         }
         if let Ok(another) = client.session(wish.ttl).await {
             *session = another;
@@ -203,7 +215,12 @@ fn ended_by(signal: i32) -> ExitCode {
     ExitCode::from(u8::try_from(128 + signal).unwrap_or(u8::MAX))
 }
 
-fn busy(wish: &Wish) -> Failure {
+/// A wait outlasts an outage, so its end does not tell whether others had the lock.
+async fn not_granted(wish: &Wish, client: &Client) -> Failure {
+    let question = warlock_client::Command::new("LOCK.INFO").arg(&wish.name);
+    if let Err(error) = client.call_within(&question, FAILOVER_MAX).await {
+        return error.into();
+    }
     let how =
         if wish.wait == Some(Duration::ZERO) { "is not free" } else { "was not granted in time" };
     Failure {

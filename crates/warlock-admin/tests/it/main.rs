@@ -307,7 +307,7 @@ fn each_class_of_failure_has_its_exit_status() {
 
 #[test]
 fn wrong_command_lines_are_usage_errors() {
-    for arguments in ["frobnicate", "--addr nowhere status", "--timeout 1h status", "exec"] {
+    for arguments in ["frobnicate", "--addr nowhere status", "--timeout 1d status", "exec"] {
         let output = run(arguments);
         assert_eq!(code(&output), 2, "{arguments}");
         assert!(!stderr(&output).is_empty());
