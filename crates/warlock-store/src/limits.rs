@@ -174,6 +174,10 @@ pub const LOCKS_EXPIRED_PER_BATCH: usize = 250;
 /// The same for a session that is closed.
 pub(crate) const DISSOLVED_AT_ONCE: usize = 100_000;
 
+/// The work on locks after which a step lets no further waiter in: about 15 ms, or a thousand
+/// requests for one name. One release can be the turn of ten thousand, at 32 names each.
+pub(crate) const ADMISSION_WORK_MAX: u64 = 100_000;
+
 /// Bytes at which a chunk of a snapshot is full. A larger entry makes a larger chunk.
 pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;
 

@@ -3,7 +3,8 @@
 //! A *claim* is one owner's wish for one or several names. At each name it stands in line, in the
 //! order of the log, and is *admitted* once it gets along with all that are admitted before it. It
 //! is *granted* when it is admitted at all its names. All lines have one order, so no claims wait
-//! for each other in a circle.
+//! for each other in a circle. One step admits only so many; a line in which more may be next is
+//! due at once, and later batches go on with it. Meanwhile newcomers stand behind them as ever.
 //!
 //! One counter numbers claims and [sessions], and a claim gets a new number when it is granted: its
 //! fencing token.
@@ -13,7 +14,7 @@
 //!
 //! ```text
 //! 'C'          the `Counters`
-//! 'D'          sorted set: keys of claims and sessions, by the log time at which they end
+//! 'D'          sorted set: keys of claims, sessions and lines, by the log time when they are due
 //! 'L' name     sorted set: owners, by the number of their claim; negative once it is admitted
 //! 'R' number   a `Claim`
 //! 'S' number   a `Session`
@@ -22,7 +23,7 @@
 
 mod sessions;
 
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 
 use smallvec::{SmallVec, smallvec};
 use warlock_resp::mutant;
@@ -34,7 +35,7 @@ use crate::applier::Applier;
 use crate::clients::Client;
 use crate::commands::CommandError;
 use crate::deadline::{Deadline, MICROSECONDS};
-use crate::limits::{CLAIMS_PER_NAME, LOCKS};
+use crate::limits::{ADMISSION_WORK_MAX, CLAIMS_PER_NAME, LOCKS};
 use crate::scope::Scope;
 use crate::value::sorted::SortedSet;
 
@@ -71,6 +72,8 @@ pub(crate) const SHARED: u32 = u32::MAX;
 #[derive(Clone, Copy, Default, Debug, SchemaRead, SchemaWrite)]
 struct Counters {
     last_number: u64,
+    /// The most microseconds by which the date was ahead of log time when a number was given.
+    lead_us: u64,
     /// Places in lines of claims that are not granted.
     waiting: u64,
 }
@@ -102,7 +105,7 @@ impl Applier {
 
 impl<'a> Scope<'a> {
     pub(crate) fn locks<T>(&mut self, act: impl FnOnce(&mut Locks<'_, 'a>) -> T) -> T {
-        self.within(LOCKS, |scope| act(&mut Locks { scope, stirred: VecDeque::new() }))
+        self.within(LOCKS, |scope| act(&mut Locks { scope, stirred: BTreeSet::new(), work: 0 }))
     }
 }
 
@@ -110,7 +113,9 @@ impl<'a> Scope<'a> {
 pub(crate) struct Locks<'s, 'a> {
     pub(crate) scope: &'s mut Scope<'a>,
     /// Names at which somebody may be next.
-    stirred: VecDeque<Word>,
+    stirred: BTreeSet<Word>,
+    /// What the items that it has looked at have cost, in elements; the same on all replicas.
+    work: u64,
 }
 
 impl Locks<'_, '_> {
@@ -184,10 +189,7 @@ impl Locks<'_, '_> {
         word: &str,
     ) -> Result<(), CommandError> {
         self.leave(number, claim, word)?;
-        while let Some(name) = self.stirred.pop_front() {
-            while self.admit_next(&name)? {}
-        }
-        Ok(())
+        self.serve_stirred()
     }
 
     pub(crate) fn put_claim(&mut self, number: u64, claim: &Claim) -> Result<(), CommandError> {
@@ -258,6 +260,17 @@ impl Locks<'_, '_> {
         self.keys_of(LINE)
     }
 
+    /// Admits those whose turn it is, and leaves to later batches what is too much for one step.
+    fn serve_stirred(&mut self) -> Result<(), CommandError> {
+        while let Some(name) = self.stirred.pop_first() {
+            while self.work < ADMISSION_WORK_MAX && self.admit_next(&name)? {}
+            if self.work >= ADMISSION_WORK_MAX {
+                self.schedule(&line_of(&name), Some(self.scope.now_ms()))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Admits the claim that is first in line at a name, if it is its turn; says whether it was.
     fn admit_next(&mut self, name: &[u8]) -> Result<bool, CommandError> {
         let Some(number) = self.first_waiting(name)? else { return Ok(false) };
@@ -265,7 +278,6 @@ impl Locks<'_, '_> {
         if !self.gets_along(name, claim.permits)? {
             return Ok(false);
         }
-        self.scope.note_work(claim.names.len() as u64);
         self.stand(name, &claim.owner, Some((number, true)))?;
         claim.missing = claim.missing.map(|missing| missing.saturating_sub(1));
         match (claim.missing, claim.client) {
@@ -306,7 +318,7 @@ impl Locks<'_, '_> {
         for name in &claim.names {
             self.stand(name, &claim.owner, None)?;
             if self.has_line(name)? {
-                self.stirred.push_back(name.clone());
+                self.stirred.insert(name.clone());
             }
         }
         self.call(claim.client);
@@ -362,11 +374,19 @@ impl Locks<'_, '_> {
 
     /// A number that is higher than all before. As it is never below the time in microseconds, that
     /// also holds for those that a cluster gave behind the backup that this one began with.
+    ///
+    /// Numbers keep the lead of a date that was ahead once. If they only counted on from there,
+    /// they would say nothing of time, and a restore would give the same ones again.
     fn next_number(&mut self) -> Result<u64, CommandError> {
         /// A clock that shows the next century is wrong, and must leave numbers of 53 bits.
         const BELIEVED: u64 = 1 << 52;
         let (mut counters, clock) = (self.counters()?, self.scope.moment.log);
-        let times = [clock.log_time_us, clock.date_us()].into_iter().filter(|us| *us < BELIEVED);
+        if clock.date_us() < BELIEVED {
+            counters.lead_us =
+                counters.lead_us.max(clock.date_us().saturating_sub(clock.log_time_us));
+        }
+        let times = [clock.date_us(), clock.log_time_us.saturating_add(counters.lead_us)];
+        let times = times.into_iter().filter(|us| *us < BELIEVED);
         let next = if mutant!(TokenOfClock) { 1 } else { counters.last_number + 1 };
         counters.last_number = times.fold(next, u64::max);
         self.put(&[COUNTERS], &counters);
@@ -386,16 +406,21 @@ impl Locks<'_, '_> {
 
     fn expire(&mut self, mut most: usize) -> Result<(), CommandError> {
         while most > 0
+            && self.work < ADMISSION_WORK_MAX
             && let Some((key, ms)) = self.first_due()?
             && self.scope.moment.log.is_due(Deadline::new(ms, false))
         {
             let number = key.last_chunk().copied().map_or(0, u64::from_be_bytes);
-            match self.claim(number)? {
-                Some(claim) => self.end(number, &claim, EXPIRED)?,
-                None if key == numbered(sessions::SESSION, number) => {
-                    self.dissolve(number, EXPIRED, &mut most)?;
-                }
-                None => self.schedule(&key, None)?,
+            if let Some(name) = key.strip_prefix(&[LINE]) {
+                self.schedule(&key, None)?;
+                self.stirred.insert(Word::from_slice(name));
+                self.serve_stirred()?;
+            } else if let Some(claim) = self.claim(number)? {
+                self.end(number, &claim, EXPIRED)?;
+            } else if key == numbered(sessions::SESSION, number) {
+                self.dissolve(number, EXPIRED, &mut most)?;
+            } else {
+                self.schedule(&key, None)?;
             }
             most = most.saturating_sub(1);
         }
@@ -413,13 +438,14 @@ impl Locks<'_, '_> {
         })
     }
 
-    /// Says when the claim or session with this key ends.
+    /// Says when the claim, session or line with this key is due.
     fn schedule(&mut self, key: &[u8], deadline_ms: Option<u64>) -> Result<(), CommandError> {
         self.rank(&[DEADLINES], key, deadline_ms.map(|ms| ms as f64))
     }
 
     /// Gives a member of a sorted set a score, or removes it.
     fn rank(&mut self, key: &[u8], member: &[u8], score: Option<f64>) -> Result<(), CommandError> {
+        self.note_item(key.len() + member.len());
         self.scope.edit(self.scope.key(key), |set: &mut SortedSet<'_>| {
             match score {
                 Some(score) => _ = set.put(member, score),
@@ -442,6 +468,7 @@ impl Locks<'_, '_> {
         key: &[u8],
         look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
     ) -> Result<Option<T>, CommandError> {
+        self.note_item(key.len());
         Ok(self.scope.view::<SortedSet<'_>>(self.scope.key(key))?.as_ref().and_then(look))
     }
 
@@ -452,6 +479,7 @@ impl Locks<'_, '_> {
         let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
         let mut keys: Vec<Vec<u8>> = keys.collect();
         self.scope.note_work(self.scope.keys()?);
+        keys.iter().for_each(|key| self.note_item(key.len()));
         self.scope.release()?;
         keys.sort_unstable();
         Ok(keys)
@@ -462,7 +490,10 @@ impl Locks<'_, '_> {
         T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
     {
         let text = self.scope.string(self.scope.key(key))?;
-        Ok(text.and_then(|text| wincode::deserialize_exact(&text.bytes()).ok()))
+        let decode = |bytes: &[u8]| (bytes.len(), wincode::deserialize_exact(bytes).ok());
+        let (length, record) = text.map_or((0, None), |text| decode(&text.bytes()));
+        self.note_item(length);
+        Ok(record)
     }
 
     fn put<T: SchemaWrite<DefaultConfig, Src = T>>(&mut self, key: &[u8], record: &T) {
@@ -470,7 +501,15 @@ impl Locks<'_, '_> {
         let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
         let mut bytes: SmallVec<[u8; 256]> = smallvec![0; length.expect(SMALL)];
         wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
+        self.note_item(bytes.len());
         self.scope.put_string(self.scope.key(key), &bytes, None);
+    }
+
+    /// Counts the work on an item of so many bytes.
+    fn note_item(&mut self, bytes: usize) {
+        let work = 3 + bytes as u64 / 16;
+        self.work += work;
+        self.scope.note_work(work);
     }
 }
 

@@ -16,6 +16,9 @@ const LENGTH_MAX: usize = 128 * 1024;
 /// at each place of a key, character by character.
 const MIXED_MAX: usize = 64;
 
+/// Bytes of the longest stretch that is looked for with vector instructions whatever the text.
+const QUICK_MAX: usize = 32;
+
 /// A pattern that was read.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
@@ -48,7 +51,8 @@ impl Pattern {
         let (head, tail) = (stretches.next()?, stretches.next_back());
         let middle: Vec<Stretch> = stretches.filter(|stretch| stretch.length() > 0).collect();
         let tries = |stretch: &Stretch| match stretch {
-            Stretch::Bytes(_) => 1,
+            Stretch::Bytes(finder) if finder.needle().len() <= QUICK_MAX => 1,
+            Stretch::Bytes(_) => 4,
             Stretch::Mixed(elements) => elements.len(),
         };
         let tries = middle.iter().map(tries).max().unwrap_or(1);

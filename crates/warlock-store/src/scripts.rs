@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::applier::Applier;
 use crate::command::{Class, CommandSpec, ConnectionCommand};
-use crate::commands::{CommandError, OVERFULL, Outcome, Step};
+use crate::commands::{CommandError, NO_ROOM, OVERFULL, Outcome, Step};
 use crate::entry::Head;
 use crate::events::Event;
 use crate::limits::{
@@ -151,7 +151,7 @@ impl Step<'_, '_, '_> {
             Some(flags) if flags.only_reads() => true,
             Some(_) if only_reads => return Err(CommandError::refused(NOT_READ_ONLY)),
             Some(flags) if !flags.ignores_memory() && self.scope.lacks_room() => {
-                return Err(CommandError::refused(OVERFULL));
+                return Err(CommandError::refused(NO_ROOM));
             }
             Some(_) | None => only_reads,
         };
@@ -283,7 +283,7 @@ impl Commands<'_, '_> {
             }
             Class::Write if self.scope.is_overfull() && grows() => return Err(OVERFULL),
             Class::Write if !self.may_grow && self.scope.lacks_room() && grows() => {
-                return Err(OVERFULL);
+                return Err(NO_ROOM);
             }
             Class::Write => self.may_grow = true,
         }

@@ -10,7 +10,7 @@ use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS, refused};
-use super::{CommandError, OVERFULL, Outcome, SYNTAX, Step, reply_bytes};
+use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, reply_bytes};
 use crate::command::{CommandSpec, help_reply, lookup, write};
 use crate::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::lua::{Chunk, Flags, Invocation, is_name};
@@ -118,7 +118,7 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     let mut all = Libraries::read(step.scope)?;
     match &word[..] {
-        b"load" | b"restore" if step.scope.lacks_room() => Err(CommandError::refused(OVERFULL)),
+        b"load" | b"restore" if step.scope.lacks_room() => Err(CommandError::refused(NO_ROOM)),
         b"load" => load(step, all),
         b"restore" => restore(step, all),
         b"delete" if !all.remove(step.arg(2)) => {

@@ -5,7 +5,7 @@ use warlock_resp::{ReplyWriter, mutant};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
-use super::{CommandError, OVERFULL, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
+use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
 use crate::clients::{Client, Patience, Wait};
 use crate::command::{Class, CommandSpec, read, write};
 use crate::events::Event;
@@ -17,8 +17,8 @@ pub(super) const SINCE: &str = "0.1.0";
 pub(super) const LOGARITHMIC: &str = "O(log(N)) for N locks and sessions";
 const CLAIMS: &str = "O(N) for N holders and waiters";
 
-/// A lock is several items, and takes as long as so many elements.
-const WORK_PER_NAME: u64 = 100;
+/// What a name costs beside its items, in elements.
+const WORK_PER_NAME: u64 = 50;
 
 const OPTIONS: [&str; 8] =
     ["PX", "SESSION", "SHARED", "PERMITS", "BLOCK", "QUEUE", "NOTIFY", "ALSO"];
@@ -118,7 +118,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Result<Acqui
     }
     // Not by the flag of the command: who only asks again needs no room.
     if locks.scope.lacks_room() {
-        return Err(CommandError::refused(OVERFULL));
+        return Err(CommandError::refused(NO_ROOM));
     }
     locks.has_room(&claim)?;
     Ok(match locks.take(&claim)? {
@@ -256,9 +256,9 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Err(CommandError::Refused(text.into()));
     }
     let [holders, _] = step.scope.locks(|locks| claims(locks, name))?;
-    for (token, claim) in &holders {
-        step.scope.locks(|locks| locks.end(*token, claim, "forced"))?;
-    }
+    step.scope.locks(|locks| {
+        holders.iter().try_for_each(|(token, claim)| locks.end(*token, claim, "forced"))
+    })?;
     if let Some((token, claim)) = holders.first() {
         let [name, owner, reason] = [name, &claim.owner, reason].map(<[u8]>::escape_ascii);
         let others = if holders.len() > 1 {
@@ -368,7 +368,6 @@ pub(super) fn lasting(
     let mut claims = Vec::new();
     for number in numbers {
         let Some(claim) = locks.claim(number)? else { continue };
-        locks.scope.note_work(claim.names.len() as u64);
         if locks.lasts(&claim)? {
             claims.push((number, claim));
         }

@@ -268,6 +268,9 @@ const NOT_POSITIVE: CommandError =
     CommandError::refused("ERR value is out of range, must be positive");
 pub(crate) const OVERFULL: &str =
     "OOM memory (backend.memory_max) full: the command was not executed";
+/// The state knows that there is no room, but not whose disk or memory is full.
+pub(crate) const NO_ROOM: &str = "OOM disk or memory (backend.memory_max) full, as `warlock-admin \
+                                  status` shows: the command was not executed";
 pub(crate) const TOO_MUCH: CommandError = CommandError::refused(
     "ERR the command would work on too many elements, and hold up everybody: ask for less at once",
 );

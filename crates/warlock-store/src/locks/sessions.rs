@@ -51,7 +51,7 @@ impl Locks<'_, '_> {
         self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
     }
 
-    /// Takes a session apart, as far as `most` keys and claims go. Its keys go first: who gets one
+    /// Takes a session apart, as far as `most` keys and names go. Its keys go first: who gets one
     /// of its locks finds none of them.
     pub(crate) fn dissolve(
         &mut self,
@@ -76,7 +76,10 @@ impl Locks<'_, '_> {
                     return self.schedule(&key, None);
                 };
                 match self.claim(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
-                    Some(claim) => self.end(number, &claim, word)?,
+                    Some(claim) => {
+                        *most = most.saturating_sub(claim.names.len() - 1).max(1);
+                        self.end(number, &claim, word)?;
+                    }
                     None => self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), None)?,
                 }
             }

@@ -115,7 +115,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("script", "all nodes have the same cache, also after a restart; `KILL` as in `FUNCTION`"),
     (
         "sentinel",
-        "any node answers, for any name; `+switch-master` names `mymaster` and the cluster",
+        "any node answers, for any name; `+switch-master` names `mymaster` and the cluster, and is \
+         the only event; no `SET`, `RESET` or `FAILOVER`: use `warlock-admin transfer-master`",
     ),
     (
         "set",

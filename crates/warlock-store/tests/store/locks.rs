@@ -1,10 +1,10 @@
 //! Native locks and sessions: against a model that knows one rule, and at their edges.
 
 use warlock_store::Directive;
-use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH};
+use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH, NAMES_PER_CLAIM};
 
 use crate::trio::{NOTHING, Trio};
-use warlock_store::conformance::Draw;
+use warlock_store::conformance::{Draw, Replica};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -163,6 +163,47 @@ fn tokens_grow_in_a_state_that_has_lost_its_counter() {
     let [last, next] = [last.unwrap(), restored.ask(11, "LOCK.ACQUIRE n me PX 9")]
         .map(|it| it.parse::<u64>().unwrap());
     assert!(last < next && next < 1 << 53, "{last} {next}");
+}
+
+#[test]
+fn tokens_grow_over_a_restore_after_the_date_was_ahead() {
+    let (mut old, mut restored) = (Trio::new(), Trio::new());
+    let take = |trio: &mut Trio, name: &str| -> u64 {
+        trio.ask(11, &format!("LOCK.ACQUIRE {name} me PX 9")).parse().unwrap()
+    };
+    for trio in [&mut old, &mut restored] {
+        for (name, ahead_us) in [("early", 3_600_000_000), ("corrected", 0)] {
+            trio.replicas.iter_mut().for_each(|it| it.applier.set_date_ahead(ahead_us));
+            take(trio, name);
+        }
+    }
+    let last = (0..100).map(|it| take(&mut old, &format!("n{it}"))).max().unwrap();
+    restored.restore();
+    restored.pass(1);
+    assert!(take(&mut restored, "n") > last);
+}
+
+#[test]
+fn a_crowd_is_let_in_over_several_batches_and_in_its_order() {
+    const READERS: usize = 200;
+    let mut trio = Trio::new();
+    let names: Vec<String> = (1..NAMES_PER_CLAIM).map(|it| format!("n{it}")).collect();
+    let all = format!("PX 900000 QUEUE 0 ALSO {}", names.join(" "));
+    let first = trio.ask(11, &format!("LOCK.ACQUIRE a first {all}"));
+    for number in 0..READERS {
+        trio.ask(21, &format!("LOCK.ACQUIRE a r{number} SHARED {all}"));
+    }
+    trio.ask(11, &format!("LOCK.RELEASE a {first}"));
+    assert!(line(&mut trio, "a").0.len() < READERS, "one step has done it all");
+    assert_eq!(trio.ask(31, "LOCK.ACQUIRE n9 late PX 900000 QUEUE 0"), "QUEUED");
+    trio.restore();
+    let is_due = |it: &Replica| it.applier.next_deadline_us() <= Some(it.log_time_us);
+    while is_due(&trio.replicas[0]) {
+        trio.pass(0);
+    }
+    let (holders, waiters) = line(&mut trio, "n9");
+    assert!(holders.into_iter().map(|it| it.0).eq((0..READERS).map(|it| format!("r{it}"))));
+    assert_eq!(waiters, ["late"]);
 }
 
 #[test]

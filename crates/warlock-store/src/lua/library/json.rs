@@ -25,10 +25,6 @@ const FUNCTIONS: &[Native] = &[
 pub(super) fn install(heap: &mut Heap) -> Result<Id, Exhausted> {
     let json = table_of(heap, FUNCTIONS)?;
     heap.set_field(json, "null", Value::Null)?;
-    for (name, text) in [("_NAME", "cjson"), ("_VERSION", "2.1.0")] {
-        let text = heap.new_string(text.as_bytes())?;
-        heap.set_field(json, name, text)?;
-    }
     Ok(json)
 }
 

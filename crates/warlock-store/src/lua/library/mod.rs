@@ -62,6 +62,9 @@ impl Scratch {
     }
 }
 
+/// What libraries say of themselves in Redis.
+const VERSIONS: [(&str, &str); 2] = [("cjson", "2.1.0"), ("cmsgpack", "lua-cmsgpack 0.4.0")];
+
 /// Makes the libraries.
 pub(super) fn install(heap: &mut Heap) -> Result<Libraries, Exhausted> {
     let globals = table_of(heap, base::FUNCTIONS)?;
@@ -82,6 +85,12 @@ pub(super) fn install(heap: &mut Heap) -> Result<Libraries, Exhausted> {
     ];
     for (name, library) in libraries {
         heap.set_field(globals, name, Value::Table(library))?;
+        if let Some((_, version)) = VERSIONS.iter().find(|(versioned, _)| *versioned == name) {
+            for (field, text) in [("_NAME", name), ("_VERSION", version)] {
+                let text = heap.new_string(text.as_bytes())?;
+                heap.set_field(library, field, text)?;
+            }
+        }
     }
     let list_names = [heap.new_string(b"KEYS")?, heap.new_string(b"ARGV")?];
     for value in [Value::True, Value::Nil] {
