@@ -44,5 +44,8 @@ with Processes() as processes:
     assert int(ends(waiting, 0, "working with ").split()[-1]) > held
     assert call("GETDEL", "report:state") == "done" and not call("LOCK.LIST")
 
+    ends(start(work, "undefined_name()"), 1, "")
+    assert not call("LOCK.LIST"), "work that fails gives the lock back"
+
     ends(start(work, 'call("LOCK.FORCE", "report", "a test")'), 1, "lost")
     assert call("GET", "report:state") is None

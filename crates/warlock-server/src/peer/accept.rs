@@ -215,7 +215,7 @@ impl Door {
         if let Some((node, start)) = key.as_ref().and_then(|key| obituary::read(key, &body)) {
             // Nobody takes events any more if the node is stopping.
             let _ = self.context.inbox.send(PeerEvent::Died { node, start });
-            return Err(format!("the watcher of {node} says that its process has ended"));
+            return Err(format!("a watcher says that start {} of {node} has ended", start.count));
         }
         let knock = Knock::decode(&body).ok_or("malformed handshake")?;
         let version = match knock.judge(key.as_ref().map(|key| key.id)) {
