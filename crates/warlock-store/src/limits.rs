@@ -174,9 +174,12 @@ pub const LOCKS_EXPIRED_PER_BATCH: usize = 250;
 /// The same for a session that is closed.
 pub(crate) const DISSOLVED_AT_ONCE: usize = 100_000;
 
-/// The work on locks after which a step lets no further waiter in: about 15 ms, or a thousand
-/// requests for one name. One release can be the turn of ten thousand, at 32 names each.
-pub(crate) const ADMISSION_WORK_MAX: u64 = 100_000;
+/// The work on locks after which a step takes no more of a session apart: about half a second.
+pub(crate) const DISSOLVING_WORK_MAX: u64 = STEP_WORK_MAX / 2;
+
+/// The same for letting waiters in: about a tenth of a second, or a full line of requests for one
+/// name. With 32 names each that would take seconds.
+pub(crate) const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
 
 /// Bytes at which a chunk of a snapshot is full. A larger entry makes a larger chunk.
 pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;

@@ -3,8 +3,8 @@
 //! A *claim* is one owner's wish for one or several names. At each name it stands in line, in the
 //! order of the log, and is *admitted* once it gets along with all that are admitted before it. It
 //! is *granted* when it is admitted at all its names. All lines have one order, so no claims wait
-//! for each other in a circle. One step admits only so many; a line in which more may be next is
-//! due at once, and later batches go on with it. Meanwhile newcomers stand behind them as ever.
+//! for each other in a circle. One step admits only so many; later batches go on with the lines in
+//! which more may be next. Meanwhile newcomers stand behind them as ever.
 //!
 //! One counter numbers claims and [sessions], and a claim gets a new number when it is granted: its
 //! fencing token.
@@ -14,8 +14,9 @@
 //!
 //! ```text
 //! 'C'          the `Counters`
-//! 'D'          sorted set: keys of claims, sessions and lines, by the log time when they are due
+//! 'D'          sorted set: keys of claims and sessions, by the log time at which they end
 //! 'L' name     sorted set: owners, by the number of their claim; negative once it is admitted
+//! 'N'          sorted set: names at which somebody may be next, by the log time since when
 //! 'R' number   a `Claim`
 //! 'S' number   a `Session`
 //! 'B' number   sorted set: the claims of that session
@@ -81,18 +82,18 @@ struct Counters {
 /// What the applier has to know of locks between two batches.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Outlook {
-    /// When a claim or a session ends next, in microseconds of log time.
+    /// When a claim or a session ends next, or waiters are due, in microseconds of log time.
     pub(crate) first_due_us: Option<u64>,
     /// How many places in lines one step may have to look at.
     pub(crate) waiting: u64,
 }
 
 impl Applier {
-    /// Ends claims and sessions whose time is up, about so many.
+    /// Ends claims and sessions whose time is up, about so many, and goes on admitting waiters.
     pub(crate) fn expire_locks(&mut self, most: usize) {
         if self.core.locks.first_due_us.is_some_and(|us| us <= self.core.clock.log_time_us) {
             let expired = self.scope(LOCKS).locks(|locks| locks.expire(most));
-            expired.expect(WHOLE);
+            expired.and_then(|()| self.scope(LOCKS).locks(|it| it.serve_postponed())).expect(WHOLE);
         }
     }
 
@@ -255,7 +256,7 @@ impl Locks<'_, '_> {
     /// The names that have claims.
     pub(crate) fn names(&mut self) -> Result<Vec<Vec<u8>>, CommandError> {
         // A read leaves it to the log to say who is left of those whose time may be up.
-        let first_due = self.first_due()?.map(|(_, ms)| Deadline::new(ms, false));
+        let first_due = self.first_of(DEADLINES)?.map(|(_, ms)| Deadline::new(ms, false));
         self.scope.sees(first_due)?;
         self.keys_of(LINE)
     }
@@ -263,10 +264,26 @@ impl Locks<'_, '_> {
     /// Admits those whose turn it is, and leaves to later batches what is too much for one step.
     fn serve_stirred(&mut self) -> Result<(), CommandError> {
         while let Some(name) = self.stirred.pop_first() {
+            // Or a batch of many steps at one name would do it all.
+            if self.ranking(&[POSTPONED], |names| names.score(&name))?.is_some() {
+                continue;
+            }
             while self.work < ADMISSION_WORK_MAX && self.admit_next(&name)? {}
             if self.work >= ADMISSION_WORK_MAX {
-                self.schedule(&line_of(&name), Some(self.scope.now_ms()))?;
+                self.rank(&[POSTPONED], &name, Some(self.scope.now_ms() as f64))?;
             }
+        }
+        Ok(())
+    }
+
+    /// Goes on with that, at the names that have waited longest.
+    fn serve_postponed(&mut self) -> Result<(), CommandError> {
+        while self.work < ADMISSION_WORK_MAX
+            && let Some((name, _)) = self.first_of(POSTPONED)?
+        {
+            self.rank(&[POSTPONED], &name, None)?;
+            self.stirred.insert(name.into());
+            self.serve_stirred()?;
         }
         Ok(())
     }
@@ -406,21 +423,16 @@ impl Locks<'_, '_> {
 
     fn expire(&mut self, mut most: usize) -> Result<(), CommandError> {
         while most > 0
-            && self.work < ADMISSION_WORK_MAX
-            && let Some((key, ms)) = self.first_due()?
+            && let Some((key, ms)) = self.first_of(DEADLINES)?
             && self.scope.moment.log.is_due(Deadline::new(ms, false))
         {
             let number = key.last_chunk().copied().map_or(0, u64::from_be_bytes);
-            if let Some(name) = key.strip_prefix(&[LINE]) {
-                self.schedule(&key, None)?;
-                self.stirred.insert(Word::from_slice(name));
-                self.serve_stirred()?;
-            } else if let Some(claim) = self.claim(number)? {
-                self.end(number, &claim, EXPIRED)?;
-            } else if key == numbered(sessions::SESSION, number) {
-                self.dissolve(number, EXPIRED, &mut most)?;
-            } else {
-                self.schedule(&key, None)?;
+            match self.claim(number)? {
+                Some(claim) => self.end(number, &claim, EXPIRED)?,
+                None if key == numbered(sessions::SESSION, number) => {
+                    self.dissolve(number, EXPIRED, &mut most)?;
+                }
+                None => self.schedule(&key, None)?,
             }
             most = most.saturating_sub(1);
         }
@@ -428,17 +440,19 @@ impl Locks<'_, '_> {
     }
 
     fn outlook(&mut self) -> Result<Outlook, CommandError> {
-        let first_due_us = self.first_due()?.map(|(_, ms)| ms.saturating_mul(MICROSECONDS));
+        let firsts = [self.first_of(DEADLINES)?, self.first_of(POSTPONED)?].into_iter().flatten();
+        let first_due_us = firsts.map(|(_, ms)| ms.saturating_mul(MICROSECONDS)).min();
         Ok(Outlook { first_due_us, waiting: self.counters()?.waiting })
     }
 
-    fn first_due(&mut self) -> Result<Option<(Vec<u8>, u64)>, CommandError> {
-        self.ranking(&[DEADLINES], |all| {
+    /// The member of a sorted set that has the earliest time, with that.
+    fn first_of(&mut self, set: u8) -> Result<Option<(Vec<u8>, u64)>, CommandError> {
+        self.ranking(&[set], |all| {
             all.iter_from(0).next().map(|it| (it.0.to_vec(), number_of(it.1)))
         })
     }
 
-    /// Says when the claim, session or line with this key is due.
+    /// Says when the claim or session with this key ends.
     fn schedule(&mut self, key: &[u8], deadline_ms: Option<u64>) -> Result<(), CommandError> {
         self.rank(&[DEADLINES], key, deadline_ms.map(|ms| ms as f64))
     }
@@ -534,6 +548,7 @@ const fn number_of(score: f64) -> u64 {
 const COUNTERS: u8 = b'C';
 const DEADLINES: u8 = b'D';
 const LINE: u8 = b'L';
+const POSTPONED: u8 = b'N';
 const CLAIM: u8 = b'R';
 
 /// The channel of a lock is this and its name.

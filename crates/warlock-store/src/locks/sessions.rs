@@ -12,7 +12,7 @@ use crate::accounts::Deadlines;
 use crate::commands::CommandError;
 use crate::deadline::Deadline;
 use crate::events::Notification;
-use crate::limits::{DATABASES, LOCKS};
+use crate::limits::{DATABASES, DISSOLVING_WORK_MAX, LOCKS};
 
 #[derive(Debug, SchemaRead, SchemaWrite)]
 pub(crate) struct Session {
@@ -51,7 +51,7 @@ impl Locks<'_, '_> {
         self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
     }
 
-    /// Takes a session apart, as far as `most` keys and names go. Its keys go first: who gets one
+    /// Takes a session apart, as far as `most` keys and claims go. Its keys go first: who gets one
     /// of its locks finds none of them.
     pub(crate) fn dissolve(
         &mut self,
@@ -69,24 +69,22 @@ impl Locks<'_, '_> {
             let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
             *most -= self.scope.expire_keys(*most, next, |deadline| deadline == mark);
         }
-        while *most > 0 {
+        while *most > 0 && self.work < DISSOLVING_WORK_MAX {
             if !self.remove_key(id) {
                 let Some(&number) = self.claims_of(id, 1)?.first() else {
                     self.scope.remove(self.scope.key(&key));
                     return self.schedule(&key, None);
                 };
                 match self.claim(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
-                    Some(claim) => {
-                        *most = most.saturating_sub(claim.names.len() - 1).max(1);
-                        self.end(number, &claim, word)?;
-                    }
+                    Some(claim) => self.end(number, &claim, word)?,
                     None => self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), None)?,
                 }
             }
             self.scope.note_work(1);
             *most -= 1;
         }
-        self.schedule(&key, Some(0))
+        // It stays due, but behind all else that is: one large session is to hold up no other.
+        self.schedule(&key, Some(self.scope.now_ms().saturating_sub(1)))
     }
 
     /// The session with this number, unless it is over.

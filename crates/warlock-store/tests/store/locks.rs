@@ -187,23 +187,43 @@ fn tokens_grow_over_a_restore_after_the_date_was_ahead() {
 fn a_crowd_is_let_in_over_several_batches_and_in_its_order() {
     const READERS: usize = 200;
     let mut trio = Trio::new();
-    let names: Vec<String> = (1..NAMES_PER_CLAIM).map(|it| format!("n{it}")).collect();
+    let names: Vec<String> = (1..NAMES_PER_CLAIM).map(|it| format!("n{it:0250}")).collect();
     let all = format!("PX 900000 QUEUE 0 ALSO {}", names.join(" "));
     let first = trio.ask(11, &format!("LOCK.ACQUIRE a first {all}"));
     for number in 0..READERS {
         trio.ask(21, &format!("LOCK.ACQUIRE a r{number} SHARED {all}"));
     }
+    let session = trio.ask(31, "SESSION.OPEN 1");
+    trio.ask(31, &format!("SET address here SESSION {session}"));
     trio.ask(11, &format!("LOCK.RELEASE a {first}"));
+    trio.pass(2);
+    assert_eq!(trio.ask(31, "GET address"), "nil", "what expires does not wait for them");
     assert!(line(&mut trio, "a").0.len() < READERS, "one step has done it all");
-    assert_eq!(trio.ask(31, "LOCK.ACQUIRE n9 late PX 900000 QUEUE 0"), "QUEUED");
+    assert_eq!(
+        trio.ask(31, &format!("LOCK.ACQUIRE {} late PX 900000 QUEUE 0", names[9])),
+        "QUEUED"
+    );
     trio.restore();
-    let is_due = |it: &Replica| it.applier.next_deadline_us() <= Some(it.log_time_us);
+    let is_due = |it: &Replica| it.applier.next_deadline_us() <= Some(it.log_time_us + 1000);
     while is_due(&trio.replicas[0]) {
-        trio.pass(0);
+        trio.pass(1);
     }
-    let (holders, waiters) = line(&mut trio, "n9");
+    let (holders, waiters) = line(&mut trio, &names[9]);
     assert!(holders.into_iter().map(|it| it.0).eq((0..READERS).map(|it| format!("r{it}"))));
     assert_eq!(waiters, ["late"]);
+}
+
+#[test]
+fn a_large_session_that_ends_holds_up_no_other_expiry() {
+    let mut trio = Trio::new();
+    let session = trio.ask(11, "SESSION.OPEN 100");
+    for number in 0..10 * LOCKS_EXPIRED_PER_BATCH {
+        trio.ask(11, &format!("LOCK.ACQUIRE n{number} me SESSION {session}"));
+    }
+    trio.ask(21, "LOCK.ACQUIRE a first PX 150");
+    trio.ask(21, "LOCK.ACQUIRE a next PX 9000 QUEUE 0");
+    (0..4).for_each(|_| trio.pass(100));
+    assert_eq!(line(&mut trio, "a").0.len(), 1);
 }
 
 #[test]
