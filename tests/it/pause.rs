@@ -139,7 +139,8 @@ fn writes_in_the_socket_of_a_paused_master_get_an_honest_answer() {
 
 #[test]
 fn a_command_that_waits_for_a_master_is_not_executed_once_its_client_has_left() {
-    let mut cluster = Cluster::start();
+    let builder = Cluster::builder().set("client.workers", "1");
+    let mut cluster = builder.set("client.request_timeout_ms", "10000").start();
     let master = cluster.master();
     let others = cluster.others(master);
     others.iter().for_each(|&other| cluster.node_mut(other).pause());
@@ -149,13 +150,20 @@ fn a_command_that_waits_for_a_master_is_not_executed_once_its_client_has_left() 
     });
     let mut patient = cluster.node(master).connect();
     patient.send(&["INCR", "asked"]).expect("the node listens");
-    for _ in 0..3 {
+    // `WAIT` is answered by the core. The second one is behind all that the only worker has read
+    // in the turn of the first.
+    let mut witness = cluster.node(master).connect();
+    let mut await_core = || (0..2).for_each(|_| _ = witness.ok(&["WAIT", "0", "0"]));
+    // As libraries do whose time is up, before they ask again.
+    for hang_up in [drop, Client::reset] {
         let mut hasty = cluster.node(master).connect();
+        hasty.ok(&["PING"]);
         hasty.send(&["INCR", "asked"]).expect("the node listens");
         hasty.send(&["SET", "lock", "gone"]).expect("the node listens");
-        // As a library does whose time is up, before it asks again.
-        hasty.finish_sending();
+        await_core();
+        hang_up(hasty);
     }
+    await_core();
     others.iter().for_each(|&other| cluster.node_mut(other).resume());
     assert_eq!(Fate::of(patient.receive()), Fate::Done(Value::Integer(1)));
     assert_eq!(patient.text(&["EXISTS", "lock"]), "0", "nobody holds it");

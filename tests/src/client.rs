@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
+use rustix::net::sockopt::set_socket_linger;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 /// A node that does not accept within this time is not there.
@@ -225,6 +226,14 @@ impl Client {
     pub fn finish_sending(&mut self) {
         // The node may have closed first.
         let _ = self.stream.shutdown(Shutdown::Write);
+    }
+
+    /// Closes with a reset instead of an end of the stream.
+    ///
+    /// # Panics
+    /// If the socket does not take the option.
+    pub fn reset(self) {
+        set_socket_linger(&self.stream, Some(Duration::ZERO)).expect("an option of every socket");
     }
 
     /// Reads until the node closes, and returns how many bytes came.

@@ -80,7 +80,7 @@ pub enum Ask {
         operation: Operation,
     },
     /// The client of this connection sends nothing more, and may have given up: what of it waits
-    /// for a master is not to be executed.
+    /// for a master is not to be executed. It comes behind the commands that it is about.
     HungUp {
         /// Index of the asking worker.
         worker: usize,

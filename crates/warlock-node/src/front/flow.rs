@@ -474,6 +474,10 @@ impl Flow {
 
     /// Ends the connection: whatever was asked for it is for nobody.
     pub(super) fn abandon(&mut self, turn: &mut Turn) {
+        // A client that resets its connection, as Jedis does, sends no end of its stream.
+        if self.in_flight.all() > 0 && !mutant!(ResetIsNoHangUp) {
+            turn.tell_hung_up(self.id);
+        }
         if self.waiting != Waiting::No {
             turn.forget_wait(self.id);
         }

@@ -302,6 +302,16 @@ fn what_a_pause_holds_is_not_executed_once_its_client_has_left() {
 }
 
 #[test]
+fn the_core_hears_of_any_hang_up_behind_the_commands_of_that_client() {
+    for hang_up in [Connection::end, Connection::abandon] {
+        let mut desk = Desk::new();
+        desk.receive("SET lock gone\r\n");
+        hang_up(&mut desk.connection, &mut desk.turn);
+        assert!(matches!(desk.finish(), [Ask::Write(_), Ask::HungUp { .. }]), "{:?}", desk.asks);
+    }
+}
+
+#[test]
 fn a_pause_of_writes_holds_no_transaction_that_only_reads() {
     for (command, passes) in [("GET k", true), ("SET k x", false)] {
         let mut desk = Desk::with_lease_until(u64::MAX);

@@ -428,10 +428,7 @@ impl Turn {
 
     /// Takes a connection out of the state, behind all that it has sent.
     pub(super) fn cancel(&mut self, connection: ConnectionId) {
-        if !self.calls.is_empty() {
-            self.send_chunk(0);
-        }
-        self.ask(Ask::Cancel(connection));
+        self.ask_behind_commands(Ask::Cancel(connection));
     }
 
     /// Has all workers told something, this one included.
@@ -572,9 +569,9 @@ impl Turn {
     }
 
     /// Tells that the client of `connection` sends nothing more, while commands of it wait for the
-    /// log.
+    /// log. The core remembers that only for commands that it has.
     pub(super) fn tell_hung_up(&mut self, connection: ConnectionId) {
-        self.ask(Ask::HungUp { worker: self.worker, connection });
+        self.ask_behind_commands(Ask::HungUp { worker: self.worker, connection });
     }
 
     /// Tells that nobody waits for the long command of `connection` any more.
@@ -673,6 +670,14 @@ impl Turn {
         self.next_ticket += 1;
         self.tickets.push(Ticket { number, asked: self.now, connections });
         self.ask(Ask::Index { worker: self.worker, ticket: number });
+    }
+
+    /// Asks for something that must not overtake the commands that have gathered.
+    fn ask_behind_commands(&mut self, ask: Ask) {
+        if !self.calls.is_empty() {
+            self.send_chunk(0);
+        }
+        self.ask(ask);
     }
 
     fn ask(&mut self, ask: Ask) {

@@ -220,6 +220,13 @@ pub const MUTANTS: &[Mutant] = &[
         "warlock-node",
         &["--lib", "front::"],
     ),
+    tested(
+        "front end",
+        "ResetIsNoHangUp",
+        "what waits for a master outlives a connection that was reset",
+        "warlock-node",
+        &["--lib", "front::"],
+    ),
     elected("YieldToAnyHigher", "any higher ballot heard of deposes a master"),
     elected("OnlyWhenSilent", "a master without a quorum is left in peace"),
     simulated("election", "OneWayIsAlive", "a heartbeat heard counts as an answer to one"),
