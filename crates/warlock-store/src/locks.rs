@@ -268,7 +268,9 @@ impl Locks<'_, '_> {
             if self.ranking(&[POSTPONED], |names| names.score(&name))?.is_some() {
                 continue;
             }
-            while self.work < ADMISSION_WORK_MAX && self.admit_next(&name)? {}
+            while (self.work < ADMISSION_WORK_MAX || mutant!(CrowdAtOnce))
+                && self.admit_next(&name)?
+            {}
             if self.work >= ADMISSION_WORK_MAX {
                 self.rank(&[POSTPONED], &name, Some(self.scope.now_ms() as f64))?;
             }
@@ -398,7 +400,7 @@ impl Locks<'_, '_> {
         /// A clock that shows the next century is wrong, and must leave numbers of 53 bits.
         const BELIEVED: u64 = 1 << 52;
         let (mut counters, clock) = (self.counters()?, self.scope.moment.log);
-        if clock.date_us() < BELIEVED {
+        if clock.date_us() < BELIEVED && !mutant!(TokenForgetsLead) {
             counters.lead_us =
                 counters.lead_us.max(clock.date_us().saturating_sub(clock.log_time_us));
         }

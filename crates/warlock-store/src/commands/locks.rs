@@ -168,10 +168,12 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
     let mut waiting = None;
     let timeout = |args: &mut Args<'_>| Ok(parse_milliseconds(args.next()?)?.min(LOCK_TTL_MS_MAX));
     while !args.is_empty() {
-        let is_repeated = match () {
+        let is_wrong = match () {
+            () if args.takes("SHARED") => permits.replace(SHARED).is_some(),
+            // All other options have a value.
+            () if args.len() == 1 => true,
             () if args.takes("PX") => ttl_ms.replace(parse_ttl(args.next()?)?).is_some(),
             () if args.takes("SESSION") => session.replace(parse_number(args.next()?)?).is_some(),
-            () if args.takes("SHARED") => permits.replace(SHARED).is_some(),
             () if args.takes("PERMITS") => {
                 let count = u32::try_from(args.next_positive()?).unwrap_or(SHARED);
                 permits.replace(count).is_some()
@@ -183,13 +185,13 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
                 waiting.replace(Waiting::Queue(timeout(&mut args)?)).is_some()
             }
             () if args.takes("NOTIFY") => channel.replace(args.next()?).is_some(),
-            () if args.len() > 1 && args.takes("ALSO") => {
+            () if args.takes("ALSO") => {
                 names.extend(args.rest().take(NAMES_PER_CLAIM));
                 break;
             }
             () => true,
         };
-        if is_repeated {
+        if is_wrong {
             return Err(CommandError::refused(USAGE));
         }
     }
@@ -280,7 +282,9 @@ fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.scope.shared.check(&request).map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
     if !is_on_data || spec.is_subscription() || spec.guarded(&request).is_some() {
-        return Err(CommandError::refused("ERR this command cannot be guarded"));
+        return Err(CommandError::refused(
+            "ERR only a command on data, or a script, can be guarded",
+        ));
     }
     if !mutant!(GuardAsksNothing) {
         held(step)?;

@@ -84,7 +84,8 @@ impl Locks<'_, '_> {
             *most -= 1;
         }
         // It stays due, but behind all else that is: one large session is to hold up no other.
-        self.schedule(&key, Some(self.scope.now_ms().saturating_sub(1)))
+        let now_ms = if mutant!(LargeSessionFirst) { 0 } else { self.scope.now_ms() };
+        self.schedule(&key, Some(now_ms.saturating_sub(1)))
     }
 
     /// The session with this number, unless it is over.
