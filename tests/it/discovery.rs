@@ -29,14 +29,17 @@ fn every_node_names_the_master_and_tells_of_the_next() {
     let (mut subscriber, mut notified) =
         (cluster.node(master).connect(), cluster.node(follower).connect());
     subscriber.ok(&["SUBSCRIBE", "+switch-master"]);
+    subscriber.ok(&["SUBSCRIBE", "+slave"]);
     notified.ok(&["HELLO", "3"]);
     notified.ok(&["CLIENT", "MAINT_NOTIFICATIONS", "ON"]);
     done(cluster.node(master), &["transfer-master", &follower.to_string()]);
-    let switch = format!("mymaster {} {} {} {}", old.ip(), old.port(), new.ip(), new.port());
-    eventually("the switch is published", || match subscriber.receive() {
-        Ok(Value::Array(words)) if words.last().map(text) == Some(switch.clone()) => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
+    let [from, to] = [old, new].map(|it| format!("{} {}", it.ip(), it.port()));
+    for event in [format!("mymaster {from} {to}"), format!("slave {old} {from} @ mymaster {to}")] {
+        eventually("the switch is published", || match subscriber.receive() {
+            Ok(Value::Array(words)) if words.last().map(text) == Some(event.clone()) => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+    }
     await_push(&mut notified, "FAILED_OVER");
     cluster.node_mut(follower).terminate();
     await_push(&mut notified, "MOVING");

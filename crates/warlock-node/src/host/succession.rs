@@ -49,9 +49,13 @@ impl Host {
         let ((old_host, old_port), (host, port)) = (split_address(&old), split_address(&address));
         let mut entries = Vec::new();
         for name in status.master_names() {
-            let message = format!("{name} {old_host} {old_port} {host} {port}");
-            let words = ["PUBLISH", "+switch-master", &message].map(str::as_bytes);
-            entry::encode(Head::command(0), words.into_iter(), &mut entries);
+            let switch = format!("{name} {old_host} {old_port} {host} {port}");
+            // Sentinel says both, and node-redis listens only for the second.
+            let demotion = format!("slave {old} {old_host} {old_port} @ {name} {host} {port}");
+            for (channel, message) in [("+switch-master", switch), ("+slave", demotion)] {
+                let words = ["PUBLISH", channel, &message].map(str::as_bytes);
+                entry::encode(Head::command(0), words.into_iter(), &mut entries);
+            }
         }
         self.enqueue(now, Chunk::unanswered(entries), out);
     }

@@ -39,7 +39,7 @@ const SCRIPT: &str = "has at most 1 MiB. Beyond about a second of work or 32 to 
                       it may get up to twice as much. A zero byte ends no string in `%s` or a \
                       status. `pairs` goes in the order of insertion; \
                       `table.sort` is stable, `#` may find another hole, no table is weak, and a \
-                      pattern has at most 200 items that may backtrack; no \
+                      pattern has at most 200 items that may backtrack; no `newproxy`, \
                       `string.dump`, `arg`, `cjson.new` or debugger; only the keys that it \
                       declares are tracked; `-BUSY` behind long scripts of one batch; only \
                       commands on data, `SELECT`, `PING` and `ECHO`. So with its family";
@@ -115,8 +115,9 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("script", "all nodes have the same cache, also after a restart; `KILL` as in `FUNCTION`"),
     (
         "sentinel",
-        "any node answers, for any name; `+switch-master` names `mymaster` and the cluster, and is \
-         the only event; no `SET`, `RESET` or `FAILOVER`: use `warlock-admin transfer-master`",
+        "any node answers, for any name; the only events are `+switch-master` and `+slave`, for \
+         `mymaster` and the cluster; no `SET`, `RESET` or `FAILOVER`: use `warlock-admin \
+         transfer-master`",
     ),
     (
         "set",
