@@ -144,6 +144,34 @@ fn waiter_is_granted_although_its_node_is_cut_off() {
 }
 
 #[test]
+fn an_operator_who_names_all_nodes_is_not_misled_by_one_that_is_cut_off() {
+    let mut cluster = Cluster::builder().with_network().start();
+    let cut = cluster.follower();
+    cluster.node(cut).connect().ok(&["LOCK.ACQUIRE", "job", "me", "PX", "600000"]);
+    let mut nodes = vec![cluster.node(cut).client.to_string()];
+    for other in cluster.others(cut) {
+        cluster.network().mute(cut, other);
+        cluster.network().mute(other, cut);
+        nodes.push(cluster.node(other).client.to_string());
+    }
+    eventually("it notices", || match cluster.node(cut).known_master() {
+        Ok(known) => Err(format!("n{known} is the master")),
+        Err(_) => Ok(()),
+    });
+    let file = cluster.directory().join("backup").display().to_string();
+    let expect = |words: &[&str], code, said: &str| {
+        let output = Program::new(admin()).args(["--addr", &nodes.join(",")]).args(words).output();
+        let output = output.expect("warlock-admin can be started");
+        let has_said = String::from_utf8_lossy(&output.stdout).contains(said);
+        assert!(has_said && output.status.code() == Some(code), "{words:?}: {output:?}");
+    };
+    expect(&["check"], 5, &format!("if n{cut} stops, the cluster goes on"));
+    expect(&["backup", &file], 0, "backup: cluster");
+    expect(&["locks"], 0, "job");
+    expect(&["force-unlock", "job", "--reason", "stuck"], 0, "taken from its holder");
+}
+
+#[test]
 fn modes_exclude_whom_they_should_and_nothing_is_left_behind() {
     let mut cluster = Cluster::start();
     let follower = cluster.follower();

@@ -129,15 +129,17 @@ pub(crate) async fn backup(
 }
 
 /// The node to copy from: a follower that holds what the master does, so that the one for whom all
-/// others wait has nothing to do with it; else whoever was asked. Says whether a master confirmed
+/// others wait has nothing to do with it; else one that was named. Says whether a master confirmed
 /// that it holds everything; without one it is the node that has most, as far as that is known.
 async fn find_source(options: &Options) -> Result<(Client, bool), Failure> {
     let asked = Client::new(options.clone());
     let reply = asked.call_within(&warlock("STATUS"), QUESTION_MAX).await?;
     let status: Status = parse(&reply, "STATUS")?;
-    let follower = |address| Client::new(Options { addresses: vec![address], ..options.clone() });
+    let client_of = |address| Client::new(Options { addresses: vec![address], ..options.clone() });
+    // The node that has answered may be cut off from the others that were named.
+    let named = options.addresses.iter().cloned();
     let mut unconfirmed = None;
-    for client in status.followers().into_iter().map(follower).chain([asked.clone()]) {
+    for client in status.followers().into_iter().chain(named).map(client_of) {
         // A read that waits until the node holds all that was acknowledged before.
         match client.call_within(&warlock("READY"), QUESTION_MAX).await {
             Ok(_) => return Ok((client, true)),

@@ -13,7 +13,7 @@ use warlock_client::{Client, Command, Error, Options, Value};
 
 use crate::arguments::{Action, Arguments};
 use crate::backup::{backup, verify};
-use crate::changes::Operator;
+use crate::changes::{Membership, Operator};
 use crate::failure::{Failure, Kind};
 use crate::import::import;
 use crate::locks;
@@ -74,8 +74,7 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         Action::Reset => operator.reset().await?,
         Action::TransferMaster { node } => operator.transfer(node.map(u64::from)).await?,
         Action::Status => {
-            let (_, status) =
-                survey(&one_that_serves(&client, &options).await?, SETTLING_MAX).await?;
+            let (_, status) = survey(&one_that_serves(&client).await?, SETTLING_MAX).await?;
             match output.json {
                 true => output.print_json(&Judged {
                     verdict: status.verdict(),
@@ -114,9 +113,10 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
 }
 
 /// One of the nodes that were named: one that serves, if there is one.
-async fn one_that_serves(client: &Client, options: &Options) -> Result<Client, Failure> {
+pub(crate) async fn one_that_serves(client: &Client) -> Result<Client, Failure> {
+    let options = client.options();
     let serves = |status: &Status| status.unready.is_none();
-    if serves(&describe(client, "STATUS").await?) {
+    if options.addresses.len() == 1 || serves(&describe(client, "STATUS").await?) {
         return Ok(client.clone());
     }
     for address in &options.addresses {
@@ -132,9 +132,10 @@ async fn one_that_serves(client: &Client, options: &Options) -> Result<Client, F
 /// Says whether the cluster is well, and whether it would go on without a node: the one that is
 /// named, or the one that is asked.
 async fn check(client: &Client, node: Option<u16>, output: &Output) -> Result<ExitCode, Failure> {
-    let (membership, status) = survey(client, SETTLING_MAX).await?;
-    let node = node.map_or(membership.node, u64::from);
-    if node != membership.node && status.nodes.iter().all(|known| known.id != node) {
+    let asked = describe::<Membership>(client, "MEMBERSHIP").await?.node;
+    let (membership, status) = survey(&one_that_serves(client).await?, SETTLING_MAX).await?;
+    let node = node.map_or(asked, u64::from);
+    if node != asked && status.nodes.iter().all(|known| known.id != node) {
         return Err(Failure {
             kind: Kind::Usage,
             message: format!("n{node} is no member"),

@@ -69,7 +69,7 @@ impl From<Error> for Failure {
             Error::Connect { .. } => (
                 Kind::CannotConnect,
                 "check that warlockd runs and listens for clients there, or name another node with \
-                 --addr; `warlock-admin status` shows which nodes are up",
+                 --addr or WARLOCK_ADDR; `warlock-admin status` on any node shows which are up",
             ),
             Error::Refused(_) => (
                 Kind::Refused,

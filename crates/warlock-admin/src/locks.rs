@@ -12,6 +12,7 @@ use serde_json::json;
 use warlock_client::{Claim, Client, LockInfo, SessionInfo};
 
 use crate::arguments::duration;
+use crate::commands::one_that_serves;
 use crate::failure::Failure;
 use crate::output::Output;
 
@@ -81,10 +82,10 @@ pub(crate) struct Wish {
     /// As one of at most so many, which all name this number.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     permits: Option<u32>,
-    /// Longest wait in line, such as 30s or 5m; 0: none [default: for ever].
+    /// Longest wait in line, such as 30s or 5m; seconds without a unit; 0: none [default: for ever].
     #[arg(long, value_name = "TIME", value_parser = wait)]
     wait: Option<Duration>,
-    /// How long the lock stays held if this process dies; an outage of a third of it is survived.
+    /// How long the lock stays held if this process dies. It outlasts an outage a third as long.
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = ttl)]
     ttl: Duration,
     /// The program and its arguments.
@@ -101,10 +102,14 @@ pub(crate) async fn act(
     match action {
         LockAction::Lock(wish) => return run::run(wish, client, output).await,
         LockAction::LockWatch => return watch::serve().await.map_err(|it| run::not_started(&it)),
-        LockAction::Locks { pattern } => show_locks(&client.locks(pattern).await?, output),
-        LockAction::Sessions => show_sessions(&client.sessions().await?, output),
+        LockAction::Locks { pattern } => {
+            show_locks(&one_that_serves(client).await?.locks(pattern).await?, output);
+        }
+        LockAction::Sessions => {
+            show_sessions(&one_that_serves(client).await?.sessions().await?, output);
+        }
         LockAction::ForceUnlock { name, reason } => {
-            let forced = client.force(name, reason).await?;
+            let forced = one_that_serves(client).await?.force(name, reason).await?;
             match (output.json, forced) {
                 (true, _) => output.print_json(&json!({ "forced": forced })),
                 (false, 0) => {

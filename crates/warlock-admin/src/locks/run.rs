@@ -35,6 +35,13 @@ pub(super) const PASSED_ON: [Signal; 6] =
 /// Signals that are caught.
 pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
 
+/// How the wait for the lock has ended.
+enum Waited {
+    Granted(Guard),
+    NotGranted,
+    Interrupted(Signal),
+}
+
 /// Waits for the lock, runs the program, and gives the lock back.
 pub(super) async fn run(
     wish: &Wish,
@@ -48,21 +55,21 @@ pub(super) async fn run(
         signal = signals.next() => return Ok(ended_by(signal.as_raw())),
     };
     output.progress(&format!("waiting for the lock {}", wish.name));
-    let granted = tokio::select! {
-        guard = acquire(wish, &client, &mut session, output) => guard.map(Ok),
-        () = patience(wish) => Ok(Ok(None)),
-        signal = signals.next() => Ok(Err(signal)),
+    let waited = tokio::select! {
+        waited = acquire(wish, &client, &mut session, output) => waited,
+        () = patience(wish) => Ok(Waited::NotGranted),
+        signal = signals.next() => Ok(Waited::Interrupted(signal)),
     };
     output.progress_end();
-    let result = match granted {
-        Ok(Ok(None)) => Err(not_granted(wish, &client).await),
-        Ok(Ok(Some(ref guard))) => {
+    let result = match waited {
+        Ok(Waited::NotGranted) => Err(not_granted(wish, &client).await),
+        Ok(Waited::Granted(ref guard)) => {
             if output.json {
                 output.remark("", &json!({ "lock": wish.name, "token": guard.token().0 }));
             }
             supervise(wish, guard, &mut signals).await
         }
-        Ok(Err(signal)) => Ok(ended_by(signal.as_raw())),
+        Ok(Waited::Interrupted(signal)) => Ok(ended_by(signal.as_raw())),
         Err(failure) => Err(failure),
     };
     // If the cluster does not hear of it, the session ends with its TTL.
@@ -79,16 +86,18 @@ async fn acquire(
     client: &Client,
     session: &mut Session,
     output: &Output,
-) -> Result<Option<Guard>, Failure> {
+) -> Result<Waited, Failure> {
     let mut reported = None;
     loop {
         let lock = session.lock(&wish.name).permits(wish.permits.unwrap_or(1));
         let lock = if wish.shared { lock.shared() } else { lock };
         if wish.wait == Some(Duration::ZERO) {
-            return Ok(lock.try_acquire().await?);
+            return Ok(lock.try_acquire().await?.map_or(Waited::NotGranted, Waited::Granted));
         }
         match lock.wait().await {
-            Ok(guard) if guard.remaining() > wish.ttl / WARNING_PARTS => return Ok(Some(guard)),
+            Ok(guard) if guard.remaining() > wish.ttl / WARNING_PARTS => {
+                return Ok(Waited::Granted(guard));
+            }
             Ok(_) | Err(Error::Lost(_)) => sleep(REOPEN_PAUSE).await,
             Err(error) => return Err(error.into()),
         }
