@@ -1,6 +1,6 @@
 //! Wall clocks that are years off: what a date means, and what becomes of keys.
 
-use warlock_tests::{Builder, Client, Cluster, Disk, WallClock, eventually, run_ok, text};
+use warlock_tests::{Builder, Client, Cluster, Disk, WallClock, done, eventually, run_ok, text};
 
 const TEN_YEARS: i64 = 3652 * 86_400;
 
@@ -221,6 +221,20 @@ fn the_date_comes_back_when_the_wall_clocks_are_set_right() {
     expect_dates_to_hold(&mut client);
     let left: i64 = client.text(&["TTL", "lock"]).parse().unwrap();
     assert!((1..=600).contains(&left), "a time to live of 600 s has {left} s left");
+}
+
+#[test]
+fn the_restore_of_a_backup_from_the_future_warns_of_its_tokens() {
+    let (mut cluster, clocks) = with_clocks(Cluster::builder());
+    clocks.iter().for_each(|clock| clock.set(TEN_YEARS));
+    start(&mut cluster);
+    let file = cluster.directory().join("backup").display().to_string();
+    done(cluster.node(1), &["backup", &file]);
+    cluster.nodes.iter_mut().for_each(|node| drop(node.terminate()));
+    clocks[0].set(0);
+    std::fs::remove_dir_all(&cluster.node(1).data).expect("the directory is there");
+    let restored = cluster.node(1).run_another(&["restore", &file]);
+    assert!(restored.log.contains("TOKENS MAY GO BACK"), "{}", restored.log);
 }
 
 #[test]

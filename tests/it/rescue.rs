@@ -87,6 +87,7 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     let restored = cluster.node(1).run_another(&["restore", file]);
     let join = format!("--join {}", cluster.node(1).peer);
     assert!(restored.code == Some(0) && restored.log.contains(&join), "{}", restored.log);
+    assert!(!restored.log.contains("TOKENS"), "{}", restored.log);
     cluster.node_mut(1).start();
     cluster.await_ready();
     assert_eq!(cluster.node(1).connect().text(&["GET", "key"]), "yesterday");

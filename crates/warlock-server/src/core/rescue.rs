@@ -60,6 +60,9 @@ pub fn restore(
         refuse_beside_others(settings, &lineage, is_copy)?;
     }
     let warning = if is_copy || lineage.addresses().next().is_some() { "" } else { ELSEWHERE };
+    let now = clock::wall().date_micros();
+    let is_ahead = backup.meta.log_time.date_micros() > now + CLOCK_SKEW_US;
+    let tokens = if is_ahead { DATED_AHEAD } else { "" };
     let claim = if is_copy { Claim::NONE } else { claim_against(Rivals::Anybody) };
     let disk = open_directory(&settings.data_dir, Durability::Fsync).map_err(in_directory)?;
     restore_into(disk, &options, address, reader, claim).map_err(in_directory)?;
@@ -71,15 +74,22 @@ pub fn restore(
     Ok(format!(
         "{} keys of cluster {:?} as of {} are in {}\nWhat has expired by the clock of this \
          machine, which shows {}, is gone when the node starts.\nLocks and sessions are those of \
-         then: stop all who hold later ones.\n{warning}{}",
+         then: stop all who hold later ones.\n{tokens}{warning}{}",
         backup.contents.keys.map_or_else(|| "The".to_owned(), |keys| keys.to_string()),
         backup.meta.cluster,
         backup.date(),
         settings.data_dir.display(),
-        Date(clock::wall().date_micros()),
+        Date(now),
         next_steps(settings, options.node)
     ))
 }
+
+/// Clocks that differ by less, in microseconds, are not worth a warning: a restore takes longer.
+const CLOCK_SKEW_US: u64 = 1_000_000;
+
+const DATED_AHEAD: &str = "The backup is dated in the future, so FENCING TOKENS MAY GO BACK \
+                           behind those that were given after it. If this clock is wrong, set it \
+                           before the node starts; else clear the tokens kept outside Warlock.\n";
 
 const ELSEWHERE: &str = "No member had the address of this node, so nobody tells the old nodes \
                          that their cluster has ended: if this is to replace it, stop them for \
