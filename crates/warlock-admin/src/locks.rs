@@ -82,7 +82,7 @@ pub(crate) struct Wish {
     /// As one of at most so many, which all name this number.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     permits: Option<u32>,
-    /// Longest wait in line, such as 30s or 5m; seconds without a unit; 0: none [default: for ever].
+    /// Longest wait in line, such as 5m, or 30 for seconds; 0: none [default: for ever].
     #[arg(long, value_name = "TIME", value_parser = wait)]
     wait: Option<Duration>,
     /// How long the lock stays held if this process dies. It outlasts an outage a third as long.
