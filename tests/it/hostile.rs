@@ -359,11 +359,14 @@ fn short_commands_that_do_much_cost_nobody_the_mastership() {
     }
     client.ok(&["XGROUP", "CREATE", "x", "g", "0"]);
     client.ok(&["XREADGROUP", "GROUP", "g", "c", "COUNT", "20000", "STREAMS", "x", ">"]);
+    // A rival of the first election may have made it step down, and lead again at once.
+    let stepped =
+        |cluster: &Cluster| cluster.node(master).log_text().matches("stepped down").count();
+    let before = stepped(&cluster);
     let long = ["SETRANGE b 134217700 x", "DEL b", "COPY x y REPLACE", "XGROUP DELCONSUMER y g c"];
     let all: Vec<_> = long.repeat(10).into_iter().map(request).collect();
     let replies = client.pipeline(&all).expect("replies to all");
     assert_eq!(replies.last(), Some(&Value::Integer(20_000)));
     assert_eq!(cluster.master(), master);
-    let stepped = cluster.node(master).log_text().matches("stepped down").count();
-    assert_eq!(stepped, 0, "its lease was renewed all the time");
+    assert_eq!(stepped(&cluster), before, "its lease was renewed all the time");
 }
