@@ -249,7 +249,6 @@ fn a_node_whose_files_were_removed_confirms_nothing() {
 #[test]
 fn every_node_says_that_a_directory_set_back_is_refused() {
     let mut cluster = Cluster::start();
-    cluster.await_company();
     let follower = cluster.follower();
     let asked = cluster.others(follower)[0];
     cluster.node_mut(follower).terminate();

@@ -27,7 +27,6 @@ fn releases_without(cluster: &Cluster, gone: u16) -> usize {
 fn the_peers_of_a_killed_master_hear_of_it_and_its_watcher_ends() {
     let mut cluster = Cluster::start();
     let master = cluster.master();
-    cluster.await_company();
     // Also one that has taken the place of another.
     kill_process(watcher_of(cluster.node(master)), Signal::KILL).unwrap();
     cluster.node(master).await_log("the watcher was killed");

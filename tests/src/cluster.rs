@@ -71,7 +71,8 @@ impl Builder {
         self
     }
 
-    /// Starts the cluster and waits until it serves.
+    /// Starts the cluster and waits until it serves and its nodes have all met. A majority serves
+    /// before that, and what a node then says of the others depends on who was heard first.
     ///
     /// # Panics
     /// If it does not.
@@ -84,6 +85,7 @@ impl Builder {
             node.start();
         }
         cluster.await_ready();
+        cluster.await_company();
         cluster
     }
 
