@@ -102,11 +102,19 @@ fn a_node_that_applies_too_slowly_does_not_gather_the_log_in_memory() {
     let master = cluster.master();
     let mut client = cluster.node(master).connect();
     let commands = vec![vec!["SET".to_owned(), "k".to_owned(), "v".repeat(32 * 1024)]; 32];
-    for _mebibyte in 0..400 {
-        client.pipeline(&commands).unwrap();
-    }
+    let mut write = |mebibytes| {
+        for _ in 0..mebibytes {
+            client.pipeline(&commands).unwrap();
+        }
+    };
+    write(20);
+    // A disk that stalls makes it leave something out: then it has room to vote, and none to learn.
+    let stalled = HeldThread::hold(cluster.node(slow).thread("wal"));
+    write(40);
+    drop(stalled);
+    write(340);
     let peak = cluster.node(slow).peak_kib();
-    assert!(peak < 250 * 1024, "{peak} KiB");
+    assert!(peak < 340 * 1024, "{peak} KiB for 400 MiB of writes");
     drop(held);
     cluster.await_agreement();
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use warlock_tests::{Cluster, eventually, text};
+use warlock_tests::{Cluster, HeldThread, eventually, text};
 
 const MIB: u64 = 1024 * 1024;
 
@@ -175,6 +175,24 @@ fn a_node_a_bit_behind_is_told_from_the_log_on_disk() {
     let told: f64 = live.iter().map(|id| metric(*id, "warlock_log_sent_bytes_total")).sum();
     assert!(told > 10.0 * MIB as f64, "{told} bytes came from the log on disk");
     assert!(metric(follower, "warlock_snapshot_received_bytes_total") < 1.0);
+}
+
+#[test]
+fn a_node_that_cannot_catch_up_does_not_gather_the_log_in_memory() {
+    let mut cluster = Cluster::start();
+    let (behind, master) = (cluster.follower(), cluster.master());
+    cluster.node_mut(behind).kill();
+    fill(&cluster, master, 100_000, 1000, 1000);
+    // What it has missed is on the disks of the others, and these answer no reads.
+    let hold = |id| HeldThread::hold(cluster.node(id).thread("transfers"));
+    let held: Vec<HeldThread> = cluster.others(behind).into_iter().map(hold).collect();
+    cluster.node_mut(behind).start();
+    eventually("the node hears the master", || cluster.node(behind).known_master());
+    fill(&cluster, master, 25_600, 1, 16 * 1024);
+    let peak = cluster.node(behind).peak_kib();
+    assert!(peak < 340 * 1024, "{peak} KiB for 400 MiB of writes");
+    drop(held);
+    cluster.await_agreement();
 }
 
 #[test]

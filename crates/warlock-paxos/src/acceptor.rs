@@ -19,7 +19,7 @@ use self::amnesia::Amnesia;
 use crate::batch::Batch;
 use crate::health::Fault;
 use crate::ids::{Ballot, Incarnation, NodeId, Slot, SlotRange};
-use crate::limits::PROBE_ROUNDS;
+use crate::limits::{ACCEPTED_BYTES_MAX, PROBE_ROUNDS, PVALUE_OVERHEAD_BYTES};
 use crate::membership::Membership;
 use crate::message::{Ack, Heartbeat, Message, P1a, P1b, P2a, P2b, Reconfiguration, Release};
 use crate::output::{Output, Tell};
@@ -69,6 +69,9 @@ pub struct Acceptor {
     timing: Timing,
     ballot: Ballot,
     pvalues: BTreeMap<Slot, (Ballot, Batch)>,
+    /// About how much memory they take.
+    accepted_bytes: usize,
+    accepted_bytes_max: usize,
     unknown: Vec<SlotRange>,
     /// Every slot below is decided here, and the newest durable record of each is the decided one.
     decided: Slot,
@@ -132,6 +135,8 @@ impl Acceptor {
             membership,
             timing,
             ballot: remembered,
+            accepted_bytes: pvalues.values().map(|(_, batch)| footprint(batch)).sum(),
+            accepted_bytes_max: ACCEPTED_BYTES_MAX,
             pvalues,
             unknown: state.unknown,
             decided: state.decided,
@@ -230,6 +235,9 @@ impl Acceptor {
             out.push(Output::Send { to: from, message: Message::P2b(p2b) });
             return;
         }
+        if self.must_catch_up_first(slot, decided) {
+            return;
+        }
         self.persist_decided(now, out);
         let raised = ballot > self.ballot;
         if raised {
@@ -320,9 +328,7 @@ impl Acceptor {
         if slot <= self.decided {
             return;
         }
-        self.decided = slot;
-        self.pvalues = self.pvalues.split_off(&slot);
-        self.unknown.retain(|range| range.last >= slot);
+        self.raise_decided(slot);
         if self.held < slot {
             // Something of it was learned, or accepted under an older ballot: only the watermark on
             // record tells a later ballot that it is decided.
@@ -337,13 +343,11 @@ impl Acceptor {
 
     /// Handles the installation of a snapshot that covers every slot below `slot`.
     pub fn handle_snapshot_installed(&mut self, slot: Slot) {
-        self.decided = self.decided.max(slot);
+        self.raise_decided(self.decided.max(slot));
         self.decided_recorded = self.decided_recorded.max(slot);
         self.recorded = self.recorded.max(slot);
         self.held = self.held.max(slot);
         self.held_durably = self.held_durably.max(slot);
-        self.pvalues = self.pvalues.split_off(&self.decided);
-        self.unknown.retain(|range| range.last >= slot);
     }
 
     /// Handles the host's word that `persists` further [`Output::Persist`] of this role are
@@ -371,6 +375,11 @@ impl Acceptor {
     /// Takes note of what the host found to be wrong with this node, since that instant.
     pub const fn note_fault(&mut self, fault: Option<(Fault, Instant)>) {
         self.found = fault;
+    }
+
+    /// Accepts so many bytes behind a gap, and not [`ACCEPTED_BYTES_MAX`].
+    pub const fn limit_accepted(&mut self, bytes_max: usize) {
+        self.accepted_bytes_max = bytes_max;
     }
 
     /// The highest ballot promised or accepted.
@@ -441,6 +450,25 @@ impl Acceptor {
         self.silent_until.is_some_and(|end| now < end)
     }
 
+    /// Whether there is no room to accept `slot` from a master that has decided everything below
+    /// `decided`. What is accepted behind a gap stays in memory until the gap is filled. Only a gap
+    /// that this master can fill counts: for any other it may need this very vote.
+    fn must_catch_up_first(&self, slot: Slot, decided: Slot) -> bool {
+        self.accepted_bytes >= self.accepted_bytes_max
+            && self.held < decided
+            && slot > self.held
+            && !self.pvalues.contains_key(&slot)
+    }
+
+    fn raise_decided(&mut self, slot: Slot) {
+        assert!(slot >= self.decided, "P5: decided would fall from {} to {slot}", self.decided);
+        self.decided = slot;
+        while let Some(first) = self.pvalues.first_entry().filter(|first| *first.key() < slot) {
+            self.accepted_bytes -= footprint(&first.remove().1);
+        }
+        self.unknown.retain(|range| range.last >= slot);
+    }
+
     fn raise_ballot(&mut self, ballot: Ballot) {
         assert!(ballot > self.ballot, "P2: the ballot would fall from {} to {ballot}", self.ballot);
         self.ballot = ballot;
@@ -458,7 +486,10 @@ impl Acceptor {
     ) -> Record {
         assert!(slot >= self.decided, "P5: {slot} is decided, it must not be accepted anew");
         let pvalue = PValue { ballot, slot, batch: batch.clone() };
-        self.pvalues.insert(slot, (ballot, batch));
+        self.accepted_bytes += footprint(&batch);
+        if let Some((_, replaced)) = self.pvalues.insert(slot, (ballot, batch)) {
+            self.accepted_bytes -= footprint(&replaced);
+        }
         self.forget_unknown(slot);
         self.extend_held();
         out.push(Output::Tell(Tell::Accepted(pvalue.clone())));
@@ -621,4 +652,9 @@ impl Acceptor {
         self.waiting_since.get_or_insert(now);
         out.push(Output::Persist { record, then });
     }
+}
+
+/// About how many bytes of memory an accepted batch takes.
+fn footprint(batch: &Batch) -> usize {
+    batch.as_bytes().len() + PVALUE_OVERHEAD_BYTES
 }

@@ -32,6 +32,15 @@ pub const LOG_BYTES_KEPT: usize = 4 * 1024 * 1024;
 /// further is told from the log on disk, or gets a snapshot.
 pub const LOG_BYTES_MAX: usize = 64 * 1024 * 1024;
 
+/// Batches that an acceptor accepts while it lacks earlier ones that are decided, in bytes. Beyond
+/// it the node does not vote until it has caught up, and learns from a peer's log what it left out:
+/// a gap may last for as long as a disk hangs. It is what 20 MB/s of writes come to while a
+/// snapshot of 1 GiB is sent.
+pub const ACCEPTED_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// What acceptor and replica need to keep a pvalue, beside its batch, in bytes.
+pub const PVALUE_OVERHEAD_BYTES: usize = 256;
+
 /// Decided batches in one `Learned`, in bytes; a single larger batch is sent alone.
 pub const LEARNED_BYTES: usize = 256 * 1024;
 

@@ -1,6 +1,7 @@
 //! An acceptor alone: what it must not answer, and what it says once something is learned.
 
 use bytes::Bytes;
+use warlock_paxos::limits::PVALUE_OVERHEAD_BYTES;
 use warlock_paxos::{
     Acceptor, AcceptorState, Ballot, Batch, Change, Heartbeat, Incarnation, Instant, LogTime,
     Membership, Message, NodeId, Origin, Output, P1a, P2a, Proposal, Record, Release, Rules, Slot,
@@ -235,6 +236,43 @@ fn unknown_slot_becomes_known_alone_when_it_is_accepted_anew() {
         let told = |output: &Output| matches!(output, Output::Tell(Tell::Accepted(_)));
         assert!(out.iter().any(told), "s{slot}: {out:?}");
         assert_eq!(acceptor.unknown(), left, "after s{slot}");
+    }
+}
+
+/// An acceptor that lacks slot 1, and has no room left for it has accepted 2 to 4.
+fn full_behind_a_gap() -> Acceptor {
+    let mut acceptor = acceptor();
+    acceptor.limit_accepted(3 * (batch(1).as_bytes().len() + PVALUE_OVERHEAD_BYTES));
+    for slot in 2..=4 {
+        assert!(votes(&mut acceptor, 1, slot, slot), "s{slot}");
+    }
+    acceptor
+}
+
+/// Whether `slot` gets a vote in this round, from a master that has decided all below `decided`.
+fn votes(acceptor: &mut Acceptor, round: u64, slot: u64, decided: u64) -> bool {
+    let (ballot, batch, mut out) = (ballot(round, 2), batch(slot), Vec::new());
+    let p2a = P2a { ballot, slot: Slot::new(slot), batch, decided: Slot::new(decided) };
+    acceptor.handle_p2a(NOW, node(2), p2a, &mut out);
+    out.iter().any(|output| matches!(output, Output::Persist { then, .. } if !then.is_empty()))
+}
+
+#[test]
+fn only_so_much_is_accepted_behind_a_gap() {
+    let mut acceptor = full_behind_a_gap();
+    assert!(!votes(&mut acceptor, 1, 5, 5));
+    assert_eq!(acceptor.pvalue(Slot::new(5)), None);
+    assert!(votes(&mut acceptor, 2, 4, 4), "this one takes no more room");
+    acceptor.handle_snapshot_installed(Slot::new(3));
+    assert!(votes(&mut acceptor, 2, 6, 6));
+    assert!(!votes(&mut acceptor, 2, 7, 7));
+}
+
+#[test]
+fn a_master_that_cannot_fill_the_gap_gets_its_votes() {
+    let mut acceptor = full_behind_a_gap();
+    for slot in [6, 5, 1] {
+        assert!(votes(&mut acceptor, 2, slot, 1), "s{slot}");
     }
 }
 

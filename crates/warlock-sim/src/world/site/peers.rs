@@ -12,8 +12,8 @@ use super::super::queue::{Event, NodeIndex};
 use super::super::weather::{MICROSECOND, MILLISECOND, SECOND};
 use super::start::peer_facts;
 
-/// A byte that waits for the disk or the state machine counts for so many: values here are short.
-const BACKLOG_SCALE: usize = 4096;
+/// A byte that waits to be written or applied counts for so many: values here are short.
+pub(super) const BACKLOG_SCALE: usize = 4096;
 
 impl World {
     /// Sends a message, if the connection stands.

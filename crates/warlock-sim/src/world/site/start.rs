@@ -8,6 +8,7 @@ use warlock_node::{
     Founding, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery, RecoveryOptions,
     Shared, SnapshotDesk, StartRegister,
 };
+use warlock_paxos::limits::ACCEPTED_BYTES_MAX;
 use warlock_paxos::{Acceptor, Leader, Membership, Node, NodeId, NodeState, Replica, Span, Timing};
 use warlock_store::Backend;
 use warlock_wal::{FaultyDisk, Outcome, Secret};
@@ -16,6 +17,7 @@ use super::super::World;
 use super::super::queue::{Event, NodeIndex};
 use super::super::weather::MILLISECOND;
 use super::front::Front;
+use super::peers::BACKLOG_SCALE;
 use super::{Process, engine};
 
 /// Parts of a simulated state machine: several, so that commands touch more than one of them, and
@@ -126,12 +128,11 @@ impl World {
         let mut replica = Replica::new(node, Self::TIMING, roles.replica);
         replica.note_log_start(log_start);
         replica.limit_log(self.weather.log_kept, 16 * self.weather.log_kept);
-        let state = NodeState {
-            acceptor: Acceptor::new(node, membership.clone(), Self::TIMING, roles.acceptor, now),
-            leader: Leader::new(node, membership, Self::TIMING, roles.leader, now),
-            replica,
-        };
-        let started = Node::new(node, state, now);
+        let mut acceptor =
+            Acceptor::new(node, membership.clone(), Self::TIMING, roles.acceptor, now);
+        acceptor.limit_accepted(ACCEPTED_BYTES_MAX / BACKLOG_SCALE);
+        let leader = Leader::new(node, membership, Self::TIMING, roles.leader, now);
+        let started = Node::new(node, NodeState { acceptor, leader, replica }, now);
         let (listed, is_founded) =
             (self.sites[index].listed.clone(), recovery.membership.is_some());
         let founding = Founding::resumed(node, listed, &identity, is_founded);
