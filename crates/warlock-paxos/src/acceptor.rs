@@ -17,6 +17,7 @@ use alloc::vec::Vec;
 
 use self::amnesia::Amnesia;
 use crate::batch::Batch;
+use crate::codec::MESSAGE_LENGTH_MAX;
 use crate::health::Fault;
 use crate::ids::{Ballot, Incarnation, NodeId, Slot, SlotRange};
 use crate::limits::{ACCEPTED_BYTES_MAX, PROBE_ROUNDS, PVALUE_OVERHEAD_BYTES};
@@ -197,6 +198,10 @@ impl Acceptor {
         if self.refuses_promise(now, p1a.ballot) {
             let p1b = self.p1b(now, p1a);
             out.push(Output::Send { to: from, message: Message::P1b(p1b) });
+            return;
+        }
+        if from != self.node && self.exceeds_a_message(p1a.decided) {
+            // That promise would never arrive, and only bar candidates that have caught up.
             return;
         }
         let news = p1a.ballot > self.ballot;
@@ -573,6 +578,12 @@ impl Acceptor {
             known: self.known.max(self.decided),
             reconfiguration: self.reconfiguration.clone().filter(|_| promised),
         }
+    }
+
+    /// Whether the pvalues from this slot on are more than a `P1b` can carry.
+    fn exceeds_a_message(&self, from: Slot) -> bool {
+        let mut lengths = self.pvalues.range(from..).map(|(_, (_, batch))| batch.as_bytes().len());
+        lengths.try_fold(MESSAGE_LENGTH_MAX, usize::checked_sub).is_none()
     }
 
     fn pvalues_from(&self, from: Slot) -> Vec<PValue> {

@@ -504,7 +504,7 @@ impl Transport {
             }
             let frame = encoded.get_or_insert_with(|| frame::encode(message));
             let Some(frame) = frame.clone() else {
-                tracing::error!("message above the length limit is not sent");
+                tracing::error!(peer = %link.node, "message above the length limit is not sent");
                 return;
             };
             if let Message::Heartbeat(heartbeat) = message {
