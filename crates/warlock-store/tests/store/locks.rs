@@ -205,7 +205,10 @@ fn a_crowd_is_let_in_over_several_batches_and_in_its_order() {
     );
     trio.restore();
     let is_due = |it: &Replica| it.applier.next_deadline_us() <= Some(it.log_time_us + 1000);
+    let mut steps = 0;
     while is_due(&trio.replicas[0]) {
+        steps += 1;
+        assert!(steps <= 2 * READERS, "the line does not move");
         trio.pass(1);
     }
     let (holders, waiters) = line(&mut trio, &names[9]);
