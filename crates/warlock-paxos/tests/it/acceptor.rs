@@ -239,7 +239,7 @@ fn unknown_slot_becomes_known_alone_when_it_is_accepted_anew() {
     }
 }
 
-/// An acceptor that lacks slot 1, and has no room left for it has accepted 2 to 4.
+/// An acceptor that lacks slot 1, and whose room is taken by slots 2 to 4.
 fn full_behind_a_gap() -> Acceptor {
     let mut acceptor = acceptor();
     acceptor.limit_accepted(3 * (batch(1).as_bytes().len() + PVALUE_OVERHEAD_BYTES));
