@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! Load generator and side-by-side measurements.
 //!
 //! [`workload`] says what is sent, [`resp`] and [`etcd_load`] send it to the two kinds of server,

@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! Harness for tests with real processes: programs, clusters, networks, disks, clients.
 //!
 //! Nothing here knows how `warlockd` works inside. It starts the programs as a person would, does

@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! `warlock-admin`: looks at a cluster and operates it, with nothing but the public protocol.
 
 mod arguments;

@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! One node between its roles, its disk, its state machine and its clients, as plain data in and
 //! plain data out.
 //!

@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! Multi-Paxos as pure state machines: the roles of *Paxos Made Moderately Complex* (PMMC), one
 //! batch of commands per slot, a master lease, and the codec of the messages between nodes.
 //!

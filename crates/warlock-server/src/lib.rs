@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! The Warlock daemon: settings, role tasks, peers, front end, metrics.
 
 mod clock;

@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! Whole Warlock clusters on one thread and in virtual time, everything drawn from one seed, and
 //! the checkers that judge what happened.
 

@@ -1,3 +1,5 @@
+//! Internal crate of Warlock, except for the back-end contract ([`Backend`] and [`conformance`]).
+//!
 //! The deterministic state machine behind the log: keys with values and deadlines.
 //!
 //! Every replica applies the same batches in the same order with one [`Applier`] and comes to the

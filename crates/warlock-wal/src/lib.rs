@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! Everything of a node that must survive power loss: the write-ahead log of acceptor and replica,
 //! snapshots of the state machine, and the identity of the data directory.
 //!
