@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds deliberate mistakes into the code, one at a time, and requires that each is found.
 #
-#   scripts/mutants.sh                       all of them; writes MUTANTS.md
+#   scripts/mutants.sh                       all of them; writes docs/internals/mutants.md
 #   scripts/mutants.sh --random K            K of them by chance; writes nothing
 #   scripts/mutants.sh [--seeds N] NAME...   these; writes nothing
 #

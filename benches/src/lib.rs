@@ -4,7 +4,7 @@
 //!
 //! [`workload`] says what is sent, [`resp`] and [`etcd_load`] send it to the two kinds of server,
 //! [`system`] starts those servers, [`pairs`] alternates between two of them, and `cases` holds
-//! one module for each figure of the report. `benches/README.md` explains how to read it.
+//! one module for each figure of the report. `docs/internals/benchmarks.md` explains them.
 
 mod error;
 

@@ -38,7 +38,8 @@ fn told(identity: &Identity<FaultyDisk>) -> Told {
     (cluster, identity.node(), identity.incarnation(), identity.key().map(|key| key.id))
 }
 
-/// Makes one block with a true length and checksum of the whole content (FORMAT.md).
+/// Makes one block with a true length and checksum of the whole content
+/// (`docs/internals/format.md`).
 fn seal(content: &mut Vec<u8>) {
     if content.len() < 20 {
         content.resize(20, 0);

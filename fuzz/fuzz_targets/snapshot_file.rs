@@ -17,7 +17,8 @@ use warlock_wal::{
 const FILE: &str = "snapshot-000000000000002a.snap";
 const CHUNKS: [&[u8]; 3] = [b"one chunk", &[0; 300], b"the last"];
 const SLOT: Slot = Slot::new(42);
-/// Length of a header without membership and name, and with an empty lineage (FORMAT.md).
+/// Length of a header without membership and name, and with an empty lineage
+/// (`docs/internals/format-snapshot.md`).
 const HEADER_LENGTH: usize = 146 + 11;
 
 fuzz_target!(|data: &[u8]| {

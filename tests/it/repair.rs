@@ -11,7 +11,8 @@ const MIB: u64 = 1024 * 1024;
 /// Writes before and after snapshots.
 const SOME: u64 = 600;
 
-/// Where a page of a log, the only unit that frames begin at, says what (FORMAT.md).
+/// Where a page of a log, the only unit that frames begin at, says what
+/// (`docs/internals/format-log.md`).
 const PAGE: usize = 4096;
 const FRAME: &[u8; 8] = b"WLKframe";
 const LOWEST: usize = 88;

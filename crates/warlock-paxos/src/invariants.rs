@@ -1,4 +1,5 @@
-//! What holds of every node between two steps, as a predicate. PROTOCOL.md says why.
+//! What holds of every node between two steps, as a predicate.
+//! See `docs/internals/invariants.md`.
 //!
 //! Tests ask after each step; the roles assert what they can see of it themselves.
 
@@ -12,7 +13,7 @@ use crate::node::Node;
 /// An invariant that a node breaks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Its number in PROTOCOL.md.
+    /// Its number in `docs/internals/invariants.md`.
     pub invariant: &'static str,
     /// What was found instead.
     pub found: String,

@@ -5,7 +5,9 @@
 //!
 //! The crate has no clock, socket, file, thread or source of randomness, and does not link `std`:
 //! every entry point is a function of state, `now` and input.
-#![doc = include_str!("../PROTOCOL.md")]
+//!
+//! `docs/internals/protocol.md` describes the protocol, and `docs/internals/invariants.md` lists
+//! the numbered invariants.
 #![no_std]
 
 extern crate alloc;

@@ -7,8 +7,8 @@ use crate::time::Span;
 /// Slots of its own that a master may have proposed beyond what is decided, exclusive.
 ///
 /// A new master decides this many slots beyond the last one that it recovered before it leads on
-/// its own; the proof that an old proposal can never be executed later rests on it (PROTOCOL.md,
-/// "Fate").
+/// its own; the proof that an old proposal can never be executed later rests on it
+/// (`docs/internals/proofs.md`, "Fate").
 pub const WINDOW_MAX: u64 = 8;
 
 /// Slots in flight where a round trip costs no more than a sync: one syncing, one on its way.

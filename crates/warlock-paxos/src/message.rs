@@ -1,4 +1,4 @@
-//! The messages between nodes. `PROTOCOL.md` has the table of who sends which to whom.
+//! The messages between nodes. `docs/internals/protocol.md` lists senders and receivers.
 
 use alloc::vec::Vec;
 

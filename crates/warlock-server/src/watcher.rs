@@ -1,5 +1,5 @@
 //! The small process beside a node that tells its peers when it has died, so that they need not
-//! wait for the end of its lease (PROTOCOL.md, "Proven death").
+//! wait for the end of its lease (`docs/internals/leases.md`, "Proven death").
 //!
 //! The node gives it, on standard input, a line whenever there is news: its obituary in hexadecimal
 //! digits, and the addresses of its peers. The watcher knows no secret and no protocol. It sends

@@ -3,7 +3,7 @@
 //!
 //! Observers stand inside the simulator and are told each event; they cost a look-up or two:
 //!
-//! | checker | property | PROTOCOL.md |
+//! | checker | property | `docs/internals/invariants.md` |
 //! |---|---|---|
 //! | [`Agreement`] | every node decides the same batch for a slot | P3, P4 |
 //! | [`Immutability`] | a node applies in order and never decides anew | P5, P6 |
@@ -21,7 +21,7 @@
 //! | [`Held`] | a view ends when its voters hold all before it; newcomers caught up | M3, M6 |
 //! | [`LowerViews`] | nobody acts in a view that it knows to be over, or is no part of | M4 |
 //! | [`leaver_is_silent`], [`grants_outlast_views`] | leases and views | M5, L1 |
-//! | [`Dates`] | no minority of wall clocks sets the date | Time (ARCHITECTURE.md) |
+//! | [`Dates`] | no minority of wall clocks sets the date | `docs/internals/clocks.md` |
 //! | [`Liveness`] | after the faults the cluster serves and converges | election |
 //!
 //! The others read a [`History`](crate::history::History) and know nothing of what is inside, so

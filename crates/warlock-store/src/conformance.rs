@@ -1,4 +1,5 @@
-//! What every back end must do, as checks of empty ones. `BACKENDS.md` is the contract.
+//! What every back end must do, as checks of empty ones.
+//! `docs/internals/engines.md` is the contract.
 //!
 //! The checks panic with what they saw. They are part of the crate, and not of its tests, so that
 //! engines elsewhere can run them. They drive the applier and the reader that a node does.

@@ -74,5 +74,5 @@ pub use transaction::{Transaction, parse_database};
 
 /// Has the example of the contract compiled.
 #[cfg(doctest)]
-#[doc = include_str!("../BACKENDS.md")]
+#[doc = include_str!("../../../docs/internals/engines.md")]
 struct Contract;

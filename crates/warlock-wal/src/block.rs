@@ -1,5 +1,5 @@
 //! The block that small files consist of, twice: magic, checksum, version, length, and what the
-//! file is for. FORMAT.md describes the bytes.
+//! file is for. See `docs/internals/format.md`.
 
 use bytes::Buf;
 

@@ -1,4 +1,4 @@
-//! Where the log ends at least, on record apart from it. FORMAT.md describes the bytes.
+//! Where the log ends at least, on record apart from it. See `docs/internals/format-log.md`.
 //!
 //! A newest segment that is gone or empty looks like a log that ended before it, and the promises
 //! in it like promises that were never made. So the log says here which segment it goes on in,

@@ -1,4 +1,4 @@
-//! Frames: records gathered for one sync, and their bytes. FORMAT.md describes them.
+//! Frames: records gathered for one sync, and their bytes. See `docs/internals/format-log.md`.
 
 use std::io::IoSlice;
 

@@ -1,4 +1,4 @@
-//! The identity of a data directory (P7). FORMAT.md describes the bytes.
+//! The identity of a data directory (P7). See `docs/internals/format-identity.md`.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -9,7 +9,8 @@
 //!
 //! All access goes through the [`Disk`] trait: [`FsDisk`] is a real directory, [`FaultyDisk`] the
 //! double in memory that loses power, tears and reorders writes, and fails on demand.
-#![doc = include_str!("../FORMAT.md")]
+//!
+//! `docs/internals/format.md` describes the files.
 
 mod block;
 mod disk;

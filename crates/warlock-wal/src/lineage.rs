@@ -83,7 +83,7 @@ impl Lineage {
         self.addresses.iter().map(String::as_str)
     }
 
-    /// Appends it to `out`; FORMAT.md describes the bytes.
+    /// Appends it to `out`. See `docs/internals/format-identity.md`.
     ///
     /// # Panics
     /// Never: there is no lineage beyond its limits.

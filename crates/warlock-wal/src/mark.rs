@@ -1,4 +1,5 @@
-//! The mark of a frame: what it is and what it holds, in 128 bytes. FORMAT.md describes the bytes.
+//! The mark of a frame: what it is and what it holds, in 128 bytes.
+//! See `docs/internals/format-log.md`.
 
 use bytes::{Buf, BufMut};
 use warlock_paxos::{Ballot, NodeId, Slot, SlotRange, View, mutant};

@@ -1,6 +1,7 @@
 //! Reads the log back, and tells what was never written from what was damaged (P6).
 //!
-//! The argument is in FORMAT.md; in short: a frame is written only after the one before was synced.
+//! `docs/internals/log-recovery.md` has the argument. In short:
+//! a frame is written only after the one before was synced.
 //! So whatever is unreadable before a readable frame or seal was once durable, and its slots are
 //! unknown. Only the very last frame may be unfinished, and then sectors of it are still zero.
 

@@ -1,4 +1,4 @@
-//! Segments: names and headers. FORMAT.md describes the bytes.
+//! Segments: names and headers. See `docs/internals/format-log.md`.
 
 use std::io::IoSlice;
 

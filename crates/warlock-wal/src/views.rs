@@ -1,4 +1,4 @@
-//! The membership of a node, beside its log. FORMAT.md describes the bytes.
+//! The membership of a node, beside its log. See `docs/internals/format-identity.md`.
 //!
 //! It changes rarely and must outlive every truncation, so it is a file of its own that is replaced
 //! as a whole. It is made durable before the frame that depends on it.

@@ -271,12 +271,13 @@ fn every_member_takes_the_lints_of_the_workspace() {
 #[test]
 fn every_crate_is_on_the_map() {
     let mut findings = Findings::default();
-    let map = required("ARCHITECTURE.md");
+    let page = "docs/internals/architecture.md";
+    let map = required(page);
     let crates: Vec<Package> = packages().into_iter().filter(Package::is_in_crates).collect();
     for package in &crates {
         let cell = format!("| `{}` |", package.name);
         if !map.lines().any(|line| line.starts_with(&cell)) {
-            findings.add("ARCHITECTURE.md", format!("add a row `{cell}` to the table of crates"));
+            findings.add(page, format!("add a row `{cell}` to the table of crates"));
         }
     }
     if crates.len() > CRATES_MAX {

@@ -1,7 +1,7 @@
 //! An acceptor that lost promises, and the others that remind it (P2, P6).
 //!
-//! Until they have, it promises, accepts and grants nothing. PROTOCOL.md has the argument why what
-//! they say is enough.
+//! Until they have, it promises, accepts and grants nothing. `docs/internals/faults.md` explains
+//! why their answers are enough.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;

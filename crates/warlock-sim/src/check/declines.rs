@@ -1,4 +1,4 @@
-//! What a leader declines it has not proposed and never will ("Fate" in PROTOCOL.md).
+//! What a leader declines it has not proposed and never will (`docs/internals/proofs.md`, "Fate").
 //!
 //! The node that is told so proposes the same commands to another leader. If the first one had
 //! proposed them after all they would be executed twice, which shows only if they can be told

@@ -1,5 +1,5 @@
 //! A leader calls decided only what its own ballot chose, and proposes commands only below the
-//! barrier of every later ballot (P4, W1; PROTOCOL.md, "Fate").
+//! barrier of every later ballot (P4, W1; `docs/internals/proofs.md`, "Fate").
 //!
 //! A node takes what it accepted under a ballot for decided as far as the watermark of that ballot
 //! goes. It calls a command that an earlier leader was told not executed once the barrier of a

@@ -1,6 +1,6 @@
 //! What happened in one history, seen from outside, and what must hold of it.
 //!
-//! | property | PROTOCOL.md |
+//! | property | `docs/internals/invariants.md` |
 //! |---|---|
 //! | all nodes apply the same content for a slot, in order, once | P3, P5 |
 //! | what a node applies is durable on a quorum | P1, P4 |

@@ -1,4 +1,4 @@
-//! `COMPATIBILITY.md`: every command of Redis, as the table of commands and a real Redis have it.
+//! Generates `docs/reference/compatibility.md` from the command table and a real Redis.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -9,6 +9,8 @@ use warlock_store::{COMMANDS, CommandSpec};
 
 use crate::differential::Redis;
 use crate::transcripts::Server as _;
+
+const PAGE: &str = "docs/reference/compatibility.md";
 
 const HEAD: &str = "\
 # Compatibility
@@ -161,12 +163,12 @@ fn the_list_of_commands_is_true() {
     let redis = Redis::start();
     let docs = redis.connect().command(&[b"COMMAND".to_vec(), b"DOCS".to_vec()]);
     let written = render(&known(&docs));
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../COMPATIBILITY.md");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..").join(PAGE);
     if env::var_os("UPDATE").is_some() {
         fs::write(&path, &written).unwrap();
     }
     let found = fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == written, "COMPATIBILITY.md is old: UPDATE=1 writes it anew");
+    assert!(found == written, "{PAGE} is out of date: regenerate it with UPDATE=1");
     for (name, _) in DIFFERENT {
         assert!(COMMANDS.iter().any(|spec| spec.name == *name), "{name} is not there");
     }

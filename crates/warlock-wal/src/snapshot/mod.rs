@@ -1,4 +1,4 @@
-//! Snapshots of the state machine: complete or absent. FORMAT.md describes the bytes.
+//! Snapshots of the state machine: complete or absent. See `docs/internals/format-snapshot.md`.
 
 mod format;
 mod read;

@@ -1,4 +1,4 @@
-//! FORMAT.md tells the truth: its tables are read and compared with files that were written.
+//! Compares the tables of `docs/internals/format*.md` with files that were written.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::model::{
     in_force, meta, promise,
 };
 
-const FORMAT: &str = include_str!("../../FORMAT.md");
+const FORMAT: &str = include_str!("../../../../docs/internals/format.md");
 
 /// Offset and length of each field of the table behind `title`.
 fn table(title: &str) -> BTreeMap<&'static str, (usize, usize)> {

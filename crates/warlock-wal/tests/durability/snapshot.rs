@@ -8,7 +8,7 @@ use warlock_wal::{
 
 use crate::model::{OPTIONS, chunks, meta, read_snapshot, write_snapshot};
 
-/// Length of a header without its membership, in bytes (FORMAT.md).
+/// Length of a header without its membership, in bytes (`docs/internals/format-snapshot.md`).
 /// With the lineage of a cluster that began with nothing.
 const HEADER_LENGTH: usize = 146 + 11;
 

@@ -1,6 +1,6 @@
 //! What must hold in every run, whatever the network, the disks and the clocks do.
 //!
-//! | property | PROTOCOL.md |
+//! | property | `docs/internals/invariants.md` |
 //! |---|---|
 //! | all nodes apply the same content for a slot, in order, once | P3, P5 |
 //! | ballots never fall, also across restarts | P2 |
