@@ -19,7 +19,8 @@ use std::time::SystemTime;
 use warlock_sim::mutants::{Hunt, Hunter, MUTANTS, Mutant, Row, draw, run_range, table};
 
 const USAGE: &str = "usage: warlock-mutants [--seeds N] [--ranges N] [--random K] [NAME...]
-Hunts all mutants and writes MUTANTS.md; with --random or names only those, and writes nothing.";
+Runs all mutants and writes docs/internals/mutants.md.
+With --random or names, runs only those and writes nothing.";
 
 /// Seeds that a mutant may outlive in one range at most.
 const SEEDS_MAX: u64 = 10_000;
@@ -31,7 +32,7 @@ const RANGES: usize = 3;
 const MEDIAN_MAX: u64 = 2_000;
 
 /// Where the table is written.
-const TABLE: &str = "MUTANTS.md";
+const TABLE: &str = "docs/internals/mutants.md";
 
 /// What the command line asks for.
 struct Arguments {
@@ -108,7 +109,7 @@ fn run(arguments: &Arguments) -> Result<bool, Box<dyn Error>> {
     let caught = rows.iter().filter(soon).count();
     println!("{caught} of {} mutants caught; {controls} seeds pass without them", rows.len());
     if !partial && caught == rows.len() {
-        std::fs::write(PathBuf::from(TABLE), table(&rows, hunt.ranges, controls))?;
+        std::fs::write(PathBuf::from(TABLE), table(&rows))?;
         println!("wrote {TABLE}");
     }
     Ok(caught == rows.len())
