@@ -11,7 +11,11 @@ use crate::model::{
     in_force, meta, promise,
 };
 
-const FORMAT: &str = include_str!("../../../../docs/internals/format.md");
+const FORMAT: &str = concat!(
+    include_str!("../../../../docs/internals/format-log.md"),
+    include_str!("../../../../docs/internals/format-snapshot.md"),
+    include_str!("../../../../docs/internals/format-identity.md"),
+);
 
 /// Offset and length of each field of the table behind `title`.
 fn table(title: &str) -> BTreeMap<&'static str, (usize, usize)> {
@@ -82,7 +86,7 @@ fn written() -> FaultyDisk {
 }
 
 fn check_summary(bytes: &[u8], round: u64, decided: u64, highest: u64, floor: u64) {
-    let summary = Bytes::new(bytes, "Summary, true");
+    let summary = Bytes::new(bytes, "## Summary");
     assert_eq!(summary.length(), 48);
     let view = if round == 0 { 0 } else { 1 };
     assert_eq!(summary.number("ballot view"), view);
@@ -99,7 +103,7 @@ fn segment_header_is_as_described() {
     assert_eq!(segment.len() as u64, OPTIONS.segment_bytes);
     let last = &segment[segment.len() - 4096..];
     for copy in [&segment[..2048], &segment[2048..4096], &last[..2048], &last[2048..]] {
-        let header = Bytes::new(copy, "Segment header:");
+        let header = Bytes::new(copy, "## Segment header");
         assert_eq!(header.length(), 256);
         assert_eq!(header.slice("magic"), b"WLKwalog");
         assert_eq!(header.number("checksum"), header.checksum(256));
@@ -125,7 +129,7 @@ fn frames_are_as_described() {
         [(frame, "WLKframe"), (last, "WLKfoot\0"), (second, "WLKframe"), (seal, "WLKseal\0")];
     for (index, (bytes, magic)) in marks.into_iter().enumerate() {
         let is_first = index < 2;
-        let mark = Bytes::new(bytes, "Mark:");
+        let mark = Bytes::new(bytes, "## Mark");
         assert_eq!(mark.length(), 128);
         assert_eq!(mark.slice("magic"), magic.as_bytes());
         let mut placed = OPTIONS.salt.to_le_bytes().to_vec();
@@ -141,14 +145,14 @@ fn frames_are_as_described() {
         assert_eq!(mark.number("highest"), highest);
         check_summary(mark.slice("summary"), 4, 2, 2, if is_first { 1 } else { 2 });
     }
-    let mark = Bytes::new(frame, "Mark:");
+    let mark = Bytes::new(frame, "## Mark");
     let index = &frame[128..128 + 80];
     assert_eq!(mark.number("index checksum"), u64::from(crc32c::crc32c(index)));
     let zeros = frame.chunks(512).filter(|sector| sector.iter().all(|byte| *byte == 0));
     assert_eq!(mark.number("zero sectors"), zeros.count() as u64);
     let mut start = 128 + 80;
     for (index, body) in index.chunks(40).zip(&bodies) {
-        let entry = Bytes::new(index, "Index entry");
+        let entry = Bytes::new(index, "## Index entry");
         assert_eq!(entry.length(), 40);
         assert_eq!(entry.number("kind"), 1);
         assert_eq!(entry.number("slot"), body.proposals()[0].origin.sequence);
@@ -165,7 +169,7 @@ fn frames_are_as_described() {
 #[test]
 fn snapshot_is_as_described() {
     let file = written().content("snapshot-0000000000000002.snap").unwrap();
-    let header = Bytes::new(&file, "## Snapshot");
+    let header = Bytes::new(&file, "## Snapshot header");
     let membership = meta(2, 4).membership;
     let name = header.length() + membership.len();
     let length = name + "north".len();
@@ -180,8 +184,8 @@ fn snapshot_is_as_described() {
     assert_eq!(file[header.length()..name], membership);
     assert_eq!(header.number("name length"), 5);
     assert_eq!(file[name..length], *b"north");
-    let start = file.len() - table("bytes of the file are the footer")["end"].0;
-    let footer = Bytes::new(&file[start..], "bytes of the file are the footer");
+    let start = file.len() - table("## Snapshot footer")["end"].0;
+    let footer = Bytes::new(&file[start..], "## Snapshot footer");
     assert_eq!(footer.slice("magic"), b"WLKsnend");
     assert_eq!(footer.number("length"), file.len() as u64);
     assert_eq!(footer.number("chunks"), 4);
@@ -194,7 +198,7 @@ fn end_of_the_log_is_as_described() {
     assert_eq!(file.len(), 5 * 4096);
     let (copies, noted) = file.split_at(4 * 4096);
     let pages: Vec<_> =
-        copies.chunks(4096).map(|page| Bytes::new(page, "the same block.")).collect();
+        copies.chunks(4096).map(|page| Bytes::new(page, "## The log-end file")).collect();
     let newest = pages.iter().max_by_key(|page| page.number("edition")).unwrap();
     assert_eq!(pages.iter().filter(|page| page.bytes == newest.bytes).count(), 2);
     assert_eq!(newest.slice("magic"), b"WLKlgend");
@@ -259,6 +263,6 @@ fn membership_is_as_described() {
         assert_eq!(&block[views.length()..views.length() + contents.len()], contents);
     }
     let segment = disk.content(FIRST_SEGMENT).unwrap();
-    let mark = Bytes::new(&segment[8192..], "Mark:");
-    assert_eq!(Bytes::new(mark.slice("summary"), "Summary, true").number("edition"), 2);
+    let mark = Bytes::new(&segment[8192..], "## Mark");
+    assert_eq!(Bytes::new(mark.slice("summary"), "## Summary").number("edition"), 2);
 }
