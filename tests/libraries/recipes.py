@@ -1,4 +1,4 @@
-"""The programs of RECIPES.md as they stand there, with the lock free, held, and lost."""
+"""The programs of docs/using/recipes.md as they stand there, with the lock free, held, and lost."""
 
 import os
 import subprocess
@@ -9,7 +9,7 @@ from common import clients
 from servers import Processes, wait_for
 
 library = sys.argv[1].removeprefix("recipe-")
-page = (Path(__file__).parents[2] / "RECIPES.md").read_text()
+page = (Path(__file__).parents[2] / "docs/using/recipes.md").read_text()
 recipe = page.split(f"\n## {library}\n")[1].split("```")[1].split("\n", 1)[1]
 ip, port = sys.argv[2].split(":")
 recipe = recipe.replace("127.0.0.1", ip).replace("7001", port)

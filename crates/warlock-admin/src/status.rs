@@ -368,8 +368,8 @@ fn print_troubles(nodes: &[Node], output: &Output) {
         }
     }
     if nodes.iter().any(Node::is_refused) {
-        let text = "\nThe log of a node that is not connected says what to do, and OPERATIONS.md \
-                    has it under Messages.\n";
+        let text = "\nThe log of a node that is not connected says what to do. See also \
+                    docs/operating/troubleshooting.md in the manual.\n";
         output.print(text.as_bytes());
     }
 }

@@ -1,6 +1,6 @@
 //! Accidents with what a node starts from: its data directory, its settings, its clock.
 //!
-//! The node must say what OPERATIONS.md explains, and is put right as that says.
+//! The node must log a message of docs/operating/troubleshooting.md, and its remedy must work.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -99,7 +99,7 @@ impl Arena {
         Ok(None)
     }
 
-    /// Does what OPERATIONS.md says about it.
+    /// Applies the remedy of docs/operating/troubleshooting.md.
     pub(super) fn put_right(&mut self, accident: Accident, place: u16) -> Result<(), String> {
         match accident {
             Accident::EditedList | Accident::LostSegment => {}

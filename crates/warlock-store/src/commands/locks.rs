@@ -1,4 +1,4 @@
-//! Commands on native locks. `LOCKS.md` tells users what they promise.
+//! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
 use smallvec::SmallVec;
 use warlock_resp::{ReplyWriter, mutant};
