@@ -13,148 +13,194 @@ use crate::transcripts::Server as _;
 const PAGE: &str = "docs/reference/compatibility.md";
 
 const HEAD: &str = "\
-# Compatibility
+# Redis compatibility
 
-What clients of Redis find here. Tests write this file from the table of commands and from that of a
-real Redis (`UPDATE=1 cargo test --package warlock-store compatibility`), and send both the same
-random commands: whatever is not named as different got the same replies, with all options, in RESP2
-and RESP3.
+This page lists every Redis command as the same, different or absent in Warlock. A test sends the
+same random commands to Warlock and to a real Redis. Commands listed as the same return the same
+replies, with all options, in RESP2 and RESP3. Programs can get the same information from
+`COMMAND DOCS`.
 
-All nodes execute a write, and the log waits for it. So a command that would work on more than about
-8 million elements is refused, and a transaction at 2 million. Long elements count as several. With
-a `backend.memory_max` below 2 GiB a command may do less, down to what a transaction may.
+The page is generated from the command tables of both servers. Do not edit it; run
+`UPDATE=1 cargo test --package warlock-store compatibility`.
 
-Numbers are read strictly: `+1`, ` 1` and `1e-400` are refused where Redis sometimes takes them. Of
-arguments near 2^32 and 2^63 the text of the error may differ.
+## Differences in all commands
 
-`COMMAND DOCS` tells the same to programs.
+**Work limit.** Every node executes each write, and later writes wait for it. A command is therefore
+rejected if it would process more than about 8 million elements, and a transaction at 2 million. A
+long element counts as several. With `backend.memory_max` below 2 GiB, the limit for a command is
+lower, down to that of a transaction.
+
+**Numbers.** Parsing is strict: `+1`, ` 1` and `1e-400` are rejected, although Redis accepts them in
+some commands. For arguments near 2^32 and 2^63, the error text may differ.
 ";
 
-const LONGEST: &str = "a string has at most 128 MiB, and not 512";
-const CLIENT: &str = "`LIST`, `KILL`, `PAUSE`, `UNBLOCK` and `REDIRECT` know the connections of \
-                      the node that is asked; `TRACKING` tells each key by itself, and may tell \
-                      more: a change that a read has seen already, `SWAPDB`, one of a group; \
-                      `UNBLOCK` ends no `WAIT` and no pause; no `CACHING` within a transaction";
-const PATTERN: &str = "between two `*`, a pattern with `?` or `[]` has at most 64 places";
-const SCRIPT: &str = "has at most 1 MiB. Beyond about a second of work or 32 to 128 MiB it is \
-                      stopped and has no effect; memory is counted when garbage is collected, so \
-                      it may get up to twice as much. A zero byte ends no string in `%s` or a \
-                      status. `pairs` goes in the order of insertion; \
-                      `table.sort` is stable, `#` may find another hole, no table is weak, and a \
-                      pattern has at most 200 items that may backtrack; no `newproxy`, \
-                      `string.dump`, `arg`, `cjson.new` or debugger; only the keys that it \
-                      declares are tracked; `-BUSY` behind long scripts of one batch; only \
-                      commands on data, `SELECT`, `PING` and `ECHO`. So with its family";
-const REPEATED: &str = "returns at most 2,097,152 elements at a time";
+const LONGEST: &str = "Strings are limited to 128 MiB instead of 512 MiB.";
+const CLIENT: &str = "`LIST`, `KILL`, `PAUSE`, `UNBLOCK` and `REDIRECT` see only the connections \
+                      of this node. `TRACKING` sends one invalidation per key, and may send extra \
+                      ones: for a change that a read has already seen, for `SWAPDB`, and for a \
+                      change to a consumer group. `UNBLOCK` does not end a `WAIT` or a pause. \
+                      `CACHING` is not allowed in a transaction.";
+const PATTERN: &str = "A part of a pattern between two `*` is limited to 64 characters if it \
+                       contains `?` or `[]`.";
+const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work, or at 32 to 128 \
+                      MiB of memory, it is stopped and rolled back. Memory is counted during \
+                      garbage collection, so a script may reach twice the limit. A script gets \
+                      `-BUSY` if earlier scripts in its batch ran too long. It can call only data \
+                      commands, `SELECT`, `PING` and `ECHO`, and only its declared keys are \
+                      tracked. Lua differs as follows: `pairs` iterates in insertion order; \
+                      `table.sort` is stable; `#` may stop at a different hole; tables are never \
+                      weak; a zero byte does not end a string in `%s` or in a status reply; a \
+                      pattern has at most 200 items that can backtrack; `newproxy`, `string.dump`, \
+                      `arg`, `cjson.new` and the debugger are absent. The same applies to the \
+                      other `EVAL` commands.";
+const REPEATED: &str = "Returns at most 2,097,152 elements per call.";
 
-/// What a client may notice, and why it is so.
+/// The differences that a client can notice.
 const DIFFERENT: &[(&str, &str)] = &[
-    ("acl", "there is one user, `default`, who may do everything"),
+    ("acl", "There is one user, `default`, with all permissions."),
     ("append", LONGEST),
-    ("asking", "is not needed, as no slot ever moves"),
-    ("bgrewriteaof", "a snapshot takes the place of the log, so it is the same as `BGSAVE`"),
-    ("bgsave", "takes a snapshot of the node that is asked; there is no file for Redis"),
+    ("asking", "Not needed, because slots never move."),
+    ("bgrewriteaof", "The same as `BGSAVE`, because a snapshot replaces the log."),
+    ("bgsave", "Takes a snapshot on this node. The file is not in RDB format."),
+    ("bitfield", LONGEST),
     (
         "blpop",
-        "times out up to a heartbeat late, and waits for 1,000 keys at most. `-UNBLOCKED` if the \
-         master does not hear the node, `-UNKNOWN` if the node loses touch. A key that gets \
-         another type meanwhile is passed over. So all that wait",
+        "The timeout can fire up to one heartbeat late. A client can wait for at most 1,000 keys. \
+         It gets `-UNBLOCKED` if the master stops hearing from its node, and `-UNKNOWN` if its \
+         node loses contact with the cluster. A key that changes type during the wait is skipped. \
+         The same applies to all blocking commands.",
     ),
-    ("bitfield", LONGEST),
     ("client", CLIENT),
-    ("cluster", "one shard with all slots, led by the master; `-MOVED` only with `client.role`"),
+    (
+        "cluster",
+        "Reports one shard with all slots, led by the master. `-MOVED` is sent only if \
+         `client.role` is `cluster`.",
+    ),
     (
         "config",
-        "`notify-keyspace-events` and `maxmemory-policy` are set for the whole cluster, for good; \
-         no `keymiss` is ever sent, and there is no LRU or LFU. Most others are those of the \
-         settings file: to set what they are succeeds, and the refusal of anything else names the \
-         place",
+        "`notify-keyspace-events` and `maxmemory-policy` are set permanently for the whole \
+         cluster. `keymiss` events are never sent, and there is no LRU or LFU policy. Most other \
+         parameters come from the settings file: setting one to its current value succeeds, and \
+         any other value gets an error that names the setting to change.",
     ),
-    ("dbsize", "what has expired does not count"),
-    ("debug", "refused, as by a Redis that does not allow it"),
-    ("delex", "as in Redis 8.4, without `IFDEQ` and `IFDNE`"),
-    ("delifeq", "as in Valkey 9"),
-    ("digest", "as in Redis 8.4"),
+    ("dbsize", "Does not count expired keys."),
+    ("debug", "Rejected, as by a Redis with `DEBUG` disabled."),
+    ("delex", "As in Redis 8.4, without `IFDEQ` and `IFDNE`."),
+    ("delifeq", "As in Valkey 9."),
+    ("digest", "As in Redis 8.4."),
     (
         "dump",
-        "Redis 5 to 7.2 read it, but a hash whose fields have times to live only 7.4 and later; \
-         the bytes may be others than those of Redis, and do not tell when a consumer was active",
+        "Redis 5 to 7.2 can restore the payload; a hash with field TTLs needs 7.4 or later. The \
+         bytes may differ from those of Redis, and omit when a stream consumer was last active.",
     ),
     ("eval", SCRIPT),
-    ("exec", "commands on data, `SELECT`, `PING`, `ECHO` and `UNWATCH` may be in a transaction"),
-    ("fcall", "as `EVAL`; a library is run anew for each call, so its variables keep nothing"),
-    ("function", "`KILL` finds nothing to do: a script ends by its budget"),
+    (
+        "exec",
+        "A transaction can contain only data commands, `SELECT`, `PING`, `ECHO` and `UNWATCH`.",
+    ),
+    (
+        "fcall",
+        "As `EVAL`. The library is loaded again for each call, so its variables keep no state.",
+    ),
+    ("function", "`KILL` has nothing to stop, because a script ends when its budget runs out."),
     (
         "hexpire",
-        "what is due is gone with the next batch of the log, a moment later; so with its family",
+        "An expired field is removed a moment later, with the next batch of the log. The same \
+         applies to the other field expiry commands.",
     ),
     ("hrandfield", REPEATED),
-    ("incrbyfloat", "hexadecimal numbers and those beyond a `double` are refused, as everywhere"),
-    ("info", "the fields that dashboards and exporters read"),
+    (
+        "incrbyfloat",
+        "Hexadecimal numbers and numbers outside the range of a `double` are rejected, as in all \
+         commands.",
+    ),
+    ("info", "Has the fields that dashboards and exporters read."),
     ("keys", PATTERN),
-    ("lastsave", "about the snapshots of the node that is asked"),
-    ("latency", "as in a Redis that monitors no latency; `HISTOGRAM` is refused"),
-    ("lolwut", "names both versions, and draws nothing"),
-    ("lcs", "the product of both lengths is at most 16,000,000"),
-    ("memory", "sizes are those of Warlock; `STATS` has what is known"),
-    ("module", "there are none, and none can be loaded"),
-    ("monitor", "shows what is sent to the node that is asked, when it arrives, 16 KiB of each"),
+    ("lastsave", "Refers to the snapshots of this node."),
+    ("latency", "Replies like a Redis with latency monitoring disabled. `HISTOGRAM` is rejected."),
+    ("lcs", "The product of the two lengths is limited to 16,000,000."),
+    ("lolwut", "Prints the Redis and Warlock versions, without a drawing."),
+    ("memory", "Reports Warlock's own sizes. `STATS` has only the fields that Warlock can fill."),
+    ("module", "Warlock has no modules of its own and cannot load any."),
+    ("monitor", "Shows the commands sent to this node as they arrive, up to 16 KiB of each."),
     (
         "object",
-        "nobody takes note of when a key was used: `IDLETIME` is 0, and `FREQ` is refused, as by a \
-         Redis without an LFU policy",
+        "Key accesses are not recorded. `IDLETIME` returns 0, and `FREQ` is rejected, as by a \
+         Redis without an LFU policy.",
     ),
-    ("psubscribe", "as `SUBSCRIBE`; all patterns together have at most 1 MiB, each as in `KEYS`"),
+    (
+        "psubscribe",
+        "As `SUBSCRIBE`. All patterns together are limited to 1 MiB, and each has the limit of \
+         `KEYS`.",
+    ),
     (
         "readonly",
-        "reads may be as old as a lease (`consensus.lease_ms`), after `READONLY ANY` as any copy",
+        "Reads can be stale by up to one lease (`consensus.lease_ms`). After `READONLY ANY`, their \
+         staleness is unbounded.",
     ),
-    ("readwrite", "ends `READONLY`, also without cluster mode"),
-    ("restore", "each 32 bytes that it unpacks count as an element: 256 MiB at most"),
-    ("role", "every node takes writes; what followers say is a setting"),
-    ("save", "waits for a snapshot of the node that is asked; others are served meanwhile"),
+    ("readwrite", "Ends `READONLY`, even outside cluster mode."),
+    (
+        "restore",
+        "Every 32 unpacked bytes count as one element towards the work limit, which allows at most \
+         256 MiB.",
+    ),
+    ("role", "Every node accepts writes. `client.role` sets the role that followers report."),
+    ("save", "Waits for a snapshot on this node. Other clients are served meanwhile."),
     ("scan", PATTERN),
-    ("script", "all nodes have the same cache, also after a restart; `KILL` as in `FUNCTION`"),
+    (
+        "script",
+        "All nodes share one script cache, which survives restarts. `KILL` behaves as in \
+         `FUNCTION`.",
+    ),
     (
         "sentinel",
-        "any node answers, for any name; the only events are `+switch-master` and `+slave`, for \
-         `mymaster` and the cluster; no `SET`, `RESET` or `FAILOVER`: use `warlock-admin \
-         transfer-master`",
+        "Any node answers, for any master name. The only events are `+switch-master` and `+slave`, \
+         for `mymaster` and the cluster's name. Instead of `SET`, `RESET` or `FAILOVER`, use \
+         `warlock-admin transfer-master`.",
     ),
     (
         "set",
-        "also has `SESSION`, and `IFEQ` and `IFNE` of Redis 8.4; a date in the past is notified \
-         as `del`",
+        "Also accepts `SESSION`, and `IFEQ` and `IFNE` as in Redis 8.4. An expiry time in the past \
+         sends a `del` notification.",
     ),
     ("setbit", LONGEST),
     ("setrange", LONGEST),
+    ("shutdown", "Rejected. Stop the node through its service manager or with a signal."),
+    (
+        "slowlog",
+        "Lists only commands that this node answers by itself, such as reads. Writes run on all \
+         nodes and are not listed.",
+    ),
+    (
+        "smembers",
+        "Sets of integers are not returned in sorted order. The same applies to other commands \
+         that return a set.",
+    ),
     ("srandmember", REPEATED),
-    ("shutdown", "refused: whoever started the node stops it"),
-    ("smembers", "integers have no order of their own; so where other commands return a set"),
-    ("slowlog", "has what a node answers itself, such as reads; writes are executed by all nodes"),
     (
         "subscribe",
-        "is decided in the log like a write, and not in a transaction; names have at most 16 KiB. \
-         Who would miss a message is told why, and closed. So with its family",
+        "Goes through the log like a write, and is not allowed in a transaction. Channel names are \
+         limited to 16 KiB. A subscriber that would miss a message is disconnected with an error. \
+         The same applies to the other subscribe commands.",
     ),
-    ("time", "the date of the cluster, the same on all nodes"),
+    ("time", "Returns the cluster's wall-clock time, which is the same on all nodes."),
     (
         "wait",
-        "a write is on a majority before it is acknowledged, so it seldom waits; for more \
-         replicas a follower waits a heartbeat",
+        "Rarely waits, because a write is on a majority before it is acknowledged. To confirm more \
+         replicas, a follower waits for a heartbeat.",
     ),
-    ("waitaof", "writes are on the disks of a majority before they are acknowledged"),
-    ("warlock", "about the cluster"),
+    ("waitaof", "Writes are on the disks of a majority before they are acknowledged."),
+    ("warlock", "Inspects and administers the cluster. Not in Redis."),
     (
         "watch",
-        "a transaction may be refused although nobody changed the key: a write that \
-         changed nothing counts, so does a flush or swap of any database, and keys are watched \
-         in groups, so that 1,000 other keys written meanwhile spoil one watch in nine",
+        "A transaction can be aborted although the key did not change. A write that changes \
+         nothing counts as a change, and so does a flush or swap of any database. Keys are also \
+         watched in groups: writes to 1,000 other keys abort about one transaction in nine.",
     ),
-    ("xadd", "`~` keeps up to a hundred entries more; so in `XTRIM`"),
-    ("xgroup", "names have at most 1,024 bytes; `SETID` serves consumers who wait"),
-    ("xreadgroup", "gives at most 524,288 entries at a time; so do `XCLAIM` and `XAUTOCLAIM`"),
-    ("xinfo", "without the insides of the radix tree; a false `ENTRIESREAD` is believed"),
+    ("xadd", "`~` keeps up to 100 extra entries. The same applies to `XTRIM`."),
+    ("xgroup", "Names are limited to 1,024 bytes. `SETID` serves blocked consumers."),
+    ("xinfo", "Omits the radix tree's internals. An incorrect `ENTRIESREAD` is reported as given."),
+    ("xreadgroup", "Returns at most 524,288 entries per call, as do `XCLAIM` and `XAUTOCLAIM`."),
     ("zrandmember", REPEATED),
 ];
 
@@ -233,7 +279,7 @@ fn render(known: &BTreeMap<String, Known>) -> String {
         list("Same", same.iter().map(|spec| spec.name), &mut text);
         list("Absent", absent.map(|(name, _)| &name[..]), &mut text);
         if !different.is_empty() {
-            text.push_str("\n| different | how |\n|---|---|\n");
+            text.push_str("\n| command | difference |\n|---|---|\n");
         }
         for spec in different {
             let how = difference(spec, known).expect("it is different");
@@ -275,7 +321,7 @@ fn list<'n>(what: &str, names: impl Iterator<Item = &'n str>, text: &mut String)
 fn difference(spec: &CommandSpec, known: &BTreeMap<String, Known>) -> Option<String> {
     let said = DIFFERENT.iter().find(|(name, _)| *name == spec.name).map(|(_, how)| *how);
     // Redis began with version 1.
-    let said = said.or(spec.since.starts_with("0.").then_some("Redis does not have it"));
+    let said = said.or(spec.since.starts_with("0.").then_some("Not in Redis."));
     // Who refuses the whole family lacks none of it.
     let is_family = !spec.subcommands.is_empty();
     let subcommands = known.get(spec.name).filter(|_| is_family).map(|known| &known.subcommands);
@@ -286,7 +332,8 @@ fn difference(spec: &CommandSpec, known: &BTreeMap<String, Known>) -> Option<Str
         .filter(|name| !is_here(name))
         .map(|name| format!("`{}`", name.split('|').next_back().unwrap().to_uppercase()))
         .collect();
-    let without = (!absent.is_empty()).then(|| format!("without {}", absent.join(", ")));
+    let without =
+        (!absent.is_empty()).then(|| format!("Absent subcommands: {}.", absent.join(", ")));
     let parts: Vec<String> = said.map(str::to_owned).into_iter().chain(without).collect();
-    (!parts.is_empty()).then(|| parts.join("; "))
+    (!parts.is_empty()).then(|| parts.join(" "))
 }
