@@ -41,6 +41,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     keys_are_found_by_their_prefix(&make);
     a_snapshot_is_the_state_when_it_was_taken(&make);
     a_damaged_snapshot_changes_nothing(&make);
+    restored_fields_expire(&make);
     let engine = || match backend() {
         Backend::Disk(options) => Some(options.engine),
         Backend::Memory | Backend::Ordered | Backend::Redis(_) => None,
@@ -460,6 +461,32 @@ fn a_damaged_snapshot_changes_nothing(make: &impl Fn() -> (Applier, Reader)) {
     }
     other.restore(&chunks).expect("the snapshot itself is whole");
     assert_eq!(other.reader.checkpoint(), replica.reader.checkpoint());
+}
+
+/// A restore reads the first deadline of each hash, and so a part of a large value.
+fn restored_fields_expire(make: &impl Fn() -> (Applier, Reader)) {
+    for fields in [1, 20_000] {
+        let mut source = Replica::new(crate::new(SHARDS));
+        source.expect("HSET hash stays 1", ":1\r\n");
+        for first in (0..fields).step_by(500) {
+            let names = first..fields.min(first + 500);
+            let pairs: String = names.clone().map(|name| format!(" {name} v")).collect();
+            source.text(&format!("HSETEX hash PX 100 FIELDS {}{pairs}", names.len()));
+        }
+        let chunks: Vec<_> = source.applier.snapshot().collect();
+        let audit = crate::Audit::new(SHARDS);
+        chunks.iter().for_each(|chunk| audit.chunk(chunk).expect("a chunk of a snapshot"));
+        assert_eq!(audit.finish().map(|contents| contents.keys), Ok(Some(1)));
+        let mut copy = Replica::new(make());
+        copy.restore(&chunks).expect("a whole snapshot");
+        assert_eq!(copy.applier.next_deadline_us(), Some(START_US + 100_000));
+        for replica in [&mut source, &mut copy] {
+            replica.expect("HLEN hash", &format!(":{}\r\n", fields + 1));
+            replica.advance_ms(100);
+            replica.expect("HKEYS hash", "*1\r\n$5\r\nstays\r\n");
+        }
+        assert_eq!(copy.reader.checkpoint(), source.reader.checkpoint());
+    }
 }
 
 /// One step of a workload that depends on its number alone: all kinds of writes on few keys, with

@@ -108,6 +108,20 @@ impl Spill {
         Self { leaves: (NodeWriter::new(&disk), disk.new_space()), bytes: 0, failure: None, disk }
     }
 
+    /// Moves leaves out of memory. They cannot be read until [`flush`](Self::flush) has returned.
+    fn store(&mut self, leaves: &mut Leaves) -> std::io::Result<()> {
+        let (writer, space) = &mut self.leaves;
+        let source = writer.source(space);
+        let stored = leaves.store(&mut |leaf| writer.put(space, leaf), &source);
+        stored.inspect_err(|error| self.failure = Some(error.kind()))
+    }
+
+    /// Makes all stored leaves readable. Fails if an earlier write has lost some.
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.failure.map_or(Ok(()), Err)?;
+        self.leaves.0.flush()
+    }
+
     fn write(&mut self, shards: &[Mutex<Shard>]) -> std::io::Result<()> {
         self.failure.map_or(Ok(()), Err)?;
         let mut frozen = Frozen::new(&self.disk);
@@ -245,6 +259,9 @@ impl Restore {
         if self.has_side == Some(rdb.is_none()) && header.next_slot > FIRST_SLOT {
             return Err(RestoreError::OtherKind);
         }
+        // Leaves become a value only below, so nothing can read one before this flush.
+        let mut spill = self.spill.map(Mutex::into_inner);
+        spill.as_mut().map_or(Ok(()), Spill::flush)?;
         let hasher = header.hasher();
         for (number, db, head) in std::mem::take(&mut progress.large) {
             let item = progress.assemble(number, &head)?;
@@ -261,8 +278,7 @@ impl Restore {
         if announced != header.items {
             return Err(RestoreError::Digest);
         }
-        if let Some(mut spill) = self.spill.map(Mutex::into_inner) {
-            spill.leaves.0.flush()?;
+        if let Some(mut spill) = spill {
             spill.write(&self.shards)?;
         }
         let mut shards: Vec<Shard> = self.shards.into_iter().map(Mutex::into_inner).collect();
@@ -377,10 +393,7 @@ impl Restore {
         if length != packed.len() {
             return Err(cut);
         }
-        if let Some(Spill { leaves: (writer, space), .. }) = spill {
-            let source = writer.source(space);
-            leaves.store(&mut |leaf| writer.put(space, leaf), &source)?;
-        }
+        spill.map_or(Ok(()), |spill| spill.store(&mut leaves))?;
         let leaves = if self.keeps_items { leaves } else { leaves.hollowed() };
         match self.progress.lock().elements.insert(place, leaves) {
             Some(_) => Err(Malformed("elements twice")),

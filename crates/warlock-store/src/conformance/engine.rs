@@ -77,6 +77,7 @@ pub(super) fn check(make: &impl Fn() -> Arc<dyn Engine>) {
     what_is_removed_leaves_nothing(make());
     what_was_fetched_is_not_read_again(make());
     a_restore_that_cannot_be_written_fails(make());
+    a_restore_that_has_lost_leaves_fails(make());
 }
 
 fn an_edition_stays_as_it_is(engine: &dyn Engine) {
@@ -264,6 +265,22 @@ fn a_restore_that_cannot_be_written_fails(engine: Arc<dyn Engine>) {
     *engine.failure.lock() = Some((0, false));
     let failures = source.applier.snapshot().filter(|chunk| restore.chunk(chunk).is_err());
     assert!(failures.count() > 1 && restore.finish().is_err());
+}
+
+/// The failed write also held leaves of chunks that were taken without an error.
+fn a_restore_that_has_lost_leaves_fails(engine: Arc<dyn Engine>) {
+    let mut source = Replica::new(crate::new(SHARDS));
+    source.expect("HSETEX hash PX 100 FIELDS 1 field value", ":1\r\n");
+    source.db = 1;
+    for list in 0..50 {
+        source.text(&format!("RPUSH {list}{}", format!(" {list:0100}").repeat(200)));
+    }
+    let engine = Watched::new(engine);
+    let restore = engine.start(1 << 20).applier.restore();
+    *engine.failure.lock() = Some((0, false));
+    let failures = source.applier.snapshot().filter(|chunk| restore.chunk(chunk).is_err());
+    assert!(failures.count() > 0);
+    assert!(matches!(restore.finish(), Err(crate::RestoreError::Engine(_))));
 }
 
 fn what_was_fetched_is_not_read_again(engine: Arc<dyn Engine>) {
