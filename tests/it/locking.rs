@@ -10,7 +10,7 @@ use tokio::runtime::Builder;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 use warlock_client::{Client, Command, Error, Loss, Options};
-use warlock_tests::{Cluster, PATIENCE, Process, admin, done, eventually, operate};
+use warlock_tests::{Cluster, PATIENCE, Process, admin, done, eventually, operate, run_ok};
 
 /// Long enough for a change of master on a slow machine.
 const TTL: Duration = Duration::from_secs(8);
@@ -241,6 +241,23 @@ fn program_runs_under_a_lock_until_that_is_forced() {
     holding(&holder);
     holder.signal(Signal::TERM);
     assert_eq!(holder.finish().code, Some(43));
+}
+
+#[test]
+fn a_waiting_program_starts_after_warlock_admin_was_replaced() {
+    let cluster = Cluster::builder().founders(0).start();
+    let (node, installed) = (cluster.node(1), cluster.directory().join("warlock-admin"));
+    run_ok("cp", &[admin(), &installed]);
+    let token = node.connect().text(&["LOCK.ACQUIRE", "job", "first", "PX", "600000"]);
+    let mut command = Program::new(&installed);
+    command.args(["--addr", &node.client.to_string(), "lock", "job", "--", "sh", "-c", "exit 42"]);
+    let standby = Process::start(&mut command, &cluster.directory().join("standby.log"));
+    run(await_waiters(&client(&cluster, 1), "job", 1));
+    fs::remove_file(&installed).unwrap();
+    fs::write(&installed, "another version").unwrap();
+    node.connect().ok(&["LOCK.RELEASE", "job", &token]);
+    let finished = standby.finish();
+    assert_eq!(finished.code, Some(42), "{}", finished.log);
 }
 
 #[test]

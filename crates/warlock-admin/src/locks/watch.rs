@@ -10,6 +10,7 @@ use std::ffi::CStr;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
+use std::path::PathBuf;
 use std::process::{ExitCode, Stdio};
 use std::time::Duration;
 
@@ -54,7 +55,7 @@ pub(super) struct Group(Pid);
 impl Watch {
     /// Starts it, and waits until signals for the program do it no harm.
     pub(super) async fn start() -> io::Result<Self> {
-        let mut command = Command::new(env::current_exe()?);
+        let mut command = Command::new(own_program()?);
         command
             .arg0(NAME.to_string_lossy().as_ref())
             .arg("lock-watch")
@@ -152,6 +153,11 @@ pub(super) async fn serve() -> io::Result<ExitCode> {
     }
     group.signal(Signal::KILL);
     Ok(ExitCode::FAILURE)
+}
+
+/// The program of this process, even if an upgrade has replaced or removed its file.
+fn own_program() -> io::Result<PathBuf> {
+    if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { env::current_exe() }
 }
 
 fn now() -> Duration {
