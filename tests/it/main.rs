@@ -22,6 +22,7 @@ mod largest;
 mod locking;
 mod membership;
 mod memory;
+mod moving;
 mod mutants;
 mod partition;
 mod pause;

@@ -236,6 +236,8 @@ impl<'a> Operator<'a> {
     /// Takes the node that was asked out of the cluster; a master hands over first.
     pub(crate) async fn leave(&mut self, consent: Consent) -> Result<(), Failure> {
         let node = self.membership().await?.node;
+        // `self.client` moves on to the master.
+        let leaving = self.client.clone();
         let words = ["REMOVE".to_owned(), node.to_string()];
         let status = self.status().await?;
         let seen = self.have_confirmed(&words, consent).await?;
@@ -246,16 +248,19 @@ impl<'a> Operator<'a> {
         }
         if !consent.dry_run {
             self.ask_for_change(&words, true, seen).await?;
-            self.drain().await?;
+            self.drain(&leaving).await?;
         }
         self.carry_out(&words, consent, seen).await
     }
 
-    /// Gives the clients a moment that move to other nodes when they are asked to.
-    async fn drain(&self) -> Result<(), Failure> {
+    /// Asks the clients of the `leaving` node to move, and gives them a moment to do so.
+    async fn drain(&self, leaving: &Client) -> Result<(), Failure> {
         let end = Instant::now() + DRAIN_PATIENCE;
         let command = Command::new("WARLOCK").arg("DRAIN");
-        while self.ask(&command).await? != Value::Integer(0) && Instant::now() < end {
+        // A node that does not answer can still be removed.
+        while matches!(leaving.call(&command).await, Ok(Value::Integer(1..)))
+            && Instant::now() < end
+        {
             self.pause("clients move to other nodes").await?;
         }
         Ok(())

@@ -429,6 +429,7 @@ impl Host {
     /// Tells clients that this node is about to end, and whoever ends it.
     fn retire(&mut self, now: Instant, out: &mut Vec<Effect>) {
         tracing::warn!("this node is not part of the membership any more");
+        self.drain(out);
         let reason = "this node was removed from the cluster, and ends".to_owned();
         self.note_misfit(now, Some(reason));
         self.admit(now, out);

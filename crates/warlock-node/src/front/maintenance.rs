@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use warlock_resp::{ReplyWriter, Request};
 
+use super::Pose;
 use super::session::Session;
 use super::topology::{integer, status};
 use super::turn::Turn;
@@ -21,7 +22,9 @@ pub(super) fn ask(session: &Session, turn: &mut Turn, request: Request<'_>) -> R
     }
     // RESP2 has no pushes.
     if session.protocol == warlock_resp::Protocol::Resp3 {
-        let wants_address = !request.args().any(|word| word.eq_ignore_ascii_case(b"none"));
+        // Behind one address, clients may be unable to reach the nodes by their own.
+        let wants_address = turn.front.identity.pose != Pose::Master
+            && !request.args().any(|word| word.eq_ignore_ascii_case(b"none"));
         turn.notified.insert(connection, wants_address);
         turn.shared.notified.fetch_add(1, Ordering::Relaxed);
     }
