@@ -36,6 +36,7 @@ mod settings;
 mod side;
 mod slow_links;
 mod stop;
+mod system_calls;
 mod tidy;
 mod upgrade;
 mod waiting;

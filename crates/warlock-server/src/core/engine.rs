@@ -3,6 +3,7 @@
 //! It has no log and no buffer of its own: each write of the store becomes one sorted run. A thread
 //! merges runs, and from time to time all of them, which gives the space of old values back.
 
+mod blobs;
 mod files;
 
 use std::fs::File;
@@ -22,6 +23,8 @@ use lsm_tree::{
 use parking_lot::{Mutex, RwLock};
 use warlock_store::{Change, DiskOptions, Edition, Engine};
 use warlock_wal::{Disk, FsDisk};
+
+use self::blobs::BlobDirectory;
 
 /// Its directory, in the data directory.
 const DIRECTORY: &str = "engine";
@@ -85,6 +88,7 @@ fn unreadable(path: &Path, error: &io::Error) -> String {
 
 struct Lsm {
     tree: AnyTree,
+    blobs: BlobDirectory,
     disk: FsDisk,
     /// The newest change of the tree that is complete.
     visible: SequenceNumberCounter,
@@ -111,6 +115,7 @@ impl Lsm {
         let [sequence, visible] = [(); 2].map(|()| SequenceNumberCounter::default());
         let apart = KvSeparationOptions::default().separation_threshold(APART_BYTES);
         let open_files = usize::try_from(crate::files::of_engine() / 2).unwrap_or(usize::MAX);
+        let blobs = BlobDirectory::of(path);
         let tree = Config::new(path, sequence.clone(), visible.clone())
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files))))
             .use_cache(Arc::new(Cache::with_capacity_bytes(memory / CACHE_SHARE)))
@@ -121,9 +126,11 @@ impl Lsm {
             .filter_block_partitioning_policy(PinningPolicy::all(false))
             .index_block_partitioning_policy(PinningPolicy::all(false))
             .with_kv_separation(Some(apart.staleness_threshold(0.5).age_cutoff(1.0)))
+            .with_compaction_filter_factory(Some(Arc::new(blobs.clone())))
             .open()
             .map_err(plain)?;
         // What a killed process has left is acted upon, so it must be durable.
+        blobs.sync()?;
         File::open(path)?.sync_all()?;
         disk.sync_directory()?;
         let next = tree.get_highest_seqno().map_or(1, |highest| highest + 1);
@@ -131,7 +138,7 @@ impl Lsm {
         let first = Arc::new(Moment { tree: tree.clone(), sequence: next });
         let (moments, newest) = (Mutex::new(vec![Arc::downgrade(&first)]), RwLock::new(first));
         let (disk, fresh_bytes, room) = (disk.clone(), AtomicU64::new(0), memory / 2);
-        Ok(Arc::new(Self { tree, disk, visible, newest, moments, fresh_bytes, room }))
+        Ok(Arc::new(Self { tree, blobs, disk, visible, newest, moments, fresh_bytes, room }))
     }
 
     /// Has readers see the last change of the tree. Gives the oldest one that anybody still reads.
@@ -233,6 +240,8 @@ impl Engine for Lsm {
             };
             written.map_err(plain)?;
         }
+        // The run has created all of its blob files; `finish` commits a version that names them.
+        self.blobs.sync()?;
         run.finish().map_err(plain)?;
         self.fresh_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         self.publish();
