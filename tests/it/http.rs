@@ -1,6 +1,55 @@
 //! Metrics, health and the status page of a running cluster.
 
-use warlock_tests::{Cluster, eventually};
+use std::fs::{self, File};
+use std::io::Write as _;
+
+use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
+use warlock_tests::{Cluster, Node, eventually};
+
+/// Checks every route of a node that is still starting.
+#[track_caller]
+fn expect_starting(node: &Node, reason: &str) {
+    assert_eq!(node.page("/healthz").unwrap().status, 200);
+    let ready = node.page("/readyz").unwrap();
+    assert_eq!((ready.status, ready.body), (503, format!("not ready: {reason}\n")));
+    let page = node.page("/").unwrap();
+    assert!(page.status == 200 && page.body.contains(reason), "{}", page.body);
+    let metrics = node.page("/metrics").unwrap().body;
+    assert!(metrics.contains("\nwarlock_recovered 0\n") && metrics.ends_with("# EOF\n"));
+    assert!(!metrics.contains("warlock_keys"), "the number of keys is unknown: {metrics}");
+}
+
+#[test]
+fn a_node_that_reads_its_disk_is_alive_and_not_ready() {
+    let mut cluster = Cluster::builder().founders(0).set("backend.kind", "\"disk\"").start();
+    let node = cluster.node_mut(1);
+    node.connect().ok(&["SET", "k", "v"]);
+    node.terminate();
+    // A named pipe in the place of a data file blocks the start until the test writes to it.
+    let (file, saved) = (node.data.join("engine/current"), node.data.with_file_name("saved"));
+    fs::rename(&file, &saved).unwrap();
+    mkfifoat(CWD, &file, Mode::RUSR | Mode::WUSR).unwrap();
+    node.start();
+    let pipe = eventually("the node reads the pipe", || {
+        open(&file, OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty()).map_err(|it| it.to_string())
+    });
+    expect_starting(node, "this node recovers from its disk");
+    fs::rename(&saved, &file).unwrap();
+    File::from(pipe).write_all(&fs::read(&file).unwrap()).unwrap();
+    cluster.await_ready();
+    assert_eq!(cluster.node(1).connect().text(&["GET", "k"]), "v");
+    assert!(cluster.node(1).page("/metrics").unwrap().body.contains("\nwarlock_keys 1\n"));
+}
+
+#[test]
+fn a_node_that_waits_for_its_backing_redis_is_alive_and_not_ready() {
+    let mut cluster = Cluster::builder().founders(0).set("backend.kind", "\"redis\"").prepare();
+    let unused = cluster.node(2).client.to_string();
+    let node = cluster.node_mut(1);
+    node.start_with(&["--backend.address", &unused]);
+    node.await_log("backend.address");
+    expect_starting(node, "this node waits for the Redis at backend.address");
+}
 
 #[test]
 fn health_readiness_and_status_follow_the_cluster() {

@@ -1,7 +1,9 @@
 //! What a node tells its service manager: readiness, state, signs of life, the end.
 
+use std::fs;
+
 use serde_json::Value as Json;
-use warlock_tests::{Cluster, HeldThread, ServiceManager, eventually};
+use warlock_tests::{Cluster, HeldThread, Redis, ServiceManager, done, eventually};
 
 /// Patience of the watchdog in microseconds; the node is to be heard twice in it.
 const PATIENCE_USEC: u64 = 400_000;
@@ -9,6 +11,7 @@ const PATIENCE_USEC: u64 = 400_000;
 const SOME: usize = 10;
 const ALIVE: &str = "WATCHDOG=1";
 const READY: &str = "READY=1";
+const STOPPING: &str = "STOPPING=1";
 
 /// Three nodes that are not started, each with a manager.
 fn prepare() -> (Cluster, [ServiceManager; 3]) {
@@ -93,16 +96,84 @@ fn stopping_is_told_before_another_node_leads() {
     manager.forget();
     let finished = cluster.node_mut(master).terminate();
     assert_eq!(finished.code, Some(0), "{}", finished.log);
-    assert_eq!(manager.count("STOPPING=1"), 1);
+    assert_eq!(manager.count(STOPPING), 1);
     assert_ne!(cluster.master(), master);
     // The reason of a failure is what the manager shows of the node from then on.
     let (node, manager) = (cluster.node_mut(master), &mut managers[usize::from(master) - 1]);
-    std::fs::write(node.data.join("identity"), "spoilt").unwrap();
+    fs::write(node.data.join("identity"), "spoilt").unwrap();
     manager.forget();
     let finished = node.start_and_fail();
     assert_eq!(finished.code, Some(1), "{}", finished.log);
     let told = manager.status().unwrap();
     assert!(told.starts_with("failed: cannot use data_dir = "), "{told}");
+}
+
+/// Waits until the node is ready again, and checks what the manager was told on the way.
+#[track_caller]
+fn expect_restart(manager: &mut ServiceManager) {
+    manager.await_line(READY, 1);
+    let heard = manager.heard();
+    assert!(!heard.iter().any(|line| line == STOPPING), "systemd would kill it: {heard:?}");
+    assert!(!heard.iter().any(|line| line.starts_with("STATUS=failed")), "{heard:?}");
+    assert!(heard.iter().any(|line| line.starts_with("STATUS=restarting: ")), "{heard:?}");
+}
+
+#[test]
+fn a_reset_does_not_report_stopping() {
+    let (mut cluster, mut managers) = start();
+    cluster.await_company();
+    let follower = cluster.follower();
+    let manager = &mut managers[usize::from(follower) - 1];
+    manager.forget();
+    cluster.node(follower).connect().ok(&["SET", "k", "v"]);
+    std::thread::scope(|scope| {
+        // The socket of the manager holds few messages, so it is read meanwhile.
+        scope.spawn(|| expect_restart(manager));
+        done(cluster.node(follower), &["reset"]);
+    });
+}
+
+#[test]
+fn a_rename_does_not_report_stopping() {
+    let mut cluster = Cluster::start();
+    let (renamed, master) = (cluster.follower(), cluster.master());
+    cluster.node_mut(renamed).kill();
+    done(cluster.node(master), &["remove", &renamed.to_string()]);
+    let (mut manager, by) = (ServiceManager::at_path(), cluster.node(master).peer.to_string());
+    let node = cluster.node_mut(renamed);
+    fs::remove_dir_all(&node.data).unwrap();
+    node.wrap(manager.wrapper(PATIENCE_USEC));
+    node.start_with(&["--join", &by]);
+    expect_restart(&mut manager);
+}
+
+#[test]
+fn refilling_the_backing_redis_does_not_report_stopping() {
+    let mut cluster = Cluster::builder().founders(0).set("backend.kind", "\"redis\"").prepare();
+    let mut manager = ServiceManager::at_path();
+    let mut redis = Redis::start(&cluster, &["--databases", "17"]);
+    let node = cluster.node_mut(1);
+    node.wrap(manager.wrapper(PATIENCE_USEC));
+    node.start_with(&["--backend.address", &redis.address.to_string()]);
+    manager.await_line(READY, 1);
+    manager.forget();
+    redis.run("SET foreign write");
+    expect_restart(&mut manager);
+}
+
+#[test]
+fn sigterm_during_a_restart_ends_the_process() {
+    let mut cluster = Cluster::start();
+    let follower = cluster.follower();
+    let node = cluster.node_mut(follower);
+    // A client that was asked to move and stays keeps the old program running for a second.
+    let mut client = node.connect();
+    client.ok(&["HELLO", "3"]);
+    client.ok(&["CLIENT", "MAINT_NOTIFICATIONS", "ON"]);
+    eventually("the reset is accepted", || node.ask("RESET"));
+    client.receive().expect("MOVING is pushed");
+    let finished = node.terminate();
+    assert_eq!(finished.code, Some(0), "{}", finished.log);
 }
 
 #[test]

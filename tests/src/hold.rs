@@ -22,11 +22,11 @@ impl HeldThread {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("python3 is installed: scripts/setup");
+            .expect("cannot start python3: run scripts/setup");
         let output = tracer.stdout.take().expect("it was asked for");
         let mut line = String::new();
         BufReader::new(output).read_line(&mut line).expect("its output can be read");
-        assert_eq!(line, "held\n", "thread {thread} cannot be traced");
+        assert_eq!(line, "held\n", "tracing thread {thread} failed: it needs root on this machine");
         Self(tracer)
     }
 }

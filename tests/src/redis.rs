@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::{Client, Cluster, Process, eventually};
+use crate::{Client, Cluster, Process, eventually, run_ok};
 
 /// A Redis on the address of a cluster, which no other test has.
 #[derive(Debug)]
@@ -24,6 +24,8 @@ impl Redis {
     /// Starts one with these further flags, and waits until it listens.
     #[must_use]
     pub fn start(cluster: &Cluster, flags: &[&str]) -> Self {
+        // If it is missing, this says how to install it.
+        run_ok("redis-server", &["--version"]);
         let address = SocketAddr::new(cluster.node(1).client.ip(), 7650);
         let directory = cluster.directory().to_owned();
         let mut command = Command::new("redis-server");

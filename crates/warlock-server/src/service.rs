@@ -86,9 +86,18 @@ impl Manager {
         self.line.as_ref().is_some_and(|line| line.say(lines).is_ok())
     }
 
-    /// Says that the node begins to stop.
+    /// Reports that the process will exit. After this systemd ignores `READY=1`, and kills a
+    /// process that is still there when `TimeoutStopSec` has passed.
     pub(crate) fn tell_stopping(&self) {
         self.tell("STOPPING=1\nSTATUS=stopping: clients get their replies, another node leads\n");
+    }
+
+    /// Reports that the process will execute itself again. For the manager the service stays
+    /// active, so the watchdog is given time until the new program feeds it.
+    pub(crate) fn tell_restarting(&self, reason: &dyn std::fmt::Display) {
+        let mut lines = format!("STATUS=restarting: {reason}\n");
+        extend(&mut lines);
+        self.tell(&lines);
     }
 
     /// Says why the node failed.

@@ -20,7 +20,7 @@ mod roles;
 mod router;
 
 use std::io;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ use warlock_wal::FsDisk;
 use self::applying::Ways;
 use crate::clock;
 use crate::front::{self, FrontHandle, FrontOptions};
-use crate::http::{self, HttpServer};
+use crate::http::{self, HttpServer, Phase};
 use crate::metrics::{Metrics, SharedMetrics};
 use crate::peer::{self, LocalIdentity, PeerEvent, StartBook, Streams, Transport};
 use crate::service::{Manager, Reporter, StartWatch, announce_readiness};
@@ -154,6 +154,13 @@ impl std::fmt::Display for RunError {
 
 impl std::error::Error for RunError {}
 
+impl RunError {
+    /// Whether the process executes itself again instead of exiting.
+    const fn is_restart(&self) -> bool {
+        matches!(self, Self::Reset(_) | Self::Recompute | Self::Renamed)
+    }
+}
+
 /// How a node starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
@@ -179,7 +186,13 @@ pub fn run(
         .map_err(RunError::System)?;
     let manager = Manager::of_this_process();
     let node = run_node(settings, settings_file, start, watcher, &manager);
-    runtime.block_on(node).inspect_err(|error| manager.tell_failure(error))
+    let outcome = runtime.block_on(node);
+    match &outcome {
+        Err(error) if error.is_restart() => manager.tell_restarting(error),
+        Err(error) => manager.tell_failure(error),
+        Ok(()) => {}
+    }
+    outcome
 }
 
 async fn run_node(
@@ -189,10 +202,18 @@ async fn run_node(
     mut watcher: Watcher,
     manager: &Manager,
 ) -> Result<(), RunError> {
+    // Liveness probes must get an answer however long the steps below take.
+    let http =
+        listen("http.listen", settings.http.listen, async |it| TcpListener::bind(it)).await?;
+    let http = http::start(http).map_err(RunError::System)?;
+    if settings.backend.address.is_some() {
+        http.show_phase(Phase::AwaitingBackend);
+    }
     side::await_server(&settings);
+    http.show_phase(Phase::Recovering);
     let shutdown = Shutdown::install().and_then(Shutdown::without_terminal);
     let shutdown = shutdown.map_err(RunError::System)?;
-    let listeners = Listeners::bind(&settings).await?;
+    let listeners = Listeners::bind(&settings, http).await?;
     let mut recovery = recovery::run(&settings, start, manager)?;
     settings.backend.name = recovery.reader.backend();
     let contested = |reason| RunError::Data { path: settings.data_dir.clone(), reason };
@@ -209,41 +230,72 @@ async fn run_node(
     node.router.transport.be_watched(watcher);
     let (node_removed, began) = (node.removed.take(), tokio::time::Instant::now());
     let mut requested = std::pin::pin!(shutdown.requested());
-    let fatal = tokio::select! {
-        () = &mut requested => None,
-        fatal = node.fatals.recv() => fatal,
+    let (orderly, outcome) = tokio::select! {
+        () = &mut requested => (true, Ok(())),
+        Some(fatal) = node.fatals.recv() => {
+            let orderly = matches!(fatal, Fatal::Reset(_) | Fatal::Recompute);
+            (orderly, outcome_of(fatal, &settings, node_removed))
+        }
         fault = side::fault() => {
             side::pace(&settings, began.elapsed());
-            let error = node.give_up(&settings, fault).await;
-            // Who was told to stop meanwhile does not start again.
-            return tokio::time::timeout(Duration::ZERO, requested).await.or(Err(error));
+            node.shared.recovered.store(false, Ordering::Release);
+            (true, Err(error_of(fault, &settings)))
         }
     };
-    node.stop(matches!(fatal, None | Some(Fatal::Reset(_) | Fatal::Recompute))).await;
-    match fatal {
-        Some(Fatal::Reset(below)) => Err(RunError::Reset(below)),
-        Some(Fatal::Renamed) => Err(RunError::Renamed),
-        None => Ok(()),
-        Some(Fatal::Retired) => node_removed.map_or(Ok(()), |why| Err(RunError::Removed(why))),
-        Some(Fatal::Recompute) => Err(RunError::Recompute),
-        Some(Fatal::Outdated(reason)) => Err(RunError::Outdated(reason)),
-        Some(Fatal::Disk(error)) => Err(RunError::Disk(error)),
-        Some(Fatal::NotAdmitted(reason)) => Err(RunError::Join(reason)),
-        Some(Fatal::Engine(error)) => Err(RunError::Data {
+    match &outcome {
+        Err(error) if error.is_restart() => manager.tell_restarting(error),
+        Ok(()) | Err(_) => manager.tell_stopping(),
+    }
+    node.stop(orderly).await;
+    // A signal that arrived meanwhile would be lost when the process executes itself.
+    if outcome.as_ref().is_err_and(RunError::is_restart)
+        && tokio::time::timeout(Duration::ZERO, requested).await.is_ok()
+    {
+        manager.tell_stopping();
+        return Ok(());
+    }
+    outcome
+}
+
+/// The result of a run that `fatal` ends. `removed` is set if the node was removed before it
+/// started.
+fn outcome_of(fatal: Fatal, settings: &Settings, removed: Option<String>) -> Result<(), RunError> {
+    let data = |reason| RunError::Data { path: settings.data_dir.clone(), reason };
+    Err(match fatal {
+        Fatal::Retired => return removed.map_or(Ok(()), |why| Err(RunError::Removed(why))),
+        Fatal::Reset(below) => RunError::Reset(below),
+        Fatal::Renamed => RunError::Renamed,
+        Fatal::Recompute => RunError::Recompute,
+        Fatal::Outdated(reason) => RunError::Outdated(reason),
+        Fatal::Disk(error) => RunError::Disk(error),
+        Fatal::NotAdmitted(reason) => RunError::Join(reason),
+        Fatal::Engine(error) => {
+            data(format!("its engine cannot be written: {error}. Put that right, and start again"))
+        }
+        Fatal::Contested(reason) => data(reason),
+    })
+}
+
+/// The result of a run whose backing Redis has failed.
+fn error_of(fault: SideFault, settings: &Settings) -> RunError {
+    match fault {
+        SideFault::Lost(reason) => {
+            tracing::error!(%reason, "the side server has failed: restarting to refill it");
+            RunError::Recompute
+        }
+        SideFault::Unfit(reason) => RunError::Data {
             path: settings.data_dir.clone(),
             reason: format!(
-                "its engine cannot be written: {error}. Put that right, and start again"
+                "{}: {reason}. Give it the version and the modules that it had, or that its \
+                 peers have; or remove this node, and have it join with an empty directory",
+                side::called(settings)
             ),
-        }),
-        Some(Fatal::Contested(reason)) => {
-            Err(RunError::Data { path: settings.data_dir.clone(), reason })
-        }
+        },
     }
 }
 
 /// A node whose tasks and threads run.
 struct Running {
-    manager: Manager,
     shared: Arc<Shared>,
     router: Rc<Router>,
     front: FrontHandle,
@@ -293,8 +345,8 @@ impl Running {
             .map_err(RunError::System)?;
         let front =
             start_front(settings, settings_file, listeners.client, &shared, incarnation, asks)?;
-        let http = http::start(listeners.http, Arc::clone(&shared), Arc::clone(&metrics))
-            .map_err(RunError::System)?;
+        let http = listeners.http;
+        http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
         let mut machine = Machine::new(applier, roles.leader.log_time, rules, front.queues.len());
         machine.limit_undelivered(settings.client.memory_max);
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
@@ -323,37 +375,14 @@ impl Running {
         let (clients, data) = (front.local_addr(), settings.data_dir.display());
         tracing::info!(version = VERSION, %clients, %data, backend, "started");
         tokio::task::spawn_local(announce_readiness(Arc::clone(&shared), clients));
-        let manager = manager.clone();
-        Ok(Self { manager, shared, router, front, http, fatals, hand_overs, removed, _watch })
-    }
-
-    /// Ends a node whose side server has failed.
-    async fn give_up(self, settings: &Settings, fault: SideFault) -> RunError {
-        self.shared.recovered.store(false, Ordering::Release);
-        let error = match fault {
-            SideFault::Lost(reason) => {
-                tracing::error!(%reason, "the side server has failed: restarting to refill it");
-                RunError::Recompute
-            }
-            SideFault::Unfit(reason) => RunError::Data {
-                path: settings.data_dir.clone(),
-                reason: format!(
-                    "{}: {reason}. Give it the version and the modules that it had, or that its \
-                     peers have; or remove this node, and have it join with an empty directory",
-                    side::called(settings)
-                ),
-            },
-        };
-        self.stop(true).await;
-        error
+        Ok(Self { shared, router, front, http, fatals, hand_overs, removed, _watch })
     }
 
     /// Ends the node; if `orderly`, its mastership is handed over and replies go out first.
     async fn stop(self, orderly: bool) {
-        let Self { manager, shared, router, front, http, mut hand_overs, .. } = self;
+        let Self { shared, router, front, http, mut hand_overs, .. } = self;
         // Answers to earlier transfers say nothing about the one that follows.
         while hand_overs.try_recv().is_ok() {}
-        manager.tell_stopping();
         shared.stopping.store(true, Ordering::Release);
         if orderly {
             tracing::info!("stopping: handing over");
@@ -399,36 +428,36 @@ async fn drain(router: &Router, shared: &Shared) {
 struct Listeners {
     client: TcpListener,
     peer: tokio::net::TcpListener,
-    http: TcpListener,
+    http: HttpServer,
 }
 
 impl Listeners {
-    /// A process that was just killed may still be about to end.
-    async fn bind(settings: &Settings) -> Result<Self, RunError> {
-        let began = clock::now();
-        loop {
-            match Self::try_bind(settings).await {
-                Err(RunError::Listen { error, .. })
-                    if error.kind() == io::ErrorKind::AddrInUse
-                        && clock::now().since(began) < PORT_PATIENCE => {}
-                other => return other,
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    }
-
-    async fn try_bind(settings: &Settings) -> Result<Self, RunError> {
-        let refuse = |setting, address: std::net::SocketAddr| {
-            move |error| RunError::Listen { setting, address: address.to_string(), error }
-        };
-        let client = TcpListener::bind(settings.client.listen)
-            .map_err(refuse("client.listen", settings.client.listen))?;
-        let peer = peer::listen(settings.peer.listen)
-            .await
-            .map_err(refuse("peer.listen", settings.peer.listen))?;
-        let http = TcpListener::bind(settings.http.listen)
-            .map_err(refuse("http.listen", settings.http.listen))?;
+    async fn bind(settings: &Settings, http: HttpServer) -> Result<Self, RunError> {
+        let bind = async |address| TcpListener::bind(address);
+        let client = listen("client.listen", settings.client.listen, bind).await?;
+        let peer = listen("peer.listen", settings.peer.listen, peer::listen).await?;
         Ok(Self { client, peer, http })
+    }
+}
+
+/// Opens the port of a setting. Retries briefly: a process that was just killed may still hold it.
+async fn listen<T>(
+    setting: &'static str,
+    address: SocketAddr,
+    bind: impl AsyncFn(SocketAddr) -> io::Result<T>,
+) -> Result<T, RunError> {
+    let began = clock::now();
+    loop {
+        match bind(address).await {
+            Ok(listener) => return Ok(listener),
+            Err(error)
+                if error.kind() == io::ErrorKind::AddrInUse
+                    && clock::now().since(began) < PORT_PATIENCE => {}
+            Err(error) => {
+                return Err(RunError::Listen { setting, address: address.to_string(), error });
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 

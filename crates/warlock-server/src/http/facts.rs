@@ -20,6 +20,13 @@ use crate::clock;
 /// Number of databases that a client can select.
 const DATABASES: u8 = 16;
 
+/// Name and help text of the gauges that a starting node reports too.
+pub(super) const IS_MASTER: (&str, &str) = ("is_master", "Whether this node is the master");
+pub(super) const HAS_MASTER: (&str, &str) =
+    ("has_master", "Whether a master with a quorum is known");
+pub(super) const RECOVERED: (&str, &str) = ("recovered", "Whether the disk is read");
+pub(super) const STOPPING: (&str, &str) = ("stopping", "Whether the node is about to end");
+
 /// What the pages and metrics are made of.
 pub(crate) trait Facts: Send + Sync + 'static {
     /// The cluster as this node sees it.
@@ -138,8 +145,8 @@ impl Collector for FactsCollector {
         let (status, totals) = (self.0.status(), self.0.totals());
         let out = &mut encoder;
         standing(out, &status)?;
-        gauge(out, "recovered", "Whether the disk is read", u64::from(self.0.recovered()))?;
-        gauge(out, "stopping", "Whether the node is about to end", u64::from(self.0.stopping()))?;
+        gauge(out, RECOVERED.0, RECOVERED.1, u64::from(self.0.recovered()))?;
+        gauge(out, STOPPING.0, STOPPING.1, u64::from(self.0.stopping()))?;
         counted_by_host(out, &totals)?;
         counter(out, "commands", "Commands of clients answered", totals.commands)?;
         counter(out, "connections", "Client connections accepted", totals.connections)?;
@@ -178,9 +185,9 @@ fn counted_by_host(out: &mut DescriptorEncoder<'_>, totals: &Totals) -> fmt::Res
 /// What the node says of itself and the cluster.
 fn standing(out: &mut DescriptorEncoder<'_>, status: &Status) -> fmt::Result {
     let is_master = u64::from(status.master == Some(status.local));
-    gauge(out, "is_master", "Whether this node is the master", is_master)?;
+    gauge(out, IS_MASTER.0, IS_MASTER.1, is_master)?;
     let has_master = u64::from(status.master.is_some());
-    gauge(out, "has_master", "Whether a master with a quorum is known", has_master)?;
+    gauge(out, HAS_MASTER.0, HAS_MASTER.1, has_master)?;
     gauge(out, "view", "Number of the membership in force", status.view)?;
     let up = status.nodes.iter().filter(|node| node.state == State::Up).count();
     let members = status.nodes.len();

@@ -6,11 +6,12 @@
 mod facts;
 mod limited;
 mod page;
+mod starting;
 
 use std::borrow::Cow;
 use std::io;
 use std::net::TcpListener;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use axum::Router;
@@ -18,6 +19,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
 use warlock_paxos::Span;
@@ -31,41 +33,47 @@ pub(crate) use facts::Totals;
 use facts::FactsCollector;
 pub(crate) use limited::CONNECTIONS_MAX;
 use limited::LimitedListener;
+pub(crate) use starting::Phase;
 
 /// Age from which on the status says nothing about now.
 const STATUS_AGE_MAX: Span = Span::from_millis(1000);
 
 /// The thread that serves HTTP. Dropping it stops it.
 pub(crate) struct HttpServer {
+    sources: Arc<Sources>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 /// What the handlers look at.
+#[derive(Default)]
 struct Sources {
+    /// Shown until there is a `node`.
+    phase: Mutex<Phase>,
+    node: OnceLock<NodeSources>,
+}
+
+/// What a node publishes once it has read its disk.
+struct NodeSources {
     facts: Arc<dyn Facts>,
     metrics: Arc<Metrics>,
     /// Has the collector of `facts`.
     registry: Registry,
 }
 
-/// Starts serving on `listener`.
+/// Starts serving on `listener`, for a node that is still starting.
 ///
 /// # Errors
 /// If the system refuses a thread or a runtime.
-pub(crate) fn start(
-    listener: TcpListener,
-    facts: Arc<impl Facts>,
-    metrics: Arc<Metrics>,
-) -> io::Result<HttpServer> {
+pub(crate) fn start(listener: TcpListener) -> io::Result<HttpServer> {
     listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let listener = {
         let _entered = runtime.enter();
         LimitedListener::new(tokio::net::TcpListener::from_std(listener)?)
     };
-    let facts: Arc<dyn Facts> = facts;
-    let router = router(facts, metrics);
+    let sources = Arc::new(Sources::default());
+    let router = router(Arc::clone(&sources));
     let (stop, stopped) = oneshot::channel();
     let serve = async move {
         tokio::select! {
@@ -77,7 +85,22 @@ pub(crate) fn start(
     };
     let thread =
         std::thread::Builder::new().name("http".into()).spawn(move || runtime.block_on(serve))?;
-    Ok(HttpServer { stop: Some(stop), thread: Some(thread) })
+    Ok(HttpServer { sources, stop: Some(stop), thread: Some(thread) })
+}
+
+impl HttpServer {
+    /// Shows what the start is doing.
+    pub(crate) fn show_phase(&self, phase: Phase) {
+        *self.sources.phase.lock() = phase;
+    }
+
+    /// Shows the running node from now on.
+    pub(crate) fn show_node(&self, facts: Arc<impl Facts>, metrics: Arc<Metrics>) {
+        let facts: Arc<dyn Facts> = facts;
+        let mut registry = Registry::with_prefix(PREFIX);
+        registry.register_collector(Box::new(FactsCollector(Arc::clone(&facts))));
+        self.sources.node.get_or_init(|| NodeSources { facts, metrics, registry });
+    }
 }
 
 impl Drop for HttpServer {
@@ -91,10 +114,7 @@ impl Drop for HttpServer {
     }
 }
 
-fn router(facts: Arc<dyn Facts>, metrics: Arc<Metrics>) -> Router {
-    let mut registry = Registry::with_prefix(PREFIX);
-    registry.register_collector(Box::new(FactsCollector(Arc::clone(&facts))));
-    let sources = Arc::new(Sources { facts, metrics, registry });
+fn router(sources: Arc<Sources>) -> Router {
     Router::new()
         .route("/", get(status_page))
         .route("/metrics", get(metrics_text))
@@ -104,8 +124,10 @@ fn router(facts: Arc<dyn Facts>, metrics: Arc<Metrics>) -> Router {
 }
 
 async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
-    let ready = unready(&*sources.facts);
-    let html = page::render(&sources.facts.status(), ready.as_deref());
+    let html = match sources.node.get() {
+        Some(node) => page::render(&node.facts.status(), unready(&*node.facts).as_deref()),
+        None => page::render_starting(sources.phase.lock().reason()),
+    };
     let headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CONTENT_SECURITY_POLICY, "default-src 'none'; style-src 'unsafe-inline'"),
@@ -116,7 +138,11 @@ async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
 
 async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    match sources.metrics.encode(&sources.registry) {
+    let encoded = match sources.node.get() {
+        Some(node) => node.metrics.encode(&node.registry),
+        None => starting::metrics(),
+    };
+    match encoded {
         Ok(text) => ([(header::CONTENT_TYPE, kind)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
@@ -130,10 +156,16 @@ async fn healthz() -> &'static str {
 /// 200 if linearizable requests can be served and this node is well, with the master and the
 /// members that are not; else 503 with the reason.
 async fn readyz(State(sources): State<Arc<Sources>>) -> Response {
-    if let Some(reason) = unready(&*sources.facts) {
-        return (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response();
+    let refuse = |reason: &str| {
+        (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
+    };
+    let Some(NodeSources { facts, .. }) = sources.node.get() else {
+        return refuse(sources.phase.lock().reason());
+    };
+    if let Some(reason) = unready(&**facts) {
+        return refuse(&reason);
     }
-    let status = sources.facts.status();
+    let status = facts.status();
     let master = status.master.unwrap_or_default();
     let mut text = format!("ready\nmaster n{master} {}\n", status.ballot);
     for node in &status.nodes {
@@ -158,7 +190,7 @@ pub(crate) fn unready(facts: &dyn Facts) -> Option<Cow<'static, str>> {
     let reason = if facts.stopping() {
         "this node is stopping"
     } else if !facts.recovered() && status.own_trouble().is_none() {
-        "this node recovers from its disk"
+        Phase::Recovering.reason()
     } else if hangs {
         "the core of this node does not answer"
     } else {

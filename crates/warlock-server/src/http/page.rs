@@ -39,11 +39,20 @@ footer { font-size: .875rem; margin-top: 1rem; opacity: .7; }
 <body>
 ";
 
+const FOOT: &str = "<footer>Renewed every 2 seconds. <a href=\"/metrics\">Metrics</a> \
+                    &middot; <a href=\"/readyz\">Ready</a></footer>\n</body>\n</html>\n";
+
 /// The page; `unready` says why this node cannot serve, if so.
 pub(super) fn render(status: &Status, unready: Option<&str>) -> String {
     let mut html = String::with_capacity(8 * 1024);
     write(&mut html, status, unready).expect("writing to a string cannot fail");
     html
+}
+
+/// The page of a node that does not know its cluster yet.
+pub(super) fn render_starting(reason: &str) -> String {
+    let reason = Escaped(reason);
+    format!("{HEAD}<h1>Starting</h1>\n<p class=\"down\">Not ready: {reason}</p>\n{FOOT}")
 }
 
 fn write(html: &mut String, status: &Status, unready: Option<&str>) -> fmt::Result {
@@ -64,10 +73,8 @@ fn write(html: &mut String, status: &Status, unready: Option<&str>) -> fmt::Resu
     for node in &status.nodes {
         write_row(html, node)?;
     }
-    html.push_str(
-        "</tbody>\n</table>\n<footer>Renewed every 2 seconds. <a href=\"/metrics\">Metrics</a> \
-         &middot; <a href=\"/readyz\">Ready</a></footer>\n</body>\n</html>\n",
-    );
+    html.push_str("</tbody>\n</table>\n");
+    html.push_str(FOOT);
     Ok(())
 }
 

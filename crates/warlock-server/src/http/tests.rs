@@ -81,7 +81,8 @@ fn serve() -> (HttpServer, SocketAddr, Arc<Node>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let metrics = Arc::new(Metrics::new([NodeId::new(2)]));
-    let server = start(listener, Arc::clone(&facts), metrics).unwrap();
+    let server = start(listener).unwrap();
+    server.show_node(Arc::clone(&facts), metrics);
     (server, address, facts)
 }
 
