@@ -89,7 +89,7 @@ def version(test, installed):
 
 def command(test, installed):
     if test.driver == "rslock":
-        return [installed / "rslock/debug/rslock-driver", test.name]
+        return [installed / "rslock/debug/warlock-rslock-driver", test.name]
     interpreters = {".py": sys.executable, ".js": "node", ".rb": "ruby", ".php": "php"}
     driver = HERE / test.driver
     private = ["unshare", "--net"] if test.driver == "contest.py" else []
