@@ -1,8 +1,8 @@
 # Three Warlock nodes in Kubernetes: kubectl apply --filename kubernetes.yaml
-# OPERATIONS.md, "In containers", has the recipe of the image and what to know.
+# docs/operating/kubernetes.md explains the image and this manifest.
 
-# Each node by its name, also before it is ready: a cluster is founded when all founders have
-# found each other.
+# A DNS name for each node, even before it is ready: the cluster bootstraps only when all initial
+# members have reached each other.
 apiVersion: v1
 kind: Service
 metadata:
@@ -41,7 +41,7 @@ metadata:
 spec:
   serviceName: warlock-nodes
   replicas: 3
-  # All at once: no founder is ready before the others are there, nor after they all stopped.
+  # Start all pods at once: no node becomes ready alone, at bootstrap or after a full stop.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: warlock }
@@ -49,7 +49,7 @@ spec:
     metadata:
       labels: { app: warlock }
     spec:
-      # Variables of services begin with WARLOCK_ too, as settings do.
+      # Keep the variables of Services named warlock* apart from the WARLOCK_ settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, runAsNonRoot: true }
@@ -61,9 +61,13 @@ spec:
                 matchLabels: { app: warlock }
       containers:
         - name: warlockd
-          image: warlock:0.1.0
-          # Addresses of pods change, their names do not. warlock-0 is node 1. The list says who
-          # founds the cluster and means nothing later: more nodes join (OPERATIONS.md).
+          image: warlock:0.2.0
+          env:
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+          # Pod addresses change, pod names do not. warlock-0 is node 1. The list of initial members
+          # is only used to bootstrap the cluster; further nodes join. Peers share a namespace and
+          # use short names. Clients may run in any namespace and are given the full name.
           command:
             - sh
             - -c
@@ -72,7 +76,7 @@ spec:
               --node_id $((${HOSTNAME##*-} + 1))
               --cluster.initial_members 1=warlock-0.warlock-nodes:7379,2=warlock-1.warlock-nodes:7379,3=warlock-2.warlock-nodes:7379
               --client.listen 0.0.0.0:6379
-              --client.advertise $HOSTNAME.warlock-nodes:6379
+              --client.advertise $HOSTNAME.warlock-nodes.$NAMESPACE.svc.cluster.local:6379
               --peer.listen 0.0.0.0:7379
               --http.listen 0.0.0.0:9379
               --data_dir /var/lib/warlock/data
@@ -80,6 +84,11 @@ spec:
             - { name: clients, containerPort: 6379 }
             - { name: peers, containerPort: 7379 }
             - { name: http, containerPort: 9379 }
+          # /healthz answers while the node reads its disk; this covers the time before that.
+          startupProbe:
+            httpGet: { path: /healthz, port: http }
+            periodSeconds: 2
+            failureThreshold: 300
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
@@ -90,6 +99,10 @@ spec:
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true }
           volumeMounts:
             - { name: data, mountPath: /var/lib/warlock }
+            # warlock-admin import buffers what its source sends here.
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:
         name: data

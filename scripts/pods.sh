@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
 # Plays config/kubernetes.yaml without Kubernetes: three network namespaces are the pods, run its
 # command as its user, and find each other by name. Then all of them get new addresses at once, and
-# one of them once more, as pods do. Needs root.
+# one of them once more, as pods do. As in the manifest, only volumes are writable. Needs root.
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-cargo build --quiet --locked --workspace --bin warlockd --bin warlock-admin
+cargo build --quiet --locked --workspace --bins --tests
 programs=$(realpath "${CARGO_TARGET_DIR:-target}/debug")
 command=$(sed --quiet '/- >-/,/^          ports:/{/>-\|ports:/!p}' config/kubernetes.yaml |
     tr --squeeze-repeats '\n ' ' ')
+scratch=$(sed --quiet '/name: data/!s/.*mountPath: \(.*\) }/\1/p' config/kubernetes.yaml)
 place=$(mktemp --directory)
-readonly NETWORK=10.213.75 BRIDGE=warlock-pods
+readonly NETWORK=10.213.75 BRIDGE=warlock-pods DOMAIN=locks.svc.cluster.local
 nodes=()
 
 clean() {
@@ -31,7 +32,7 @@ address() {
     ip -n "$BRIDGE-$pod" address add "$own/24" dev eth0
     # In place: the pods have this very file.
     grep --invert-match "$name" "$place/hosts" >"$place/others" || true
-    { cat "$place/others" && echo "$own $name"; } >"$place/hosts"
+    { cat "$place/others" && echo "$own $name $name.$DOMAIN"; } >"$place/hosts"
 }
 
 start() {
@@ -43,10 +44,12 @@ start() {
         mount --types tmpfs pods /var/lib
         mkdir /var/lib/warlock
         mount --bind "$1/volume-$2" /var/lib/warlock
-        export HOSTNAME="warlock-$2" PATH="/mnt:$PATH"
+        mount --types tmpfs --read-only pods /tmp
+        for path in $4; do mount --types tmpfs pods "$path"; done
+        export HOSTNAME="warlock-$2" NAMESPACE=locks PATH="/mnt:$PATH" TMPDIR=
         cd /
-        exec setpriv --reuid 10001 --regid 10001 --clear-groups sh -c "$3"
-    ' pod "$place" "$pod" "$command" >>"$place/log-$pod" 2>&1 &
+        exec setpriv --reuid 10001 --regid 10001 --clear-groups sh -c "mktemp && $3"
+    ' pod "$place" "$pod" "$command" "$scratch" >>"$place/log-$pod" 2>&1 &
     nodes[pod]=$!
 }
 
@@ -77,6 +80,7 @@ echo "pods: founding"
 for pod in 0 1 2; do start "$pod"; done
 admin 10 wait-ready
 admin 11 exec SET lock holder NX PX 3600000
+[[ $(admin 10 --json status) == *"warlock-0.warlock-nodes.$DOMAIN:6379"* ]]
 echo "pods: all of them move"
 for pod in 0 1 2; do stop "$pod"; done
 for pod in 0 1 2; do address "$pod" "2$pod" && start "$pod"; done
