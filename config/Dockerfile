@@ -1,8 +1,17 @@
-# scripts/package && docker build --file config/Dockerfile --tag warlock:0.1.0 target/debian
+# scripts/package && docker build --file config/Dockerfile --tag warlock:0.2.0 target/debian
 FROM debian:bookworm-slim
 COPY warlock_*.deb /
-RUN dpkg --install /warlock_*.deb && rm /warlock_*.deb
-USER 10001
+# The user gets a fixed id before the package would choose one, because it owns the volumes.
+RUN groupadd --gid 10001 warlock \
+    && useradd --uid 10001 --gid 10001 --home-dir /var/lib/warlock --shell /usr/sbin/nologin warlock \
+    && install --directory --owner=warlock --group=warlock --mode=750 /var/lib/warlock \
+    && apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
+        systemd-standalone-sysusers /warlock_*.deb \
+    && rm -r /warlock_*.deb /var/lib/apt/lists/*
+USER 10001:10001
 VOLUME /var/lib/warlock
 EXPOSE 6379 7379 9379
 ENTRYPOINT ["warlockd"]
+# Without arguments: a single node, for development.
+CMD ["--data_dir=/var/lib/warlock/data", "--client.listen=0.0.0.0:6379", "--http.listen=0.0.0.0:9379"]
