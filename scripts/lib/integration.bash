@@ -1,0 +1,70 @@
+# shellcheck shell=bash disable=SC2154 # target and notes are set by stages.bash
+# Divides the integration tests in tests/it between the scripts, and runs them.
+
+# scripts/test runs the tests whose names start with one of these.
+readonly QUICK=(
+    admin:: any_node:: conversations:: crash:: dev:: discovery:: foreign_clients::redis_cli_ http::
+    locking:: migrate:: moving:: protocol:: releases:: service:: settings:: stop:: tidy:: upgrade::
+    backends::a_cluster_moves_from_one_back_end_to_the_next
+    catch_up::snapshots_keep_the_log_small
+    expiry::a_key_expires_on_every_node
+    membership::a_master_that_leaves membership::a_node_that_is_reset membership::one_node_grows
+    partition::a_follower_cut_off partition::a_master_cut_off
+    waiting::the_clients_of_a_dead_master
+)
+# scripts/test-releases runs these. scripts/test-deep runs it, and every test that is left.
+readonly ROLLING=rolling::
+
+readonly TEST_SECONDS_MAX=600
+
+# Builds the programs and all tests, and sets `tests` to the program of the integration tests.
+# Always the whole workspace: a smaller selection has other features and is compiled again.
+build() {
+    tests=$(cargo build --workspace --bins --tests --locked \
+        --message-format=json-render-diagnostics | grep --fixed-strings '/tests#warlock-tests@' |
+        sed --quiet 's|.*"executable":"\([^"]*/deps/it-[^"]*\)".*|\1|p') || return
+    # Tells the tests that the programs are current.
+    touch "$target/debug/warlock-tests.built"
+    [[ -x $tests ]]
+}
+
+list_tests() { # all, quick or deep
+    local quick all
+    quick=$(IFS='|' && echo "${QUICK[*]}")
+    all=$("$tests" --list --format=terse | sed --quiet 's/: test$//p') || return
+    case $1 in
+        all) echo "$all" ;;
+        quick) grep --extended-regexp "^($quick)" <<<"$all" ;;
+        deep) grep --extended-regexp --invert-match "^($quick|$ROLLING)" <<<"$all" ;;
+    esac
+}
+
+# Runs each test in a process of its own, one after the other, and without cargo, whose lock the
+# background job holds. The harness says so when a test lacks root or a program.
+run_tests() { # test...
+    local name began reason passed=0 failed=0 skipped=0 log=$notes/test
+    local unmet='.*(needs root|run scripts/setup)'
+    for name in "$@"; do
+        began=$SECONDS
+        if timeout --foreground "$TEST_SECONDS_MAX" env --chdir=tests "$tests" --exact "$name" \
+            >"$log" 2>&1 </dev/null; then
+            printf 'ok %4d s  %s\n' $((SECONDS - began)) "$name"
+            passed=$((passed + 1))
+        elif reason=$(grep --max-count=1 --only-matching --extended-regexp "$unmet" "$log") &&
+            skip "$name" "$reason"; then
+            skipped=$((skipped + 1))
+        else
+            cat "$log"
+            echo "FAILED $name after $((SECONDS - began)) s" | tee --append "$notes/output"
+            failed=$((failed + 1))
+        fi
+    done
+    echo "integration tests: $passed passed; $failed failed; $skipped skipped"
+    ((failed == 0 && passed > 0))
+}
+
+integration() { # quick or deep
+    local names
+    mapfile -t names < <(list_tests "$1")
+    run_tests "${names[@]}"
+}
