@@ -44,6 +44,8 @@ list_tests() { # all, quick or deep
 run_tests() { # test...
     local name began reason passed=0 failed=0 skipped=0 log=$notes/test
     local unmet='.*(needs root|run scripts/setup)'
+    # A node of the back end redis says it in its own words.
+    command -v redis-server >/dev/null || unmet+='|apt install redis-server'
     for name in "$@"; do
         began=$SECONDS
         if timeout --foreground "$TEST_SECONDS_MAX" env --chdir=tests "$tests" --exact "$name" \
@@ -53,6 +55,9 @@ run_tests() { # test...
         elif reason=$(grep --max-count=1 --only-matching --extended-regexp "$unmet" "$log") &&
             skip "$name" "$reason"; then
             skipped=$((skipped + 1))
+            # The harness keeps the data of a failed test.
+            sed --quiet 's/^everything of this cluster is kept in Some("\(.*\)")$/\1/p' "$log" |
+                xargs --no-run-if-empty --delimiter='\n' rm --recursive --force
         else
             cat "$log"
             echo "FAILED $name after $((SECONDS - began)) s" | tee --append "$notes/output"

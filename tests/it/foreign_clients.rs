@@ -15,7 +15,7 @@ fn redis_cli(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("redis-cli is installed, or scripts/setup installs it");
+        .expect("cannot start redis-cli: run scripts/setup");
     child.stdin.take().expect("it is a pipe").write_all(input).expect("redis-cli reads");
     child.wait_with_output().expect("redis-cli ends")
 }
