@@ -1,12 +1,13 @@
 //! Tidy: the style rules that a machine can check, as tests.
 //!
 //! Each rule collects what is wrong and says what to do about it; the rules themselves are
-//! explained in `CONTRIBUTING.md`. Nothing here builds or starts anything, so a run takes
+//! explained in `docs/internals/style.md`. Nothing here builds or starts anything, so a run takes
 //! a second.
 
 mod crates;
 mod documents;
 mod functions;
+mod links;
 mod mutants;
 mod text;
 

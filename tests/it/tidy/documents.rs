@@ -1,27 +1,12 @@
 //! Rules about documents, transcripts and executable files.
 
-use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 
-use super::{Findings, files, required};
+use super::{Findings, files, required, root};
 
-/// Every document and its one job. A text without a job goes stale.
-const DOCUMENTS: &[(&str, &str)] = &[
-    ("ARCHITECTURE.md", "the map"),
-    ("CHANGELOG.md", "what changes for users"),
-    ("CONTRIBUTING.md", "rules and commands"),
-    ("OPERATIONS.md", "how to run a cluster, and what to do when something is wrong"),
-    ("README.md", "what it is and how to start"),
-    ("LOCKS.md", "which way to take a lock, and what each guarantees"),
-    ("RECIPES.md", "the native locks through clients of Redis"),
-    ("TESTING.md", "what each layer of tests promises and how to run it"),
-    ("MUTANTS.md", "which deliberate mistakes are found by what; generated"),
-    ("COMPATIBILITY.md", "what clients of Redis find here; generated"),
-    ("benches/README.md", "how to read the measurements"),
-    ("crates/warlock-paxos/PROTOCOL.md", "the truth of messages and invariants"),
-    ("crates/warlock-store/BACKENDS.md", "what keeps the data, and how to write another"),
-    ("crates/warlock-wal/FORMAT.md", "the truth of bytes on disk"),
-];
+/// The only documents outside `docs/`. All of them must exist.
+const DOCUMENTS: &[&str] =
+    &["CHANGELOG.md", "CONTRIBUTING.md", "README.md", "crates/warlock-client/README.md"];
 
 /// Longest script, in lines. The longest drive a compiler with flags that cargo does not know.
 const SCRIPT_LINES_MAX: usize = 120;
@@ -31,15 +16,15 @@ const SCRIPT_HEAD: &str = "#!/usr/bin/env bash\n";
 const SCRIPT_STRICT: &str = "set -o errexit -o nounset -o pipefail";
 
 #[test]
-fn documents_have_a_job() {
+fn pages_are_under_docs() {
     let mut findings = Findings::default();
-    let listed: BTreeSet<&str> = DOCUMENTS.iter().map(|(path, _)| *path).collect();
     for file in files().iter().filter(|file| file.extension() == "md") {
-        let page = file.path.starts_with("docs/") || file.path == "crates/warlock-client/README.md";
-        if !page && !listed.contains(file.path.as_str()) {
-            let advice = "move the text to the document whose job it is, or into rustdoc";
-            findings.add(&file.path, advice);
+        if !file.path.starts_with("docs/") && !DOCUMENTS.contains(&file.path.as_str()) {
+            findings.add(&file.path, "move it to a page under docs/, or into rustdoc");
         }
+    }
+    for path in DOCUMENTS.iter().filter(|path| !root().join(path).is_file()) {
+        findings.add(path, "missing: write it");
     }
     findings.assert_none();
 }
