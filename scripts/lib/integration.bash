@@ -1,16 +1,18 @@
 # shellcheck shell=bash disable=SC2154 # target and notes are set by stages.bash
 # Divides the integration tests in tests/it between the scripts, and runs them.
 
-# scripts/test runs the tests whose names start with one of these.
+# scripts/test runs the tests whose names start with one of these, in this order.
 readonly QUICK=(
     admin:: any_node:: conversations:: crash:: dev:: discovery:: foreign_clients::redis_cli_ http::
-    locking:: migrate:: moving:: protocol:: releases:: service:: settings:: stop:: tidy:: upgrade::
+    locking:: migrate:: moving:: protocol:: service:: settings:: stop:: tidy:: upgrade::
     backends::a_cluster_moves_from_one_back_end_to_the_next
     catch_up::snapshots_keep_the_log_small
     expiry::a_key_expires_on_every_node
     membership::a_master_that_leaves membership::a_node_that_is_reset membership::one_node_grows
     partition::a_follower_cut_off partition::a_master_cut_off
     waiting::the_clients_of_a_dead_master
+    # Last, because some of them run cargo and have to wait for clippy.
+    releases::
 )
 # scripts/test-releases runs these. scripts/test-deep runs it, and every test that is left.
 readonly ROLLING=rolling::
@@ -29,18 +31,18 @@ build() {
 }
 
 list_tests() { # all, quick or deep
-    local quick all
+    local quick all prefix
     quick=$(IFS='|' && echo "${QUICK[*]}")
     all=$("$tests" --list --format=terse | sed --quiet 's/: test$//p') || return
     case $1 in
         all) echo "$all" ;;
-        quick) grep --extended-regexp "^($quick)" <<<"$all" ;;
+        quick) for prefix in "${QUICK[@]}"; do grep "^$prefix" <<<"$all" || true; done ;;
         deep) grep --extended-regexp --invert-match "^($quick|$ROLLING)" <<<"$all" ;;
     esac
 }
 
 # Runs each test in a process of its own, one after the other, and without cargo, whose lock the
-# background job holds. The harness says so when a test lacks root or a program.
+# background job holds. A test is skipped if the harness reports that it lacks root or a program.
 run_tests() { # test...
     local name began reason passed=0 failed=0 skipped=0 log=$notes/test
     local unmet='.*(needs root|run scripts/setup)'

@@ -9,12 +9,13 @@ use warlock_tests::{Cluster, Node, eventually};
 /// Checks every route of a node that is still starting.
 #[track_caller]
 fn expect_starting(node: &Node, reason: &str) {
-    assert_eq!(node.page("/healthz").unwrap().status, 200);
-    let ready = node.page("/readyz").unwrap();
+    let get = |path| node.page(path).expect("a starting node serves HTTP");
+    assert_eq!(get("/healthz").status, 200);
+    let ready = get("/readyz");
     assert_eq!((ready.status, ready.body), (503, format!("not ready: {reason}\n")));
-    let page = node.page("/").unwrap();
+    let page = get("/");
     assert!(page.status == 200 && page.body.contains(reason), "{}", page.body);
-    let metrics = node.page("/metrics").unwrap().body;
+    let metrics = get("/metrics").body;
     assert!(metrics.contains("\nwarlock_recovered 0\n") && metrics.ends_with("# EOF\n"));
     assert!(!metrics.contains("warlock_keys"), "the number of keys is unknown: {metrics}");
 }
