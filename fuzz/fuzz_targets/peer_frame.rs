@@ -27,7 +27,8 @@ fuzz_target!(|data: &[u8]| {
     assert_eq!(read([left, right]), whole);
     assert_eq!(read(framed.chunks(usize::from(*step % 16) + 1)), whole);
     for message in &whole.0 {
-        let bytes = encode(message).expect("what came in a frame fits into one");
+        let bytes = encode(message, warlock_paxos::MESSAGE_VERSION);
+        let bytes = bytes.expect("what came in a frame fits into one");
         assert_eq!(read([bytes.as_ref()]), (vec![message.clone()], None, true));
     }
 });

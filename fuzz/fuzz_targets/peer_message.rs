@@ -8,7 +8,7 @@ use warlock_paxos::{decode, encode};
 fuzz_target!(|data: &[u8]| {
     let Ok(message) = decode(data) else { return };
     let mut bytes = Vec::new();
-    encode(&message, &mut bytes);
+    encode(&message, data[0], &mut bytes);
     assert_eq!(bytes, data, "there is one encoding in each version");
     assert_eq!(decode(&bytes), Ok(message));
 });

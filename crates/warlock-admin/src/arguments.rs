@@ -7,6 +7,7 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::locks::LockAction;
+use crate::upgrade::UpgradeAction;
 
 /// Deadline of a command that names none.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -144,6 +145,9 @@ pub(crate) enum Action {
     Members,
     /// Wait until the node can serve requests.
     WaitReady,
+    /// Show how far an upgrade of the cluster is, or make it final.
+    #[command(subcommand)]
+    Upgrade(UpgradeAction),
     /// Show the digest of the node's state, and the slot it is of.
     Digest,
     /// Have the node join the cluster of which a member listens for peers there.
@@ -329,8 +333,10 @@ impl Arguments {
             | Action::Replace { .. }
             | Action::Promote { .. }
             | Action::Readdress { .. }
+            | Action::Upgrade(UpgradeAction::Finish)
             | Action::TransferMaster { .. } => TIMEOUT_READY,
             Action::Status
+            | Action::Upgrade(UpgradeAction::Status)
             | Action::Check { .. }
             | Action::Members
             | Action::Digest

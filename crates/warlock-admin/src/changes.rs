@@ -417,7 +417,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Asks the master, whichever node that is, until it gives an answer that lasts.
-    async fn ask_master(&mut self, command: &Command) -> Result<Value, Failure> {
+    pub(crate) async fn ask_master(&mut self, command: &Command) -> Result<Value, Failure> {
         self.know_all().await;
         let mut without_master = None;
         loop {
@@ -525,7 +525,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Waits a little, unless there is no time left.
-    async fn pause(&self, why: &str) -> Result<(), Failure> {
+    pub(crate) async fn pause(&self, why: &str) -> Result<(), Failure> {
         let left = self.deadline.saturating_duration_since(Instant::now());
         if self.is_late() {
             self.output.progress_end();

@@ -22,6 +22,7 @@ use crate::output::Output;
 use crate::reply;
 use crate::status::{Health, Judged, Members, Node, Status, known};
 use crate::survey::{SETTLING_MAX, brief, survey};
+use crate::upgrade;
 
 /// Longest wait for one node to accept a connection: within one question, others have their chance.
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_millis(500);
@@ -81,7 +82,13 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
                     health: status.health(),
                     status: &status,
                 }),
-                false => status.print(output),
+                false => {
+                    status.print(output);
+                    let upgrade = upgrade::Progress::of(&status);
+                    if upgrade.is_pending() {
+                        output.print(format!("\n{}\n", upgrade.summary()).as_bytes());
+                    }
+                }
             }
             if status.health() == Health::Stopped {
                 return Ok(ExitCode::from(STOPPED));
@@ -104,6 +111,7 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         Action::Verify { file } => verify(file, output)?,
         Action::Import(wish) => return import(arguments, wish, output).await,
         Action::Locks(action) => return locks::act(action, &client, output).await,
+        Action::Upgrade(action) => upgrade::act(*action, &client, operator, output).await?,
         Action::Version => version(&client, output).await?,
         Action::Exec { command } => exec(&client, command, output).await?,
         Action::Completions { shell } => output.print(&completions(Arguments::command(), *shell)),

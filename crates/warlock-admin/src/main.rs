@@ -14,6 +14,7 @@ mod output;
 mod reply;
 mod status;
 mod survey;
+mod upgrade;
 
 use std::process::ExitCode;
 

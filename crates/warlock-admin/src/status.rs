@@ -19,6 +19,9 @@ pub(crate) struct Status {
     master: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unready: Option<String>,
+    /// Release 0.1.0 does not tell it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) feature_version: Option<u32>,
     #[serde(deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
     /// The node that says all this.
@@ -47,7 +50,7 @@ pub(crate) struct Node {
     #[serde(deserialize_with = "known_text")]
     peer: Option<String>,
     role: String,
-    state: String,
+    pub(crate) state: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     trouble: Option<Trouble>,
     applied: Option<u64>,
@@ -63,6 +66,10 @@ pub(crate) struct Node {
     disk_full: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     memory_full: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) feature_version_max: Option<u32>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) upgrade_manual: bool,
     #[serde(default, deserialize_with = "known_text")]
     backend: Option<String>,
     #[serde(deserialize_with = "known_text")]

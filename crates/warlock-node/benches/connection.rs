@@ -78,6 +78,7 @@ fn filled() -> Reader {
 /// A worker of a node that holds the master lease for ever.
 fn turn() -> Turn {
     let status = Status {
+        feature_version: 1,
         unready: None,
         cluster: String::new(),
         view: 1,

@@ -30,7 +30,10 @@ impl Backup {
         let meta = reader.meta().clone();
         let known = Rules::new(warlock_store::RULES);
         if meta.rules > known {
-            return Err(BackupError::Newer(format!("{}, this program knows {known}", meta.rules)));
+            return Err(BackupError::Newer(format!(
+                "{}, this program supports {known}",
+                meta.rules
+            )));
         }
         let audit = Audit::new(SHARDS);
         while let Some(chunk) = reader.next_chunk()? {

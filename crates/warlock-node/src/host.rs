@@ -15,6 +15,7 @@ mod held_back;
 mod log_plan;
 mod operating;
 mod succession;
+mod upgrading;
 mod write_backs;
 
 use std::collections::BTreeMap;
@@ -22,8 +23,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use warlock_paxos::{
-    Ack, Ballot, Batch, Event, Fault, Heartbeat, Incarnation, Instant, LogTime, NodeId, Notice,
-    Rules, Shortage, Slot, SnapshotChunk, Span, encode_charter, mutant,
+    Ack, Ballot, Event, Fault, Heartbeat, Incarnation, Instant, LogTime, NodeId, Notice, Shortage,
+    Slot, SnapshotChunk, Span, Support, encode_charter, mutant,
 };
 use warlock_store::Directive;
 use warlock_wal::SnapshotMeta;
@@ -95,8 +96,8 @@ struct Wait {
 pub struct HostOptions {
     /// The node.
     pub node: NodeId,
-    /// The newest rules of the state machine that this program knows.
-    pub rules: Rules,
+    /// The newest feature version of this program, and whether it waits for an operator.
+    pub support: Support,
     /// How long a command or a read may take before it is answered with an error.
     pub request_timeout: Span,
     /// Length of a command from which on it goes into the log in parts, in bytes.
@@ -250,8 +251,7 @@ impl Host {
         log_bytes: u64,
     ) -> Self {
         let bytes_max = LOG_KEPT_FACTOR.saturating_mul(options.snapshot_after_bytes);
-        shared.rules.store(machine.rules().number(), Ordering::Relaxed);
-        options.overview.note_rules(options.rules);
+        options.overview.note_support(options.support);
         *shared.membership.lock() = Arc::new(options.overview.membership().clone());
         let uploads = Uploads::new(options.long_command);
         let (start, fallback) = (options.log_start, options.fallback);
@@ -710,12 +710,6 @@ impl Host {
         self.log.hangs_by_one_snapshot() || self.shared.store.has_engine()
     }
 
-    /// The rules of the state machine by which `batch` is executed if it comes next.
-    #[must_use]
-    pub fn rules_of(&self, batch: &Batch) -> Rules {
-        Rules::new(self.shared.rules.load(Ordering::Relaxed)).max(batch.stamp().rules)
-    }
-
     /// The first slot that is not applied.
     #[must_use]
     pub const fn applied(&self) -> Slot {
@@ -1075,6 +1069,7 @@ impl Host {
         let lacks_room = self.options.overview.lacks_room(now);
         self.shared.lacks_room.store(lacks_room, Ordering::Relaxed);
         let mut status = self.options.overview.status(now, self.applied);
+        status.feature_version = self.shared.store.feature_version();
         for node in &mut status.nodes {
             node.snapshot = match node.id == self.options.node.number() {
                 true => self.transfers.receiving(),

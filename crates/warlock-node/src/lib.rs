@@ -38,7 +38,7 @@ pub use backup::{Backup, BackupError};
 pub use date::Date;
 pub use founding::{Answer, Founding, Statement};
 pub use host::{Effect, Fatal, Host, HostOptions, JoinReply, JoinWish, LogUse, TICK};
-pub use machine::{Machine, Work};
+pub use machine::{Machine, ReplyLimits, Work};
 pub use overview::{Overview, PeerFacts};
 pub use proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
 pub use recovery::{Recovery, RecoveryOptions, RoleStates, outdated};

@@ -4,78 +4,25 @@
 //! Most batches take microseconds and are applied where the roles run: to hand them over would cost
 //! more than they do. One that may take long is a [`Work`], for a thread of its own.
 
-use std::mem;
-use std::sync::Arc;
+mod executor;
+mod outboxes;
 
-use warlock_paxos::{Batch, LogTime, NodeId, Origin, Proposal, Rules, Slot, Stamp};
-use warlock_resp::{ReplyWriter, Request, RequestSpans};
+use std::convert::Infallible;
+use std::mem;
+
+use warlock_paxos::{Batch, LogTime, NodeId, Origin, Proposal, Rules, Slot, mutant};
+use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
-use warlock_store::{
-    Applier, Class, Directive, Event, Fetch, LOST_REPLY, Pressure, Process, Reader, WriteBack,
-};
+use warlock_store::{Applier, Directive, Event, Fetch, Pressure, Process, Reader, WriteBack};
 
-use crate::front::limits::REPLY_ALWAYS;
+use self::executor::{Executor, MALFORMED};
+pub use self::outboxes::ReplyLimits;
+pub(crate) use self::outboxes::{Outbox, TOO_MANY_REPLIES};
+use self::outboxes::{Outboxes, Recipient};
 use crate::host::{Effect, Fatal};
 use crate::recovery::SEQUENCE_BITS;
-use crate::seam::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
-use crate::uploads::{NAME_LENGTH, name_of};
-
-/// Replies of one batch that are handed to a worker at once, in bytes; a batch with more is
-/// answered in several parts, so that offsets fit.
-const REPLIES_BYTES: usize = 4 * 1024 * 1024;
-
-/// Bytes of replies to one batch, after which reads in it are refused: a write behind them need not
-/// wait for their turn, and so they are all executed at once.
-const REPLIED_MAX: usize = 64 * 1024 * 1024;
-
-pub(crate) const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
-
-/// Replies to one worker.
-#[derive(Debug, Default)]
-pub(crate) struct Outbox {
-    bytes: Vec<u8>,
-    ends: Vec<(ConnectionId, u32)>,
-    /// Places of replies, each with the number of events that come before it.
-    marks: Vec<(usize, usize)>,
-    undelivered: Undelivered,
-}
-
-impl Outbox {
-    /// Answers all commands of a chunk with an error.
-    pub(crate) fn refuse(&mut self, chunk: &Chunk, error: &str, out: &mut Vec<Effect>) {
-        for call in &chunk.calls {
-            ReplyWriter::new(&mut self.bytes, call.protocol).error(error);
-            self.note_reply(call.connection, 0);
-        }
-        self.hand_over(chunk.worker, None, out);
-    }
-
-    /// Makes room for so many short replies at once, instead of growing ten times.
-    fn reserve(&mut self, replies: usize) {
-        const SHORT: usize = 24;
-        self.bytes.reserve(SHORT * replies);
-        self.ends.reserve(replies);
-    }
-
-    /// A reply was written, before which there were so many events.
-    fn note_reply(&mut self, connection: ConnectionId, events: usize) {
-        if events > self.marks.last().map_or(0, |(_, before)| *before) {
-            self.marks.push((self.ends.len(), events));
-        }
-        let end = u32::try_from(self.bytes.len()).expect("replies are handed over in parts");
-        self.ends.push((connection, end));
-    }
-
-    fn hand_over(&mut self, worker: usize, events: Option<Arc<Events>>, out: &mut Vec<Effect>) {
-        if !self.ends.is_empty() || events.is_some() {
-            let (bytes, ends) = (mem::take(&mut self.bytes), mem::take(&mut self.ends));
-            let replies = Replies::new(bytes, ends, &self.undelivered);
-            let answer = Answer::Replies(replies.among(events, mem::take(&mut self.marks)));
-            out.push(Effect::Answer { worker, answer });
-        }
-    }
-}
+use crate::seam::Chunk;
 
 /// A decided batch, and who waits for it on this node.
 #[derive(Debug)]
@@ -111,7 +58,7 @@ pub struct Work {
 
 impl Work {
     pub(crate) const fn new(machine: Box<Machine>, decided: Decided) -> Self {
-        let began = machine.log_time;
+        let began = machine.executor.log_time;
         Self { machine, decided, began, progress: Progress::START, effects: Vec::new() }
     }
 
@@ -164,68 +111,42 @@ impl Progress {
 /// The state machine, and replies on their way out of it.
 #[derive(Debug)]
 pub struct Machine {
-    applier: Applier,
-    log_time: LogTime,
-    /// The rules in force.
-    rules: Rules,
-    outboxes: Vec<Outbox>,
+    executor: Executor,
+    outboxes: Outboxes,
     spans: RequestSpans,
-    unheard: Vec<u8>,
-    /// Bytes of replies to the commands of this batch.
-    replied: usize,
-    /// Bytes that they may have together.
-    room: usize,
-    undelivered: Undelivered,
-    /// Bytes of replies that may be on their way to all clients together.
-    undelivered_max: usize,
-    /// Which node asked to forget its state, and whether it may.
-    reset: Option<(Vec<u8>, bool)>,
-    /// Nodes that have said that they reach the master only by way of others.
-    relayed: Vec<NodeId>,
     /// It applies what an earlier start has, which has logged what there was to say.
     pub(crate) is_repeating: bool,
 }
 
 impl Machine {
-    /// The state at `log_time`, under these `rules`, for the clients of `workers` I/O workers.
+    /// The state at `log_time`, for the clients of `workers` I/O workers.
     #[must_use]
-    pub fn new(applier: Applier, log_time: LogTime, rules: Rules, workers: usize) -> Self {
-        let undelivered = Undelivered::default();
-        let outbox = |_| Outbox { undelivered: undelivered.clone(), ..Outbox::default() };
+    pub fn new(applier: Applier, log_time: LogTime, workers: usize) -> Self {
         Self {
-            applier,
-            log_time,
-            rules,
-            outboxes: (0..workers).map(outbox).collect(),
+            executor: Executor::new(applier, log_time),
+            outboxes: Outboxes::new(workers),
             spans: RequestSpans::default(),
-            unheard: Vec::new(),
-            replied: 0,
-            room: usize::MAX,
-            undelivered,
-            undelivered_max: usize::MAX,
-            reset: None,
-            relayed: Vec::new(),
             is_repeating: false,
         }
     }
 
-    /// Has long replies left out that would make those on their way longer than so many bytes.
-    pub const fn limit_undelivered(&mut self, bytes: usize) {
-        self.undelivered_max = bytes;
+    /// Sets how much memory this node spends on replies.
+    pub const fn limit_replies(&mut self, limits: ReplyLimits) {
+        self.outboxes.limits = limits;
     }
 
     /// The state machine, to take a snapshot of or to restore one to.
     pub const fn applier(&mut self) -> &mut Applier {
-        &mut self.applier
+        &mut self.executor.applier
     }
 
     /// Whether `batch` may take long: it has so many bytes, or a command that costs more than its
     /// words.
     pub(crate) fn is_long(&mut self, batch: &Batch, bytes: usize) -> bool {
-        if batch.as_bytes().len() >= bytes || self.applier.is_crowded() {
+        if batch.as_bytes().len() >= bytes || self.executor.applier.is_crowded() {
             return true;
         }
-        let (has_parked, spans) = (self.applier.has_parked(), &mut self.spans);
+        let (has_parked, spans) = (self.executor.applier.has_parked(), &mut self.spans);
         let mut proposals = batch.proposals().into_iter();
         proposals.any(|proposal| warlock_store::is_heavy(&proposal.commands, has_parked, spans))
     }
@@ -244,7 +165,12 @@ impl Machine {
             out.extend(
                 self.make_room().err().map(|error| Effect::Fatal(Fatal::Engine(error.to_string()))),
             );
-            self.begin(*slot, batch);
+            self.executor.applier.limit_events(self.outboxes.begin_batch());
+            let before = self.rules();
+            self.executor.begin_batch(*slot, batch.stamp());
+            if self.rules() > before && !self.is_repeating {
+                tracing::info!(%slot, "{} is in force", self.rules());
+            }
         }
         let (first, skipped) = progress.next.unwrap_or_default();
         let mut waiting = tickets.iter().zip(chunks).peekable();
@@ -264,73 +190,52 @@ impl Machine {
                 return false;
             }
         }
-        self.applier.end_batch();
+        self.executor.applier.end_batch();
         self.hand_over(out);
         true
     }
 
     /// Waits for the engine if it does not keep up with the changes.
     fn make_room(&self) -> std::io::Result<()> {
-        let job = self.applier.writing_back().filter(|_| self.applier.pressure() == Pressure::Full);
+        let job = self
+            .executor
+            .applier
+            .writing_back()
+            .filter(|_| self.executor.applier.pressure() == Pressure::Full);
         job.map_or(Ok(()), WriteBack::write)
-    }
-
-    fn begin(&mut self, slot: Slot, batch: &Batch) {
-        let Stamp { log_time, seed, .. } = batch.stamp();
-        self.rules = self.rules_of(batch);
-        // A gap filled later may carry a later stamp than the recovered slots behind it.
-        let master = self.log_time.run().master;
-        self.log_time = self.log_time.then(log_time);
-        if self.log_time.run().master != master {
-            self.applier.note_new_master();
-        }
-        self.replied = 0;
-        self.room = self.undelivered_max.saturating_sub(self.undelivered.bytes());
-        self.applier.limit_events(self.room.max(REPLY_ALWAYS));
-        self.applier.set_date_ahead(self.log_time.date_ahead());
-        self.applier.begin_batch(slot.position(), self.log_time.micros(), seed);
     }
 
     /// Whether a node may forget its state that asked since the last call, if this one did.
     pub fn take_reset(&mut self, own: NodeId) -> Option<bool> {
-        let (node, is_allowed) = self.reset.take()?;
+        let (node, is_allowed) = self.executor.reset.take()?;
         (node == own.number().to_le_bytes()).then_some(is_allowed)
     }
 
     /// The nodes that have said, since the last call, that they reach the master by way of others.
     pub(crate) fn take_relayed(&mut self) -> Vec<NodeId> {
-        mem::take(&mut self.relayed)
+        mem::take(&mut self.executor.relayed)
     }
 
     /// How many I/O workers it answers.
     pub(crate) const fn workers(&self) -> usize {
-        self.outboxes.len()
+        self.outboxes.workers()
     }
 
     /// Log time of the newest batch applied.
     #[must_use]
     pub const fn log_time(&self) -> LogTime {
-        self.log_time
+        self.executor.log_time
     }
 
-    /// The rules in force.
+    /// The feature version in force.
     #[must_use]
-    pub const fn rules(&self) -> Rules {
-        self.rules
+    pub fn rules(&self) -> Rules {
+        Rules::new(self.executor.applier.feature_version())
     }
 
-    /// The rules by which the next batch is to be executed: they never fall, though a gap that was
-    /// filled later may name older ones than the slots behind it.
-    #[must_use]
-    pub fn rules_of(&self, batch: &Batch) -> Rules {
-        self.rules.max(batch.stamp().rules)
-    }
-
-    /// Takes log time and rules of a snapshot that replaced the state: the time exactly, as it is
-    /// part of that.
-    pub fn restored(&mut self, log_time: LogTime, rules: Rules) {
-        self.log_time = log_time;
-        self.rules = self.rules.max(rules);
+    /// Takes the log time of a snapshot that replaced the state, of which it is a part.
+    pub const fn restored(&mut self, log_time: LogTime) {
+        self.executor.log_time = log_time;
     }
 
     /// Applies the entries of a proposal but the first so many, up to one that takes too long;
@@ -348,16 +253,16 @@ impl Machine {
         let mut entries = Entries::new(&proposal.commands);
         let mut calls = chunk.map(|chunk| (chunk.worker, chunk.calls.iter()));
         if let Some(chunk) = chunk.filter(|_| skipped == 0) {
-            self.outboxes[chunk.worker].reserve(chunk.calls.len());
+            self.outboxes.reserve(chunk);
         }
-        self.applier.begin_proposal(process_of(proposal.origin), chunk.is_some());
+        self.executor.applier.begin_proposal(process_of(proposal.origin), chunk.is_some());
         for index in 0_usize.. {
             if index.is_multiple_of(LOOKED_AHEAD) {
-                self.applier.look_ahead(&entries);
+                self.executor.applier.look_ahead(&entries);
             }
-            if self.applier.may_send_ahead() && !entries.is_empty() {
+            if self.executor.applier.may_send_ahead() && !entries.is_empty() {
                 let rest = (entries.clone(), chunk.is_some());
-                self.applier.send_ahead([rest].into_iter().chain(later.clone()));
+                self.executor.applier.send_ahead([rest].into_iter().chain(later.clone()));
             }
             let Some(entry) = entries.next(&mut spans) else { break };
             let Ok((head, request)) = entry else {
@@ -366,116 +271,61 @@ impl Machine {
             };
             let directive = (head.kind == Kind::Directive).then(|| Directive::parse(&request));
             let is_asked = directive.is_none_or(Directive::is_answered);
-            let calls = calls.as_mut().filter(|_| is_asked);
-            let call = calls.and_then(|(worker, calls)| Some((*worker, calls.next()?)));
-            let is_applied = match directive {
-                _ if index < skipped => continue,
-                Some(directive) if self.follow(directive, proposal.origin) => true,
-                Some(Directive::Run(names)) => {
-                    self.answer(call, out, |applier, reply| run(applier, names, reply))
-                }
-                // Whether a read waits must not depend on what this node has replied.
-                None if self.replied > REPLIED_MAX
-                    && head.caller.is_none()
-                    && is_read(&request) =>
-                {
-                    self.answer(call, out, |_, reply| reply.error(TOO_MANY_REPLIES))
-                }
-                None | Some(_) => match &mut progress.fuel {
-                    Some(fuel) => self
-                        .execute(call, out, |it, reply| it.try_apply(head, &request, reply, fuel)),
-                    None => self.answer(call, out, |it, reply| it.apply(head, &request, reply)),
-                },
-            };
-            if !is_applied {
+            let refusable = Some(&request).filter(|_| directive.is_none() && head.caller.is_none());
+            let recipient = calls.as_mut().filter(|_| is_asked).and_then(|(worker, calls)| {
+                Some(Recipient { worker: *worker, caller: *calls.next()?, refusable })
+            });
+            if index < skipped {
+                continue;
+            }
+            let is_left_out = mutant!(RefusedReadLeftOut)
+                && recipient.is_some_and(|it| self.outboxes.refuses(it));
+            let (entry, fuel) = ((proposal.origin, head, &request), progress.fuel.as_mut());
+            let executed = self.answer(recipient, out, |executor, reply| match is_left_out {
+                true => Ok(()),
+                false => executor.execute(entry, fuel, reply),
+            });
+            if executed.is_err() {
                 return Some(index);
             }
             progress.commands += u64::from(is_asked);
         }
         self.spans = spans;
-        while let Some((worker, call)) =
-            calls.as_mut().and_then(|(worker, calls)| Some((*worker, calls.next()?)))
-        {
-            self.answer(Some((worker, call)), out, |_, reply| reply.error(MALFORMED));
+        if let Some((worker, calls)) = calls {
+            for &caller in calls {
+                let recipient = Recipient { worker, caller, refusable: None };
+                let Ok(()) = self.answer(Some(recipient), out, |_, reply| {
+                    reply.error(MALFORMED);
+                    Ok::<(), Infallible>(())
+                });
+            }
         }
         None
     }
 
-    /// Does what a directive wants of the node; says whether that is all.
-    fn follow(&mut self, directive: Directive<'_>, origin: Origin) -> bool {
-        if let Directive::Keep(part) = directive {
-            self.applier.keep_part(&name_of(origin), part);
-        } else if let Directive::Drop(names) = directive {
-            drop(self.applier.take_parts(names.chunks_exact(NAME_LENGTH)));
-        } else if let Directive::Reset(node) = directive {
-            self.reset = Some((node.to_vec(), self.applier.allow_reset(node)));
-        } else if let Directive::Absent(_) = directive {
-            // Whom a master did not hear that has been deposed since says nothing.
-            return origin.node != self.log_time.run().master.node;
-        } else {
-            self.relayed.extend((directive == Directive::Relayed).then_some(origin.node));
-            return directive == Directive::Nothing;
-        }
-        true
-    }
-
-    /// The same as [`execute`](Self::execute) for what is always done.
-    fn answer(
+    /// Runs an entry, and gives its reply to the client of this node that waits for it, if any.
+    fn answer<E>(
         &mut self,
-        call: Option<(usize, &Caller)>,
+        recipient: Option<Recipient<'_>>,
         out: &mut Vec<Effect>,
-        act: impl FnOnce(&mut Applier, &mut ReplyWriter<'_>),
-    ) -> bool {
-        self.execute(call, out, |applier, reply| {
-            act(applier, reply);
-            true
-        })
-    }
-
-    /// Executes something for which a client of this node may wait; says whether it was done.
-    fn execute(
-        &mut self,
-        call: Option<(usize, &Caller)>,
-        out: &mut Vec<Effect>,
-        act: impl FnOnce(&mut Applier, &mut ReplyWriter<'_>) -> bool,
-    ) -> bool {
-        let Some((worker, &Caller { connection, protocol })) = call else {
-            self.unheard.clear();
-            // Nobody waits for it here, and it may be long.
-            let mut reply = ReplyWriter::new(&mut self.unheard, warlock_resp::Protocol::Resp2);
-            reply.limit(0);
-            return act(&mut self.applier, &mut reply);
-        };
-        let outbox = &mut self.outboxes[worker];
-        let (before, events) = (outbox.bytes.len(), self.applier.events());
-        let mut reply = ReplyWriter::new(&mut outbox.bytes, protocol);
-        reply.bound(self.room.saturating_sub(self.replied).max(REPLY_ALWAYS));
-        if !act(&mut self.applier, &mut reply) {
-            return false;
-        }
-        if reply.is_out_of_bounds() {
-            reply.take_back_to(before);
-            reply.error(LOST_REPLY);
-        }
-        self.replied += outbox.bytes.len() - before;
-        outbox.note_reply(connection, events);
-        if outbox.bytes.len() >= REPLIES_BYTES {
+        run: impl FnOnce(&mut Executor, &mut ReplyWriter<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let events = self.executor.applier.events();
+        self.outboxes.collect(recipient, events, |reply| run(&mut self.executor, reply))?;
+        if recipient.is_some_and(|it| self.outboxes.is_full(it.worker)) {
             self.hand_over(out);
         }
-        true
+        Ok(())
     }
 
     fn hand_over(&mut self, out: &mut Vec<Effect>) {
-        let events = Some(self.applier.take_events()).filter(|events| !events.is_empty());
-        for event in events.iter().flatten().filter(|_| !self.is_repeating) {
+        let events = self.executor.applier.take_events();
+        for event in events.iter().filter(|_| !self.is_repeating) {
             if let Event::Logged(line) = event {
-                tracing::warn!(slot = self.applier.slot(), "{line}");
+                tracing::warn!(slot = self.executor.applier.slot(), "{line}");
             }
         }
-        let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered)));
-        for (worker, outbox) in self.outboxes.iter_mut().enumerate() {
-            outbox.hand_over(worker, events.clone(), out);
-        }
+        self.outboxes.hand_over(events, out);
     }
 }
 
@@ -487,39 +337,20 @@ fn process_of(origin: Origin) -> Process {
     Process { node: origin.node.number(), start: directory ^ (origin.sequence >> SEQUENCE_BITS) }
 }
 
-fn is_read(request: &Request<'_>) -> bool {
-    warlock_store::lookup(request.name()).is_some_and(|spec| spec.class == Class::Read)
-}
-
-/// Executes a command that came in parts with these names.
-fn run(applier: &mut Applier, names: &[u8], reply: &mut ReplyWriter<'_>) {
-    let Some(whole) = applier.take_parts(names.chunks_exact(NAME_LENGTH)) else {
-        return reply.error(PARTS_LOST);
-    };
-    let mut spans = RequestSpans::default();
-    match Entries::new(&whole).next(&mut spans) {
-        Some(Ok((head, request))) => applier.apply(head, &request, reply),
-        _ => reply.error(MALFORMED),
-    }
-}
-
-/// What is no command comes from a node whose memory is damaged, or that lies. It does nothing, on
-/// all nodes alike, and ends none of them.
-const MALFORMED: &str = "ERR the command was damaged on its way into the log; it was not executed";
-
-/// The reply to a command whose first parts had been forgotten when the last one came.
-const PARTS_LOST: &str = "ERR the command took too long to arrive; it was not executed";
-
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Incarnation, Origin, Proposal};
-    use warlock_store::{Transaction, entry};
+    use warlock_paxos::{Incarnation, Stamp};
+    use warlock_resp::Protocol;
+    use warlock_store::conformance::Draw;
+    use warlock_store::{COMMANDS, Class, Transaction, entry};
 
     use super::*;
+    use crate::seam::{Caller, ConnectionId};
+    use crate::uploads::name_of;
 
     fn machine() -> (Machine, Reader) {
         let (applier, reader) = warlock_store::new(4);
-        (Machine::new(applier, LogTime::ZERO, Rules::FIRST, 1), reader)
+        (Machine::new(applier, LogTime::ZERO, 1), reader)
     }
 
     /// What front ends write: commands, a transaction, parts of a command.
@@ -552,6 +383,53 @@ mod tests {
     }
 
     const NODE: NodeId = NodeId::new(1);
+
+    /// Commands of all kinds, each followed by one that makes a random choice.
+    fn random_commands(draw: &mut Draw) -> (Vec<u8>, usize) {
+        let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
+        let specs: Vec<_> = specs.collect();
+        let script = "redis.call('SADD', 'pool', 1, 2, 3, 4) \
+                      redis.call('SET', 'drawn', redis.call('SPOP', 'pool'))";
+        let (mut commands, count) = (Vec::new(), 8);
+        for _ in 0..count {
+            let words = draw.command(&specs);
+            entry::encode(entry::Head::command(0), words.iter().map(Vec::as_slice), &mut commands);
+            let words = ["EVAL", script, "0"].map(str::as_bytes);
+            entry::encode(entry::Head::command(1), words.into_iter(), &mut commands);
+        }
+        (commands, 2 * count)
+    }
+
+    #[test]
+    fn nothing_local_to_a_node_changes_what_a_batch_does() {
+        let mut draw = Draw(7);
+        let [(mut remote, remote_state), (mut local, local_state)] = [machine(), machine()];
+        for slot in 1..2_000 {
+            let (commands, count) = random_commands(&mut draw);
+            let origin = Origin { node: NODE, incarnation: Incarnation::new(1), sequence: slot };
+            let log_time = LogTime::from_micros(slot * 1000);
+            let stamp = Stamp { log_time, seed: slot, rules: Rules::FIRST };
+            let proposal = Proposal { origin, commands: commands.clone().into() };
+            let batch = Batch::new(stamp, &[proposal]);
+            remote.apply(&Decided::unasked(Slot::new(slot), batch.clone()), &mut Vec::new());
+
+            let mut limit = || draw.one(&[1, 10, 100, usize::MAX]);
+            let [batch_bytes, undelivered_bytes, always_bytes] = [limit(), limit(), limit()];
+            local.limit_replies(ReplyLimits { batch_bytes, undelivered_bytes, always_bytes });
+            local_state.limit_replies(limit());
+            let protocol = draw.one(&[Protocol::Resp2, Protocol::Resp3]);
+            let calls = vec![Caller { connection: ConnectionId(1), protocol }; count];
+            let chunk = Chunk { worker: 0, entries: commands, calls, weight: 0, cancelled: vec![] };
+            let (tickets, chunks) = (vec![(0, slot)], vec![chunk]);
+            let decided = Decided { slot: Slot::new(slot), batch, tickets, chunks };
+            let mut work = Work::new(Box::new(local), decided);
+            if !work.run_with(draw.one(&[None, Some(0), Some(5000)])) {
+                work.run();
+            }
+            local = *work.machine;
+            assert_eq!(local_state.digest(), remote_state.digest(), "s{slot}");
+        }
+    }
 
     /// A member may send anything, and what is decided is applied by all, at each start again.
     #[test]

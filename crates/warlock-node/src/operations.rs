@@ -19,6 +19,8 @@ pub enum Operation {
         /// It shall have no vote.
         observer: bool,
     },
+    /// The newest feature version shall take effect, although `cluster.upgrade` is `manual`.
+    FinishUpgrade,
     /// This node shall forget its state, and get it from its peers.
     Reset,
     /// A client wants to wait until a snapshot has what this node has applied by now.
@@ -109,7 +111,10 @@ impl Operation {
             b"JOIN" => join(&rest),
             b"BACKUP" => backup(&rest),
             b"RESET" if rest.is_empty() => Ok(Self::Reset),
-            b"RESET" => Err(SYNTAX.to_owned()),
+            b"UPGRADE" if matches!(rest[..], [word] if word.eq_ignore_ascii_case(b"FINISH")) => {
+                Ok(Self::FinishUpgrade)
+            }
+            b"RESET" | b"UPGRADE" => Err(SYNTAX.to_owned()),
             _ => return None,
         })
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{
     Ballot, Fault, Heartbeat, Instant, Membership, NodeId, Rules, Seat, Shortage, Slot, Span,
+    Support,
 };
 
 use crate::status::{NodeStatus, Role, State, Status, Trouble};
@@ -61,7 +62,8 @@ struct Member {
     /// What is wrong with it though it answers, and since when.
     fault: Option<(Fault, Instant)>,
     shortage: Option<Shortage>,
-    rules: Rules,
+    /// What it said last about feature versions; `None` until it is heard.
+    support: Option<Support>,
     /// How far its wall clock is ahead of the date of the log.
     clock_ahead_ms: Option<i64>,
     /// Since when that is too far.
@@ -80,6 +82,7 @@ pub struct Overview {
     local: NodeId,
     cluster: String,
     own: PeerFacts,
+    own_support: Option<Support>,
     /// Where members are whose address the membership does not name.
     addresses: BTreeMap<NodeId, String>,
     membership: Membership,
@@ -113,6 +116,7 @@ impl Overview {
             local,
             cluster,
             own,
+            own_support: None,
             addresses,
             membership: Membership::unknown(),
             members: BTreeMap::new(),
@@ -152,7 +156,7 @@ impl Overview {
                 goal: None,
                 fault: None,
                 shortage: None,
-                rules: Rules::FIRST,
+                support: None,
                 clock_ahead_ms: None,
                 clock_off_since: None,
                 clock_is_off: false,
@@ -351,7 +355,7 @@ impl Overview {
         member.heard = Some(now);
         member.applied = member.applied.max(heartbeat.applied);
         member.shortage = heartbeat.shortage;
-        member.rules = heartbeat.rules;
+        member.support = Some(Support::of(heartbeat));
         if member.goal.is_none() {
             member.goal = Some(applied);
             if let Some(own) = self.members.get_mut(&self.local) {
@@ -366,11 +370,14 @@ impl Overview {
         }
     }
 
-    /// This node knows these rules of the state machine.
-    pub(super) fn note_rules(&mut self, rules: Rules) {
-        if let Some(own) = self.members.get_mut(&self.local) {
-            own.rules = rules;
-        }
+    /// Takes note of the feature versions that this node supports.
+    pub(super) const fn note_support(&mut self, support: Support) {
+        self.own_support = Some(support);
+    }
+
+    /// The feature versions that a member supports, as far as is known.
+    pub(super) fn support(&self, node: NodeId) -> Option<Support> {
+        if node == self.local { self.own_support } else { self.members.get(&node)?.support }
     }
 
     /// This node has too little of something, or not any more.
@@ -467,7 +474,8 @@ impl Overview {
                     snapshot: None,
                     disk_full: member.shortage == Some(Shortage::Disk),
                     memory_full: member.shortage == Some(Shortage::Memory),
-                    rules: member.rules.number(),
+                    feature_version_max: self.support(node).map(|it| it.newest.number()),
+                    upgrade_manual: self.support(node).is_some_and(|it| it.is_manual),
                     backend: member.facts.backend.clone(),
                     version: member.facts.version.clone(),
                 }
@@ -482,6 +490,7 @@ impl Overview {
                 let reason = || format!("this node catches up: it lacks {lag} slots");
                 self.has_missed(self.local, applied, lag).then(reason)
             }),
+            feature_version: Rules::FIRST.number(),
             nodes,
             local: self.local.number(),
             ballot: self.master.map(|ballot| ballot.to_string()).unwrap_or_default(),

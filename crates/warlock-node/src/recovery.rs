@@ -38,7 +38,7 @@ pub struct RecoveryOptions<'a> {
     pub entropy: u64,
     /// For how long this start grants a lease.
     pub grant: Span,
-    /// The newest rules of the state machine that this program knows.
+    /// The newest feature version that this program supports.
     pub rules: Rules,
     /// A random number of the present start of the machine; 0 if nobody knows it.
     pub boot: u128,
@@ -91,8 +91,6 @@ pub struct Recovery<D: Disk> {
     pub roles: RoleStates,
     /// Log time of the newest snapshot.
     pub log_time: LogTime,
-    /// The rules in force after it.
-    pub rules: Rules,
     /// Log time of the last batch on disk: until then at least the cluster has worked.
     pub last_time: LogTime,
     /// Every slot below is on disk, decided or not.
@@ -168,7 +166,6 @@ impl<D: Disk> Recovery<D> {
         let (mut applier, reader) =
             warlock_store::with_backend(options.shards, options.backend.clone());
         let (found, kept) = read_state(&disk, options, (wal_options, incarnation), &mut applier)?;
-        let rules = found.recovered().snapshot.as_ref().map_or(Rules::FIRST, |meta| meta.rules);
         let membership = known_membership(found.recovered())?;
         report(found.recovered());
         refuse_alone(node, membership.as_ref(), found.recovered())?;
@@ -212,7 +209,6 @@ impl<D: Disk> Recovery<D> {
             roles,
             log_time,
             last_time: recovered.batches().pop_last().map_or(log_time, |it| it.1.stamp().log_time),
-            rules,
             recorded,
             log_start,
             fallback,
@@ -247,14 +243,15 @@ pub(crate) fn read_state<D: Disk>(
         let found = FoundLog::read_beside(disk.clone(), wal_options, &distrusted, kept.clone())
             .map_err(|error| error.to_string())?;
         let Some(meta) = &found.recovered().snapshot else { return Ok((found, below)) };
+        // First, because a newer layout would look like damage.
+        if meta.rules > options.rules {
+            return Err(outdated(meta.rules, options.rules));
+        }
         let restored = match Some(meta) == kept.as_ref() {
             true => resume(applier).map_err(Unrestored::Refused),
             false => restore(&snapshots, meta, applier, options.crew),
         };
         match restored {
-            Ok(()) if meta.rules > options.rules => {
-                return Err(outdated(meta.rules, options.rules));
-            }
             Ok(()) => return Ok((found, below)),
             Err(Unrestored::Refused(error)) => return Err(error),
             // An older one is as good, with the log or what peers tell.
@@ -471,8 +468,7 @@ fn restore<D: Disk>(
 #[must_use]
 pub fn outdated(in_force: Rules, known: Rules) -> String {
     format!(
-        "the cluster follows {in_force} since all its members knew them, and this program knows \
-         {known}: upgrade this node"
+        "the cluster is at {in_force}, and this program supports only {known}: upgrade this node"
     )
 }
 

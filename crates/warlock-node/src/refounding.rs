@@ -179,10 +179,9 @@ impl<D: Disk> Survivor<D> {
         let membership = Membership::from_charter(charter).map_err(|error| error.to_string())?;
         let snapshot = recovered.snapshot.as_ref();
         let log_time = snapshot.map_or(LogTime::ZERO, |meta| meta.log_time);
-        let rules = snapshot.map_or(Rules::FIRST, |meta| meta.rules);
         let first = snapshot.map_or(Slot::FIRST, |meta| meta.slot);
         let mut survivor = Self {
-            machine: Machine::new(applier, log_time, rules, 0),
+            machine: Machine::new(applier, log_time, 0),
             node: identity.node(),
             membership,
             slot: first,
@@ -215,7 +214,7 @@ impl<D: Disk> Survivor<D> {
                 self.slot = self.slot.next();
                 self.lost += 1;
             }
-            let rules = self.machine.rules_of(batch);
+            let rules = batch.stamp().rules;
             if rules > known {
                 return Err(outdated(rules, known));
             }

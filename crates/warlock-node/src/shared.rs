@@ -1,10 +1,10 @@
 //! The facts of a node that its workers read without asking.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use warlock_paxos::{Instant, LogTime, Membership, Rules, Run, Span, mutant};
+use warlock_paxos::{Instant, LogTime, Membership, Run, Span, mutant};
 use warlock_store::Reader;
 
 use crate::status::Status;
@@ -117,9 +117,6 @@ pub struct Shared {
     pub recovered: AtomicBool,
     /// Somebody asked for a snapshot; the core takes it back when it begins one.
     pub snapshot_wanted: AtomicBool,
-    /// Number of the rules of the state machine that are in force: nothing may enter the log that
-    /// needs newer ones.
-    pub rules: AtomicU32,
     /// The disks of so many voters are full that commands which need space are refused.
     pub lacks_room: AtomicBool,
     /// The node is stopping: no new connections, `/readyz` says no.
@@ -199,7 +196,6 @@ impl Shared {
             membership: Mutex::new(Arc::new(Membership::unknown())),
             recovered: AtomicBool::new(false),
             snapshot_wanted: AtomicBool::new(false),
-            rules: AtomicU32::new(Rules::FIRST.number()),
             lacks_room: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             has_audience: AtomicBool::new(false),

@@ -18,6 +18,8 @@ pub struct Status {
     /// Why this node cannot serve linearizable requests, if it cannot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unready: Option<String>,
+    /// The feature version in force, as far as this node has applied the log.
+    pub feature_version: u32,
     /// Every member, by node id.
     pub nodes: Vec<NodeStatus>,
     /// The node that says all this; not part of the JSON.
@@ -82,9 +84,12 @@ pub struct NodeStatus {
     /// Whether the data takes as much memory as it may there, as it said last.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub memory_full: bool,
-    /// The newest rules of the state machine that it knows, as it said last; not part of the JSON.
-    #[serde(skip)]
-    pub rules: u32,
+    /// The newest feature version that it supports, as it said last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub feature_version_max: Option<u32>,
+    /// Whether its setting `cluster.upgrade` is `manual`, as it said last.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub upgrade_manual: bool,
     /// What keeps its data, as `backend.kind` says it; empty while unknown.
     pub backend: String,
     /// Version of `warlockd`; empty while unknown.

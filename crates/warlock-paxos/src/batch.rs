@@ -19,11 +19,10 @@ use wincode::{SchemaRead, SchemaWrite};
 use crate::ids::{Incarnation, NodeId, Origin};
 use crate::time::LogTime;
 
-/// Version of the rules by which the state machine executes a batch.
+/// A feature version: the rules by which the state machine executes a batch.
 ///
-/// With a new program a command may come to mean something else, or something at all. So nothing is
-/// executed by newer rules before every member knows them, and what was decided under older ones is
-/// executed by those, on every node and at any time.
+/// A new program may add commands or change their results. So a version takes effect only when
+/// every member supports it, and a batch is always executed under the version of its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub struct Rules(u32);
 
@@ -52,7 +51,7 @@ impl Default for Rules {
 
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "rules {}", self.0)
+        write!(f, "feature version {}", self.0)
     }
 }
 
@@ -63,7 +62,7 @@ pub struct Stamp {
     pub log_time: LogTime,
     /// The only source of randomness that applying the batch may use.
     pub seed: u64,
-    /// The newest rules that every member knew. In force are the newest of all batches so far.
+    /// The feature version that the master asked for. The highest so far in the log is in force.
     pub rules: Rules,
 }
 

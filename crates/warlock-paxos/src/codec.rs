@@ -3,6 +3,8 @@
 //! The frame around it (length and checksum) belongs to the transport, which also agrees with each
 //! peer on the version, so that a cluster can be upgraded one node after the other.
 
+mod v1;
+
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -21,7 +23,7 @@ use crate::message::{
 use crate::time::LogTime;
 
 /// Newest version of the message encoding that this build speaks.
-pub const MESSAGE_VERSION: u8 = 1;
+pub const MESSAGE_VERSION: u8 = 2;
 
 /// Oldest version of the message encoding that this build speaks.
 pub const MESSAGE_VERSION_MIN: u8 = 1;
@@ -68,14 +70,26 @@ type WireConfiguration = Configuration<true, MESSAGE_LENGTH_MAX>;
 
 const CONFIGURATION: WireConfiguration = Configuration::new();
 
-/// Appends the `message` to `out`.
+/// Appends `message` to `out`, in the message `version` that was negotiated with its receiver.
 ///
 /// # Panics
-/// Never in practice: the messages of this crate have no unencodable values.
-pub fn encode(message: &Message, out: &mut Vec<u8>) {
-    out.put_u8(MESSAGE_VERSION);
+/// If this build does not speak `version`.
+pub fn encode(message: &Message, version: u8, out: &mut Vec<u8>) {
+    out.put_u8(version);
+    match version {
+        1 => v1::serialize(message, out),
+        MESSAGE_VERSION => serialize(message, out),
+        _ => panic!("message version {version} was not offered"),
+    }
+}
+
+fn serialize(message: &Message, out: &mut Vec<u8>) {
     config::serialize_into(out, message, CONFIGURATION)
         .expect("every message value has an encoding");
+}
+
+fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
+    config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)
 }
 
 /// Decodes what [`encode`] wrote, and checks every batch and every membership in it.
@@ -83,12 +97,11 @@ pub fn encode(message: &Message, out: &mut Vec<u8>) {
 /// # Errors
 /// [`DecodeError`] for anything that they did not write.
 pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
-    let (&version, body) = bytes.split_first().ok_or(DecodeError::Empty)?;
-    if version != MESSAGE_VERSION {
-        return Err(DecodeError::Version(version));
-    }
-    let message =
-        config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)?;
+    let message = match bytes.split_first().ok_or(DecodeError::Empty)? {
+        (1, body) => v1::deserialize(body)?,
+        (&MESSAGE_VERSION, body) => deserialize(body)?,
+        (&version, _) => return Err(DecodeError::Version(version)),
+    };
     let sound = highest_number(&message) < NUMBERS_END && contents_are_well_formed(&message);
     if sound { Ok(message) } else { Err(DecodeError::Malformed) }
 }

@@ -8,13 +8,13 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 
-use crate::batch::Rules;
 use crate::health::{Fault, Faults};
 use crate::ids::{Ballot, NodeId, Slot, View};
 use crate::membership::Membership;
 use crate::message::Standing;
 use crate::output::Mastership;
 use crate::time::{Instant, Span};
+use crate::upgrade::Support;
 
 /// Heartbeats whose answers still say something about the present.
 const ROUNDS_REMEMBERED: usize = 32;
@@ -28,8 +28,7 @@ struct Peer {
     heard: Option<(Instant, Standing)>,
     /// Its acceptor promises nothing for a while, as it has just started (L2).
     silent: bool,
-    /// The newest that it knows.
-    rules: Rules,
+    support: Support,
 }
 
 /// What one node knows of the others.
@@ -100,23 +99,18 @@ impl Surroundings {
         }
     }
 
-    pub(crate) fn note_rules(&mut self, from: NodeId, rules: Rules) {
+    pub(crate) fn note_support(&mut self, from: NodeId, support: Support) {
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.rules = rules;
+            peer.support = support;
         }
     }
 
-    /// The newest rules that every member knows, of which this node knows `own`. Whoever is not
-    /// heard may come back with an older program.
-    pub(crate) fn common_rules(&self, now: Instant, own: Rules) -> Rules {
-        if own == Rules::FIRST {
-            return own;
-        }
-        let of = |peer: &Peer| {
-            let heard = peer.heard.is_some_and(|(at, _)| now.since(at) < self.patience);
-            if heard { peer.rules } else { Rules::FIRST }
-        };
-        self.peers.values().map(of).fold(own, Rules::min)
+    /// What each other member supports; `None` for one that was not heard lately.
+    pub(crate) fn supports(&self, now: Instant) -> impl Iterator<Item = Option<Support>> {
+        self.peers.values().map(move |peer| {
+            let is_heard = peer.heard.is_some_and(|(at, _)| now.since(at) < self.patience);
+            is_heard.then_some(peer.support)
+        })
     }
 
     /// A closed connection is no proof, but a reason not to wait for silence.

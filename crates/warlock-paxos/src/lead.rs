@@ -47,7 +47,7 @@ pub(crate) struct Lead {
     pub(crate) missing: BTreeSet<NodeId>,
     pub(crate) in_flight: BTreeMap<Slot, InFlight>,
     held: BTreeMap<NodeId, Slot>,
-    /// The newest rules that this ballot brought into force.
+    /// The feature version that the batches of this ballot ask for; it only rises.
     pub(crate) rules: Rules,
     pub(crate) tick_wanted: bool,
     pub(crate) leaving: Option<Leaving>,

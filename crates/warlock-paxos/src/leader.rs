@@ -10,6 +10,7 @@ mod elections;
 mod leaving;
 mod mastership;
 mod proposing;
+mod upgrading;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -27,6 +28,7 @@ use crate::random::Random;
 use crate::route::Input;
 use crate::time::{Instant, LogTime};
 use crate::timing::Timing;
+use crate::upgrade::{Support, Upgrade};
 use crate::wall_clocks::WallClocks;
 
 #[derive(Clone, Debug, Hash)]
@@ -49,7 +51,7 @@ pub struct LeaderState {
     pub noted: Option<LogTime>,
     /// Seed for jitter and batch seeds.
     pub seed: u64,
-    /// The newest rules that the state machine of this node knows.
+    /// The newest feature version that this node supports.
     pub rules: Rules,
     /// Promises may be lost, and with them ballots that this node stood for.
     pub amnesia: bool,
@@ -92,8 +94,7 @@ pub struct Leader {
     /// Nodes whose clients may wait for any slot.
     listeners: Vec<NodeId>,
     digests: Digests,
-    /// The newest that this node knows.
-    rules: Rules,
+    upgrade: Upgrade,
     /// The disk of this node is nearly full.
     shortage: Option<Shortage>,
     /// This node is not part of the membership in force, and takes part in nothing (M4).
@@ -144,7 +145,10 @@ impl Leader {
             deadline: None,
             listeners: Vec::new(),
             digests: Digests::default(),
-            rules: state.rules,
+            upgrade: Upgrade {
+                own: Support { newest: state.rules, is_manual: false },
+                waits_until: now.after(timing.patience()),
+            },
             shortage: None,
             retired,
             amnesia: state.amnesia,

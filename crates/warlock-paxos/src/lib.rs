@@ -50,6 +50,7 @@ mod starts;
 mod submissions;
 mod time;
 mod timing;
+mod upgrade;
 mod used_ids;
 mod wall_clocks;
 
@@ -81,4 +82,5 @@ pub use scout::Scout;
 pub use starts::{Durable, Life, Met, MetMember, Start, Starts};
 pub use time::{Instant, LogTime, Run, Span};
 pub use timing::{Timing, TimingError};
+pub use upgrade::Support;
 pub use used_ids::UsedIds;

@@ -299,10 +299,12 @@ pub struct Heartbeat {
     pub wall: Option<LogTime>,
     /// Digest of the state before a slot, for comparison (state digests equal on all replicas).
     pub digest: Option<(Slot, u64)>,
-    /// The newest rules that the sender's state machine knows.
+    /// The newest feature version that the sender supports.
     pub rules: Rules,
     /// What the sender's node has too little of for more data.
     pub shortage: Option<Shortage>,
+    /// The feature version must not rise until an operator says so. Since message version 2.
+    pub is_upgrade_manual: bool,
 }
 
 /// What a node has too little of for more data.
@@ -332,6 +334,7 @@ impl Heartbeat {
             digest: None,
             rules: Rules::FIRST,
             shortage: None,
+            is_upgrade_manual: false,
         }
     }
 }

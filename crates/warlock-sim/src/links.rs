@@ -343,7 +343,7 @@ impl Mesh {
             return 0;
         }
         let mut bytes = Vec::new();
-        encode(message, &mut bytes);
+        encode(message, warlock_paxos::MESSAGE_VERSION, &mut bytes);
         bytes.len() as u64 * 1000 * MILLISECOND / self.rate
     }
 

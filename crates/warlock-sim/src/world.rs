@@ -10,6 +10,7 @@ mod clock;
 mod counters;
 mod faults;
 mod healing;
+mod local_limits;
 mod network;
 mod observe;
 mod observe_views;
@@ -197,11 +198,11 @@ impl World {
         self.random.pick(&[TRUE_RATE, TRUE_RATE - rho, TRUE_RATE + rho])
     }
 
-    /// Who comes later comes with the newest program.
+    /// In a run with upgrades the first members have the old program.
     const fn first_rules(&self, index: usize) -> Rules {
-        match self.weather.weights.upgrade > 0 && index >= self.weather.nodes {
-            true => upgrade::NEXT,
-            false => Rules::FIRST,
+        match self.weather.weights.upgrade > 0 && index < self.weather.nodes {
+            true => Rules::FIRST,
+            false => upgrade::NEWEST,
         }
     }
 

@@ -13,6 +13,7 @@ use crate::directive::Directive;
 use crate::entry::{Entries, Head, Kind, User};
 use crate::events::Event;
 use crate::image::Image;
+use crate::legacy::Version;
 use crate::limits::{CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, TABLES};
 use crate::placement::ODD;
 use crate::prefetch;
@@ -53,6 +54,7 @@ pub fn with_backend(shards: usize, backend: Backend) -> (Applier, Reader) {
         core,
         next_slot: FIRST_SLOT,
         date_ahead_us: 0,
+        requested_version: Version::NEWEST,
         has_new_master: false,
         batch: None,
         restore: None,
@@ -68,6 +70,8 @@ pub struct Applier {
     next_slot: u64,
     /// Of the next batch.
     date_ahead_us: i64,
+    /// The least feature version of the next batch.
+    pub(crate) requested_version: Version,
     /// The next batch is the first of its master.
     has_new_master: bool,
     batch: Option<Batch>,
@@ -132,6 +136,7 @@ impl Applier {
             (0..TABLES).for_each(|db| self.shared.publish_account(db, &self.core));
         }
         self.shared.publish_clock(clock);
+        self.raise_version();
         self.core.scripts.spent = 0;
         if let Some(side) = self.shared.side.clone() {
             self.begin_passing(&side);
@@ -177,7 +182,7 @@ impl Applier {
             _ if head.user != User::DEFAULT => reply.error("NOPERM there is no such user"),
             Kind::Command(db) => self.command(head, db, request, reply),
             Kind::Transaction => self.transact(self.seed(), request, reply),
-            Kind::Directive => self.direct(Directive::parse(request), reply),
+            Kind::Directive => self.direct(self.directive(request), reply),
         }
         (self.core.caller, self.core.author) = (None, None);
     }
@@ -226,6 +231,16 @@ impl Applier {
         step.patience = patience;
         step.run(spec);
         step.wait
+    }
+
+    /// The directive with these words; [`Directive::Nothing`] if the feature version in force has
+    /// no such directive.
+    #[must_use]
+    pub fn directive<'a>(&self, request: &Request<'a>) -> Directive<'a> {
+        match self.shared.version().has_directive(request.name()) {
+            true => Directive::parse(request),
+            false => Directive::Nothing,
+        }
     }
 
     /// Follows a directive about settings or clients. Those about long commands are for whoever
@@ -418,6 +433,7 @@ impl Applier {
         }
         self.shared.publish_checkpoint(checkpoint);
         drop(guards);
+        self.load_version();
         self.load_settings();
         self.load_clients();
         self.look_at_locks();

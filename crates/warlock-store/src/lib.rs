@@ -31,6 +31,7 @@ mod events;
 mod eviction;
 mod image;
 mod item;
+mod legacy;
 pub mod limits;
 mod locks;
 mod lua;
@@ -56,11 +57,12 @@ pub use self::core::Replaced;
 pub use applier::{Applier, new, with_backend};
 pub use clients::{Audience, Presence, Process};
 pub use command::{
-    Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, RULES, check, command_reply,
+    Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, check, command_reply,
     help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use directive::Directive;
 pub use events::{Event, LOST_REPLY};
+pub use legacy::RULES;
 pub use reader::{ReadOutcome, Reader, ShortReads};
 pub use restore::{Audit, Contents, Restore, RestoreError, Restored};
 pub use settings::Settings;

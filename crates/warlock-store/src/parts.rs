@@ -95,8 +95,8 @@ mod tests {
     #[test]
     fn parts_that_nobody_asks_for_expire() {
         let (mut applier, reader) = new(SHARDS);
-        let empty = reader.used_bytes();
         applier.begin_batch(1, 0, 0);
+        let empty = reader.used_bytes();
         applier.keep_part(b"1", b"war");
         applier.end_batch();
         assert!(reader.used_bytes() > empty);

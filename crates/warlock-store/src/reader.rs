@@ -52,7 +52,7 @@ impl Reader {
     /// The text of the error reply, without the leading `-`.
     #[inline]
     pub fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
-        self.shared.check(request)
+        self.shared.check_newest(request)
     }
 
     /// Executes a command of [`Class::Read`] in database `db`. `now_us` is what log time would be
@@ -181,6 +181,12 @@ impl Reader {
     #[must_use]
     pub fn has_engine(&self) -> bool {
         self.shared.has_engine
+    }
+
+    /// The feature version in force.
+    #[must_use]
+    pub fn feature_version(&self) -> u32 {
+        self.shared.version().0
     }
 
     /// The first slot that is not applied: 1 on an empty state.

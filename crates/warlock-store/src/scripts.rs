@@ -15,7 +15,7 @@ use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::applier::Applier;
-use crate::command::{Class, CommandSpec, ConnectionCommand};
+use crate::command::{Class, CommandSpec, ConnectionCommand, check_version};
 use crate::commands::{CommandError, NO_ROOM, OVERFULL, Outcome, Step};
 use crate::entry::Head;
 use crate::events::Event;
@@ -213,6 +213,7 @@ impl Step<'_, '_, '_> {
             Allowance { fuel, memory: usize::try_from(memory).unwrap_or(usize::MAX) };
         let mut interpreter =
             scripts.interpreter.take().unwrap_or_else(|| Box::new(Interpreter::new()));
+        #[expect(clippy::disallowed_methods, reason = "it decides which node logs, not the result")]
         let lines = if self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
         let mut host = Commands { scope: self.scope, seed, only_reads, may_grow, is_tried, lines };
         let result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
@@ -264,6 +265,7 @@ struct Commands<'s, 'a> {
 impl Commands<'_, '_> {
     fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
         use ConnectionCommand::{Echo, Ping, Select};
+        check_version(self.scope.shared.version(), &request).map_err(|_| UNKNOWN)?;
         let spec = self.scope.shared.lookup(request.name()).ok_or(UNKNOWN)?;
         let specific = spec.specific(&request).unwrap_or(spec);
         if !spec.accepts_length(request.len()) || !specific.accepts_length(request.len()) {

@@ -6,6 +6,7 @@ use warlock_resp::ReplyWriter;
 use crate::applier::Applier;
 use crate::events::Classes;
 use crate::eviction::Policy;
+use crate::legacy::Version;
 use crate::limits::PARTS;
 use crate::parts::STRINGS;
 use crate::scope::Scope;
@@ -47,9 +48,10 @@ impl Settings {
     }
 
     /// The same with the changes that were [encoded](Self::encode), if they are any.
-    fn changed(mut self, changes: &[u8]) -> Option<Self> {
+    fn changed(mut self, changes: &[u8], version: Version) -> Option<Self> {
         let mut lines = std::str::from_utf8(changes).ok()?.lines();
         while let Some(name) = lines.next() {
+            let name = Some(name).filter(|name| version.has_setting(name))?;
             self.set(name, lines.next()?.as_bytes()).ok()?;
         }
         Some(self)
@@ -80,13 +82,15 @@ impl Applier {
 
     /// Changes settings: all of them or none.
     pub(crate) fn configure(&mut self, changes: &[u8], reply: &mut ReplyWriter<'_>) {
-        let Some(settings) = self.core.settings.changed(changes) else {
+        let version = self.shared.version();
+        let Some(settings) = self.core.settings.changed(changes, version) else {
             return reply.error("ERR the settings were damaged on their way into the log");
         };
         if self.shared.side.is_some() && settings.eviction != Policy::None {
             return reply.error("ERR the back end redis evicts nothing");
         }
-        self.put_setting(SETTINGS, &settings.encode(Settings::NAMES.into_iter()));
+        let names = Settings::NAMES.into_iter().filter(|name| version.has_setting(name));
+        self.put_setting(SETTINGS, &settings.encode(names));
         reply.simple("OK");
     }
 
@@ -100,7 +104,8 @@ impl Applier {
         drop(scope);
         self.core.memory_max = limit.first_chunk().copied().map(u64::from_le_bytes);
         self.core.lacks_room = limit.len() > size_of::<u64>();
-        self.core.settings = Settings::default().changed(&settings).unwrap_or_default();
+        let stored = Settings::default().changed(&settings, self.shared.version());
+        self.core.settings = stored.unwrap_or_default();
         self.shared.limit_work(self.core.memory_max);
         *self.shared.settings.write() = self.core.settings;
     }

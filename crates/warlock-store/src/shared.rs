@@ -2,16 +2,17 @@
 //! that changed them are released.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
 use warlock_resp::Request;
 
 use crate::clients::Audience;
-use crate::command::{CommandSpec, check, lookup};
+use crate::command::{CommandSpec, check, check_version, lookup};
 use crate::core::Core;
 use crate::deadline::Clock;
+use crate::legacy::Version;
 use crate::limits::{
     MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
 };
@@ -61,6 +62,8 @@ pub(crate) struct Shared {
     used_bytes: AtomicU64,
     /// The work that one step may do; it follows from the state.
     work_max: AtomicU64,
+    /// The feature version in force.
+    version: AtomicU32,
     /// Which table each database has.
     order: AtomicU64,
     pub(crate) settings: RwLock<Settings>,
@@ -106,6 +109,7 @@ impl Shared {
             used_bytes: AtomicU64::new(0),
             order: AtomicU64::new(Order::default().0),
             work_max: AtomicU64::new(STEP_WORK_MAX),
+            version: AtomicU32::new(Version::FIRST.0),
             settings: RwLock::default(),
             audience: RwLock::default(),
             evicted: AtomicU64::new(0),
@@ -125,9 +129,19 @@ impl Shared {
         self.side.as_ref().map_or_else(|| lookup(name), |side| side.catalog.lookup(name))
     }
 
-    /// Like [`check`], with the commands that the side server has.
+    /// Like [`check`], with the commands of the feature version in force and of the side server.
     #[inline]
     pub(crate) fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
+        check_version(self.version(), request)?;
+        self.check_newest(request)
+    }
+
+    /// The same with the commands of the newest feature version: not for entries of the log.
+    #[inline]
+    pub(crate) fn check_newest(
+        &self,
+        request: &Request<'_>,
+    ) -> Result<&'static CommandSpec, String> {
         self.side.as_ref().map_or_else(|| check(request), |side| side.catalog.check(request))
     }
 
@@ -184,6 +198,16 @@ impl Shared {
     /// Bytes of the longest reply to a read.
     pub(crate) fn reply_max(&self) -> usize {
         self.reply_max.load(Ordering::Relaxed)
+    }
+
+    /// The feature version in force.
+    #[inline]
+    pub(crate) fn version(&self) -> Version {
+        Version(self.version.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn publish_version(&self, version: Version) {
+        self.version.store(version.0, Ordering::Release);
     }
 
     pub(crate) fn work_max(&self) -> u64 {

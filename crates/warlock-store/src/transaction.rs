@@ -61,6 +61,7 @@ const NAME: &[u8] = b"EXEC";
 
 impl Applier {
     /// Executes a transaction: its words are those of [`Transaction::words`].
+    #[expect(clippy::disallowed_methods, reason = "they decide only what reads reply")]
     pub(crate) fn transact(
         &mut self,
         seed: u64,

@@ -231,7 +231,7 @@ fn pure_crates_need_no_operating_system() {
 }
 
 /// Clippy reads the nearest `clippy.toml` and merges nothing, so the stricter file must be
-/// there, the same everywhere, and must repeat the general one.
+/// there, with the same bans everywhere, and must repeat the general one.
 #[test]
 fn law_crates_have_the_stricter_lints() {
     let mut findings = Findings::default();
@@ -246,8 +246,9 @@ fn law_crates_have_the_stricter_lints() {
     }
     for name in LAW_CRATES {
         let path = format!("crates/{name}/clippy.toml");
-        if required(&path) != strict {
-            findings.add(path, "copy crates/warlock-paxos/clippy.toml over it");
+        let own = required(&path);
+        for line in strict.lines().filter(|line| !line.starts_with('#') && !own.contains(*line)) {
+            findings.add(&path, format!("repeat `{line}`"));
         }
     }
     findings.assert_none();

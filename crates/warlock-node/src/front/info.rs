@@ -89,6 +89,7 @@ fn server(turn: &Turn, page: &mut Page) {
     let file = identity.settings_file.as_ref().map(|path| path.display().to_string());
     page.line("redis_version", REDIS_VERSION);
     page.line("warlock_version", &identity.version);
+    page.line("warlock_feature_version", turn.shared.store.feature_version());
     page.line("warlock_backend", turn.shared.store.backend());
     page.line("redis_mode", topology::mode(turn));
     page.line("os", format_args!("{} {}", std::env::consts::OS, std::env::consts::ARCH));

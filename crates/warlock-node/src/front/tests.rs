@@ -147,6 +147,7 @@ impl Desk {
 
 fn status() -> Status {
     Status {
+        feature_version: 1,
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

@@ -6,7 +6,7 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Instant, Span};
+use warlock_paxos::{Instant, Slot, Span};
 use warlock_resp::{Request, RequestSpans};
 use warlock_store::entry::{self, Head};
 use warlock_store::{Class, CommandSpec};
@@ -42,7 +42,7 @@ pub struct Turn {
     pub now: Instant,
     /// The node recovers: commands on data are refused.
     pub(super) loading: bool,
-    /// Number of the rules in force.
+    /// The feature version in force.
     rules: u32,
     /// There is no room for what commands may add.
     lacks_room: bool,
@@ -189,7 +189,7 @@ impl Turn {
         self.times_all = self.front.slow_log.wants_all();
         self.ended.set(None);
         self.loading = !self.shared.recovered.load(Ordering::Acquire);
-        self.rules = self.shared.rules.load(Ordering::Relaxed);
+        self.rules = self.shared.store.feature_version();
         self.lacks_room = self.shared.lacks_room.load(Ordering::Relaxed);
     }
 
@@ -300,8 +300,10 @@ impl Turn {
 
     /// Why a command that is right in itself is not executed now.
     pub(super) fn refusal(&self, spec: &CommandSpec, request: &Request<'_>) -> Option<String> {
-        if spec.rules_of(request) > self.rules {
-            return Some(self.not_yet(spec, spec.rules_of(request)));
+        if self.rules < warlock_store::RULES
+            && let Some(refusal) = self.too_new(spec, request)
+        {
+            return Some(refusal);
         }
         if !self.lacks_room {
             return None;
@@ -323,20 +325,20 @@ impl Turn {
         (!full.is_empty()).then(|| format!("OOM {}: the command was not executed", full.join(", ")))
     }
 
-    /// Says who does not know yet what a command means.
-    fn not_yet(&self, spec: &CommandSpec, rules: u32) -> String {
-        let status = Arc::clone(&self.shared.status.lock());
-        let old = status.nodes.iter().filter(|node| node.rules < rules);
-        let old: Vec<String> =
-            old.map(|node| format!("n{} (version {})", node.id, node.version)).collect();
-        match old.is_empty() {
-            true => format!("TRYAGAIN '{}' is about to become available", spec.name),
-            false => format!(
-                "ERR '{}' with these options needs every member to be upgraded; {} is not",
-                spec.name,
-                old.join(", ")
-            ),
-        }
+    /// Refuses a command for the log that the feature version in force lacks. The state machine
+    /// would refuse it too, but as unknown, without the remedy.
+    fn too_new(&self, spec: &CommandSpec, request: &Request<'_>) -> Option<String> {
+        let needed = spec.feature_version_of(request);
+        let is_for_log = !matches!(spec.class_of(request), Class::Connection(_));
+        // The first batch of a new cluster brings the newest version.
+        let is_new = self.shared.store.next_slot() == Slot::FIRST.position();
+        (needed > self.rules && is_for_log && !is_new).then(|| {
+            format!(
+                "ERR '{}' needs feature version {needed}, and the cluster is at {}: see \
+                 `warlock-admin upgrade status`",
+                spec.name, self.rules
+            )
+        })
     }
 
     /// Counts a command.

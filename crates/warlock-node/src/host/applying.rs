@@ -38,15 +38,15 @@ impl Host {
         tickets: Vec<(usize, u64)>,
         out: &mut Vec<Effect>,
     ) {
-        let rules = self.rules_of(&batch);
+        let (rules, supported) = (batch.stamp().rules, self.options.support.newest);
         if self.is_outdated {
             // What comes behind a batch that was not applied is not applied either.
             return;
         }
-        if rules > self.options.rules {
+        if rules > supported {
             // To guess what the commands mean would make another state of it.
             self.is_outdated = true;
-            let reason = outdated(rules, self.options.rules);
+            let reason = outdated(rules, supported);
             return out.push(Effect::Fatal(Fatal::Outdated(reason)));
         }
         let chunks = tickets.iter().map(|(_, ticket)| self.ledger.resolve(*ticket)).collect();
@@ -126,7 +126,6 @@ impl Host {
         if let Some(replaced) = machine.applier().take_replaced() {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         }
-        self.shared.rules.store(machine.rules().number(), Ordering::Relaxed);
         self.shared.counters.commands_applied.fetch_add(progress.commands, Ordering::Relaxed);
         self.applied = decided.slot.next();
         count(&self.shared.counters.slots_decided);
@@ -217,7 +216,7 @@ impl Host {
         received.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         if offset == 0 {
             let restore = Box::new(self.machine().applier().restore());
-            let rules = self.options.rules;
+            let rules = self.options.support.newest;
             out.push(Effect::Snapshot(SnapshotJob::Begin { slot, total, restore, rules }));
         }
         out.push(Effect::Snapshot(SnapshotJob::Receive { slot, offset, bytes }));
@@ -249,9 +248,7 @@ impl Host {
         let replaced = Box::new(self.machine().applier().install(restored));
         out.push(Effect::Snapshot(SnapshotJob::Drop(replaced)));
         (self.applied, self.write_backs.is_due) = (meta.slot, true);
-        self.machine().restored(meta.log_time, meta.rules);
-        let rules = self.machine().rules();
-        self.shared.rules.store(rules.number(), Ordering::Relaxed);
+        self.machine().restored(meta.log_time);
         let machine = self.machine.as_mut().expect(AT_WORK);
         self.attendance.note_state(now, machine);
         let parked = machine.applier().own_parked();

@@ -149,6 +149,8 @@ pub enum Effect {
     },
     /// The owner must have the leader, which is master, hand over to the node, or to the fittest.
     Transfer(Option<NodeId>),
+    /// Have the leader ask for the newest feature version that every member supports.
+    FinishUpgrade,
     /// The owner must have this node, which is no member of anything, join a cluster.
     Join {
         /// A member's address for peers.

@@ -78,6 +78,7 @@ impl Host {
                 Err(reason) => Err(format!("REFUSED {reason}")),
             },
             Operation::Transfer(to) => self.transfer(now, to, out),
+            Operation::FinishUpgrade => self.finish_upgrade(now, out),
             Operation::Join { address, observer } => self.join(address, observer, out),
             Operation::Reset => match self.ask_for_reset(now, Some(client), out) {
                 Ok(()) => return,
@@ -221,15 +222,15 @@ impl Host {
         serde_json::to_string(&plan).map_err(|error| format!("ERR cannot describe it: {error}"))
     }
 
-    /// What a client is told; `NOTMASTER` names the node and the address to ask instead.
     /// What to answer for something that others would have to be there for: right after a start
     /// they may just not have been heard yet.
-    fn absent(&self, now: Instant, text: &str) -> String {
+    pub(super) fn absent(&self, now: Instant, text: &str) -> String {
         let is_early = self.recovered.is_none_or(|at| now.since(at) < HEARD_BY_THEN);
         format!("{} {text}", if is_early { "TRYAGAIN" } else { "REFUSED" })
     }
 
-    fn refusal(&self, now: Instant, refusal: &Refusal) -> String {
+    /// What a client is told; `NOTMASTER` names the node and the address to ask instead.
+    pub(super) fn refusal(&self, now: Instant, refusal: &Refusal) -> String {
         if let Refusal::NotMaster { master } = refusal {
             return match master {
                 Some(node) => {

@@ -138,6 +138,7 @@ fn identity() -> Identity {
 
 fn status() -> Status {
     Status {
+        feature_version: 1,
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

@@ -40,7 +40,7 @@ impl Follower {
         let shared = Arc::new(Shared::new(recovery.reader, overview().status(NOW, applied)));
         let options = HostOptions {
             node,
-            rules: Rules::FIRST,
+            support: warlock_paxos::Support::default(),
             request_timeout: Span::from_millis(10_000),
             long_command: 300,
             long_batch: usize::MAX,
@@ -58,7 +58,7 @@ impl Follower {
             applier.begin_batch(slot, 0, slot);
             applier.end_batch();
         }
-        let machine = Machine::new(applier, recovery.log_time, recovery.rules, 1);
+        let machine = Machine::new(applier, recovery.log_time, 1);
         let mut follower = Self { host: Host::new(options, shared, machine, applied, 0), applied };
         let node = NodeId::new(MASTER);
         let ballot = Ballot { view: View::new(1), round: 1, node };

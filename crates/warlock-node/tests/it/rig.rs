@@ -89,13 +89,13 @@ impl Rig {
         let Recovery { incarnation, log_start, fallback, kept, .. } = recovery;
         let membership = alone(incarnation);
         let overview = || overview(timing, &membership);
-        let Recovery { wal, snapshots, applier, reader, roles, log_time, rules, .. } = recovery;
+        let Recovery { wal, snapshots, applier, reader, roles, log_time, .. } = recovery;
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let shared = Arc::new(Shared::new(reader, overview().status(now, applied)));
         let host = Host::new(
             HostOptions {
                 node: NODE,
-                rules: options.rules,
+                support: warlock_paxos::Support { newest: options.rules, is_manual: false },
                 request_timeout: Span::from_millis(10_000),
                 long_command: 300,
                 long_batch: usize::MAX,
@@ -109,7 +109,7 @@ impl Rig {
                 overview: overview(),
             },
             Arc::clone(&shared),
-            Machine::new(applier, log_time, rules, 1),
+            Machine::new(applier, log_time, 1),
             applied,
             roles.log_bytes(),
         );
@@ -337,6 +337,7 @@ impl Rig {
                 Effect::Members(_) => {}
                 Effect::Fatal(fatal) => self.fatal = Some(fatal),
                 Effect::Transfer(_)
+                | Effect::FinishUpgrade
                 | Effect::Join { .. }
                 | Effect::Reset(_)
                 | Effect::Recompute

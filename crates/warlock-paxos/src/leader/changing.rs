@@ -303,6 +303,7 @@ impl Leader {
         let known = self.membership.view();
         assert!(membership.view() > known, "M4: {membership} comes after {known}");
         self.surroundings.enter(&membership);
+        self.upgrade.waits_until = now.after(self.timing.patience());
         self.membership = membership;
         let before = core::mem::replace(&mut self.retired, !admitted);
         let elector = self.may_stand();

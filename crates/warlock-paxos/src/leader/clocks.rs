@@ -100,8 +100,8 @@ impl Leader {
         }
     }
 
-    /// Has an idle log move on when a key expires, when the date was corrected, or when all members
-    /// know newer rules; and now and then while keys are to expire, as after a restart of all nodes
+    /// Has an idle log move on when a key expires, when the date was corrected, or when the feature
+    /// version can rise; and now and then while keys are to expire, as after a restart of all nodes
     /// their time may go on from there.
     pub(super) fn want_tick(&mut self, now: Instant) {
         // It stays due while a batch has left keys for the next one.
@@ -113,9 +113,9 @@ impl Leader {
             _ => false,
         };
         let due = due || self.clock.has_corrected_date(now);
-        let rules = self.common_rules(now);
+        self.consider_upgrade(now);
         if let Phase::Leading(lead) = &mut self.phase {
-            lead.tick_wanted |= due || rules > lead.rules;
+            lead.tick_wanted |= due;
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::message::{Ack, Heartbeat, Memory, Reconfiguration, Remind, Standing};
 use crate::output::{Adopted, Event, Notice, Output, Reason, Tell};
 use crate::scout::Scout;
 use crate::time::{Instant, Span};
+use crate::upgrade::Support;
 
 impl Leader {
     /// Handles a heartbeat of another node.
@@ -29,7 +30,7 @@ impl Leader {
         self.note_ballot(heartbeat.ballot);
         self.surroundings.note_heard(now, from, heartbeat.standing);
         self.note_progress(now, from, heartbeat);
-        self.surroundings.note_rules(from, heartbeat.rules);
+        self.surroundings.note_support(from, Support::of(heartbeat));
         match heartbeat.wall {
             Some(wall) => self.wall_clocks.note(now, from, wall),
             None => self.wall_clocks.forget(from),
@@ -160,6 +161,7 @@ impl Leader {
         let may = matches!(self.phase, Phase::Following)
             && self.may_stand()
             && now >= self.held_back_until
+            && !self.awaits_first_members(now)
             && self.standing(now) == Standing::Unhappy
             && self.surroundings.can_promise(now)
             && (mutant!(YieldToAnyHigher) || !self.surroundings.somebody_is_happy(now))

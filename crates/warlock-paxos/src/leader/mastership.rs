@@ -229,8 +229,9 @@ impl Leader {
             log_time,
             wall: self.told_wall_clock(now),
             digest: self.digests.newest(self.node),
-            rules: self.rules,
+            rules: self.upgrade.own.newest,
             shortage: self.shortage,
+            is_upgrade_manual: self.upgrade.own.is_manual,
         };
         let to = self.membership.everyone().clone();
         out.push(Output::Broadcast { to, message: Message::Heartbeat(heartbeat) });

@@ -239,18 +239,9 @@ impl Leader {
         out.push(Output::SpawnCommander(Commander::new(pvalue, decided, membership, retry)));
     }
 
-    pub(super) fn common_rules(&self, now: Instant) -> Rules {
-        match mutant!(RulesOfMaster) {
-            true => self.rules,
-            false => self.surroundings.common_rules(now, self.rules),
-        }
-    }
-
     pub(super) fn stamp(&mut self, now: Instant) -> Stamp {
-        let rules = self.common_rules(now);
-        if let Phase::Leading(lead) = &mut self.phase {
-            lead.rules = lead.rules.max(rules);
-        }
+        self.consider_upgrade(now);
+        let rules = self.lead().map_or(Rules::FIRST, |lead| lead.rules);
         let log_time = self.clock.now(now).unwrap_or(self.clock.applied());
         Stamp { log_time, seed: self.random.next(), rules }
     }

@@ -120,6 +120,7 @@ fn heartbeats() -> impl Strategy<Value = Message> {
                 digest,
                 rules: Rules::FIRST,
                 shortage: None,
+                is_upgrade_manual: round % 2 == 0,
             })
         },
     )
@@ -291,7 +292,17 @@ proptest! {
     #[test]
     fn messages_survive_the_wire(message in messages()) {
         let mut bytes = Vec::new();
-        encode(&message, &mut bytes);
+        encode(&message, warlock_paxos::MESSAGE_VERSION, &mut bytes);
+        prop_assert_eq!(decode(&bytes), Ok(message));
+    }
+
+    #[test]
+    fn version_1_loses_only_the_manual_upgrade(mut message in messages()) {
+        let mut bytes = Vec::new();
+        encode(&message, 1, &mut bytes);
+        if let Message::Heartbeat(heartbeat) = &mut message {
+            heartbeat.is_upgrade_manual = false;
+        }
         prop_assert_eq!(decode(&bytes), Ok(message));
     }
 
@@ -308,7 +319,7 @@ proptest! {
         cut in any::<prop::sample::Index>(),
     ) {
         let mut bytes = Vec::new();
-        encode(&message, &mut bytes);
+        encode(&message, warlock_paxos::MESSAGE_VERSION, &mut bytes);
         let length = cut.index(bytes.len());
         prop_assert!(decode(&bytes[..length]).is_err());
         bytes.push(0);
@@ -316,12 +327,12 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..200), version in 0_u8..2) {
+    fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..200), version in 0_u8..3) {
         let mut framed = if version > 0 { vec![version] } else { Vec::new() };
         framed.extend(bytes);
         if let Ok(message) = decode(&framed) {
             let mut again = Vec::new();
-            encode(&message, &mut again);
+            encode(&message, framed[0], &mut again);
             prop_assert_eq!(again, framed);
             prop_assert!(!message.to_string().is_empty());
         }
@@ -361,7 +372,7 @@ fn numbers_that_could_overflow_are_refused() {
     };
     let passes = |message| {
         let mut bytes = Vec::new();
-        encode(&message, &mut bytes);
+        encode(&message, warlock_paxos::MESSAGE_VERSION, &mut bytes);
         decode(&bytes).is_ok()
     };
     for message in [slot, view, time] as [fn(u64) -> Message; 3] {

@@ -34,12 +34,12 @@ use warlock_node::front::limits::Limits;
 use warlock_node::limits::{LONG_BATCH, LONG_COMMAND};
 use warlock_node::seam::Ask;
 use warlock_node::{
-    Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery, RoleStates,
-    Shared, StartRegister, TICK,
+    Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery, ReplyLimits,
+    RoleStates, Shared, StartRegister, TICK,
 };
 use warlock_paxos::{
     Acceptor, Incarnation, Instant, Leader, Life, Membership, Message, NodeId, Replica, Rules,
-    Slot, Span, Timing,
+    Slot, Span, Support, Timing,
 };
 use warlock_store::SideFault;
 use warlock_wal::FsDisk;
@@ -327,7 +327,7 @@ impl Running {
         let (handed_over, hand_overs) = unbounded_channel();
         let options = host_options(settings, &membership, &recovery);
         let (incarnation, log_start) = (recovery.incarnation, options.log_start);
-        let Recovery { wal, snapshots, applier, roles, rules, identity, life, .. } = recovery;
+        let Recovery { wal, snapshots, applier, roles, identity, life, .. } = recovery;
         let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
         let (identity, starts) = start_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
@@ -338,6 +338,7 @@ impl Running {
             Arc::clone(&starts),
             &metrics,
             Streams::start().map_err(RunError::System)?,
+            shared.store.clone(),
         );
         let log = disk::start_log(wal, &starts, disk_inbox.clone(), Arc::clone(&metrics))
             .map_err(RunError::System)?;
@@ -347,8 +348,8 @@ impl Running {
             start_front(settings, settings_file, listeners.client, &shared, incarnation, asks)?;
         let http = listeners.http;
         http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
-        let mut machine = Machine::new(applier, roles.leader.log_time, rules, front.queues.len());
-        machine.limit_undelivered(settings.client.memory_max);
+        let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
+        machine.limit_replies(reply_limits(settings));
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let host = Host::new(options, Arc::clone(&shared), machine, applied, roles.log_bytes());
         let Ways { works, applied } = applying::start(&shared.store).map_err(RunError::System)?;
@@ -509,7 +510,10 @@ fn host_options(
 ) -> HostOptions {
     HostOptions {
         node: settings.node_id,
-        rules: Rules::new(warlock_store::RULES),
+        support: Support {
+            newest: Rules::new(warlock_store::RULES),
+            is_manual: settings.cluster.is_upgrade_manual,
+        },
         request_timeout: span(settings.client.request_timeout),
         long_command: LONG_COMMAND,
         long_batch: LONG_BATCH,
@@ -522,6 +526,10 @@ fn host_options(
         incarnation: recovery.incarnation,
         overview: overview(settings, membership),
     }
+}
+
+const fn reply_limits(settings: &Settings) -> ReplyLimits {
+    ReplyLimits { undelivered_bytes: settings.client.memory_max, ..ReplyLimits::DEFAULT }
 }
 
 fn timing(settings: &Settings) -> Timing {
@@ -633,7 +641,10 @@ fn spawn_roles(
     let (node, timing) = (settings.node_id, timing(settings));
     let now: Instant = clock::now();
     let acceptor = Acceptor::new(node, membership.clone(), timing, states.acceptor, now);
-    let leader = Leader::new(node, membership, timing, states.leader, now);
+    let mut leader = Leader::new(node, membership, timing, states.leader, now);
+    if settings.cluster.is_upgrade_manual {
+        leader.upgrade_manually();
+    }
     let mut replica = Replica::new(node, timing, states.replica);
     replica.note_log_start(log_start);
     tokio::task::spawn_local(roles::run_replica(replica, Rc::clone(router), reporter));

@@ -36,6 +36,7 @@ pub(super) async fn run_leader(mut leader: Leader, router: Rc<Router>) {
                 LeaderItem::PeerDown(node) => leader.handle_peer_down(now, node, &mut out),
                 LeaderItem::Died(ballot) => leader.handle_death(now, ballot, &mut out),
                 LeaderItem::Leave(to) => leader.handle_leave(now, to, &mut out),
+                LeaderItem::FinishUpgrade => leader.finish_upgrade(now),
                 LeaderItem::Deadline(deadline) => leader.note_deadline(deadline),
                 LeaderItem::Listeners(nodes) => leader.note_listeners(nodes),
                 LeaderItem::Applying(is_applying) => leader.note_applying(now, is_applying),

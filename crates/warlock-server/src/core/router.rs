@@ -53,6 +53,8 @@ pub(super) enum LeaderItem {
     Died(Ballot),
     /// The node stops, or an operator wants another master.
     Leave(Option<NodeId>),
+    /// An operator wants the newest feature version.
+    FinishUpgrade,
     /// The earliest expiry changed.
     Deadline(Option<LogTime>),
     /// The nodes whose clients wait or listen changed.
@@ -496,6 +498,7 @@ impl Router {
                     false => LeaderItem::Change { ticket, request, dry_run },
                 });
             }
+            Effect::FinishUpgrade => self.leader.push(LeaderItem::FinishUpgrade),
             Effect::Transfer(to) => self.leader.push(LeaderItem::Leave(to)),
             Effect::Join { address, observer } => {
                 let _ = self.outlets.joins.send((address, observer));

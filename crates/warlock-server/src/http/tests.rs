@@ -55,11 +55,13 @@ fn status() -> Status {
         trouble: None,
         disk_full: false,
         memory_full: false,
-        rules: 1,
+        feature_version_max: None,
+        upgrade_manual: false,
         backend: "ordered".into(),
         version: "0.1.0".into(),
     };
     Status {
+        feature_version: 1,
         unready: None,
         cluster: "blue <script>\"&'".into(),
         view: 1,

@@ -22,7 +22,7 @@ use super::handshake::{
     self, Accept, Admission, GIVES_WAY, HandshakeError, Hello, Knock, Lane, LocalIdentity,
     Original, Purpose, Reply, Talk, Welcome,
 };
-use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, STRANGERS_MAX, VERSION_MAX};
+use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, STRANGERS_MAX};
 use super::retry::LogGate;
 use super::{Context, Link, PeerEvent, obituary, tune};
 
@@ -227,7 +227,7 @@ impl Door {
                     *self.context.sought_by.lock() = Some(caller);
                 }
                 if let Some(former) = self.context.starts.former(knock.cluster) {
-                    return Err(self.tell_end(stream, &former, &body, reason).await);
+                    return Err(self.tell_end(stream, &former, (&knock, &body), reason).await);
                 }
                 let refusal =
                     Reply::Refuse { reason: reason.clone(), rejection: None, charter: None };
@@ -287,12 +287,12 @@ impl Door {
         &self,
         stream: &mut TcpStream,
         former: &ClusterKey,
-        knock: &[u8],
+        (knock, body): (&Knock, &[u8]),
         reason: String,
     ) -> String {
         let told = async {
-            let mut talk = Talk::new(Some(former), knock);
-            let welcome = Welcome { version: VERSION_MAX, nonce: handshake::nonce()? };
+            let mut talk = Talk::new(Some(former), body);
+            let welcome = Welcome { version: knock.negotiate()?, nonce: handshake::nonce()? };
             let text = |error: HandshakeError| error.to_string();
             talk.write(stream, welcome.encode()).await.map_err(text)?;
             let hello = Hello::decode(&talk.read(stream).await.map_err(text)?);
@@ -331,6 +331,7 @@ impl Door {
         };
         let refuse = |reason| self.context.refuse(node, reason);
         self.context.check(node, hello.identity.incarnation).map_err(refuse)?;
+        self.context.check_program(hello).map_err(refuse)?;
         let starts = &self.context.starts;
         if starts.is_barred() {
             return Err(format!("{} takes part in nothing any more", local.node).into());
@@ -348,6 +349,11 @@ impl Door {
     async fn answer(&self, hello: Hello) -> Result<Reply, String> {
         if let Err(reason) = hello.judge(&self.context.local) {
             return Ok(Reply::Refuse { reason, rejection: None, charter: None });
+        }
+        if let (Purpose::Join { .. }, Err(reason)) =
+            (&hello.purpose, self.context.check_program(&hello))
+        {
+            return Ok(Reply::Join(JoinReply::Refused(reason), None));
         }
         let LocalIdentity { node, incarnation, .. } = hello.identity;
         let stopping = "the node is stopping";

@@ -62,7 +62,7 @@ impl Callers {
             return Ok(());
         }
         let mut talk = Talk::new(key, &body);
-        let version = knock.version_max;
+        let version = knock.negotiate().map_err(io::Error::other)?;
         let nonce = handshake::nonce().map_err(io::Error::other)?;
         talk.write(stream, Welcome { version, nonce }.encode()).await?;
         let hello = Hello::decode(&talk.read(stream).await?).ok_or(HandshakeError::Malformed)?;

@@ -106,19 +106,20 @@ impl Dialler {
         link.lanes.send_replace(accept.lanes);
         let version = &accept.software;
         tracing::info!(%peer, %address, ?lane, %version, "connected to the peer");
-        let (stream, content) = (Arc::new(streams.0), streams.1.map(Arc::new));
-        let sockets = content.iter().chain([&stream]);
-        self.outboxes().zip(sockets).for_each(|(outbox, socket)| outbox.open(socket));
+        let (stream, content) = streams;
+        for (outbox, it) in self.outboxes().zip(content.iter().chain([&stream])) {
+            outbox.open(&it.socket, it.version);
+        }
         let is_main = lane == Lane::Main;
         let Accept { software: version, backend, client_address: client_addr, .. } = accept;
         let up = PeerEvent::Up { node: peer, facts: PeerFacts { backend, version, client_addr } };
         let wanted = !is_main || self.context.inbox.send(up).is_ok();
-        let pumped = pump(&stream, link, &link.lane(lane).outbox, !is_main);
+        let pumped = pump(&stream.socket, link, &link.lane(lane).outbox, !is_main);
         let reason = match content {
             None => pumped.await,
             Some(content) => tokio::select! {
                 reason = pumped => reason,
-                reason = pump(&content, link, &link.content.outbox, true) => reason,
+                reason = pump(&content.socket, link, &link.content.outbox, true) => reason,
             },
         };
         self.outboxes().for_each(Outbox::close);
@@ -165,7 +166,7 @@ impl Dialler {
         reason
     }
 
-    async fn introduce(&self, lane: Lane) -> Result<(TcpStream, Accept), String> {
+    async fn introduce(&self, lane: Lane) -> Result<(Connection, Accept), String> {
         let key = self.context.key().ok_or("this node belongs to no cluster yet")?;
         let address = self.address();
         let unreachable = |error: io::Error| self.miss(format!("cannot connect: {error}"));
@@ -184,7 +185,8 @@ impl Dialler {
         let refuse = |reason| self.context.refuse(peer, reason);
         // Who dies in the middle of it refuses nothing.
         let fail = |reason: String| if reason.starts_with(LOST) { reason } else { refuse(reason) };
-        match converse(&mut stream, Some(&key), hello).await.map_err(fail)? {
+        let (reply, version) = converse(&mut stream, Some(&key), hello).await.map_err(fail)?;
+        match reply {
             Reply::Accept(accept) => {
                 self.context.check(peer, accept.incarnation).map_err(refuse)?;
                 starts.note_rejection(peer, None).await;
@@ -192,7 +194,8 @@ impl Dialler {
                 if starts.is_barred() {
                     return Err("this node takes part in nothing any more".to_owned());
                 }
-                Ok((stream, accept))
+                let version = u8::try_from(version).expect("it is one that this node offered");
+                Ok((Connection { socket: Arc::new(stream), version }, accept))
             }
             Reply::Refuse { reason, rejection, charter } => {
                 let own = self.context.local.node;
@@ -220,15 +223,22 @@ impl Dialler {
 }
 
 /// The connection of the dialler's lane; with the main lane also that for content.
-pub(super) type Streams = (TcpStream, Option<TcpStream>);
+pub(super) type Streams = (Connection, Option<Connection>);
+
+/// A connection after its handshake.
+pub(super) struct Connection {
+    socket: Arc<TcpStream>,
+    /// The message version that was negotiated.
+    version: u8,
+}
 
 /// The dialler's part of a handshake: says `hello` once the other side has proven that it knows the
-/// key, if there is one, or the end of it.
+/// key, if there is one, or the end of it. Gives the reply, and the version that was negotiated.
 async fn converse(
     stream: &mut TcpStream,
     key: Option<&ClusterKey>,
     hello: impl FnOnce() -> Hello,
-) -> Result<Reply, String> {
+) -> Result<(Reply, u16), String> {
     let text = |error: HandshakeError| error.to_string();
     let knock = Knock::new(key.map(|key| key.id), handshake::nonce()?).encode();
     handshake::write(stream, &knock).await.map_err(text)?;
@@ -239,18 +249,18 @@ async fn converse(
         (Err(_), Ok(welcome)) => (welcome, true),
         (welcome, _) => (welcome.map_err(text)?, false),
     };
-    Welcome::decode(&welcome)?;
+    let Welcome { version, .. } = Welcome::decode(&welcome)?;
     let talk = if is_end { &mut ended } else { &mut talk };
     talk.write(stream, hello().encode()).await.map_err(text)?;
     let reply = Reply::decode(&talk.read(stream).await.map_err(text)?);
     let reply = reply.ok_or(MALFORMED)?;
     if !is_end {
-        return Ok(reply);
+        return Ok((reply, version));
     }
     // Who knows the end of the cluster may say that, and nothing else.
     let Reply::Refuse { reason, rejection, .. } = reply else { return Err(MALFORMED.to_owned()) };
     let rejection = rejection.filter(|it| matches!(it.misfit, Misfit::Ended(_)));
-    Ok(Reply::Refuse { reason, rejection, charter: None })
+    Ok((Reply::Refuse { reason, rejection, charter: None }, version))
 }
 
 /// Asks the node that listens for peers at `address`; without a `key` there is no proof.
@@ -264,7 +274,7 @@ async fn ask(
     let ask = async {
         let unreachable = |error: io::Error| format!("{UNREACHABLE} {address}: {error}");
         let mut stream = TcpStream::connect(address).await.map_err(unreachable)?;
-        converse(&mut stream, key, || Hello::ask(local, purpose)).await
+        Ok(converse(&mut stream, key, || Hello::ask(local, purpose)).await?.0)
     };
     timeout(patience, ask)
         .await

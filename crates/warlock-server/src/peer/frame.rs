@@ -49,17 +49,22 @@ impl fmt::Display for FrameError {
     }
 }
 
-/// The frame of `message`; `None` if it is above the length limit.
+/// The frame of `message` in this message `version`; `None` if it is above the length limit.
 #[must_use]
-pub fn encode(message: &Message) -> Option<Bytes> {
+pub fn encode(message: &Message, version: u8) -> Option<Bytes> {
     let mut bytes = Vec::with_capacity(256);
     bytes.resize(HEAD_LENGTH, 0);
-    warlock_paxos::encode(message, &mut bytes);
+    warlock_paxos::encode(message, version, &mut bytes);
     let length = bytes.len() - HEAD_LENGTH;
     if length > MESSAGE_LENGTH_MAX {
         return None;
     }
     Some(headed(bytes, u32::try_from(length).ok()?))
+}
+
+/// The message version of a frame; 0 for a filler.
+pub(super) fn version(frame: &[u8]) -> u8 {
+    frame.get(HEAD_LENGTH).copied().unwrap_or(0)
 }
 
 /// A frame that says nothing, and shows that long packets get through.
@@ -165,7 +170,7 @@ mod tests {
     use super::*;
 
     fn framed(message: &Message) -> Bytes {
-        encode(message).unwrap()
+        encode(message, warlock_paxos::MESSAGE_VERSION).unwrap()
     }
 
     fn message(position: u64) -> Message {

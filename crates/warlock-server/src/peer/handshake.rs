@@ -10,7 +10,8 @@
 //! dialler:  hello:   cluster's name | from u16 | incarnation u128 | to u16 | lease_ns u64
 //!                    | clock_error_per_mille u64 | software version | client address | back end
 //!                    | lane u8 | what the lane needs | life | date u64 until which its cluster
-//!                    worked | membership in force
+//!                    worked | membership in force, of length 0 if none | newest feature
+//!                    version u32; a hello that ends before it means 1
 //! acceptor: accept:  0 u8 | incarnation u128 | software version | client address | lanes u8
 //!                    | life
 //!           refuse:  1 u8 | reason | misfit | membership in force, if the dialler is not part of
@@ -31,7 +32,11 @@
 //! node that belongs to no cluster proves nothing, and can only ask to join or to found one. It is
 //! called back at its address before it is admitted. A member of the cluster that ended when this
 //! one began with its state is told so, under the secret of that.
-//! Bytes of a body after the known fields are ignored, so that later versions can say more.
+//!
+//! Bytes after the known fields are ignored, so a later version can append fields; but not behind
+//! a refusal or an answer to a join that lacks its optional end, as they would be read as that.
+//! A hello must stay readable in version 1 whatever the welcome says: while release 0.1.0 waits
+//! for callers it repeats the dialler's newest version.
 
 use std::fmt;
 use std::io;
@@ -137,6 +142,8 @@ pub(super) struct Hello {
     /// Until when the cluster of the dialler worked, as far as that knows, or the one did with
     /// whose state its own began: a date, in microseconds.
     pub(super) worked_until: u64,
+    /// The newest feature version that the dialler supports.
+    pub(super) feature_version: u32,
 }
 
 /// What a connection is for, with what is said on its lane only.
@@ -301,6 +308,11 @@ impl Knock {
     /// The version that both speak, or why a node of the cluster `own` does not talk to the sender.
     pub(super) fn judge(&self, own: Option<ClusterId>) -> Result<u16, String> {
         compare_clusters(self.cluster, own)?;
+        self.negotiate()
+    }
+
+    /// The newest version that both speak, or why there is none.
+    pub(super) fn negotiate(&self) -> Result<u16, String> {
         let version = self.version_max.min(VERSION_MAX);
         if version < self.version_min.max(VERSION_MIN) {
             return Err(format!(
@@ -396,7 +408,8 @@ impl Hello {
     pub(super) fn new(identity: &LocalIdentity, to: NodeId, lane: Lane, life: Life) -> Self {
         let purpose = Purpose::Messages(lane);
         let identity = identity.clone();
-        Self { identity, to, purpose, life, charter: None, worked_until: 0 }
+        let feature_version = warlock_store::RULES;
+        Self { identity, to, purpose, life, charter: None, worked_until: 0, feature_version }
     }
 
     /// The question of a node that belongs to no cluster yet.
@@ -432,9 +445,11 @@ impl Hello {
         }
         put_life(&mut body, &self.life);
         body.put_u64_le(self.worked_until);
-        if let Some(charter) = &self.charter {
-            put_charter(&mut body, charter);
+        match &self.charter {
+            Some(charter) => put_charter(&mut body, charter),
+            None => body.put_u16_le(0),
         }
+        body.put_u32_le(self.feature_version);
         body
     }
 
@@ -460,6 +475,7 @@ impl Hello {
         let life = take_life(body)?;
         let worked_until = body.try_get_u64_le().ok()?;
         let charter = take_charter(body);
+        let feature_version = body.try_get_u32_le().unwrap_or(1);
         let identity = LocalIdentity {
             cluster,
             node,
@@ -470,7 +486,7 @@ impl Hello {
             client_address,
             backend,
         };
-        Some(Self { identity, to, purpose, life, charter, worked_until })
+        Some(Self { identity, to, purpose, life, charter, worked_until, feature_version })
     }
 
     /// Why `local` does not talk to the sender, if it does not.

@@ -43,8 +43,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 use warlock_node::{Answer, JoinReply, JoinWish, PeerFacts, Statement};
-use warlock_paxos::{Charter, Durable, InForce, Incarnation, Membership, Message, NodeId, Start};
-
+use warlock_paxos::{
+    Charter, Durable, InForce, Incarnation, MESSAGE_VERSION, Membership, Message, NodeId, Start,
+};
+use warlock_store::Reader;
 use warlock_wal::ClusterKey;
 
 use crate::metrics::{Metrics, PeerMetrics};
@@ -61,7 +63,7 @@ pub(crate) use votes::Votes;
 
 use accept::Acceptor;
 use dial::Dialler;
-use handshake::Lane;
+use handshake::{Hello, Lane};
 use outbox::Outbox;
 
 /// What happens on connections, in order for each peer and direction.
@@ -159,6 +161,8 @@ struct Context {
     sought_by: Mutex<Option<String>>,
     /// Where connections for snapshots are served.
     streams: tokio::runtime::Handle,
+    /// Knows the feature version in force.
+    store: Reader,
 }
 
 impl Context {
@@ -196,6 +200,19 @@ impl Context {
             ),
             false => format!("{node} is no member: it was removed, or never was one"),
         })
+    }
+
+    /// Whether the program of a peer can follow the log, else why not.
+    fn check_program(&self, hello: &Hello) -> Result<(), String> {
+        let (supported, in_force) = (hello.feature_version, self.store.feature_version());
+        if supported >= in_force {
+            return Ok(());
+        }
+        Err(format!(
+            "the cluster is at feature version {in_force}, and warlockd {} on {} supports only \
+             {supported}: upgrade that node",
+            hello.identity.version, hello.identity.node
+        ))
     }
 
     /// Has operators told why this node does not let in a member that is there; repeats `reason`.
@@ -299,6 +316,7 @@ impl Transport {
         starts: Arc<StartBook>,
         metrics: &Arc<Metrics>,
         streams: Streams,
+        store: Reader,
     ) -> Self {
         let context = Arc::new(Context {
             local,
@@ -309,6 +327,7 @@ impl Transport {
             starts,
             sought_by: Mutex::default(),
             streams: streams.handle().clone(),
+            store,
         });
         let door = Acceptor::new(listener, Arc::clone(&context));
         Self {
@@ -457,7 +476,10 @@ impl Transport {
 
     /// Adds `vote` to those that leave when a record is durable, and with it `memory`.
     pub(crate) fn prepare(&self, votes: &mut Votes, to: NodeId, vote: &Message, memory: Durable) {
-        if let Some((link, frame)) = self.links.borrow().get(&to).zip(frame::encode(vote)) {
+        if let Some(link) = self.links.borrow().get(&to)
+            && let Some(version) = link.main.outbox.version_or_count()
+            && let Some(frame) = frame::encode(vote, version)
+        {
             votes.add(&link.main.outbox, &frame, memory);
         }
     }
@@ -488,7 +510,7 @@ impl Transport {
         self.links.borrow().keys().copied().collect()
     }
 
-    /// Queues `message` for all of `to`, encoded once.
+    /// Queues `message` for all of `to`, encoded once for each message version that they speak.
     pub(crate) fn send_to_many(&self, to: &[NodeId], message: &Message) {
         if self.context.starts.is_out() {
             return;
@@ -496,13 +518,12 @@ impl Transport {
         let (links, quorum) = (self.links.borrow(), self.quorum.borrow());
         let lane = if message.is_content() { Lane::Content } else { Lane::Main };
         let is_spare = |node| !quorum.is_empty() && !quorum.contains(&node);
-        let mut encoded = None;
+        let mut encoded = [const { None }; MESSAGE_VERSION as usize + 1];
         for link in to.iter().filter_map(|node| links.get(node)) {
             let outbox = &link.lane(lane).outbox;
-            if !outbox.is_open_or_counts() {
-                continue;
-            }
-            let frame = encoded.get_or_insert_with(|| frame::encode(message));
+            let Some(version) = outbox.version_or_count() else { continue };
+            let frame = &mut encoded[usize::from(version)];
+            let frame = frame.get_or_insert_with(|| frame::encode(message, version));
             let Some(frame) = frame.clone() else {
                 tracing::error!(peer = %link.node, "message above the length limit is not sent");
                 return;

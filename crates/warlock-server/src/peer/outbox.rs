@@ -48,6 +48,8 @@ struct State {
     queue: SendQueue,
     /// The connection, while one stands. It is the writing task's, and ends with that.
     socket: Option<Weak<TcpStream>>,
+    /// The message version that was negotiated for it.
+    version: u8,
     /// Frames were taken and are not written yet.
     writing: bool,
     /// Heartbeat rounds that are not answered, and when each was asked.
@@ -65,12 +67,21 @@ impl Default for State {
         Self {
             queue: SendQueue::default(),
             socket: None,
+            version: 0,
             writing: false,
             asked: VecDeque::new(),
             filler: None,
             held_until: None,
             room: Room::new(BUFFER_LENGTH_MIN, BUFFER_LENGTH, BUFFER_LENGTH_MAX),
         }
+    }
+}
+
+impl State {
+    /// Whether there is a connection that understands `frame`. One that was encoded for an earlier
+    /// connection may be too new: the peer may have gone back to an older program.
+    fn takes(&self, frame: &[u8]) -> bool {
+        self.socket.is_some() && frame::version(frame) <= self.version
     }
 }
 
@@ -86,13 +97,14 @@ impl Outbox {
         }
     }
 
-    /// Whether frames can be queued; if not, counts a message as dropped.
-    pub(super) fn is_open_or_counts(&self) -> bool {
-        let open = self.is_open();
-        if !open {
+    /// The message version of the connection; without one, counts a message as dropped.
+    pub(super) fn version_or_count(&self) -> Option<u8> {
+        let state = self.state.lock();
+        if state.socket.is_none() {
             self.metrics.dropped_messages.inc();
+            return None;
         }
-        open
+        Some(state.version)
     }
 
     /// Whether frames can be queued, as there is a connection.
@@ -108,6 +120,10 @@ impl Outbox {
     /// The same for the frames of so many messages, one behind the other.
     pub(super) fn push_joined(&self, mut frame: Bytes, messages: usize) {
         let mut state = self.state.lock();
+        if !state.takes(&frame) {
+            self.metrics.dropped_messages.inc();
+            return;
+        }
         if state.queue.is_empty()
             && !state.writing
             && frame.len() <= BUFFER_LENGTH_MIN
@@ -122,7 +138,7 @@ impl Outbox {
                 return;
             }
         }
-        if state.socket.is_some() && state.queue.push(frame) {
+        if state.queue.push(frame) {
             state.held_until = None;
             drop(state);
             self.filled.notify_one();
@@ -135,7 +151,7 @@ impl Outbox {
     pub(super) fn hold(&self, frame: Bytes) {
         let mut state = self.state.lock();
         let is_first = state.queue.is_empty();
-        let may_wait = state.socket.is_some() && (is_first || state.held_until.is_some());
+        let may_wait = state.takes(&frame) && (is_first || state.held_until.is_some());
         if !may_wait || state.queue.bytes() + frame.len() > HELD_BYTES_MAX {
             drop(state);
             return self.push(frame);
@@ -194,8 +210,9 @@ impl Outbox {
     }
 
     /// Opens the queue for a new connection. It is empty: nothing outlives a connection.
-    pub(super) fn open(&self, socket: &Arc<TcpStream>) {
-        *self.state.lock() = State { socket: Some(Arc::downgrade(socket)), ..State::default() };
+    pub(super) fn open(&self, socket: &Arc<TcpStream>, version: u8) {
+        let socket = Some(Arc::downgrade(socket));
+        *self.state.lock() = State { socket, version, ..State::default() };
         if self.is_main {
             self.metrics.up.set(1);
         }
@@ -284,6 +301,17 @@ mod tests {
     }
 
     #[test]
+    fn a_frame_of_a_newer_version_than_the_connection_is_dropped() {
+        let (outbox, from) = (outbox(), warlock_paxos::Slot::FIRST);
+        outbox.state.lock().version = 1;
+        let message = warlock_paxos::Message::Learn(warlock_paxos::Learn { from, wait: false });
+        for (version, frames) in [(2, 0), (1, 1)] {
+            outbox.push(frame::encode(&message, version).unwrap());
+            assert_eq!(taken(&outbox).len(), frames);
+        }
+    }
+
+    #[test]
     fn held_frames_leave_in_order_with_the_first_reason_to() {
         let reasons = [
             (Outbox::hurry as fn(&Outbox), &[1, 2][..]),
@@ -314,7 +342,7 @@ mod tests {
         let socket = Arc::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
         let (mut peer, outbox) = (listener.accept().unwrap().0, outbox());
         socket.writable().await.unwrap();
-        outbox.open(&socket);
+        outbox.open(&socket, 1);
         // Until the system takes no more, perhaps in the middle of a frame.
         let mut pushed = 0;
         while outbox.state.lock().queue.is_empty() {

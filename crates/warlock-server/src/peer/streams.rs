@@ -64,10 +64,8 @@ impl ChunkSender {
         let lanes = self.lanes.read();
         let Some([own, content]) = lanes.get(&to) else { return };
         let outbox = if own.is_open() { own } else { content };
-        if !outbox.is_open_or_counts() {
-            return;
-        }
-        match frame::encode(&Message::SnapshotChunk(chunk)) {
+        let Some(version) = outbox.version_or_count() else { return };
+        match frame::encode(&Message::SnapshotChunk(chunk), version) {
             Some(frame) => outbox.push(frame),
             None => tracing::error!("part of a snapshot above the length limit is not sent"),
         }

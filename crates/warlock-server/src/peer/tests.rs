@@ -78,7 +78,7 @@ fn message(position: u64) -> Message {
 }
 
 fn frames(positions: impl IntoIterator<Item = u64>) -> Vec<u8> {
-    let frame = |n| frame::encode(&message(n)).unwrap().to_vec();
+    let frame = |n| frame::encode(&message(n), MESSAGE_VERSION).unwrap().to_vec();
     positions.into_iter().flat_map(frame).collect()
 }
 
@@ -103,8 +103,9 @@ impl Node {
         let (local, streams) = (identity(number), Streams::start().expect("a thread"));
         let directory = tempfile::tempdir().unwrap();
         let starts = start_book(&local, directory.path(), inbox.clone());
+        let (key, store) = (Some(key()), warlock_store::new(1).1);
         let transport =
-            Transport::start(listener, local, Some(key()), inbox, starts, &metrics, streams);
+            Transport::start(listener, local, key, inbox, starts, &metrics, streams, store);
         transport.enter(&membership(1, members), &BTreeMap::new());
         Self { transport, events, metrics, _directory: directory }
     }

@@ -35,10 +35,12 @@ impl Facts for Node {
             trouble: None,
             disk_full: false,
             memory_full: false,
-            rules: 1,
+            feature_version_max: None,
+            upgrade_manual: false,
             version: String::new(),
         };
         Arc::new(Status {
+            feature_version: 1,
             unready: master.is_none().then(|| "no master: electing one".to_owned()),
             cluster: "test".to_owned(),
             view: 1,

@@ -186,6 +186,12 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("\"voter\""),
     },
     Key {
+        path: "cluster.upgrade",
+        comment: "When an upgrade becomes final: auto, or manual (warlock-admin upgrade finish).",
+        kind: Kind::Choice(&["auto", "manual"]),
+        standard: Standard::Default("\"auto\""),
+    },
+    Key {
         path: "cluster.initial_members",
         comment: "Founders and their addresses for peers, alike on all; later edits are ignored.",
         kind: Kind::Members,

@@ -67,6 +67,8 @@ pub struct ClusterSettings {
     pub initial_members: BTreeMap<NodeId, String>,
     /// What a node with a new data directory starts.
     pub start: ClusterStart,
+    /// The feature version rises only when an operator says so.
+    pub is_upgrade_manual: bool,
 }
 
 /// Keys `cluster.start`, `cluster.join` and `cluster.join_as`: what a new data directory starts.
@@ -293,6 +295,7 @@ impl Settings {
                 name: values.text("cluster.name").to_owned(),
                 initial_members: members,
                 start,
+                is_upgrade_manual: values.text("cluster.upgrade") == "manual",
             },
             client: client_settings(values),
             peer: PeerSettings {

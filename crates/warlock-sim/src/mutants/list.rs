@@ -111,6 +111,8 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     simulated("replica", "SnapshotWithoutRename", "an incomplete snapshot has its final name"),
     simulated("replica", "RulesOfMaster", "a feature version that some members lack is used"),
+    simulated("replica", "ManualUpgradeIgnored", "the feature version rises without an operator"),
+    simulated("replica", "RefusedReadLeftOut", "a node does not count a read that it refuses"),
     tested(
         "replica",
         "ConflictMissed",

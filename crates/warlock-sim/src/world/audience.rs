@@ -102,6 +102,10 @@ impl Cast {
 }
 
 impl Audience {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.seats.is_empty()
+    }
+
     pub(super) fn new(seed: u64, weather: &Weather) -> Self {
         let Cast { think, stay, .. } = weather.cast;
         let patience_ns = weather.request_timeout + 1500 * MILLISECOND;

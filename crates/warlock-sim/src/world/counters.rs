@@ -80,8 +80,12 @@ counters! {
     snapshot_spoilt,
     /// Machines that got the next version of the program.
     upgraded,
-    /// Batches applied by the rules of the next version, on all nodes together.
-    applied_by_next_rules,
+    /// Nodes that got the old program back.
+    rolled_back,
+    /// Times that an operator finished a manual upgrade.
+    upgrades_finished,
+    /// Replies that a node had no room for.
+    replies_refused,
     /// Messages that a node left out because too much waited for its disk.
     content_left_out,
     /// Logs of which the newest files were lost, emptied or cut.

@@ -30,6 +30,7 @@ impl World {
         self.audience.journal.phase = Phase::Steady;
         self.served = None;
         self.end_faults();
+        self.lift_reply_limits();
         self.found_anew();
         self.leave_some_broken();
         for index in 0..self.sites.len() {

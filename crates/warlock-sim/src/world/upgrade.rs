@@ -1,53 +1,54 @@
-//! A cluster that is upgraded one node after the other, to a made-up next version of the program.
+//! Upgrades a cluster node by node, from the first feature version to the newest, and rolls nodes
+//! back while the upgrade is not final.
 //!
-//! By the rules of that one, every batch also writes its slot down in a database that nobody looks
-//! at. Should two nodes execute one batch by different rules, their states differ from then on.
+//! An old program is today's, limited to feature version 1 and message version 1. The version in
+//! force is part of the state, so nodes that disagree about it have different digests.
 
-use warlock_paxos::{Batch, Incarnation, NodeId, Notice, Origin, Proposal, Rules, Slot};
-use warlock_store::entry;
+use warlock_paxos::{MESSAGE_VERSION, MESSAGE_VERSION_MIN, Rules, Slot, Support};
 
 use super::World;
 use super::queue::NodeIndex;
+use super::site::Site;
 use super::weather::MILLISECOND;
 
-/// The rules of the next version.
-pub(super) const NEXT: Rules = Rules::new(2);
-
-/// Who is said to propose what the next version adds.
-const NOBODY: NodeId = NodeId::new(u16::MAX);
-
-/// Where it writes.
-const DATABASE: u8 = 15;
+/// The feature version of today's program.
+pub(super) const NEWEST: Rules = Rules::new(warlock_store::RULES);
 
 impl World {
-    /// Puts the next version on a machine.
+    /// Takes the next step of an upgrade on a machine.
     pub(super) fn upgrade(&mut self, index: NodeIndex) {
-        if self.sites[index].rules == NEXT {
+        let is_open = self.weather.is_upgrade_manual && self.counters.upgrades_finished == 0;
+        // A new cluster would start with the newest version, and there would be no way back.
+        if is_open && !self.sites.iter().any(has_applied) {
             return;
         }
-        self.counters.upgraded += 1;
-        self.trace_site(index, || String::from("is upgraded"));
-        self.kill(index, false);
-        self.sites[index].rules = NEXT;
-        self.start_later(index, 400 * MILLISECOND);
-    }
-
-    /// What the program of a node makes of a notice.
-    pub(super) fn as_the_program_has_it(&mut self, index: NodeIndex, notice: Notice) -> Notice {
-        let site = &self.sites[index];
-        match (notice, &site.process) {
-            (Notice::Apply { slot, batch, tickets }, Some(process))
-                if site.rules == NEXT && process.host.rules_of(&batch) == NEXT =>
-            {
-                self.counters.applied_by_next_rules += 1;
-                Notice::Apply { slot, batch: with_addition(slot, &batch), tickets }
-            }
-            (notice, _) => notice,
+        if self.sites[index].rules < NEWEST {
+            self.counters.upgraded += 1;
+            self.install(index, NEWEST);
+        } else if is_open && self.random.chance(200) {
+            self.counters.rolled_back += 1;
+            self.install(index, Rules::FIRST);
+        } else if self.weather.is_upgrade_manual && self.sites.iter().all(|it| it.rules == NEWEST) {
+            self.finish_upgrade();
         }
     }
 
-    /// A node met rules that it does not know. That may happen to one that was removed, as nobody
-    /// waits for it any more.
+    /// What the program on a machine says about feature versions.
+    pub(super) fn support(&self, index: NodeIndex) -> Support {
+        let newest = self.sites[index].rules;
+        Support { newest, is_manual: self.weather.is_upgrade_manual && newest == NEWEST }
+    }
+
+    /// The message version that two machines negotiate.
+    pub(super) fn message_version(&self, ends: [NodeIndex; 2]) -> u8 {
+        match ends.iter().all(|end| self.sites[*end].rules == NEWEST) {
+            true => MESSAGE_VERSION,
+            false => MESSAGE_VERSION_MIN,
+        }
+    }
+
+    /// A node met a feature version that it does not support. That may happen to one that was
+    /// removed, as nobody waits for it any more.
     pub(super) fn left_behind(&mut self, index: NodeIndex, reason: &str) {
         let id = self.sites[index].id;
         if !self.checks.views.newest().is_member(id) {
@@ -56,15 +57,26 @@ impl World {
         }
         self.violate("common rules", &[id], format!("{id} cannot go on: {reason}"));
     }
+
+    fn install(&mut self, index: NodeIndex, rules: Rules) {
+        self.trace_site(index, || format!("gets the program of {rules}"));
+        self.kill(index, false);
+        self.sites[index].rules = rules;
+        self.start_later(index, 400 * MILLISECOND);
+    }
+
+    /// Tells every node; only one that leads does anything.
+    fn finish_upgrade(&mut self) {
+        self.counters.upgrades_finished += 1;
+        for index in 0..self.sites.len() {
+            let now = self.now(index).boot;
+            if let Some(process) = &mut self.sites[index].process {
+                process.node.leader.finish_upgrade(now);
+            }
+        }
+    }
 }
 
-fn with_addition(slot: Slot, batch: &Batch) -> Batch {
-    let position = slot.position();
-    let mut commands = Vec::new();
-    let words: [&[u8]; 3] = [b"SET", b"slot", &position.to_le_bytes()];
-    entry::encode(entry::Head::command(DATABASE), words.into_iter(), &mut commands);
-    let origin = Origin { node: NOBODY, incarnation: Incarnation::new(0), sequence: position };
-    let mut proposals = batch.proposals();
-    proposals.push(Proposal { origin, commands: commands.into() });
-    Batch::new(batch.stamp(), &proposals)
+fn has_applied(site: &Site) -> bool {
+    site.process.as_ref().is_some_and(|process| process.host.applied() > Slot::FIRST)
 }

@@ -19,6 +19,8 @@ const BLACKOUTS: u64 = 0xb1ac;
 
 /// The same of batches that take long to apply.
 const APPLYING: u64 = 0xa991;
+/// The same of the settings of nodes.
+const LOCAL: u64 = 0x10ca1;
 
 /// Length from which on a command is long for nodes as they ship.
 pub(super) const LONG_COMMAND: usize = 64 * 1024;
@@ -124,6 +126,10 @@ pub(super) struct Weather {
     pub(super) long_batch: usize,
     /// How long that takes at most.
     pub(super) applying: u64,
+    /// Each process draws its own limits on replies, and clients make random choices behind reads.
+    pub(super) has_local_limits: bool,
+    /// The new program waits for an operator before the feature version rises.
+    pub(super) is_upgrade_manual: bool,
 }
 
 /// Links that content takes long on, and commands that are long for them.
@@ -192,6 +198,9 @@ impl Weather {
         let mut applying = Random::new(seed ^ APPLYING);
         weather.long_batch = applying.pick(&[0, 100, 200, 1_000, usize::MAX, usize::MAX]);
         weather.applying = applying.pick(&[1, 20, 300, 4_000]) * MILLISECOND;
+        let mut local = Random::new(seed ^ LOCAL);
+        (weather.has_local_limits, weather.is_upgrade_manual) =
+            (local.chance(300), local.chance(400));
         if Random::new(seed ^ BLACKOUTS).chance(30) {
             // Among other faults hardly any outage can be measured.
             weather.unreliable = 0;
@@ -258,6 +267,8 @@ impl Weather {
             slow: Slow { rate: 0, links: 0, long_command: usize::MAX },
             long_batch: usize::MAX,
             applying: MILLISECOND,
+            has_local_limits: false,
+            is_upgrade_manual: false,
         }
     }
 }

@@ -376,6 +376,7 @@ impl Applier {
         if wait.is_some() {
             return false;
         }
+        #[expect(clippy::disallowed_methods, reason = "the command has been executed")]
         if reply.is_out_of_bounds() {
             reply.take_back_to(0);
             reply.error(LOST_REPLY);

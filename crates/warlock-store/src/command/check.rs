@@ -3,6 +3,7 @@
 use warlock_resp::{Request, mutant};
 
 use super::{CommandSpec, lookup};
+use crate::legacy::Version;
 
 /// Finds the command of `request` and checks the number of its words, as Redis 7.2 does.
 ///
@@ -26,6 +27,22 @@ pub fn check(request: &Request<'_>) -> Result<&'static CommandSpec, String> {
         }
     }
     Ok(spec)
+}
+
+/// Refuses a command or subcommand that `version` lacks, as a program of that version does.
+#[inline]
+pub(crate) fn check_version(version: Version, request: &Request<'_>) -> Result<(), String> {
+    let older = (version < Version::NEWEST).then(|| lookup(request.name()));
+    let Some(spec) = older.flatten() else { return Ok(()) };
+    if !version.has_command(spec) {
+        return Err(unknown_command(request));
+    }
+    match spec.specific(request) {
+        Some(sub) if spec.accepts_length(request.len()) && !version.has_command(sub) => {
+            Err(unknown_subcommand(request.name(), &request[1]))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// The error reply for a request with the wrong number of words.

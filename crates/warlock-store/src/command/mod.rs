@@ -20,11 +20,13 @@ use crate::commands::{self, Function};
 use crate::directive::Directive;
 use crate::entry::{Entries, Kind};
 use crate::events::Notification;
+use crate::legacy::Version;
 use crate::placement::ODD;
 
 pub use check::check;
-pub(crate) use check::wrong_arity;
+pub(crate) use check::{check_version, wrong_arity};
 pub use discovery::key_slot;
+pub(crate) use reply::help_in;
 pub use reply::{CATEGORIES, command_reply, help_reply};
 
 /// A command that the front end executes.
@@ -37,11 +39,6 @@ pub enum ConnectionCommand {
     ReadOnly, ReadWrite, Reset, Role, Save, Select, Sentinel, Shutdown, SlowLog, Unwatch, Wait,
     WaitAof, Warlock, Watch,
 }
-
-/// The newest rules that this program knows. They have a number for each change of what a command
-/// in the log does: a new command, a new option, another result. The change is in force when every
-/// member of the cluster knows it.
-pub const RULES: u32 = 1;
 
 /// Who executes a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -131,10 +128,6 @@ pub struct CommandSpec {
     pub summary: &'static str,
     /// What may follow the name, as manuals write it; see [`usage`].
     pub usage: &'static str,
-    /// The first rules that have the command.
-    pub rules: u32,
-    /// Options that came later, each with the first rules that have it.
-    options: &'static [(&'static str, u32)],
     /// Subcommands, when the command is a family of them.
     pub subcommands: &'static [Self],
 }
@@ -417,13 +410,11 @@ impl CommandSpec {
         self.subcommand(request.arg(1)?)
     }
 
-    /// The first rules that know `request`, with the options that it names.
+    /// The first feature version that has the command and subcommand of `request`.
     #[must_use]
-    pub fn rules_of(&self, request: &Request<'_>) -> u32 {
-        let named = self.options.iter().filter(|(option, _)| {
-            request.args().skip(1).any(|word| word.eq_ignore_ascii_case(option.as_bytes()))
-        });
-        named.map(|(_, rules)| *rules).fold(self.rules, u32::max)
+    pub fn feature_version_of(&self, request: &Request<'_>) -> u32 {
+        let specs = self.specific(request).into_iter().chain([self]);
+        specs.map(Version::of).fold(Version::FIRST, Version::max).0
     }
 
     /// The name without that of the family: `info` of `client|info`.
@@ -506,8 +497,6 @@ const fn command(
         complexity: "",
         summary: "",
         usage: "",
-        rules: 1,
-        options: &[],
         subcommands: &[],
     }
 }

@@ -5,6 +5,7 @@ use warlock_resp::{ReplyWriter, Request};
 
 use super::usage::{Argument, parse};
 use super::{COMMANDS, Class, CommandSpec, KeySpec, Place, lookup};
+use crate::legacy::Version;
 use crate::pattern::Pattern;
 
 /// Answers `COMMAND` and its subcommands. `request` must have passed [`check`](super::check()).
@@ -64,11 +65,16 @@ const NAMED_MAX: usize = 1000;
 
 /// Answers the `HELP` subcommand of a family.
 pub fn help_reply(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+    help_in(Version::NEWEST, spec, reply);
+}
+
+/// The same with the subcommands of `version`.
+pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     let mut lines = vec![format!(
         "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         spec.name.to_ascii_uppercase()
     )];
-    for sub in spec.subcommands {
+    for sub in spec.subcommands.iter().filter(|sub| version.has_command(sub)) {
         lines.push(sub.short_name().to_ascii_uppercase());
         lines.push(format!("    {}.", sub.summary));
     }

@@ -38,6 +38,9 @@ pub(super) const COMMANDS: &[CommandSpec] =
                 "warlock|drain",
                 "Ask the clients of this node to move, and count those told",
             ),
+            operation("warlock|upgrade", 3, "Put the newest feature version into force")
+                .docs("0.2.0", "O(1)", "Put the newest feature version into force")
+                .usage("FINISH"),
             subcommand("warlock|version", "Return the version of this node"),
             subcommand("warlock|help", "Print this help"),
         ])];

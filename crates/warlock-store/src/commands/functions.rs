@@ -11,7 +11,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS, refused};
 use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, reply_bytes};
-use crate::command::{CommandSpec, help_reply, lookup, write};
+use crate::command::{CommandSpec, write};
 use crate::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::lua::{Chunk, Flags, Invocation, is_name};
 use crate::pattern::Pattern;
@@ -139,7 +139,7 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
             match other {
                 b"dump" => step.reply.bulk(&rdb::write_libraries(all.sources.values())),
                 b"stats" => count(&all, step.reply),
-                _ => help_reply(lookup(b"function").expect("it is this command"), step.reply),
+                _ => step.help("function"),
             }
             Ok(())
         }

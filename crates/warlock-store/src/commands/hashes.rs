@@ -198,7 +198,7 @@ fn list(step: &mut Step<'_, '_, '_>, names: bool, values: bool) -> Outcome {
         if values {
             step.reply.bulk(value);
         }
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }
@@ -264,6 +264,7 @@ fn hrandfield(step: &mut Step<'_, '_, '_>) -> Outcome {
     };
     step.scope.release()?;
     let chosen = step.sample(sample, hash.len())?;
+    #[expect(clippy::disallowed_methods, reason = "a read")]
     let is_nested = with_values && step.reply.protocol() == Protocol::Resp3;
     step.reply.array(if with_values && !is_nested { 2 * chosen.len() } else { chosen.len() });
     for (field, value) in chosen.iter().filter_map(|index| hash.fields().iter_from(*index).next()) {
@@ -274,7 +275,7 @@ fn hrandfield(step: &mut Step<'_, '_, '_>) -> Outcome {
         if with_values {
             step.reply.bulk(value);
         }
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }

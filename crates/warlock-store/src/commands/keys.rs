@@ -3,7 +3,7 @@
 use warlock_resp::decimal;
 
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases};
-use crate::command::{CommandSpec, help_reply, lookup, read, write};
+use crate::command::{CommandSpec, read, write};
 use crate::item::Item;
 use crate::placement::Hasher;
 use crate::value::list::List;
@@ -181,7 +181,7 @@ const SAME_OBJECT: CommandError =
 fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        help_reply(lookup(b"object").expect("it is this command"), step.reply);
+        step.help("object");
         return Ok(());
     }
     let (key, hasher) = (step.key(2), step.scope.hasher);

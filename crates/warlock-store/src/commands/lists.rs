@@ -290,7 +290,7 @@ fn lrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.array(length);
     for element in list.iter_from(range.start).take(length) {
         step.reply.bulk(element);
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }

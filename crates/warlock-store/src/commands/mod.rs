@@ -45,7 +45,7 @@ use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
 use self::args::Args;
 use crate::clients::{Patience, Wait};
-use crate::command::{Class, CommandSpec};
+use crate::command::{Class, CommandSpec, help_in, lookup};
 use crate::entry::Caller;
 use crate::placement::Key;
 use crate::scope::{Budget, Scope};
@@ -67,6 +67,8 @@ pub(crate) struct Step<'s, 'a, 'r> {
     /// What reads have and may cost. Not all nodes execute them, and what is refused of many in a
     /// transaction may be deleted behind it: together they may do as much as one alone.
     reads: Budget,
+    /// The command being executed cannot change the state.
+    is_read: bool,
     /// Whether the command may wait.
     pub(crate) patience: Patience<'s>,
     /// What it waits for, if it has not replied.
@@ -80,7 +82,8 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         reply: &'s mut ReplyWriter<'r>,
     ) -> Self {
         let (reply_max, reads) = (scope.shared.reply_max(), Budget::of(scope.shared.work_max()));
-        Self { scope, request, reply, reply_max, reads, patience: Patience::None, wait: None }
+        let (is_read, patience) = (false, Patience::None);
+        Self { scope, request, reply, reply_max, reads, is_read, patience, wait: None }
     }
 
     /// Executes its request, which is in the log.
@@ -89,8 +92,8 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
             return self.pass(spec);
         }
         let is_read = spec.class == Class::Read;
-        // Whether a read waits is for all replicas to know.
-        if is_read && self.reply.is_for_nobody() && matches!(self.patience, Patience::None) {
+        self.is_read = is_read;
+        if self.skips(spec) {
             return;
         }
         self.scope.notification = spec.notification;
@@ -107,7 +110,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
             false => self.execute(spec),
         }
         if is_read {
-            if self.reply.is_cut() {
+            if self.is_read_cut() {
                 // Others would not find room either, and only after as much work.
                 self.reply_max = 0;
                 self.scope.note_work(self.scope.shared.work_max() / CUT_REPLIES_MAX);
@@ -120,10 +123,40 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     /// Calls the function of its request, and replies its error.
     #[inline]
     pub(crate) fn execute(&mut self, spec: &CommandSpec) {
-        if let Err(error) = spec.function.expect("the log has commands on data")(self) {
+        if let Err(error) = self.call(spec) {
             self.reply.take_back();
             self.reply.error(&error.text(spec));
         }
+    }
+
+    /// Calls the function that the command has in the feature version in force.
+    #[inline]
+    fn call(&mut self, spec: &CommandSpec) -> Outcome {
+        self.is_read = spec.class == Class::Read;
+        let function = self.scope.shared.version().function(spec);
+        function.expect("the log has commands on data")(self)
+    }
+
+    /// Whether this replica may leave the command out: it is a read whose reply goes to no client
+    /// of this node. A read that may block is executed everywhere, as it changes who is blocked.
+    #[expect(clippy::disallowed_methods, reason = "false for every command that writes")]
+    fn skips(&self, spec: &CommandSpec) -> bool {
+        spec.class == Class::Read
+            && self.reply.is_for_nobody()
+            && matches!(self.patience, Patience::None)
+    }
+
+    /// Whether a read may stop, because its reply is too long for this node. A command that writes
+    /// never learns this: it has to do the same on every replica.
+    #[expect(clippy::disallowed_methods, reason = "false for every command that writes")]
+    fn is_read_cut(&self) -> bool {
+        self.is_read && self.reply.is_cut()
+    }
+
+    /// Replies the subcommands that the command called `name` has in the feature version in force.
+    fn help(&mut self, name: &str) {
+        let spec = lookup(name.as_bytes()).expect("it is this command");
+        help_in(self.scope.shared.version(), spec, self.reply);
     }
 
     /// Whether its request needs memory that there is not.
@@ -179,10 +212,9 @@ pub(crate) fn look<'s>(
     request: &Request<'s>,
     reply: &'s mut ReplyWriter<'_>,
 ) -> Result<(), Retry> {
-    let function = spec.function.expect("a command that reads data");
     let mut step = Step::new(&mut scope, *request, reply);
     step.reply.limit(step.reply_max);
-    let retry = match function(&mut step) {
+    let retry = match step.call(spec) {
         Err(CommandError::Undecided) => Some(Retry::InLog),
         Err(CommandError::Contended(shard)) => Some(Retry::From(shard)),
         Err(CommandError::Long) => Some(Retry::Long),

@@ -148,8 +148,7 @@ impl Step<'_, '_, '_> {
     pub(crate) fn pass(&mut self, spec: &CommandSpec) {
         let is_read = spec.class == Class::Read;
         let mut run = mem::take(&mut self.scope.core_mut().passing.run);
-        let is_idle = self.reply.is_for_nobody() && matches!(self.patience, Patience::None);
-        if is_read && is_idle && run.is_empty() {
+        if self.skips(spec) && run.is_empty() {
             return;
         }
         self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
@@ -159,6 +158,7 @@ impl Step<'_, '_, '_> {
         if self.scope.is_scripted {
             let work =
                 if spec.is_heavy(&self.request) { HEAVY_EXCHANGE_WORK } else { EXCHANGE_WORK };
+            #[expect(clippy::disallowed_methods, reason = "the reply is the script's")]
             self.scope.note_work(work + self.reply.length() as u64 / ELEMENT_BYTES);
         }
         if let Err(error) = outcome {
@@ -218,7 +218,7 @@ impl Step<'_, '_, '_> {
 
     /// What happens to whole databases happens to their shadows too.
     fn pass_to_databases(&mut self, spec: &CommandSpec) -> Outcome {
-        spec.function.expect("it is a command of the table")(self)?;
+        self.call(spec)?;
         let (mut exchange, own) = (Exchange::default(), self.scope.db);
         match spec.name {
             "swapdb" => _ = exchange.push(own, Protocol::Resp2, self.request.args()),
@@ -295,6 +295,7 @@ impl Step<'_, '_, '_> {
     fn send(&mut self, spec: &CommandSpec, wording: &Wording<'_>) -> Run {
         // A module may answer otherwise in RESP3, and all replicas must get the same.
         let caller = self.scope.core().caller.filter(|_| !self.scope.is_scripted);
+        #[expect(clippy::disallowed_methods, reason = "without a caller, the reply is a script's")]
         let protocol = caller.map_or(self.reply.protocol(), |caller| caller.protocol);
         self.scope.send_alone((spec, &self.request), wording, protocol)
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::clients::Topic;
-use crate::command::{CommandSpec, help_reply, lookup, read, write};
+use crate::command::{CommandSpec, read, write};
 use crate::entry::Caller;
 use crate::pattern::Pattern;
 
@@ -163,7 +163,7 @@ fn send(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
 fn pubsub(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        help_reply(lookup(b"pubsub").expect("it is this command"), step.reply);
+        step.help("pubsub");
         return Ok(());
     }
     // Only the applier has an index of the subscriptions.

@@ -112,7 +112,7 @@ fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outc
     step.reply.array(keys.len() * (1 + usize::from(with_values)));
     for key in keys {
         step.reply.bulk(key);
-        if with_values && !step.reply.is_cut() {
+        if with_values && !step.is_read_cut() {
             reply_value(step, step.scope.key(key))?;
         }
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS};
-use crate::command::{CommandSpec, help_reply, lookup, write};
+use crate::command::{CommandSpec, write};
 use crate::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
 use crate::lua::{Chunk, Flags, Invocation, sha1_hex};
 use crate::scope::Scope;
@@ -156,7 +156,7 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
         b"kill" => return Err(NOT_BUSY),
         b"debug" if step.arg(2).eq_ignore_ascii_case(b"NO") => step.reply.simple("OK"),
         b"debug" => return Err(CommandError::refused("ERR scripts cannot be debugged here")),
-        _ => help_reply(lookup(b"script").expect("it is this command"), step.reply),
+        _ => step.help("script"),
     }
     Ok(())
 }

@@ -122,7 +122,7 @@ fn reply(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     step.reply.set(members.len());
     for member in members {
         step.reply.bulk(member);
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }

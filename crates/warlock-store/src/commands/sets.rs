@@ -106,7 +106,7 @@ fn smembers(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.set(length(set.as_ref()));
     for member in set.iter().flat_map(|set| set.iter_from(0)) {
         step.reply.bulk(member);
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }
@@ -167,7 +167,7 @@ fn srandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.array(chosen.len());
     for member in members {
         step.reply.bulk(member);
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }

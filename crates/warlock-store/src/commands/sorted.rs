@@ -366,6 +366,7 @@ fn take(
 }
 
 /// Replies members, with their scores or without. RESP3 has a pair for each, if `may_nest`.
+#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
 pub(super) fn reply_members(
     members: &[(impl AsRef<[u8]>, f64)],
     with_scores: bool,

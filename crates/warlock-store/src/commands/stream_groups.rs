@@ -7,7 +7,7 @@ use super::streams::{
     Reading, parse_end, parse_id, reply_entry, reply_id, reply_stream, reply_streams,
 };
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
-use crate::command::{CommandSpec, help_reply, lookup, read, write};
+use crate::command::{CommandSpec, read, write};
 use crate::events::Notification;
 use crate::limits::CONSUMER_NAME_MAX;
 use crate::placement::Key;
@@ -123,7 +123,7 @@ fn checked(name: &[u8]) -> Result<&[u8], CommandError> {
 fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        help_reply(lookup(b"xgroup").expect("it is this command"), step.reply);
+        step.help("xgroup");
         return Ok(());
     }
     let (key, name) = (step.key(2), checked(step.arg(3))?);

@@ -6,7 +6,7 @@ use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer};
 use crate::clients::{Wait, Wanted};
-use crate::command::{CommandSpec, help_reply, lookup, read, write};
+use crate::command::{CommandSpec, read, write};
 use crate::deadline::MICROSECONDS;
 use crate::events::Notification;
 use crate::value::stream::{Head, Id, Stream, Words};
@@ -119,12 +119,14 @@ pub(super) fn parse_end(text: &[u8], is_start: bool) -> Result<Id, CommandError>
     next.ok_or(CommandError::refused(refusal))
 }
 
+#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
 pub(super) fn reply_id(id: Id, reply: &mut ReplyWriter<'_>) {
     if !reply.is_for_nobody() {
         reply.bulk(id.to_string().as_bytes());
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
 pub(super) fn reply_entry(id: Id, words: Words<'_>, reply: &mut ReplyWriter<'_>) {
     if reply.is_for_nobody() || reply.is_cut() {
         // One of very many fields may be named very often.
@@ -347,7 +349,7 @@ fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     step.reply.array(entries.len());
     for (id, words) in entries {
         reply_entry(id, words, step.reply);
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }
@@ -417,6 +419,7 @@ impl<'a> Reading<'a> {
 }
 
 /// Announces what several streams have. RESP3: a map.
+#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
 pub(super) fn reply_streams(count: usize, reply: &mut ReplyWriter<'_>) {
     match (count, reply.protocol()) {
         (0, _) => reply.null_array(),
@@ -426,6 +429,7 @@ pub(super) fn reply_streams(count: usize, reply: &mut ReplyWriter<'_>) {
 }
 
 /// Begins what one of them has.
+#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
 pub(super) fn reply_stream(name: &[u8], entries: usize, reply: &mut ReplyWriter<'_>) {
     if reply.protocol() == Protocol::Resp2 {
         reply.array(2);
@@ -471,7 +475,7 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
         let entries: Vec<_> = stream.iter_from(start(stream, *id)).take(reading.most()).collect();
         reply_stream(name, entries.len(), step.reply);
         entries.into_iter().for_each(|(id, words)| reply_entry(id, words, step.reply));
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }
@@ -557,7 +561,7 @@ const TOO_LOW_FOR_DELETED: CommandError = CommandError::refused(
 fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        help_reply(lookup(b"xinfo").expect("it is this command"), step.reply);
+        step.help("xinfo");
         return Ok(());
     }
     let stream = step.scope.copy::<Stream<'_>>(step.key(2))?.ok_or(NO_SUCH_KEY)?;

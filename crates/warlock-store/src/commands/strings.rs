@@ -109,7 +109,7 @@ fn mget(step: &mut Step<'_, '_, '_>) -> Outcome {
             Err(CommandError::WrongType) => step.reply.null(),
             found => reply_string(found?.as_ref(), step.reply),
         }
-        if step.reply.is_cut() {
+        if step.is_read_cut() {
             break;
         }
     }

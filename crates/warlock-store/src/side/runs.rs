@@ -134,7 +134,7 @@ impl<'a> Scope<'a> {
                 else {
                     break 'run;
                 };
-                let spec = self.side().catalog.check(&request).ok();
+                let spec = self.shared.check(&request).ok();
                 let spec = spec.filter(|spec| passed::is_plain(spec, &request));
                 let db = Some(usize::from(db)).filter(|db| *db < DATABASES);
                 let protocol = caller.map(|caller| caller.protocol).or(protocol);

@@ -14,6 +14,7 @@ mod model;
 mod oracle;
 mod parked;
 mod readers;
+mod replay;
 mod scans;
 mod scripts;
 mod snapshots;

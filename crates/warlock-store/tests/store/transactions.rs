@@ -345,7 +345,9 @@ fn a_transaction_that_is_taken_back_says_so_however_long_its_reply_had_become() 
     with_request(&transaction.words().collect::<Vec<_>>(), |request| {
         replica.batch(|applier| applier.apply(Head::of(Kind::Transaction), request, &mut reply));
     });
-    assert!(!reply.is_out_of_bounds());
+    #[expect(clippy::disallowed_methods, reason = "this is the node's part")]
+    let is_lost = reply.is_out_of_bounds();
+    assert!(!is_lost);
     assert!(out.ends_with(b"it was not executed\r\n"));
 }
 

@@ -72,6 +72,7 @@ impl Liar<'_> {
             digest: None,
             rules: Rules::new(self.node().number().into()),
             shortage: self.flag().then_some(Shortage::Disk),
+            is_upgrade_manual: false,
         }
     }
 
@@ -289,7 +290,7 @@ impl Victim {
     /// Hears what the codec lets through.
     fn hear(&mut self, from: NodeId, message: &Message) {
         let mut bytes = Vec::new();
-        encode(message, &mut bytes);
+        encode(message, warlock_paxos::MESSAGE_VERSION, &mut bytes);
         if let Ok(message) = decode(&bytes) {
             self.node.receive(from, message);
         }

@@ -538,7 +538,7 @@ impl Scene {
             snapshot: None,
         };
         let mut whole = Vec::new();
-        encode(&Message::Learned(told), &mut whole);
+        encode(&Message::Learned(told), warlock_paxos::MESSAGE_VERSION, &mut whole);
         let start = usize::try_from(offset).expect("short").min(whole.len());
         let half = whole.len().div_ceil(2);
         let bytes = Bytes::copy_from_slice(&whole[start..(start + half).min(whole.len())]);

@@ -306,10 +306,12 @@ fn status(master: Option<u16>) -> Status {
         trouble: None,
         disk_full: false,
         memory_full: false,
-        rules: 1,
+        feature_version_max: None,
+        upgrade_manual: false,
         version: "0.0.1".to_owned(),
     };
     Status {
+        feature_version: 1,
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

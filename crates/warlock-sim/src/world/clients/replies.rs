@@ -100,6 +100,12 @@ impl World {
                 Some("CLUSTERDOWN" | "LOADING" | "EXECABORT") => {
                     Ok(Outcome::NotExecuted(text.as_str().into()))
                 }
+                Some("ERR")
+                    if text.contains("are too long") || text.contains("reply is longer") =>
+                {
+                    self.counters.replies_refused += 1;
+                    Ok(Outcome::NotExecuted(text.as_str().into()))
+                }
                 // A long command that would take too long, or took it.
                 Some("ERR") if text.contains("it was not executed") => {
                     Ok(Outcome::NotExecuted(text.as_str().into()))
@@ -109,6 +115,7 @@ impl World {
         }
         let reply = match (shape, value) {
             (Shape::Done, Value::Simple(text)) if text == "OK" => Reply::Done,
+            (Shape::Any, _) => Reply::Done,
             (Shape::Hello, Value::Map(_) | Value::Array(_)) => Reply::Done,
             (Shape::Pong, Value::Simple(text)) if text == "PONG" => Reply::Done,
             (Shape::Queued, Value::Simple(text)) if text == "QUEUED" => Reply::Done,

@@ -61,6 +61,8 @@ pub(in super::super) enum Shape {
     Wait,
     /// An error, as the command does not exist.
     Refused,
+    /// Anything: what counts is that all nodes change alike.
+    Any,
     /// A command of a transaction waits for the others.
     Queued,
     /// What a transaction replies that wrote so many keys.
@@ -108,6 +110,9 @@ impl World {
         if let Some((key, count)) = self.clients[index].watched.take() {
             self.clients[index].is_watching = false;
             return self.swap(key, count + 1);
+        }
+        if self.weather.has_local_limits && self.random.chance(100) {
+            return choice_behind_read();
         }
         let mix = self.weather.mix;
         let weights =
@@ -367,6 +372,20 @@ fn request(words: &[&[u8]]) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_request(words.iter().copied(), &mut bytes);
     bytes
+}
+
+/// A pipeline whose read goes through the log, followed by commands whose effect depends on their
+/// place in the batch and on the feature version.
+fn choice_behind_read() -> Vec<Asked> {
+    const BY_VERSION: &[u8] =
+        b"redis.call('SET', 'said', redis.pcall('WARLOCK', 'UPGRADE', 1).err)";
+    let commands: [&[&[u8]]; 4] = [
+        &[b"SADD", b"pool", b"1", b"2", b"3", b"4", b"5", b"6"],
+        &[b"SMEMBERS", b"pool"],
+        &[b"SPOP", b"pool"],
+        &[b"EVAL", BY_VERSION, b"0"],
+    ];
+    commands.map(|words| Asked::aside(Shape::Any, request(words))).into()
 }
 
 fn joined(words: &[Vec<u8>]) -> Vec<u8> {

@@ -126,7 +126,6 @@ impl World {
         self.counters.masterships += u64::from(leads);
         let applied = if let Notice::Apply { slot, .. } = &notice { Some(*slot) } else { None };
         let given = self.corrupted(index, notice);
-        let given = self.as_the_program_has_it(index, given);
         let mut effects = Vec::new();
         let Some(process) = &mut self.sites[index].process else { return };
         process.host.handle_notice(now.boot, given, &mut effects);
@@ -252,6 +251,7 @@ impl World {
                 // Operators of simulated clusters speak with the leader itself.
                 Effect::Change { .. }
                 | Effect::Transfer(_)
+                | Effect::FinishUpgrade
                 | Effect::Join { .. }
                 | Effect::Joined(..)
                 | Effect::Retired(_)

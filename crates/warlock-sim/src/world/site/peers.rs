@@ -30,7 +30,7 @@ impl World {
             return;
         }
         let mut bytes = Vec::with_capacity(64);
-        encode(message, &mut bytes);
+        encode(message, self.message_version([from, to]), &mut bytes);
         self.trace.mix_bytes(&bytes);
         self.trace_message(from, to, message);
         self.transmit(link, Frame { bytes: bytes.into(), is_content: message.is_content() });

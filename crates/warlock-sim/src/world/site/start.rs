@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use warlock_node::front::limits::Limits;
 use warlock_node::{
-    Founding, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery, RecoveryOptions,
-    Shared, SnapshotDesk, StartRegister,
+    Founding, Host, HostOptions, LogUse, Overview, PeerFacts, Recovery, RecoveryOptions, Shared,
+    SnapshotDesk, StartRegister,
 };
 use warlock_paxos::limits::ACCEPTED_BYTES_MAX;
-use warlock_paxos::{Acceptor, Leader, Membership, Node, NodeId, NodeState, Replica, Span, Timing};
+use warlock_paxos::{
+    Acceptor, Leader, LeaderState, Membership, Node, NodeId, NodeState, Replica, Span, Timing,
+};
 use warlock_store::Backend;
 use warlock_wal::{FaultyDisk, Outcome, Secret};
 
@@ -111,10 +113,10 @@ impl World {
         self.counters.retired_start += u64::from(recovery.membership.is_some() && !admitted);
         let overview = overview(node, &membership, self.members());
         let status = overview.status(now, recovery.roles.leader.applied);
-        let options = self.host_options(index, &recovery, overview);
+        let long_batch = self.long_batch();
+        let options = self.host_options(index, &recovery, overview, long_batch);
         let log_start = options.log_start;
-        let Recovery { wal, snapshots, applier, reader, roles, rules, identity, life, .. } =
-            recovery;
+        let Recovery { wal, snapshots, applier, reader, roles, identity, life, .. } = recovery;
         let patience = Self::TIMING.patience();
         let mut starts = StartRegister::new(node, life, identity.notes(), patience, now);
         starts.enter(now, &membership);
@@ -122,7 +124,7 @@ impl World {
         self.sites[index].trust.lost_power = false;
         let shared = Arc::new(Shared::new(reader, status));
         let limits = Limits { long_command: options.long_command, ..Limits::DEFAULT };
-        let machine = Machine::new(applier, roles.leader.log_time, rules, 1);
+        let machine = self.machine(applier, &shared.store, roles.leader.log_time);
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let host = Host::new(options, Arc::clone(&shared), machine, applied, roles.log_bytes());
         let mut replica = Replica::new(node, Self::TIMING, roles.replica);
@@ -131,7 +133,7 @@ impl World {
         let mut acceptor =
             Acceptor::new(node, membership.clone(), Self::TIMING, roles.acceptor, now);
         acceptor.limit_accepted(ACCEPTED_BYTES_MAX / BACKLOG_SCALE);
-        let leader = Leader::new(node, membership, Self::TIMING, roles.leader, now);
+        let leader = self.leader(index, membership, roles.leader);
         let started = Node::new(node, NodeState { acceptor, leader, replica }, now);
         let (listed, is_founded) =
             (self.sites[index].listed.clone(), recovery.membership.is_some());
@@ -171,18 +173,28 @@ impl World {
         self.connect_all(index);
     }
 
+    fn leader(&self, index: NodeIndex, membership: Membership, state: LeaderState) -> Leader {
+        let (now, node) = (self.now(index).boot, self.sites[index].id);
+        let mut leader = Leader::new(node, membership, Self::TIMING, state, now);
+        if self.support(index).is_manual {
+            leader.upgrade_manually();
+        }
+        leader
+    }
+
     fn host_options(
         &self,
         index: NodeIndex,
         recovery: &Recovery<FaultyDisk>,
         overview: Overview,
+        long_batch: usize,
     ) -> HostOptions {
         HostOptions {
             node: self.sites[index].id,
-            rules: self.sites[index].rules,
+            support: self.support(index),
             request_timeout: Span::from_nanos(self.weather.request_timeout),
             long_command: self.weather.slow.long_command,
-            long_batch: self.weather.long_batch,
+            long_batch,
             memory_max: self.weather.cast.memory_max(),
             snapshot_after_bytes: self.weather.snapshot_after,
             log_reserve_bytes: 2 * self.weather.segment_bytes,

@@ -188,6 +188,7 @@ fn execute(vm: &mut Vm<'_>, Buffers { words, spans, reply }: &mut Buffers) -> Re
     let room = vm.heap.room().min(payable.saturating_mul(BYTES_PER_FUEL));
     writer.bound(room);
     let fuel = vm.host.call(spans.request(words), &mut writer, vm.heap.fuel())?;
+    #[expect(clippy::disallowed_methods, reason = "the bound is the script's, equal everywhere")]
     if writer.is_out_of_bounds() {
         vm.heap.expect(room + BYTES_PER_FUEL)?;
     }

@@ -124,7 +124,7 @@ impl Cluster {
         let batches = image.batches.clone();
         let told = Learned { from, batches, decided: image.slot, snapshot: None };
         let mut whole = Vec::new();
-        encode(&Message::Learned(told), &mut whole);
+        encode(&Message::Learned(told), warlock_paxos::MESSAGE_VERSION, &mut whole);
         let gone = slot.is_some_and(|slot| slot != image.slot) || offset > whole.len() as u64;
         let start = if gone { whole.len() } else { usize::try_from(offset).expect("short") };
         let bytes = Bytes::copy_from_slice(&whole[start..(start + CHUNK).min(whole.len())]);

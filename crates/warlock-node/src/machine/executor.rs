@@ -1,0 +1,117 @@
+//! Executes the entries of the log.
+//!
+//! Every replica has to do exactly the same here, so this module sees only the state and the log.
+//! It writes replies, and does not know who gets them or whether there is room for them.
+
+use warlock_paxos::{LogTime, NodeId, Origin, Slot, Stamp};
+use warlock_resp::{ReplyWriter, Request, RequestSpans};
+use warlock_store::entry::{Entries, Head, Kind};
+use warlock_store::{Applier, Directive};
+
+use crate::uploads::{NAME_LENGTH, name_of};
+
+/// The reply to an entry that is no command. It comes from a node whose memory is damaged, or that
+/// lies. It does nothing, on all nodes alike, and ends none of them.
+pub(super) const MALFORMED: &str =
+    "ERR the command was damaged on its way into the log; it was not executed";
+
+/// The reply to a command whose first parts had been forgotten when the last one came.
+const PARTS_LOST: &str = "ERR the command took too long to arrive; it was not executed";
+
+/// A script needs more fuel than the attempt had. Nothing has changed, and the entry is still to be
+/// executed.
+#[derive(Debug)]
+pub(super) struct OutOfFuel;
+
+/// The replicated state, with what directives have asked of the nodes.
+#[derive(Debug)]
+pub(super) struct Executor {
+    pub(super) applier: Applier,
+    /// Of the newest batch.
+    pub(super) log_time: LogTime,
+    /// Which node asked to forget its state, and whether it may.
+    pub(super) reset: Option<(Vec<u8>, bool)>,
+    /// Nodes that have said that they reach the master only by way of others.
+    pub(super) relayed: Vec<NodeId>,
+}
+
+impl Executor {
+    pub(super) const fn new(applier: Applier, log_time: LogTime) -> Self {
+        Self { applier, log_time, reset: None, relayed: Vec::new() }
+    }
+
+    pub(super) fn begin_batch(&mut self, slot: Slot, stamp: Stamp) {
+        // A gap filled later may carry a later stamp than the recovered slots behind it.
+        let master = self.log_time.run().master;
+        self.log_time = self.log_time.then(stamp.log_time);
+        if self.log_time.run().master != master {
+            self.applier.note_new_master();
+        }
+        self.applier.request_feature_version(stamp.rules.number());
+        self.applier.set_date_ahead(self.log_time.date_ahead());
+        self.applier.begin_batch(slot.position(), self.log_time.micros(), stamp.seed);
+    }
+
+    /// Executes one entry; with `fuel`, only if its scripts need no more than that.
+    pub(super) fn execute(
+        &mut self,
+        (origin, head, request): (Origin, Head, &Request<'_>),
+        fuel: Option<&mut u64>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Result<(), OutOfFuel> {
+        if head.kind == Kind::Directive && self.follow(request, origin, reply) {
+            return Ok(());
+        }
+        match fuel {
+            Some(fuel) => {
+                self.applier.try_apply(head, request, reply, fuel).then_some(()).ok_or(OutOfFuel)
+            }
+            None => {
+                self.applier.apply(head, request, reply);
+                Ok(())
+            }
+        }
+    }
+
+    /// Does what a directive wants of the node; says whether that is all.
+    fn follow(&mut self, request: &Request<'_>, from: Origin, reply: &mut ReplyWriter<'_>) -> bool {
+        match self.applier.directive(request) {
+            Directive::Keep(part) => self.applier.keep_part(&name_of(from), part),
+            Directive::Run(names) => self.run_parts(names, reply),
+            Directive::Drop(names) => {
+                drop(self.applier.take_parts(names.chunks_exact(NAME_LENGTH)));
+            }
+            Directive::Reset(node) => {
+                self.reset = Some((node.to_vec(), self.applier.allow_reset(node)));
+            }
+            Directive::Nothing => reply.error(MALFORMED),
+            // What a deposed master did not hear is ignored.
+            Directive::Absent(_) => return from.node != self.log_time.run().master.node,
+            Directive::Relayed => {
+                self.relayed.push(from.node);
+                return false;
+            }
+            // A new directive is also listed in the store's `legacy.rs`.
+            Directive::Limit(_)
+            | Directive::Configure(_)
+            | Directive::Track
+            | Directive::TimeOut(_)
+            | Directive::Unblock(_)
+            | Directive::Cancel(_)
+            | Directive::Present => return false,
+        }
+        true
+    }
+
+    /// Executes a command that came in parts with these names.
+    fn run_parts(&mut self, names: &[u8], reply: &mut ReplyWriter<'_>) {
+        let Some(whole) = self.applier.take_parts(names.chunks_exact(NAME_LENGTH)) else {
+            return reply.error(PARTS_LOST);
+        };
+        let mut spans = RequestSpans::default();
+        match Entries::new(&whole).next(&mut spans) {
+            Some(Ok((head, request))) => self.applier.apply(head, &request, reply),
+            _ => reply.error(MALFORMED),
+        }
+    }
+}

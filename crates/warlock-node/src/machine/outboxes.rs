@@ -1,0 +1,198 @@
+//! Collects the replies of a batch for the clients of this node.
+//!
+//! Everything here differs from node to node: who waits, the protocol of each client, and how much
+//! memory is left. None of it can change what an entry does: this module cannot reach the state,
+//! and [`Outboxes::collect`] has no way to return without running the entry.
+
+use std::mem;
+use std::sync::Arc;
+
+use warlock_resp::{Protocol, ReplyWriter, Request};
+use warlock_store::{Class, Event, LOST_REPLY};
+
+use crate::front::limits::REPLY_ALWAYS;
+use crate::host::Effect;
+use crate::seam::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
+
+/// Replies of one batch that are handed to a worker at once, in bytes; a batch with more is
+/// answered in several parts, so that offsets fit.
+const REPLIES_BYTES: usize = 4 * 1024 * 1024;
+
+pub(crate) const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
+
+/// How much memory a node spends on replies from the log.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplyLimits {
+    /// Bytes of replies to one batch, after which reads in it are refused. A write behind them does
+    /// not wait for their turn, so they are all executed at once.
+    pub batch_bytes: usize,
+    /// Bytes of replies that may be on their way to all clients together.
+    pub undelivered_bytes: usize,
+    /// A reply of so many bytes is sent even if there is no room.
+    pub always_bytes: usize,
+}
+
+impl ReplyLimits {
+    /// Those of a node without a memory limit for clients.
+    pub const DEFAULT: Self = Self {
+        batch_bytes: 64 * 1024 * 1024,
+        undelivered_bytes: usize::MAX,
+        always_bytes: REPLY_ALWAYS,
+    };
+}
+
+/// A client of this node that waits for the reply to an entry.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Recipient<'a> {
+    pub(super) worker: usize,
+    pub(super) caller: Caller,
+    /// The command, if it cannot block: the reply to a read may then be refused.
+    pub(super) refusable: Option<&'a Request<'a>>,
+}
+
+/// The replies to all workers.
+#[derive(Debug)]
+pub(super) struct Outboxes {
+    pub(super) limits: ReplyLimits,
+    workers: Vec<Outbox>,
+    /// Takes the replies that no client of this node gets.
+    discarded: Vec<u8>,
+    /// Bytes of replies to the commands of this batch.
+    replied: usize,
+    /// Bytes that they may have together.
+    room: usize,
+    undelivered: Undelivered,
+}
+
+impl Outboxes {
+    pub(super) fn new(workers: usize) -> Self {
+        let undelivered = Undelivered::default();
+        let outbox = |_| Outbox { undelivered: undelivered.clone(), ..Outbox::default() };
+        Self {
+            limits: ReplyLimits::DEFAULT,
+            workers: (0..workers).map(outbox).collect(),
+            discarded: Vec::new(),
+            replied: 0,
+            room: usize::MAX,
+            undelivered,
+        }
+    }
+
+    pub(super) const fn workers(&self) -> usize {
+        self.workers.len()
+    }
+
+    /// Starts a batch; gives the bytes that its events may take.
+    pub(super) fn begin_batch(&mut self) -> usize {
+        self.replied = 0;
+        self.room = self.limits.undelivered_bytes.saturating_sub(self.undelivered.bytes());
+        self.room.max(self.limits.always_bytes)
+    }
+
+    /// Makes room for the replies to a chunk at once, instead of growing ten times.
+    pub(super) fn reserve(&mut self, chunk: &Chunk) {
+        const SHORT: usize = 24;
+        let outbox = &mut self.workers[chunk.worker];
+        outbox.bytes.reserve(SHORT * chunk.calls.len());
+        outbox.ends.reserve(chunk.calls.len());
+    }
+
+    /// Runs an entry and keeps its reply, which follows so many `events`. An entry that fails has
+    /// written no reply.
+    pub(super) fn collect<T, E>(
+        &mut self,
+        recipient: Option<Recipient<'_>>,
+        events: usize,
+        run: impl FnOnce(&mut ReplyWriter<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let Some(recipient) = recipient else { return run(&mut discarding(&mut self.discarded)) };
+        let is_refused = self.refuses(recipient);
+        let outbox = &mut self.workers[recipient.worker];
+        let before = outbox.bytes.len();
+        let mut reply = ReplyWriter::new(&mut outbox.bytes, recipient.caller.protocol);
+        let done = if is_refused {
+            let done = run(&mut discarding(&mut self.discarded))?;
+            reply.error(TOO_MANY_REPLIES);
+            done
+        } else {
+            reply.bound(self.room.saturating_sub(self.replied).max(self.limits.always_bytes));
+            run(&mut reply)?
+        };
+        if reply.is_out_of_bounds() {
+            reply.take_back_to(before);
+            reply.error(LOST_REPLY);
+        }
+        self.replied += outbox.bytes.len() - before;
+        outbox.note_reply(recipient.caller.connection, events);
+        Ok(done)
+    }
+
+    /// Whether the recipient gets an error in the place of the reply to its read.
+    pub(super) fn refuses(&self, recipient: Recipient<'_>) -> bool {
+        let is_read = |request: &Request<'_>| {
+            warlock_store::lookup(request.name()).is_some_and(|spec| spec.class == Class::Read)
+        };
+        self.replied > self.limits.batch_bytes && recipient.refusable.is_some_and(is_read)
+    }
+
+    /// Whether a worker has to get its replies before the batch ends.
+    pub(super) fn is_full(&self, worker: usize) -> bool {
+        self.workers[worker].bytes.len() >= REPLIES_BYTES
+    }
+
+    /// Gives each worker its replies, with the events between them.
+    pub(super) fn hand_over(&mut self, events: Vec<Event>, out: &mut Vec<Effect>) {
+        let events = Some(events).filter(|events| !events.is_empty());
+        let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered)));
+        for (worker, outbox) in self.workers.iter_mut().enumerate() {
+            outbox.hand_over(worker, events.clone(), out);
+        }
+    }
+}
+
+/// A writer that keeps no strings: a reply may be long.
+fn discarding(buffer: &mut Vec<u8>) -> ReplyWriter<'_> {
+    buffer.clear();
+    let mut reply = ReplyWriter::new(buffer, Protocol::Resp2);
+    reply.limit(0);
+    reply
+}
+
+/// Replies to one worker.
+#[derive(Debug, Default)]
+pub(crate) struct Outbox {
+    bytes: Vec<u8>,
+    ends: Vec<(ConnectionId, u32)>,
+    /// Places of replies, each with the number of events that come before it.
+    marks: Vec<(usize, usize)>,
+    undelivered: Undelivered,
+}
+
+impl Outbox {
+    /// Answers all commands of a chunk with an error.
+    pub(crate) fn refuse(&mut self, chunk: &Chunk, error: &str, out: &mut Vec<Effect>) {
+        for call in &chunk.calls {
+            ReplyWriter::new(&mut self.bytes, call.protocol).error(error);
+            self.note_reply(call.connection, 0);
+        }
+        self.hand_over(chunk.worker, None, out);
+    }
+
+    /// A reply was written, before which there were so many events.
+    fn note_reply(&mut self, connection: ConnectionId, events: usize) {
+        if events > self.marks.last().map_or(0, |(_, before)| *before) {
+            self.marks.push((self.ends.len(), events));
+        }
+        let end = u32::try_from(self.bytes.len()).expect("replies are handed over in parts");
+        self.ends.push((connection, end));
+    }
+
+    fn hand_over(&mut self, worker: usize, events: Option<Arc<Events>>, out: &mut Vec<Effect>) {
+        if !self.ends.is_empty() || events.is_some() {
+            let (bytes, ends) = (mem::take(&mut self.bytes), mem::take(&mut self.ends));
+            let replies = Replies::new(bytes, ends, &self.undelivered);
+            let answer = Answer::Replies(replies.among(events, mem::take(&mut self.marks)));
+            out.push(Effect::Answer { worker, answer });
+        }
+    }
+}
