@@ -29,6 +29,7 @@ mod pause;
 mod power;
 mod protocol;
 mod proven_death;
+mod releases;
 mod repair;
 mod rescue;
 mod service;

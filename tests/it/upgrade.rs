@@ -73,7 +73,7 @@ fn a_file_of_an_unknown_format_is_refused_by_name() {
 }
 
 /// CRC-32C, bit by bit.
-fn crc32c(bytes: &[u8]) -> u32 {
+pub(crate) fn crc32c(bytes: &[u8]) -> u32 {
     let shift = |crc: u32, _| (crc >> 1) ^ (0x82f6_3b78 & (crc & 1).wrapping_neg());
     let step = |crc: u32, byte: &u8| (0..8).fold(crc ^ u32::from(*byte), shift);
     !bytes.iter().fold(!0, step)

@@ -15,6 +15,7 @@ use crate::client::Client;
 use crate::machine::Machine;
 use crate::network::Network;
 use crate::node::Node;
+use crate::programs::Programs;
 use crate::wait::eventually;
 
 /// First client port of the first cluster of a process.
@@ -32,6 +33,8 @@ pub struct Builder {
     settings: String,
     namespaces: bool,
     data: Vec<(u16, PathBuf)>,
+    name: Option<String>,
+    programs: Option<Programs>,
 }
 
 impl Builder {
@@ -71,6 +74,20 @@ impl Builder {
         self
     }
 
+    /// Gives the cluster this name instead of one that no other test has.
+    #[must_use]
+    pub fn name(mut self, name: &str) -> Self {
+        self.name = Some(name.to_owned());
+        self
+    }
+
+    /// Has every node run these programs instead of those under test.
+    #[must_use]
+    pub fn programs(mut self, programs: &Programs) -> Self {
+        self.programs = Some(programs.clone());
+        self
+    }
+
     /// Starts the cluster and waits until it serves and its nodes have all met. A majority serves
     /// before that, and what a node then says of the others depends on who was heard first.
     ///
@@ -106,7 +123,11 @@ impl Builder {
                 let own = directory.path().join(format!("n{id}"));
                 let elsewhere = self.data.iter().find(|(node, _)| *node == id);
                 let data = elsewhere.map_or_else(|| own.join("data"), |(_, path)| path.clone());
-                Node::new(id, addresses, &own, data, network.clone())
+                let mut node = Node::new(id, addresses, &own, data, network.clone());
+                if let Some(programs) = &self.programs {
+                    node.install(programs, &[]);
+                }
+                node
             })
             .collect();
         let founders = self.founders.unwrap_or(self.nodes);
@@ -115,7 +136,7 @@ impl Builder {
             writeln!(members, "{} = \"{}\"", node.id, node.peer)
                 .expect("writing to a string does not fail");
         }
-        let name = format!("test-{}-{base}", process::id());
+        let name = self.name.unwrap_or_else(|| format!("test-{}-{base}", process::id()));
         for node in &nodes {
             let listen = format!(
                 "client.listen = \"{}\"\npeer.listen = \"{}\"\nhttp.listen = \"{}\"\n{}",
@@ -147,8 +168,15 @@ impl Cluster {
     /// Describes a cluster of three nodes.
     #[must_use]
     pub const fn builder() -> Builder {
-        let settings = String::new();
-        Builder { nodes: 3, founders: None, settings, namespaces: false, data: Vec::new() }
+        Builder {
+            nodes: 3,
+            founders: None,
+            settings: String::new(),
+            namespaces: false,
+            data: Vec::new(),
+            name: None,
+            programs: None,
+        }
     }
 
     /// Starts three nodes and waits until they serve.
@@ -239,6 +267,21 @@ impl Cluster {
                 _ => Err(format!("{known:?}")),
             }
         })
+    }
+
+    /// Transfers leadership to a node, unless it has it.
+    ///
+    /// # Panics
+    /// If it does not become the master.
+    #[track_caller]
+    pub fn make_master(&mut self, id: u16) {
+        eventually("the node is the master", || match self.master() {
+            master if master == id => Ok(()),
+            master => {
+                let transfer = ["WARLOCK", "TRANSFER", &id.to_string()];
+                Err(format!("{:?}", self.node(master).connect().call(&transfer)))
+            }
+        });
     }
 
     /// A live node that is not the master.

@@ -19,7 +19,7 @@ use crate::http::{self, Page};
 use crate::machine::run;
 use crate::network::Network;
 use crate::process::{Finished, Process, read, tail};
-use crate::programs::warlockd;
+use crate::programs::{Programs, warlockd};
 use crate::wait::eventually;
 
 /// Longest wait for an answer of a node about itself.
@@ -43,6 +43,10 @@ pub struct Node {
     log: PathBuf,
     /// A program and its arguments that become the node's program, such as one that fakes time.
     wrapper: Vec<String>,
+    /// The server to run instead of the one under test.
+    program: Option<PathBuf>,
+    /// Variables of every process of the node.
+    environment: Vec<(String, String)>,
     network: Option<Arc<Network>>,
     process: Option<Process>,
     paused: bool,
@@ -61,10 +65,21 @@ impl Node {
         let [client, peer, http] = addresses;
         let settings = directory.join("warlock.toml");
         let log = directory.join("log");
-        let wrapper = Vec::new();
-        let process = None;
-        let paused = false;
-        Self { id, client, peer, http, data, settings, log, wrapper, network, process, paused }
+        Self {
+            id,
+            client,
+            peer,
+            http,
+            data,
+            settings,
+            log,
+            wrapper: Vec::new(),
+            program: None,
+            environment: Vec::new(),
+            network,
+            process: None,
+            paused: false,
+        }
     }
 
     /// Writes the settings file: what every node has, `more` as `key = value` lines, and what the
@@ -158,16 +173,25 @@ impl Node {
         self.wrapper = wrapper;
     }
 
+    /// Runs the server of `programs` from the next start on, with these environment variables.
+    pub fn install(&mut self, programs: &Programs, environment: &[(&str, &str)]) {
+        self.program = Some(programs.warlockd.clone());
+        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        self.environment = environment.iter().map(owned).collect();
+    }
+
     /// The command that starts a program where this node lives.
     fn command(&self) -> Command {
-        let outermost = self.wrapper.first().map_or(warlockd(), Path::new);
+        let program = self.program.as_deref().unwrap_or_else(|| warlockd());
+        let outermost = self.wrapper.first().map_or(program, Path::new);
         let mut command = match &self.network {
             None => Command::new(outermost),
             Some(network) => network.command(self.id, outermost),
         };
         if !self.wrapper.is_empty() {
-            command.args(&self.wrapper[1..]).arg(warlockd());
+            command.args(&self.wrapper[1..]).arg(program);
         }
+        command.envs(self.environment.iter().cloned());
         command
     }
 

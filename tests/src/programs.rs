@@ -10,16 +10,41 @@ use std::time::SystemTime;
 /// Where the programs are instead, if they are not those of this build.
 static ELSEWHERE: OnceLock<PathBuf> = OnceLock::new();
 
+/// Both programs of one version.
+#[derive(Clone, Debug)]
+pub struct Programs {
+    /// The server.
+    pub warlockd: PathBuf,
+    /// The operator's program.
+    pub admin: PathBuf,
+}
+
+impl Programs {
+    /// The programs under test.
+    #[must_use]
+    pub fn current() -> Self {
+        Self { warlockd: warlockd().to_owned(), admin: admin().to_owned() }
+    }
+
+    /// The programs in a directory.
+    ///
+    /// # Errors
+    /// One of them is missing.
+    pub fn in_directory(directory: &Path) -> Result<Self, String> {
+        let find = |name| match directory.join(name) {
+            path if path.is_file() => Ok(path),
+            path => Err(format!("there is no program {}", path.display())),
+        };
+        Ok(Self { warlockd: find("warlockd")?, admin: find("warlock-admin")? })
+    }
+}
+
 /// Runs the programs of this directory from now on, as they are: nothing is built.
 ///
 /// # Errors
 /// They are not there, or another directory was named before.
 pub fn use_programs(directory: &Path) -> Result<(), String> {
-    for name in ["warlockd", "warlock-admin"] {
-        if !directory.join(name).is_file() {
-            return Err(format!("there is no program {}", directory.join(name).display()));
-        }
-    }
+    Programs::in_directory(directory)?;
     ELSEWHERE.set(directory.to_owned()).map_err(|_| "programs were chosen before".to_owned())
 }
 
@@ -100,18 +125,28 @@ fn newest_source() -> SystemTime {
     newest
 }
 
-/// Builds the programs. The whole workspace, because a part of it may resolve to other features
-/// of libraries, which would be built all over again.
 fn build() {
+    let status = build_command(&["--bins"]).status().expect("cargo can be started");
+    assert!(status.success(), "the programs cannot be built");
+}
+
+/// Builds these targets of the whole workspace, because a part of it may resolve to other features
+/// of libraries, which would be built all over again.
+pub(crate) fn build_command(targets: &[&str]) -> Command {
     let target = target();
     let directory = target.file_name().and_then(|name| name.to_str()).expect("target/PROFILE");
     let profile = if directory == "debug" { "dev" } else { directory };
-    let status = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
-        .args(["build", "--quiet", "--workspace", "--bins", "--profile", profile])
+    let mut command = cargo();
+    command
+        .args(["build", "--quiet", "--workspace", "--profile", profile])
+        .args(targets)
         .arg("--target-dir")
         .arg(target.parent().expect("a profile is in target/"))
-        .current_dir(root())
-        .status()
-        .expect("cargo can be started");
-    assert!(status.success(), "the programs cannot be built");
+        .current_dir(root());
+    command
+}
+
+/// The cargo that runs this test.
+pub(crate) fn cargo() -> Command {
+    Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }

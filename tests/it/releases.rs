@@ -1,0 +1,6 @@
+//! The compatibility promises, checked against the records in `tests/releases/`. These tests need
+//! no program of a release.
+
+mod data;
+mod interfaces;
+mod layout;

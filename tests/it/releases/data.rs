@@ -1,0 +1,132 @@
+//! The data directories and backups of a release open with all their state.
+
+use std::process::Command;
+
+use warlock_tests::releases::data::{self, BACKENDS, PARTS};
+use warlock_tests::releases::{Release, state};
+use warlock_tests::{Cluster, Node, Process, eventually, warlockd};
+
+/// The releases that have recorded directories. Those of the first release need `warlockd migrate`
+/// and have tests of their own.
+fn releases() -> Vec<Release> {
+    let mut releases = Release::all();
+    releases.retain(|release| release.commit != "2296fbd");
+    assert!(!releases.is_empty());
+    releases
+}
+
+/// Compares the state of `node` with what the release had on the back end `written_on`.
+#[track_caller]
+fn assert_contents(node: &Node, release: &Release, written_on: &str) {
+    let expected = release.lines(&format!("data/{written_on}.list"));
+    let found = state::contents(node, &PARTS, written_on);
+    let missing: Vec<_> = expected.iter().filter(|line| !found.contains(line)).collect();
+    let extra: Vec<_> = found.iter().filter(|line| !expected.contains(line)).collect();
+    assert!(
+        missing.is_empty() && extra.is_empty(),
+        "{} on {written_on}: missing {missing:#?}, unexpected {extra:#?}",
+        release.commit
+    );
+}
+
+/// The recorded state still works: queues move, sessions end, and tokens grow. The clients that
+/// were blocked and subscribed are gone with their process, and take nothing.
+fn assert_usable(node: &Node) {
+    let mut client = node.connect();
+    for part in PARTS {
+        let name = |name: &str| format!("{part}:{name}");
+        eventually("the clients of the recorded process are forgotten", || {
+            let subscribers = client.text(&["PUBLISH", &name("channel"), "message"]);
+            let lock = client.text(&["LOCK.INFO", &name("both")]);
+            let is_forgotten = subscribers == "0" && !lock.contains("blocked");
+            if is_forgotten { Ok(()) } else { Err(format!("{subscribers} subscribers, {lock}")) }
+        });
+        client.ok(&["RPUSH", &name("awaited"), "element"]);
+        assert_eq!(client.text(&["LPOP", &name("awaited")]), "element");
+
+        let acquire =
+            |owner| ["LOCK.ACQUIRE", &name("lock"), owner, "PX", "60000"].map(String::from);
+        let mut token = |owner| client.text(&acquire(owner).each_ref().map(String::as_str));
+        assert_eq!(token("stranger"), "nil");
+        let held = token("holder");
+        client.ok(&["LOCK.RELEASE", &name("lock"), &held]);
+        let next = client.text(&acquire("next").each_ref().map(String::as_str));
+        assert!(next.parse::<u64>().expect("a token") > held.parse().expect("a token"), "{next}");
+    }
+    let sessions = client.text(&["SESSION.LIST"]);
+    for session in sessions.trim_matches(['[', ']']).split(' ') {
+        assert_eq!(client.text(&["SESSION.CLOSE", session]), "1");
+    }
+    for name in PARTS.map(|part| format!("{part}:by-session")) {
+        assert_eq!(client.text(&["EXISTS", &name]), "0");
+        assert_eq!(client.text(&["LOCK.LIST", &name]), "[]");
+    }
+}
+
+/// A cluster of one node that serves the recorded directory `name`.
+fn open(release: &Release, name: &str, backend: &str) -> Cluster {
+    let mut cluster = data::cluster(backend).nodes(1).prepare();
+    data::unpack(release, name, data::home(cluster.node(1)));
+    cluster.node_mut(1).start();
+    cluster.await_ready();
+    cluster
+}
+
+#[test]
+fn a_released_directory_opens_on_its_back_end() {
+    for (release, backend) in releases().iter().flat_map(|it| BACKENDS.map(|kind| (it, kind))) {
+        let mut cluster = open(release, backend, backend);
+        assert_contents(cluster.node(1), release, backend);
+        let membership = cluster.node(1).membership().expect("the node answers");
+        assert_eq!(membership["members"].as_array().map(Vec::len), Some(1), "{membership}");
+
+        // The same again from the files that the current program writes.
+        cluster.node(1).connect().ok(&["SAVE"]);
+        cluster.node_mut(1).kill();
+        cluster.node_mut(1).start();
+        cluster.await_ready();
+        assert_contents(cluster.node(1), release, backend);
+        assert_usable(cluster.node(1));
+    }
+}
+
+#[test]
+fn a_released_directory_opens_on_another_back_end() {
+    for release in releases() {
+        for (from, to) in [("memory", "disk"), ("disk", "ordered"), ("ordered", "memory")] {
+            assert_contents(open(&release, from, to).node(1), &release, from);
+        }
+    }
+}
+
+/// Release beb6d3f panics when it starts on this directory.
+#[test]
+fn a_disk_directory_with_field_expiry_opens() {
+    for release in releases() {
+        let cluster = open(&release, "disk-field-expiry", "disk");
+        let mut client = cluster.node(1).connect();
+        assert_eq!(client.text(&["HGETALL", "h"]), "[a 1]");
+        let left = client.text(&["HTTL", "h", "FIELDS", "1", "a"]);
+        let left: i64 = left.trim_matches(['[', ']']).parse().expect("a number");
+        assert!((1..=9000).contains(&left), "{left}");
+    }
+}
+
+#[test]
+fn a_released_backup_is_restored_onto_each_back_end() {
+    // A backup does not depend on the back end that wrote it, except for `redis`.
+    let pairs =
+        [("memory", "disk"), ("ordered", "memory"), ("disk", "ordered"), ("redis", "redis")];
+    for (release, (from, to)) in releases().iter().flat_map(|it| pairs.map(|pair| (it, pair))) {
+        let mut cluster = data::cluster(to).nodes(1).prepare();
+        let backup = data::unpack(release, from, &cluster.directory().join("released"));
+        let mut restore = Command::new(warlockd());
+        restore.arg("restore").arg(backup).args(["--copy", "--config"]);
+        let finished = Process::run(restore.arg(&cluster.node(1).settings));
+        assert_eq!(finished.code, Some(0), "{from} to {to}: {}", finished.log);
+        cluster.node_mut(1).start();
+        cluster.await_ready();
+        assert_contents(cluster.node(1), release, from);
+        assert_usable(cluster.node(1));
+    }
+}

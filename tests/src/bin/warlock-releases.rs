@@ -1,0 +1,34 @@
+//! Builds a release, or records it under `tests/releases/`: see `docs/internals/releases.md`.
+
+use std::env;
+use std::process::ExitCode;
+
+use warlock_tests::releases::{Release, data};
+
+const USAGE: &str = "\
+usage: warlock-releases ACTION COMMIT
+
+  build               build the programs of the release, and print their directory
+  record-interfaces   write names.list, replies.list and warlock.toml
+  record-rust         write rust.list
+  record-data         write data directories, backups and their contents to data/";
+
+#[expect(clippy::print_stdout, clippy::print_stderr, reason = "this program reports to people")]
+fn main() -> ExitCode {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["build", commit] => {
+            let programs = Release::at(commit).programs();
+            let directory = programs.warlockd.parent().expect("a program is in a directory");
+            println!("{}", directory.display());
+        }
+        ["record-interfaces", commit] => Release::at(commit).record_interfaces(),
+        ["record-rust", commit] => Release::at(commit).record_rust(),
+        ["record-data", commit] => data::record(&Release::at(commit)),
+        _ => {
+            eprintln!("{USAGE}");
+            return ExitCode::from(2);
+        }
+    }
+    ExitCode::SUCCESS
+}

@@ -1,0 +1,152 @@
+//! Records what each release offered and stored, for the tests of the compatibility promises.
+//!
+//! The records are in `tests/releases/COMMIT/`. `docs/internals/releases.md` describes them.
+
+mod build;
+mod command_line;
+pub mod data;
+pub mod names;
+pub mod replies;
+pub mod rust;
+mod server;
+mod sources;
+pub mod state;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::Programs;
+use crate::programs::root;
+
+/// The environment of a node with `cluster.upgrade = "manual"`.
+pub const MANUAL_UPGRADE: &[(&str, &str)] = &[("WARLOCK_CLUSTER_UPGRADE", "manual")];
+
+/// A release, named by its commit.
+#[derive(Clone, Debug)]
+pub struct Release {
+    /// The abbreviated commit.
+    pub commit: String,
+}
+
+impl Release {
+    /// The release at this commit.
+    #[must_use]
+    pub fn at(commit: &str) -> Self {
+        Self { commit: commit.to_owned() }
+    }
+
+    /// Every release that has a directory in `tests/releases/`.
+    ///
+    /// # Panics
+    /// If there is none.
+    #[must_use]
+    pub fn all() -> Vec<Self> {
+        let entries = fs::read_dir(records()).expect("tests/releases can be read").flatten();
+        let mut releases: Vec<Self> = entries
+            .filter(|entry| entry.path().is_dir())
+            .map(|entry| Self::at(&entry.file_name().to_string_lossy()))
+            .collect();
+        assert!(!releases.is_empty(), "tests/releases has no release");
+        releases.sort_by(|a, b| a.commit.cmp(&b.commit));
+        releases
+    }
+
+    /// The path of one of its records.
+    #[must_use]
+    pub fn path(&self, name: &str) -> PathBuf {
+        records().join(&self.commit).join(name)
+    }
+
+    /// The lines of one of its records, without comments.
+    ///
+    /// # Panics
+    /// If the record is missing or empty.
+    #[must_use]
+    pub fn lines(&self, name: &str) -> Vec<String> {
+        let lines = read_list(&self.path(name));
+        assert!(!lines.is_empty(), "{} is empty", self.path(name).display());
+        lines
+    }
+
+    /// Its programs, built from git on first use. If `WARLOCK_RELEASES` names a directory, they
+    /// are taken from its subdirectory with the name of the commit.
+    ///
+    /// # Panics
+    /// If they cannot be built; the message says why.
+    #[must_use]
+    pub fn programs(&self) -> Programs {
+        build::programs(&self.commit)
+    }
+
+    /// Writes the lists of names and replies, and copies the shipped settings file.
+    ///
+    /// # Panics
+    /// If the programs of the release do not reproduce what was recorded.
+    pub fn record_interfaces(&self) {
+        let programs = self.programs();
+        let sources = build::sources(&self.commit);
+        // A name that appears only at some moments is not part of the list.
+        let [first, second] = [(); 2].map(|()| names::collect(&programs, sources.path(), &[]));
+        self.write_list("names.list", first.intersection(&second));
+        let replies = replies::record(&programs);
+        let differences = replies::replay(&programs, &replies);
+        assert!(differences.is_empty(), "mark these with ~ in the conversation: {differences:#?}");
+        self.write_list("replies.list", &replies);
+        fs::copy(sources.path().join("config/warlock.toml"), self.path("warlock.toml"))
+            .expect("the settings file can be copied");
+    }
+
+    /// Writes the list of Rust interfaces.
+    ///
+    /// # Panics
+    /// If the sources of the release cannot be documented.
+    pub fn record_rust(&self) {
+        let sources = build::sources(&self.commit);
+        self.write_list("rust.list", rust::record(sources.path()));
+    }
+
+    /// Removes the losses that `exceptions.list` allows for this release from `lost`. Each loss
+    /// starts with its name.
+    ///
+    /// # Panics
+    /// If an exception has no reason.
+    #[must_use]
+    pub fn without_exceptions(&self, mut lost: Vec<String>) -> Vec<String> {
+        for line in read_list(&records().join("exceptions.list")) {
+            let fields: Vec<&str> = line.splitn(3, " | ").collect();
+            let [commit, name, _reason] = fields[..] else {
+                panic!("exceptions.list: write `COMMIT | NAME | REASON`, not `{line}`");
+            };
+            let is_excepted = |loss: &str| {
+                loss.strip_prefix(name)
+                    .is_some_and(|rest| rest.is_empty() || rest.starts_with(": "))
+            };
+            lost.retain(|loss| commit != self.commit || !is_excepted(loss));
+        }
+        lost
+    }
+
+    fn write_list(&self, name: &str, lines: impl IntoIterator<Item = impl AsRef<str>>) {
+        let mut text =
+            format!("# Recorded from {} by warlock-releases. Do not edit.\n", self.commit);
+        for line in lines {
+            text.extend([line.as_ref(), "\n"]);
+        }
+        let path = self.path(name);
+        fs::create_dir_all(path.parent().expect("a record is in a directory"))
+            .and_then(|()| fs::write(&path, text))
+            .expect("a record can be written");
+    }
+}
+
+fn records() -> PathBuf {
+    root().join("tests/releases")
+}
+
+/// The lines of a file, without empty lines and comments.
+fn read_list(path: &Path) -> Vec<String> {
+    let text =
+        fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(str::to_owned).collect()
+}

@@ -1,0 +1,95 @@
+//! The names that programs can depend on, one in a line.
+//!
+//! The same code lists a release and the programs under test. A release is kept if its list is a
+//! subset of the current one.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::Value as Json;
+
+use super::{command_line, server, sources};
+use crate::Programs;
+use crate::programs::root;
+
+/// Lists the names of `programs`, which were built from `tree`. Flags, subcommands and settings
+/// in `earlier` are tried too, because a program may accept more than its help shows.
+#[must_use]
+pub fn collect(programs: &Programs, tree: &Path, earlier: &[String]) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    command_line::collect(programs, tree, earlier, &mut names);
+    server::collect(programs, &sources::routes(tree), &mut names);
+    sources::collect(tree, &mut names);
+    names
+}
+
+/// Lists the names of the programs under test. Some names appear only at some moments, so it looks
+/// up to three times while one of `wanted` is missing.
+#[must_use]
+pub fn current(wanted: &[String]) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for _ in 0..3 {
+        names.extend(collect(&Programs::current(), root(), wanted));
+        if lost(wanted, &names).is_empty() {
+            break;
+        }
+    }
+    names
+}
+
+/// The names of `released` that `current` does not have.
+#[must_use]
+pub fn lost(released: &[String], current: &BTreeSet<String>) -> Vec<String> {
+    let is_kept = |name: &String| current.contains(name) || has_wider_arity(name, current);
+    released.iter().filter(|name| !is_kept(name)).cloned().collect()
+}
+
+/// Whether `name` is an arity, and the command accepts more numbers of words now. A negative arity
+/// is a minimum.
+fn has_wider_arity(name: &str, current: &BTreeSet<String>) -> bool {
+    let Some((command, arity)) = name.split_once(" arity ") else { return false };
+    let least = arity.parse::<i64>().map_or(0, i64::abs);
+    (1..=least).any(|words| current.contains(&format!("{command} arity -{words}")))
+}
+
+/// Adds the path of every key in `json`, with the type of its value.
+pub(super) fn add_json(prefix: &str, json: &Json, names: &mut BTreeSet<String>) {
+    let kind = match json {
+        Json::Null => return,
+        Json::Bool(_) => "boolean",
+        Json::Number(_) => "number",
+        Json::String(_) => "string",
+        Json::Array(elements) => {
+            elements.iter().for_each(|element| add_json(&format!("{prefix}[]"), element, names));
+            "array"
+        }
+        Json::Object(fields) => {
+            for (key, value) in fields {
+                let path = format!("{prefix}.{key}");
+                add_json(&path, value, names);
+                names.insert(path);
+            }
+            "object"
+        }
+    };
+    names.insert(format!("{prefix} is {kind}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::lost;
+
+    #[test]
+    fn an_arity_may_only_get_wider() {
+        let is_lost = |released: i32, current: i32| {
+            let name = |arity| format!("command get arity {arity}");
+            !lost(&[name(released)], &[name(current)].into()).is_empty()
+        };
+        for (released, current) in [(2, 2), (2, -2), (3, -2), (-3, -2)] {
+            assert!(!is_lost(released, current), "{released} to {current}");
+        }
+        for (released, current) in [(2, 3), (-2, 2), (2, -3), (-2, -3)] {
+            assert!(is_lost(released, current), "{released} to {current}");
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! Names that a running cluster shows: commands, fields, metrics, routes, JSON keys, exit codes.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use warlock_resp::Value;
+
+use super::names::add_json;
+use crate::wait::poll;
+use crate::{Client, Cluster, Node, Programs, eventually, text};
+
+/// Calls of `warlock-admin --json`: the node asked, the exit code, and the arguments. Nodes 1 to 3
+/// are voters, node 1 is the master, and node 4 waits to join. `PEERn` is the peer address of node
+/// n. A call is recorded only if it gives this exit code, so a release may lack any of them.
+const CALLS: &[(u16, i32, &str)] = &[
+    (1, 0, "wait-ready"),
+    (1, 0, "status"),
+    (2, 0, "members"),
+    (2, 0, "check"),
+    (2, 0, "digest"),
+    (2, 0, "version"),
+    (2, 0, "exec GET key"),
+    (2, 1, "exec INCR key"),
+    (2, 0, "snapshot"),
+    (2, 0, "locks"),
+    (2, 0, "sessions"),
+    (2, 0, "lock free -- true"),
+    (2, 11, "lock held --wait 0 -- true"),
+    (2, 127, "lock free -- ./no-such-program"),
+    (2, 0, "force-unlock held --reason test"),
+    (2, 0, "backup all.backup"),
+    (2, 1, "backup all.backup"),
+    (2, 0, "verify all.backup"),
+    (2, 1, "import empty.rdb"),
+    (2, 0, "import empty.rdb --replace"),
+    (1, 1, "remove n7"),
+    (1, 0, "remove n3 --dry-run"),
+    (1, 1, "readdress n3 PEER3 --dry-run"),
+    (4, 0, "join PEER1 --observer"),
+    (1, 0, "replace n3 n4 --dry-run"),
+    (1, 0, "promote n4"),
+    (4, 0, "reset"),
+    (4, 0, "leave"),
+    (1, 0, "transfer-master n2"),
+    (1, 0, "remove n3"),
+];
+
+/// Calls after the other nodes were killed, which leaves node 1 without a quorum.
+const CALLS_WITHOUT_QUORUM: &[(u16, i32, &str)] = &[
+    (2, 3, "digest --timeout 1s"),
+    (1, 4, "wait-ready --timeout 1s"),
+    (1, 7, "status"),
+    (1, 7, "check"),
+];
+
+/// How long a call is repeated while the cluster refuses it. Right after a membership change, the
+/// cluster refuses the next one.
+const SETTLING: Duration = Duration::from_secs(5);
+
+/// An RDB file without keys and without a checksum.
+const EMPTY_RDB: &[u8] = b"REDIS0009\xff\0\0\0\0\0\0\0\0";
+
+pub(super) fn collect(
+    programs: &Programs,
+    routes: &BTreeSet<String>,
+    names: &mut BTreeSet<String>,
+) {
+    let mut cluster = Cluster::builder().nodes(4).founders(3).programs(programs).start();
+    cluster.make_master(1);
+    let mut client = cluster.node(1).connect();
+    add_state(&mut client);
+    client.ok(&["HELLO", "3"]);
+    add_commands(&mut client, names);
+    for id in [1, 2] {
+        add_fields(cluster.node(id), names);
+        add_pages(cluster.node(id), routes, names);
+    }
+    cluster.node_mut(4).start_with(&["--cluster.join", ""]);
+    eventually("node 4 listens", || cluster.node(4).try_connect().map_err(|why| why.to_string()));
+    std::fs::write(cluster.directory().join("empty.rdb"), EMPTY_RDB).expect("a file is written");
+    add_calls(programs, &cluster, CALLS, "", names);
+    let has_ended =
+        || cluster.node_mut(4).process_has_ended().then_some(()).ok_or_else(String::new);
+    if poll(SETTLING, has_ended).is_ok() {
+        let code = cluster.node_mut(4).finish().code;
+        names.extend(code.map(|code| format!("exit warlockd after leaving: {code}")));
+    }
+
+    cluster.node_mut(2).kill();
+    cluster.node_mut(3).kill();
+    let node = cluster.node(1);
+    eventually("the master is gone", || {
+        node.known_master().map_or(Ok(()), |id| Err(id.to_string()))
+    });
+    add_calls(programs, &cluster, CALLS_WITHOUT_QUORUM, " without a quorum", names);
+    let reply = text(&node.connect().call(&["GET", "key"]).expect("the node answers"));
+    names.extend(reply.split(' ').next().map(|prefix| format!("reply without a quorum: {prefix}")));
+    for route in routes {
+        let page = node.page(route).expect("the node answers");
+        names.insert(format!("route {route} without a quorum: {}", page.status));
+    }
+    let code = cluster.node_mut(1).terminate().code;
+    names.extend(code.map(|code| format!("exit warlockd after SIGTERM: {code}")));
+}
+
+/// Gives the cluster something to report. A release that has no locks refuses those commands.
+fn add_state(client: &mut Client) {
+    client.ok(&["SET", "key", "value", "EX", "3600"]);
+    let mut call = |words: &[&str]| text(&client.call(words).expect("the node answers"));
+    let session = call(&["SESSION.OPEN", "3600000", "NAME", "session"]);
+    call(&["LOCK.ACQUIRE", "held", "holder", "PX", "3600000", "SESSION", &session]);
+    call(&["LOCK.ACQUIRE", "held", "waiter", "PX", "3600000", "QUEUE", "0"]);
+}
+
+fn add_commands(client: &mut Client, names: &mut BTreeSet<String>) {
+    let mut commands = elements(&client.ok(&["COMMAND"])).to_vec();
+    while let Some(command) = commands.pop() {
+        let fields = elements(&command);
+        let name = text(&fields[0]);
+        names.insert(format!("command {name}"));
+        names.insert(format!("command {name} arity {}", text(&fields[1])));
+        commands.extend_from_slice(fields.get(9).map_or(&[], elements));
+    }
+    add_options("", &client.ok(&["COMMAND", "DOCS"]), names);
+    for (name, _) in pairs(&client.ok(&["CONFIG", "GET", "*"])) {
+        names.insert(format!("config {}", text(name)));
+    }
+}
+
+/// Adds the tokens in a part of `COMMAND DOCS`. With an empty `command`, `docs` maps commands to
+/// their documentation.
+fn add_options(command: &str, docs: &Value, names: &mut BTreeSet<String>) {
+    for (key, value) in pairs(docs) {
+        match text(key).as_str() {
+            name if command.is_empty() => add_options(name, value, names),
+            "subcommands" => add_options("", value, names),
+            "arguments" => elements(value).iter().for_each(|it| add_options(command, it, names)),
+            "token" => drop(names.insert(format!("command {command} option {}", text(value)))),
+            _ => {}
+        }
+    }
+}
+
+/// Adds the fields of the replies that are text or JSON.
+fn add_fields(node: &Node, names: &mut BTreeSet<String>) {
+    let mut client = node.connect();
+    client.ok(&["GET", "key"]);
+    let mut ask = |command: &str| match client.call(&command.split(' ').collect::<Vec<_>>()) {
+        Ok(Value::Error(_)) | Err(_) => String::new(),
+        Ok(reply) => text(&reply),
+    };
+    for command in ["INFO", "INFO everything", "CLUSTER INFO"] {
+        let mut section = String::new();
+        for line in ask(command).lines() {
+            if let Some(title) = line.strip_prefix("# ") {
+                section = format!("{title}.");
+            }
+            let Some((field, value)) = line.split_once(':') else { continue };
+            // These lines depend on which commands the nodes and this test have sent.
+            let is_incidental = ["cmdstat_", "errorstat_", "latency_percentiles_usec_"]
+                .iter()
+                .any(|prefix| field.starts_with(prefix) && !field.ends_with("_get"));
+            if !is_incidental {
+                let name = format!("field {command}: {section}{field}");
+                let parts = value.split(',').filter_map(|part| part.split_once('='));
+                names.extend(parts.map(|(part, _)| format!("{name}.{part}")));
+                names.insert(name);
+            }
+        }
+    }
+    for part in ask("CLIENT INFO").split(' ').filter_map(|part| part.split_once('=')) {
+        names.insert(format!("field CLIENT INFO: {}", part.0));
+    }
+    for command in ["WARLOCK STATUS", "WARLOCK MEMBERS", "WARLOCK MEMBERSHIP"] {
+        let json = serde_json::from_str(&ask(command)).unwrap_or(Json::Null);
+        add_json(&format!("json {command}: $"), &json, names);
+    }
+}
+
+fn add_pages(node: &Node, routes: &BTreeSet<String>, names: &mut BTreeSet<String>) {
+    for route in routes {
+        let page = node.page(route).expect("the node answers");
+        let head = page.head.to_lowercase();
+        let kind = head.lines().find_map(|line| line.strip_prefix("content-type: "));
+        let kind = kind.and_then(|kind| kind.split(';').next()).unwrap_or("no content type");
+        names.insert(format!("route {route}: {} {kind}", page.status));
+    }
+    for line in node.page("/metrics").expect("the node answers").body.lines() {
+        if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|it| it.split_once(' ')) {
+            names.insert(format!("metric {name} is {kind}"));
+        } else if !line.starts_with('#') {
+            let name = line.split(['{', ' ']).next().unwrap_or_default();
+            let labels = line.split(['{', ',']).skip(1).filter_map(|label| label.split_once("=\""));
+            names.extend(labels.map(|(label, _)| format!("metric {name} label {label}")));
+            names.insert(format!("metric {name}"));
+        }
+    }
+}
+
+fn add_calls(
+    programs: &Programs,
+    cluster: &Cluster,
+    calls: &[(u16, i32, &str)],
+    situation: &str,
+    names: &mut BTreeSet<String>,
+) {
+    for &(id, code, arguments) in calls {
+        let words = cluster.nodes.iter().fold(arguments.to_owned(), |words, node| {
+            words.replace(&format!("PEER{}", node.id), &node.peer.to_string())
+        });
+        let mut command = Command::new(&programs.admin);
+        command.env("WARLOCK_ADDR", cluster.node(id).client.to_string());
+        command.current_dir(cluster.directory()).arg("--json").args(words.split(' '));
+        let outcome = poll(SETTLING, || match command.output().expect("warlock-admin starts") {
+            output if code != 1 && output.status.code() == Some(1) => Err(format!("{output:?}")),
+            output => Ok(output),
+        });
+        let output = match outcome {
+            Ok(output) if output.status.code() == Some(code) => output,
+            #[expect(clippy::print_stderr, reason = "it explains a name that is missing")]
+            other => {
+                eprintln!("left out: warlock-admin {arguments}: not {code}: {other:?}");
+                continue;
+            }
+        };
+        let call = format!("warlock-admin {arguments}{situation}");
+        names.insert(format!("exit {call}: {code}"));
+        for (stream, bytes) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {
+            let objects = serde_json::Deserializer::from_slice(bytes).into_iter::<Json>();
+            // Earlier objects report progress, and depend on timing.
+            if let Some(last) = objects.map_while(Result::ok).last()
+                && (stream == "stdout" || output.stdout.is_empty())
+            {
+                add_json(&format!("json {call} ({code}, {stream}): $"), &last, names);
+            }
+        }
+    }
+}
+
+/// The elements of an array or a set; none for any other reply.
+pub(super) fn elements(value: &Value) -> &[Value] {
+    if let Value::Array(elements) | Value::Set(elements) = value { elements } else { &[] }
+}
+
+/// The entries of a map; none for any other reply.
+pub(super) fn pairs(value: &Value) -> &[(Value, Value)] {
+    if let Value::Map(pairs) = value { pairs } else { &[] }
+}
