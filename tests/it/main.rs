@@ -32,6 +32,7 @@ mod proven_death;
 mod releases;
 mod repair;
 mod rescue;
+mod rolling;
 mod service;
 mod settings;
 mod side;

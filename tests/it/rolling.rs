@@ -1,0 +1,103 @@
+//! Clusters in which the real programs of a release and the current ones work together. The first
+//! test that runs builds the release from git.
+
+mod admin;
+mod clients;
+mod feature_version;
+mod upgrade;
+
+use std::process::{Command, Output};
+
+use serde_json::Value as Json;
+use warlock_tests::releases::{MANUAL_UPGRADE, Release};
+use warlock_tests::{Builder, Cluster, Node, Programs, eventually};
+
+/// What a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Version {
+    /// The previous release, which supports feature version 1.
+    Old,
+    /// The current programs.
+    New,
+    /// The current programs with `cluster.upgrade = "manual"`.
+    Manual,
+}
+
+impl Version {
+    fn programs(self) -> Programs {
+        match self {
+            Self::Old => Release::at("beb6d3f").programs(),
+            Self::New | Self::Manual => Programs::current(),
+        }
+    }
+
+    fn install(self, node: &mut Node) {
+        node.install(&self.programs(), if self == Self::Manual { MANUAL_UPGRADE } else { &[] });
+    }
+
+    /// Runs the `warlock-admin` of this version against `node`.
+    fn admin(self, node: &Node, arguments: &[&str]) -> Output {
+        let mut command = Command::new(self.programs().admin);
+        command.args(["--addr", &node.client.to_string()]).args(arguments);
+        command.output().expect("warlock-admin can be started")
+    }
+
+    /// What that program prints for a command that must succeed.
+    #[track_caller]
+    fn done(self, node: &Node, arguments: &[&str]) -> String {
+        let output = self.admin(node, arguments);
+        let [said, complaint] =
+            [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+        assert!(output.status.success(), "{self:?} {arguments:?}: {said}{complaint}");
+        said.into_owned()
+    }
+
+    #[track_caller]
+    fn json(self, node: &Node, arguments: &[&str]) -> Json {
+        let said = self.done(node, &[&["--json"], arguments].concat());
+        serde_json::from_str(&said).expect("warlock-admin prints JSON")
+    }
+}
+
+/// Three nodes of the old release.
+fn old_cluster(backend: &str) -> Builder {
+    Cluster::builder()
+        .programs(&Version::Old.programs())
+        .set("backend.kind", &format!("\"{backend}\""))
+        .set("backend.cache_max", "4194304")
+        .set("wal.segment_bytes", "1048576")
+        .set("wal.snapshot_after_bytes", "2097152")
+}
+
+/// Stops a node and starts it with another version, as an operator does.
+#[track_caller]
+fn restart_as(cluster: &mut Cluster, id: u16, version: Version) {
+    let finished = cluster.node_mut(id).terminate();
+    assert_eq!(finished.code, Some(0), "{}", finished.log);
+    start_as(cluster, id, version);
+}
+
+#[track_caller]
+fn start_as(cluster: &mut Cluster, id: u16, version: Version) {
+    version.install(cluster.node_mut(id));
+    cluster.node_mut(id).start();
+    cluster.await_ready();
+    cluster.await_company();
+}
+
+/// The feature version in force, as a node of the current version reports it.
+#[track_caller]
+fn feature_version(node: &Node) -> u64 {
+    let status = Version::New.json(node, &["upgrade", "status"]);
+    status["feature_version"].as_u64().unwrap_or_else(|| panic!("no feature_version: {status}"))
+}
+
+#[track_caller]
+fn await_feature_version(cluster: &Cluster, nodes: &[u16], version: u64) {
+    for &id in nodes {
+        eventually("the feature version is in force", || match feature_version(cluster.node(id)) {
+            found if found == version => Ok(()),
+            found => Err(format!("n{id} has {found}")),
+        });
+    }
+}

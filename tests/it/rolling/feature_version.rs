@@ -1,0 +1,149 @@
+//! When the feature version rises, and what that means for the old release.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use warlock_tests::releases::state;
+use warlock_tests::{Cluster, Node, eventually};
+
+use super::Version::{Manual, New, Old};
+use super::upgrade::{assert_same_state, fillable};
+use super::{await_feature_version, feature_version, old_cluster, restart_as, start_as};
+
+/// Runs `upgrade finish`, which must refuse and name the node that is in the way.
+#[track_caller]
+fn assert_finish_refused(node: &Node, culprit: &str) {
+    let output = New.admin(node, &["upgrade", "finish", "--timeout", "5s"]);
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && said.contains(culprit), "{output:?}");
+    assert_eq!(feature_version(node), 1);
+}
+
+/// Every file below `directory` with its bytes.
+fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(directory).expect("a directory").flatten().map(|entry| entry.path()) {
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else {
+            found.insert(path.clone(), fs::read(&path).expect("a file can be read"));
+        }
+    }
+    found
+}
+
+#[test]
+fn a_new_cluster_has_version_2_from_its_first_reply() {
+    let mut cluster = Cluster::builder().prepare();
+    cluster.nodes.iter_mut().for_each(Node::start);
+    for node in &cluster.nodes {
+        eventually("the node takes a write", || {
+            let mut client = node.try_connect().map_err(|why| why.to_string())?;
+            client.fate(&["SET", "key", "value"]).done()
+        });
+        let status = node.status().expect("the node answers");
+        assert_eq!(status["feature_version"], 2, "{status}");
+    }
+}
+
+#[test]
+fn a_manual_upgrade_can_be_undone_after_the_last_node() {
+    for backend in ["memory", "disk"] {
+        let mut cluster = old_cluster(backend).start();
+        // One member with the setting holds the version down, whoever is master.
+        for (id, version) in [(1, Manual), (2, New), (3, New)] {
+            restart_as(&mut cluster, id, version);
+        }
+        cluster.make_master(2);
+        state::fill(&mut cluster.node(3).connect(), "snapshot", fillable(backend));
+        for (_, client) in &mut cluster.clients() {
+            client.ok(&["SAVE"]);
+        }
+        state::fill(&mut cluster.node(1).connect(), "log", fillable(backend));
+        let contents = assert_same_state(&mut cluster, &["snapshot", "log"], fillable(backend));
+        assert_eq!(feature_version(cluster.node(2)), 1);
+
+        for id in [2, 3, 1] {
+            restart_as(&mut cluster, id, Old);
+        }
+        assert_eq!(
+            assert_same_state(&mut cluster, &["snapshot", "log"], fillable(backend)),
+            contents
+        );
+    }
+}
+
+#[test]
+fn finish_waits_for_every_member() {
+    let mut cluster = old_cluster("memory").start();
+    restart_as(&mut cluster, 1, Manual);
+    restart_as(&mut cluster, 2, Manual);
+    cluster.make_master(1);
+    let status = New.json(cluster.node(1), &["upgrade", "status"]);
+    let nodes = status["nodes"].as_array().expect("the status lists nodes");
+    let supported: Vec<_> = nodes.iter().map(|node| node["feature_version_max"].as_u64()).collect();
+    assert_eq!(supported, [Some(2), Some(2), Some(1)], "{status}");
+    assert_eq!(nodes[2]["version"], "0.1.0", "{status}");
+    assert_finish_refused(cluster.node(1), "n3");
+
+    // A silent member may have gone back to the old release.
+    restart_as(&mut cluster, 3, Manual);
+    cluster.node_mut(3).terminate();
+    cluster.await_company();
+    assert_finish_refused(cluster.node(1), "n3");
+
+    start_as(&mut cluster, 3, Manual);
+    New.done(cluster.node(2), &["upgrade", "finish"]);
+    assert_eq!(feature_version(cluster.node(2)), 2);
+    await_feature_version(&cluster, &[1, 3], 2);
+    cluster.await_agreement();
+}
+
+#[test]
+fn the_old_release_refuses_an_upgraded_directory_and_leaves_it_unharmed() {
+    for backend in ["memory", "disk"] {
+        let mut cluster = old_cluster(backend).start();
+        state::fill(&mut cluster.node(1).connect(), "kept", fillable(backend));
+        for id in 1..=3 {
+            restart_as(&mut cluster, id, New);
+        }
+        await_feature_version(&cluster, &[1, 2, 3], 2);
+        let contents = assert_same_state(&mut cluster, &["kept"], fillable(backend));
+        // Node 2 has the new version only in its log, node 3 also in a snapshot.
+        cluster.node(3).connect().ok(&["SAVE"]);
+        for id in [2, 3] {
+            cluster.node_mut(id).terminate();
+            let data = cluster.node(id).data.clone();
+            let (before, seen) = (files(&data), cluster.node(id).log_text().len());
+            Old.install(cluster.node_mut(id));
+            let finished = cluster.node_mut(id).start_and_fail();
+            let said = &finished.log[seen..];
+            assert!(matches!(finished.code, Some(1 | 3)), "n{id} on {backend}: {said}");
+            assert!(said.contains("upgrade") && !said.contains("damaged"), "{said}");
+            // Any start is noted in some files. No file may be lost, and no snapshot may change.
+            let after = files(&data);
+            for (path, bytes) in &before {
+                let is_snapshot = path.extension().is_some_and(|extension| extension == "snap");
+                let is_kept = after.get(path).is_some_and(|now| !is_snapshot || now == bytes);
+                assert!(is_kept || path.starts_with(data.join("engine")), "{}", path.display());
+            }
+            start_as(&mut cluster, id, New);
+            assert_eq!(assert_same_state(&mut cluster, &["kept"], fillable(backend)), contents);
+        }
+    }
+}
+
+#[test]
+fn the_old_release_cannot_join_after_the_version_has_risen() {
+    let mut cluster = Cluster::builder().nodes(4).founders(3).start();
+    Old.install(cluster.node_mut(4));
+    cluster.node_mut(4).start();
+    cluster.node(4).await_log("upgrade");
+    cluster.node_mut(4).kill();
+    let membership = cluster.node(1).membership().expect("the node answers");
+    assert_eq!(membership["members"].as_array().map(Vec::len), Some(3), "{membership}");
+
+    start_as(&mut cluster, 4, New);
+    cluster.await_agreement();
+}
