@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 use warlock_tests::chaos::{self, Kind, Options, Verdict};
-use warlock_tests::use_programs;
+use warlock_tests::{Programs, use_programs};
 
 const USAGE: &str = "\
 usage: warlock-chaos [--minutes M | --seconds S] [--seed N] [--nodes 3|5|7] [--clients N]
                      [--rate OPS] [--only KIND,...] [--set KEY=VALUE]... [--programs DIR]
-                     [--folder DIR]
+                     [--old-programs DIR] [--folder DIR]
 
   --minutes M, --seconds S   how long faults are let happen (default: 1 minute)
   --seed N                   from which faults and load are drawn (default: 1)
@@ -25,6 +25,8 @@ usage: warlock-chaos [--minutes M | --seconds S] [--seed N] [--nodes 3|5|7] [--c
   --only KIND,...            kinds of fault that may happen (default: all)
   --set KEY=VALUE            a setting of every node, with the value in TOML
   --programs DIR             where warlockd and warlock-admin are (default: beside this program)
+  --old-programs DIR         mix versions: node 1 runs the release in DIR, node 2 the programs
+                             above, and every other node changes its version at each start
   --folder DIR               where everything is kept if something is found
 
 exit: 0 nothing found, 1 something found, 2 usage, 3 could not run";
@@ -98,6 +100,9 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                 options.settings.push((key.to_owned(), setting.to_owned()));
             }
             "--programs" => programs = value.into(),
+            "--old-programs" => {
+                options.old_programs = Some(Programs::in_directory(value.as_ref())?);
+            }
             "--folder" => options.folder = value.into(),
             _ => return Err(format!("there is no option {word}")),
         }

@@ -18,10 +18,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::Options;
 use super::fault::{Fault, Kind, Target};
 use super::links::Links;
 use super::shortage::Shortage;
 use super::slow::Slowness;
+use super::versions::Versions;
 use crate::machine::run_ok;
 use crate::node::Node;
 use crate::wait::poll;
@@ -51,6 +53,7 @@ pub(super) struct Arena {
     /// What the cluster calls the node at each place.
     names: Vec<u16>,
     outages: Outages,
+    versions: Option<Versions>,
 }
 
 /// When no process ran at all, for after that the clock of the log may step.
@@ -74,11 +77,12 @@ pub(super) struct InForce {
 }
 
 impl Arena {
-    /// Starts a cluster of `nodes` with these settings and waits until it serves.
+    /// Starts the cluster that `options` describe and waits until it serves.
     ///
     /// # Panics
     /// If this machine does not allow it, or lacks a program.
-    pub(super) fn new(nodes: u16, settings: &[(String, String)]) -> Self {
+    pub(super) fn new(options: &Options) -> Self {
+        let nodes = options.nodes;
         require_time_namespaces();
         let disks: Vec<Arc<Disk>> = (0..nodes).map(|_| Arc::new(Disk::new(DISK_BYTES))).collect();
         let mut builder = Cluster::builder()
@@ -87,8 +91,11 @@ impl Arena {
             .set("client.request_timeout_ms", "1500")
             .set("wal.segment_bytes", "1048576")
             .set("wal.snapshot_after_bytes", "8388608");
-        for (key, value) in settings {
+        for (key, value) in &options.settings {
             builder = builder.set(key, value);
+        }
+        if let Some(old) = &options.old_programs {
+            builder = builder.programs(old);
         }
         for (id, disk) in (1..).zip(&disks) {
             builder = builder.data(id, disk.path().join("data"));
@@ -98,12 +105,20 @@ impl Arena {
         let clocks = cluster.nodes.iter().map(WallClock::of).collect();
         let (busy, lately_short) = (Vec::new(), Vec::new());
         let names = (1..=nodes).collect();
-        let mut arena = Self { cluster, disks, clocks, busy, lately_short, names, outages };
+        let versions = options.old_programs.clone().map(Versions::new);
+        let mut arena =
+            Self { cluster, disks, clocks, busy, lately_short, names, outages, versions };
         for id in 1..=nodes {
             arena.wrap(id, 0);
             arena.cluster.node_mut(id).start();
         }
         arena.cluster.await_ready();
+        if arena.versions.is_some() {
+            arena.cluster.await_company();
+            arena.kill(Versions::ALWAYS_NEW);
+            arena.start(Versions::ALWAYS_NEW);
+            arena.cluster.await_ready();
+        }
         arena.take_ballast().expect("a cluster without faults takes a write");
         arena
     }
@@ -424,8 +439,7 @@ impl Arena {
     }
 
     pub(super) fn start(&mut self, id: u16) {
-        self.cluster.node_mut(id).start();
-        self.outages.comes_up(id);
+        self.start_with(id, &[]);
     }
 
     /// Starts a node whose settings say that it founds a cluster with the nodes of this list.
@@ -436,7 +450,11 @@ impl Arena {
 
     /// Starts a node with `flags` that beat its settings.
     pub(super) fn start_with(&mut self, id: u16, flags: &[&str]) {
-        self.cluster.node_mut(id).start_with(flags);
+        let node = self.cluster.node_mut(id);
+        if let Some(versions) = &mut self.versions {
+            versions.choose(node);
+        }
+        node.start_with(flags);
         self.outages.comes_up(id);
     }
 

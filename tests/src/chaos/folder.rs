@@ -56,10 +56,13 @@ fn read_me(options: &Options, what: &str, figures: &Figures) -> String {
     let mut text = String::new();
     let Options { seed, nodes, .. } = options;
     let minutes = options.duration.as_secs().div_ceil(60);
+    let old = options.old_programs.as_ref().and_then(|old| old.warlockd.parent());
+    let old = old.map(|old| format!(" --old-programs {}", old.display())).unwrap_or_default();
     let _ = write!(
         text,
         "{what}\n\n{figures}\n\n\
-         Same faults again: scripts/chaos.sh --minutes {minutes} --seed {seed} --nodes {nodes}\n\n\
+         Same faults again: scripts/chaos.sh --minutes {minutes} --seed {seed} --nodes {nodes}\
+         {old}\n\n\
          story.txt                  what was done to the cluster, in seconds since the start\n\
          histories/*.jsonl          one operation a line, times in nanoseconds since the start;\n\
          \x20                          e.g.: grep -h 'KEY\\b' histories/*.jsonl\n\

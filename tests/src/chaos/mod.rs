@@ -29,6 +29,7 @@ mod record;
 mod report;
 mod shortage;
 mod slow;
+mod versions;
 mod worker;
 
 use std::any::Any;
@@ -42,7 +43,7 @@ use std::time::{Duration, Instant};
 
 use warlock_sim::audience::Phase;
 
-use crate::Audience;
+use crate::{Audience, Programs};
 use arena::Arena;
 use conductor::{Conductor, Interrupt};
 use judge::Judge;
@@ -78,6 +79,8 @@ pub struct Options {
     pub kinds: Vec<Kind>,
     /// Settings of every node beside those that chaos needs, each a key and a value in TOML.
     pub settings: Vec<(String, String)>,
+    /// The programs of an earlier release, for a cluster of mixed versions.
+    pub old_programs: Option<Programs>,
     /// Where everything is kept if something is found. It is replaced.
     pub folder: PathBuf,
 }
@@ -94,6 +97,7 @@ impl Options {
             rate: 8000,
             kinds: Kind::ALL.to_vec(),
             settings: Vec::new(),
+            old_programs: None,
             folder,
         }
     }
@@ -121,7 +125,7 @@ impl Interrupt for AtomicBool {
 /// up.
 #[must_use]
 pub fn run(options: &Options, interrupted: &AtomicBool) -> Verdict {
-    let arena = panic::catch_unwind(|| Arena::new(options.nodes, &options.settings));
+    let arena = panic::catch_unwind(|| Arena::new(options));
     let mut arena = match arena {
         Ok(arena) => arena,
         Err(panic) => return Verdict::NotRun(message(panic.as_ref())),
