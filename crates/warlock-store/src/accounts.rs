@@ -6,6 +6,7 @@ use crate::deadline::{Clock, Deadline};
 use crate::item::{Item, Stub};
 use crate::limits::{SHORT_VALUE, TABLES};
 use crate::placement::Hasher;
+use crate::state_kinds;
 use crate::storage::Table;
 
 /// Kept in step with the tables by whoever changes them.
@@ -103,6 +104,7 @@ pub(crate) struct Share {
 
 impl Share {
     pub(crate) fn of(item: &Item, db: usize) -> Self {
+        debug_assert!(state_kinds::is_listed(db, item), "list this kind in state_kinds.rs");
         Self {
             digest: item.digest(db),
             bytes: item.footprint(),

@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use warlock_resp::{ReplyWriter, mutant};
 use wincode::{SchemaRead, SchemaWrite};
 
-pub(crate) use self::parked::{Patience, Wait, Wanted};
+pub(crate) use self::parked::{Patience, Wait, Wanted, wanted_by};
 pub(crate) use self::topics::{Topic, Topics};
 
 use self::parked::{Parked, Waiter};

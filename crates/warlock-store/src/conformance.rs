@@ -18,6 +18,7 @@ use warlock_resp::{
 pub use self::draw::{Draw, Words};
 pub use self::engine::{Contents, MapEngine};
 use crate::entry::{self, Head, Kind};
+pub use crate::state_kinds::{state_kinds, state_kinds_in};
 use crate::{Applier, Backend, COMMANDS, Class, Pressure, ReadOutcome, Reader, Transaction};
 
 /// Few, so that keys meet in them.

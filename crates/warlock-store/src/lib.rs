@@ -49,6 +49,7 @@ mod settings;
 mod shared;
 mod side;
 mod snapshot;
+mod state_kinds;
 mod storage;
 mod transaction;
 mod value;

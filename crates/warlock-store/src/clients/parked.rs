@@ -82,6 +82,11 @@ pub(super) struct Waiter {
     entry: Vec<u8>,
 }
 
+/// What the [`Waiter`] with this encoding waits for.
+pub(crate) fn wanted_by(waiter: &[u8]) -> Option<Wanted> {
+    Waiter::decode(waiter).map(|waiter| waiter.wanted)
+}
+
 impl Waiter {
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         wincode::deserialize_exact(bytes).ok()

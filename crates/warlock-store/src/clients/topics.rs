@@ -31,7 +31,7 @@ pub(crate) enum Topic {
 }
 
 impl Topic {
-    pub(super) const ALL: [Self; 4] =
+    pub(crate) const ALL: [Self; 4] =
         [Self::Channel, Self::Pattern, Self::ShardChannel, Self::Keys];
 }
 

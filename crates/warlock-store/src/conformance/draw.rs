@@ -71,7 +71,7 @@ impl Draw {
                 continue;
             }
             let repetitions = if argument.is_multiple { 1 + self.below(4) } else { 1 };
-            if argument.name == "numkeys" {
+            if argument.name == "numkeys" || argument.name == "numfields" {
                 counted = Some(words.len());
             }
             // There is one id for each stream.
@@ -82,6 +82,9 @@ impl Draw {
             }
             if argument.token == Some("STREAMS") {
                 streams = Some(words.len() - before - 1);
+            }
+            if let Some(place) = counted.filter(|_| argument.is_multiple && spec.group == "hash") {
+                words[place] = repetitions.to_string().into_bytes();
             }
             if let Some(place) = counted.filter(|_| argument.name == "key")
                 && self.below(20) > 0

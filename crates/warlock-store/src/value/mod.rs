@@ -43,6 +43,16 @@ impl Kind {
         }
     }
 
+    /// The most trees that a large value has.
+    pub(crate) const fn trees(self) -> usize {
+        match self {
+            Self::String | Self::List | Self::Set => 1,
+            Self::SortedSet => 2,
+            Self::Hash => 3,
+            Self::Stream => 6,
+        }
+    }
+
     /// As `TYPE` says it.
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -76,7 +86,7 @@ pub(crate) enum Encoding {
 }
 
 impl Encoding {
-    const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::String,
         Self::EditedString,
         Self::List,
