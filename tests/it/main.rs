@@ -19,6 +19,7 @@ mod hostile;
 mod http;
 mod import;
 mod largest;
+mod lifecycle;
 mod locking;
 mod membership;
 mod memory;

@@ -1,0 +1,248 @@
+//! State that random arguments do not produce. A new kind of state gets a sample here.
+
+use std::ops::Range;
+
+use warlock_resp::Value;
+use warlock_tests::text;
+
+use super::connection::{words, words_with};
+use super::dump::bytes;
+use super::generator::{Generator, RANDOM_DBS};
+
+/// No random command reaches this database.
+const SAMPLE_DB: usize = RANDOM_DBS;
+
+/// A TTL that outlasts the test, in milliseconds.
+const DAY_MS: usize = 24 * 60 * 60 * 1000;
+
+/// The locks and sessions that the last round left for the next one.
+#[derive(Default)]
+pub(super) struct Holdings {
+    /// The session, and the token of the lock `held:ROUND`.
+    last: Option<(i64, i64)>,
+    /// Every later token must be greater.
+    highest_token: i64,
+}
+
+impl Generator {
+    /// Runs the commands that would remove the state of all earlier rounds.
+    pub(super) fn start_empty(&mut self) {
+        for line in ["FLUSHALL", "SCRIPT FLUSH", "SCRIPT DEBUG NO", "FUNCTION FLUSH"] {
+            self.run(line);
+        }
+        self.node.select(SAMPLE_DB + 1);
+        self.run("SET swapped value");
+        self.run(&format!("SWAPDB {} {}", SAMPLE_DB + 1, SAMPLE_DB + 2));
+        for prefix in ["", "P", "S"] {
+            self.run(&format!("{prefix}SUBSCRIBE channel"));
+            self.run(&format!("{prefix}UNSUBSCRIBE channel"));
+        }
+    }
+
+    /// Writes a value of each encoding and layout, and adds to those of an earlier round.
+    pub(super) fn write_values(&mut self) {
+        self.node.select(SAMPLE_DB);
+        let (set, first) = (self.round % 2, 1000 * self.round + self.draw.below(500));
+        let lines = [strings(set, first), collections(set, first), stream(set, first)].concat();
+        self.run_all(&lines.iter().map(|line| words(line)).collect::<Vec<_>>());
+        let dump = bytes(&self.run(&format!("DUMP sorted-set:{set}")));
+        self.run_all(&[words_with(
+            &format!("RESTORE restored:{set} {DAY_MS}"),
+            &[&dump, b"REPLACE"],
+        )]);
+        // Under these names, random commands change large values too.
+        for family in ["string", "list", "set", "sorted-set", "hash", "stream"] {
+            let (name, db) = (self.draw.below(4), self.draw.below(RANDOM_DBS));
+            self.run(&format!("COPY {family}:{set} {family}{name} DB {db} REPLACE"));
+        }
+        self.node.select(RANDOM_DBS - 1);
+        let last = format!("stream:{}", self.round);
+        for line in [
+            format!("XADD {last} 1-1 field value"),
+            format!("XGROUP CREATE {last} group 0"),
+            format!("XREADGROUP GROUP group alice STREAMS {last} >"),
+            format!("XCLAIM {last} group bob 0 1-1"),
+            format!("XAUTOCLAIM {last} group carol 0 0"),
+            format!("XGROUP SETID {last} group $"),
+            format!("XSETID {last} 9-9"),
+        ] {
+            self.run(&line);
+        }
+    }
+
+    /// Adds scripts and functions, and writes with them.
+    pub(super) fn write_scripts(&mut self) {
+        self.node.select(SAMPLE_DB);
+        let round = self.round;
+        let padding = "-".repeat(self.draw.one(&[2, 2000, 100_000]));
+        let loaded = format!("return {round} {padding}");
+        let sha = text(&self.run_all(&[words_with("SCRIPT LOAD", &[loaded.as_bytes()])])[0]);
+        for name in ["EVALSHA", "EVALSHA_RO"] {
+            assert_eq!(text(&self.run(&format!("{name} {sha} 0"))), round.to_string());
+        }
+        self.run(&format!("SCRIPT EXISTS {sha}"));
+        let evaluated = format!("return'evaluated:{round}'");
+        self.run(&format!("EVAL_RO {evaluated} 0"));
+        let other = self.run(&format!("EVAL return(redis.sha1hex(ARGV[1])) 0 {evaluated}"));
+        self.scripts.extend([sha, text(&other)]);
+        self.run(&format!("EVAL return(redis.call('incr',KEYS[1])) 1 scripted:{round}"));
+        let library = |name: &str, code: &str| {
+            let source = format!("#!lua name={name}\nredis.register_function{code}");
+            words_with("FUNCTION LOAD REPLACE", &[source.as_bytes()])
+        };
+        let constant = format!(
+            "{{function_name='constant', callback=function() return {round} end, \
+             flags={{'no-writes'}}, description='round {round}'}}"
+        );
+        let push = format!("('push{round}', function(k) return redis.call('rpush', k[1], 1) end)");
+        self.run_all(&[
+            library("constants", &constant),
+            library(&format!("round{round}"), &push),
+            library("deleted", "('deleted', function() end)"),
+            words("FUNCTION DELETE deleted"),
+            words(&format!("FCALL push{} 1 called", round / 2)),
+            words("FCALL_RO constant 0"),
+            words("FUNCTION LIST"),
+            words("FUNCTION STATS"),
+        ]);
+        let dump = bytes(&self.run("FUNCTION DUMP"));
+        self.run_all(&[words_with("FUNCTION RESTORE", &[&dump, b"REPLACE"])]);
+    }
+
+    /// Takes locks of each mode, with waiters, and hands over those of the last round.
+    pub(super) fn write_locks(&mut self) {
+        self.node.select(SAMPLE_DB);
+        if let Some((session, token)) = self.holdings.last {
+            self.hand_over(self.round - 1, session, token);
+        }
+        let (round, ttl) = (self.round, DAY_MS * (1 + self.draw.below(9)));
+        let session = self.new_token(&format!("SESSION.OPEN {ttl} NAME round{round}"));
+        let token = self.new_token(&format!("LOCK.ACQUIRE held:{round} first PX {ttl}"));
+        self.holdings.last = Some((session, token));
+        for line in [
+            format!("SET session:{round} value SESSION {session}"),
+            format!("LOCK.ACQUIRE held:{round} second PX {ttl} QUEUE 0 NOTIFY grants"),
+            format!("LOCK.ACQUIRE held:{round} third SESSION {session} QUEUE {ttl}"),
+            format!("LOCK.ACQUIRE held:{round} fourth PX {ttl} QUEUE 0"),
+            format!("LOCK.CANCEL held:{round} fourth"),
+            format!("LOCK.ACQUIRE both:{round} owner SESSION {session} ALSO other:{round}"),
+            format!("LOCK.ACQUIRE both:{round} next PX {ttl} QUEUE 0"),
+            format!("LOCK.ACQUIRE forced:{round} owner PX {ttl}"),
+        ] {
+            self.run(&line);
+        }
+        // Enough owners for queues that are trees.
+        let claims = (0..60).map(|owner| {
+            let (name, mode) = self.draw.one(&[("shared", "SHARED"), ("permits", "PERMITS 5")]);
+            words(&format!("LOCK.ACQUIRE {name} {round}:{owner:030} PX {ttl} {mode} QUEUE 0"))
+        });
+        let claims: Vec<_> = claims.collect();
+        self.run_all(&claims);
+    }
+
+    /// Changes the settings that are part of the state. The data is far too small to be evicted.
+    pub(super) fn write_settings(&mut self) {
+        let events = self.draw.one(&["KEA", "Ex", "Kl$"]);
+        self.run(&format!("CONFIG SET notify-keyspace-events {events}"));
+        let policy = self.draw.one(&["volatile-ttl", "allkeys-random", "noeviction"]);
+        let reply = self.node.pipeline(&[words(&format!("CONFIG SET maxmemory-policy {policy}"))]);
+        let reply = text(&reply[0]);
+        assert!(reply == "OK" || reply.contains("redis evicts nothing"), "{reply}");
+    }
+
+    /// Checks that the locks and the session of an earlier round still work.
+    fn hand_over(&mut self, round: usize, session: i64, token: i64) {
+        for line in [
+            format!("SESSION.RENEW {session}"),
+            format!("LOCK.EXTEND held:{round} {token} {}", 20 * DAY_MS),
+            format!("LOCK.GUARD held:{round} {token} INCR guarded"),
+            format!("LOCK.RELEASE held:{round} {token}"),
+            format!("LOCK.FORCE forced:{round} test"),
+            "LOCK.FORCE permits test".to_owned(),
+        ] {
+            self.run(&line);
+        }
+        self.new_token(&format!("LOCK.CANCEL held:{round} second"));
+        if round.is_multiple_of(2) {
+            self.run(&format!("SESSION.CLOSE {session}"));
+            assert_eq!(self.run(&format!("GET session:{round}")), Value::Null);
+            self.new_token(&format!("LOCK.CANCEL both:{round} next"));
+        }
+    }
+
+    /// Sends a command that replies with a token or a session id above all earlier ones.
+    #[track_caller]
+    fn new_token(&mut self, line: &str) -> i64 {
+        let reply = self.run(line);
+        let Value::Integer(token) = reply else { panic!("{line}: {reply:?}") };
+        let highest = std::mem::replace(&mut self.holdings.highest_token, token);
+        assert!(token > highest, "{line}: {token} after {highest}");
+        token
+    }
+}
+
+/// The words that `word` makes of some numbers, each behind a space.
+fn each(numbers: Range<usize>, word: impl Fn(usize) -> String) -> String {
+    numbers.map(|number| format!(" {}", word(number))).collect()
+}
+
+fn strings(set: usize, first: usize) -> Vec<String> {
+    let digits = |count| each(first..first + count, |it| format!("{it:09}")).replace(' ', ",");
+    vec![
+        format!("SET short:{set} {first} PX {}", DAY_MS * (1 + first % 9)),
+        format!("SET medium:{set} {} PXAT {}", digits(100), 5_000_000_000_000 + first * DAY_MS),
+        // Longer than a part of a command.
+        format!("SET string:{set} {}", digits(20_000)),
+        format!("SET {}:{set} {first} NX PX {DAY_MS}", "long-key".repeat(40)),
+        format!("SETRANGE edited:{set} 3 {first}"),
+        format!("APPEND edited:{set} {first}"),
+        format!("SET edited-large:{set} {first}"),
+        format!("SETRANGE edited-large:{set} {} {first}", 20_000 + first),
+        format!("PFADD counted:{set}{}", each(first..first + 200, |it| it.to_string())),
+    ]
+}
+
+fn collections(set: usize, first: usize) -> Vec<String> {
+    let (long, mut lines) = ("x".repeat(70), Vec::new());
+    // Few short elements are packed. More of them, or a long one, change layout and encoding.
+    for (name, count, extra) in
+        [("-few", 3, "x"), ("-few-long", 3, &*long), ("-some", 100, "x"), ("", 700, &*long)]
+    {
+        let numbers = if count == 700 { first..first + count } else { 0..count };
+        let members = each(numbers.clone(), |it| format!("member-{it:020}"));
+        let scored = each(numbers.clone(), |it| format!("{}.5 member-{it:020}", it % 50));
+        let fields = each(numbers.clone(), |it| format!("field-{it} {first:020}"));
+        lines.extend([
+            format!("RPUSH list{name}:{set}{members}"),
+            format!("SADD set{name}:{set}{members} {extra}"),
+            format!("SADD integers{name}:{set}{}", each(numbers, |it| format!("1{it:017}"))),
+            format!("ZADD sorted-set{name}:{set}{scored} -0 {extra}"),
+            format!("HSET hash{name}:{set}{fields} extra {extra}"),
+        ]);
+    }
+    let expiring = each(first..first + 300, |it| format!("field-{it}"));
+    lines.extend([
+        format!("LTRIM list-few:{set} -5 -1"),
+        format!("LTRIM list:{set} 50 -50"),
+        format!("PEXPIRE set:{set} {DAY_MS}"),
+        format!("HPEXPIRE hash:{set} {} FIELDS 300{expiring}", DAY_MS * (1 + first % 9)),
+        format!("HSETEX expiring:{set} PX {DAY_MS} FIELDS 1 field-{} value", first % 50),
+        format!("GEOADD places:{set} 13.36 38.11 place-{first}"),
+    ]);
+    lines
+}
+
+fn stream(set: usize, first: usize) -> Vec<String> {
+    let key = format!("stream:{set}");
+    let mut lines = vec![format!("XADD {key} * first {first}")];
+    lines.extend((0..100).map(|it| format!("XADD {key} * number {it} text {first:0100}")));
+    lines.extend([
+        format!("XTRIM {key} MAXLEN 150"),
+        format!("XGROUP CREATE {key} group-{first} 0"),
+        format!("XGROUP CREATECONSUMER {key} group-{first} idle"),
+        format!("XREADGROUP GROUP group-{first} alice COUNT 40 STREAMS {key} >"),
+        format!("XREADGROUP GROUP group-{first} bob COUNT 3 STREAMS {key} >"),
+        format!("XGROUP CREATE empty-stream:{set} group-{first} $ MKSTREAM"),
+    ]);
+    lines
+}

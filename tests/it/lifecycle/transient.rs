@@ -1,0 +1,38 @@
+//! State that lasts too briefly to be caught in a running cluster, restored in one process.
+
+use warlock_store::conformance::{MapEngine, Replica, state_kinds_in};
+use warlock_store::{Backend, with_backend};
+
+/// The kinds that this test covers instead of the clusters.
+pub(super) const KINDS: [&str; 2] = ["postponed lock queues", "reset marker"];
+
+const SHARDS: usize = 4;
+
+#[test]
+fn transient_state_survives_a_restore_on_each_back_end() {
+    let apply = |replica: &mut Replica, line: &str| {
+        replica.apply(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    };
+    for backend in [Backend::Memory, Backend::Ordered, MapEngine::backend(1 << 20)] {
+        let mut source = Replica::new(warlock_store::new(SHARDS));
+        // More waiters than two steps may admit.
+        let name = "n".repeat(1000);
+        apply(&mut source, &format!("LOCK.ACQUIRE {name} first PX 100000"));
+        for owner in 0..4000 {
+            apply(&mut source, &format!("LOCK.ACQUIRE {name} {owner} PX 100000 SHARED QUEUE 0"));
+        }
+        source.batch(|applier| assert!(applier.allow_reset(b"1")));
+        apply(&mut source, &format!("LOCK.FORCE {name} test"));
+        let chunks: Vec<_> = source.applier.snapshot().collect();
+        let kinds = state_kinds_in(SHARDS, &chunks).expect("a complete snapshot");
+        assert!(KINDS.iter().all(|kind| kinds.contains(*kind)), "{kinds:?}");
+        let mut copy = Replica::new(with_backend(SHARDS, backend));
+        copy.restore(&chunks).expect("a complete snapshot");
+        for replica in [&mut source, &mut copy] {
+            (0..20).for_each(|_| replica.batch(|applier| assert!(!applier.allow_reset(b"2"))));
+            let last = apply(replica, &format!("LOCK.CANCEL {name} 3999"));
+            assert!(last.starts_with(b":"), "the last waiter holds the lock");
+        }
+        assert_eq!(copy.reader.checkpoint(), source.reader.checkpoint());
+    }
+}
