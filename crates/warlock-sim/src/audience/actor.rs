@@ -289,7 +289,8 @@ impl Actor {
         journal: &mut Journal,
     ) -> bool {
         let code = text.split(' ').next().unwrap_or_default();
-        let is_refusal = REFUSALS.contains(&code) || text.contains("not executed");
+        let is_refusal = REFUSALS.contains(&code)
+            || ["not executed", "too long: ask again"].iter().any(|it| text.contains(it));
         if let Some(id) = expected.deed() {
             journal.end(id, if is_refusal { Fate::Refused } else { Fate::Unknown }, now_ns);
         }

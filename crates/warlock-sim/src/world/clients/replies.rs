@@ -89,6 +89,10 @@ impl World {
     /// # Errors
     /// The reply, in words, if nothing that was asked can have it.
     fn judge(&mut self, shape: &Shape, value: Value) -> Result<Outcome, String> {
+        if has_no_room(&value) {
+            self.counters.replies_refused += 1;
+            return Ok(Outcome::NotExecuted("the node had no room for the reply".into()));
+        }
         if let Value::Error(text) = &value {
             return match text.split(' ').next() {
                 Some("UNKNOWN") => Ok(Outcome::Unknown),
@@ -98,12 +102,6 @@ impl World {
                     Ok(Outcome::NotExecuted(text.as_str().into()))
                 }
                 Some("CLUSTERDOWN" | "LOADING" | "EXECABORT") => {
-                    Ok(Outcome::NotExecuted(text.as_str().into()))
-                }
-                Some("ERR")
-                    if text.contains("are too long") || text.contains("reply is longer") =>
-                {
-                    self.counters.replies_refused += 1;
                     Ok(Outcome::NotExecuted(text.as_str().into()))
                 }
                 // A long command that would take too long, or took it.
@@ -176,4 +174,13 @@ impl World {
             self.clients[index].locks.push(*lock);
         }
     }
+}
+
+/// Whether a read, or one in a transaction of reads, was refused by a limit of its node.
+fn has_no_room(reply: &Value) -> bool {
+    if let Value::Array(items) = reply {
+        return items.iter().any(has_no_room);
+    }
+    let phrases = ["ERR the replies before this one are too long", "ERR the reply is longer"];
+    matches!(reply, Value::Error(text) if phrases.iter().any(|phrase| text.starts_with(phrase)))
 }
