@@ -1,11 +1,26 @@
 //! The `warlock-admin` of each version operates nodes of the other.
 
+use std::path::Path;
+
 use warlock_tests::{Cluster, eventually};
 
-use super::Version::{self, New, Old};
+use super::Version::{self, Manual, New, Old};
+use super::restart_as;
+
+/// Three members and a node that can join. With `Manual`, they stay at feature version 1.
+fn start(nodes: Version) -> Cluster {
+    let founders = if nodes == Manual { Old } else { nodes };
+    let mut cluster =
+        Cluster::builder().nodes(4).founders(3).programs(&founders.programs()).start();
+    if nodes == Manual {
+        (1..=3).for_each(|id| restart_as(&mut cluster, id, Manual));
+    }
+    nodes.install(cluster.node_mut(4));
+    cluster
+}
 
 fn operate(admin: Version, nodes: Version) {
-    let mut cluster = Cluster::builder().nodes(4).founders(3).programs(&nodes.programs()).start();
+    let mut cluster = start(nodes);
     let master = cluster.master();
     let node = cluster.node(1);
     admin.done(node, &["wait-ready"]);
@@ -31,9 +46,17 @@ fn operate(admin: Version, nodes: Version) {
     admin.done(node, &["force-unlock", "job", "--reason", "test"]);
 
     let backup = cluster.directory().join("backup").display().to_string();
-    assert_eq!(admin.json(node, &["backup", &backup])["keys"], 1);
-    for version in [Old, New] {
-        assert_eq!(version.json(node, &["verify", &backup])["keys"], 1, "{version:?}");
+    if (admin, nodes) == (Old, New) {
+        // It verifies each backup, and cannot verify one of a newer feature version.
+        let output = admin.admin(node, &["backup", &backup]);
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("a newer version wrote it"));
+        assert!(!Path::new(&backup).exists());
+    } else {
+        assert_eq!(admin.json(node, &["backup", &backup])["keys"], 1);
+        for version in [Old, New] {
+            assert_eq!(version.json(node, &["verify", &backup])["keys"], 1, "{version:?}");
+        }
     }
 
     let follower = cluster.follower();
@@ -55,7 +78,12 @@ fn operate(admin: Version, nodes: Version) {
 }
 
 #[test]
-fn the_old_admin_operates_new_nodes() {
+fn the_old_admin_operates_new_nodes_during_an_upgrade() {
+    operate(Old, Manual);
+}
+
+#[test]
+fn the_old_admin_operates_new_nodes_at_the_new_feature_version() {
     operate(Old, New);
 }
 

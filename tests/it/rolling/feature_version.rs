@@ -42,8 +42,9 @@ fn a_new_cluster_has_version_2_from_its_first_reply() {
             let mut client = node.try_connect().map_err(|why| why.to_string())?;
             client.fate(&["SET", "key", "value"]).done()
         });
-        let status = node.status().expect("the node answers");
-        assert_eq!(status["feature_version"], 2, "{status}");
+        // INFO reads the state itself. WARLOCK STATUS shows a copy that may be a moment old.
+        let info = node.connect().text(&["INFO"]);
+        assert!(info.contains("warlock_feature_version:2\r"), "{info}");
     }
 }
 
