@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::inspect::Token;
 use crate::limits::LABEL_BYTES_MAX;
 use crate::link::Listener;
-use crate::lock::Guard;
+use crate::lock::{Guard, Lock};
 use crate::session::Session;
 
 /// A node that hangs tells nothing, so an observer asks this often, and waits so long for a node.
@@ -58,15 +58,13 @@ impl Election {
     /// `candidate` is what others are told, such as an address.
     ///
     /// # Errors
-    /// As of [`Lock::wait`](crate::Lock::wait); [`Error::Usage`] unless `candidate` is printable
+    /// As of [`Lock::wait`]; [`Error::Usage`] unless `candidate` is printable
     /// ASCII without spaces, of at most [`LABEL_BYTES_MAX`] bytes.
     pub async fn campaign(&self, session: &Session, candidate: &str) -> Result<Guard, Error> {
         if candidate.len() > LABEL_BYTES_MAX || !candidate.bytes().all(|it| it.is_ascii_graphic()) {
             return Err(Error::Usage("a candidate has up to 200 printable characters, no spaces"));
         }
-        let mut lock = session.lock(&self.name);
-        lock.label = candidate.to_owned();
-        lock.wait().await
+        Lock::new(session.clone(), &self.name, candidate.to_owned()).wait().await
     }
 
     /// Who leads now.

@@ -68,6 +68,7 @@ mod connection;
 mod election;
 mod error;
 mod inspect;
+mod key_lock;
 mod ledger;
 pub mod limits;
 mod link;
@@ -86,3 +87,8 @@ pub use options::Options;
 pub use reply::FromValue;
 pub use session::Session;
 pub use warlock_resp::{ReplyLimits, Value};
+
+/// Compiles the example of the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -8,9 +8,11 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use warlock_resp::Value;
 
+use crate::client::Client;
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::inspect::Token;
+use crate::key_lock::KeyLock;
 use crate::ledger::Fate;
 use crate::reply::FromValue;
 use crate::session::Session;
@@ -20,14 +22,28 @@ use crate::session::Session;
 /// Each request is a contender of its own, also within one session: a task that asks for a lock
 /// that it holds waits for itself. A request whose future is dropped gives up its place in line,
 /// and the lock if that was granted meanwhile.
-#[derive(Clone, Debug)]
-#[must_use = "nothing is locked before `wait` or `try_acquire`"]
-pub struct Lock {
+///
+/// The deprecated [`Lock::acquire`] returns this type too, for a lock that is already held. Only
+/// the deprecated methods apply to such a lock, and only the others apply to the lock of a session.
+#[derive(Clone)]
+#[must_use = "a session's lock needs `wait` or `try_acquire`; an acquired one is released on drop"]
+pub struct Lock(Kind);
+
+#[derive(Clone)]
+enum Kind {
+    Native(Native),
+    /// Clones share the lock, and the last one releases it.
+    Key(Arc<KeyLock>),
+}
+
+/// What a session asks the cluster for.
+#[derive(Clone)]
+struct Native {
     session: Session,
     name: Vec<u8>,
     others: Vec<Vec<u8>>,
     mode: Mode,
-    pub(crate) label: String,
+    label: String,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -59,23 +75,23 @@ struct Request {
 
 impl Lock {
     pub(crate) fn new(session: Session, name: &[u8], label: String) -> Self {
-        Self { session, name: name.to_vec(), others: Vec::new(), mode: Mode::Exclusive, label }
+        let (name, others) = (name.to_vec(), Vec::new());
+        Self(Kind::Native(Native { session, name, others, mode: Mode::Exclusive, label }))
     }
 
     /// Together with any number of others that say so: a reader.
     pub fn shared(self) -> Self {
-        Self { mode: Mode::Shared, ..self }
+        self.with(|native| native.mode = Mode::Shared)
     }
 
     /// As one of at most `count` holders, from 1 on, that all name this count: a semaphore.
     pub fn permits(self, count: u32) -> Self {
-        Self { mode: Mode::Permits(count), ..self }
+        self.with(|native| native.mode = Mode::Permits(count))
     }
 
     /// With this name too: all or none, under one token, and without a deadlock.
-    pub fn also(mut self, name: impl AsRef<[u8]>) -> Self {
-        self.others.push(name.as_ref().to_vec());
-        self
+    pub fn also(self, name: impl AsRef<[u8]>) -> Self {
+        self.with(|native| native.others.push(name.as_ref().to_vec()))
     }
 
     /// Takes the lock if that is possible now. `None`: others hold it, or wait for it.
@@ -84,8 +100,9 @@ impl Lock {
     /// [`Error::Lost`] with the session; else as of [`Client::call`](crate::Client::call). Should
     /// a request with an unknown outcome be granted after all, the session gives it back.
     pub async fn try_acquire(&self) -> Result<Option<Guard>, Error> {
-        let mut request = self.request();
-        let was_granted = request.ask(&self.command(&request, &[])).await?;
+        let native = self.native()?;
+        let mut request = native.request();
+        let was_granted = request.ask(&native.command(&request, &[])).await?;
         request.is_settled = !was_granted;
         request.take().map(|token| request.into_guard(token)).transpose()
     }
@@ -95,8 +112,9 @@ impl Lock {
     /// # Errors
     /// [`Error::Lost`] with the session, [`Error::Server`] if the request is refused.
     pub async fn wait(&self) -> Result<Guard, Error> {
-        let request = self.request();
-        let token = request.wait(&self.command(&request, &["QUEUE", "0"])).await?;
+        let native = self.native()?;
+        let request = native.request();
+        let token = request.wait(&native.command(&request, &["QUEUE", "0"])).await?;
         request.into_guard(token)
     }
 
@@ -110,6 +128,90 @@ impl Lock {
         timeout(limit, self.wait()).await.ok().transpose()
     }
 
+    fn with(mut self, change: impl FnOnce(&mut Native)) -> Self {
+        if let Kind::Native(native) = &mut self.0 {
+            change(native);
+        }
+        self
+    }
+
+    const fn native(&self) -> Result<&Native, Error> {
+        match &self.0 {
+            Kind::Native(native) => Ok(native),
+            Kind::Key(_) => Err(Error::Usage("this needs a lock from Session::lock")),
+        }
+    }
+}
+
+/// The locks of the first release: plain keys with a TTL. They have no fencing token, and do not
+/// exclude the lock of a session that has the same name.
+impl Lock {
+    /// Tries to take the key `key` as a lock for `ttl`, which is rounded down to milliseconds.
+    /// Returns `None` if another client holds it. Dropping the lock releases it in the background.
+    ///
+    /// If the reply is lost, the request is repeated with the same token until the call timeout.
+    ///
+    /// # Errors
+    /// As of [`Client::call`]. After an unknown outcome the key may be set until its TTL ends.
+    ///
+    /// # Panics
+    /// If the TTL is below a millisecond, or the system has no source of random numbers.
+    #[deprecated(since = "0.2.0", note = "use `Session::lock` and `Lock::try_acquire`")]
+    pub async fn acquire(
+        client: &Client,
+        key: impl AsRef<[u8]>,
+        ttl: Duration,
+    ) -> Result<Option<Self>, Error> {
+        let lock = KeyLock::acquire(client, key, ttl).await?;
+        Ok(lock.map(|lock| Self(Kind::Key(Arc::new(lock)))))
+    }
+
+    /// How much longer the holder may rely on the lock: the TTL, counted from before the request
+    /// was sent, less 5 % and a millisecond. Zero for the lock of a session.
+    #[deprecated(since = "0.2.0", note = "use `Guard::remaining`")]
+    #[must_use]
+    pub fn remaining(&self) -> Duration {
+        self.key().map_or(Duration::ZERO, KeyLock::remaining)
+    }
+
+    /// Restarts the TTL. Returns `false` if the lock was lost; the work must then stop.
+    ///
+    /// # Errors
+    /// As of [`Client::call`]; [`remaining`](Self::remaining) is then still valid.
+    /// [`Error::Usage`] for the lock of a session.
+    #[deprecated(since = "0.2.0", note = "a `Session` renews its locks by itself")]
+    pub async fn extend(&mut self) -> Result<bool, Error> {
+        self.key()?.extend().await
+    }
+
+    /// Releases the lock; others can take it a millisecond later. Returns `false` if it was
+    /// already lost.
+    ///
+    /// # Errors
+    /// As of [`Client::call`]; the lock then ends with its TTL at the latest. [`Error::Usage`] for
+    /// the lock of a session.
+    #[deprecated(since = "0.2.0", note = "use `Guard::release`")]
+    pub async fn release(self) -> Result<bool, Error> {
+        self.key()?.release().await
+    }
+
+    /// Drops the lock without releasing it, so that it ends with its TTL.
+    #[deprecated(since = "0.2.0", note = "use `Session::lock`")]
+    pub fn forget(self) {
+        if let Ok(lock) = self.key() {
+            lock.forget();
+        }
+    }
+
+    fn key(&self) -> Result<&KeyLock, Error> {
+        match &self.0 {
+            Kind::Key(lock) => Ok(lock),
+            Kind::Native(_) => Err(Error::Usage("this needs a lock from Lock::acquire")),
+        }
+    }
+}
+
+impl Native {
     fn request(&self) -> Request {
         let owner = self.session.core.owner(&self.label);
         let fate = self.session.core.ledger.enter(&owner);
@@ -284,6 +386,22 @@ impl Drop for Request {
                 core.ledger.doubt.notify_one();
             }
         });
+    }
+}
+
+impl fmt::Debug for Lock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Kind::Native(Native { session, name, others, mode, label }) => f
+                .debug_struct("Lock")
+                .field("session", session)
+                .field("name", name)
+                .field("others", others)
+                .field("mode", mode)
+                .field("label", label)
+                .finish(),
+            Kind::Key(lock) => lock.fmt(f),
+        }
     }
 }
 

@@ -4,5 +4,6 @@
 
 mod calls;
 mod failures;
+mod key_locks;
 mod locks;
 mod node;
