@@ -124,7 +124,7 @@ fn is_loopback(address: &str) -> bool {
 
 /// What is allowed but probably not meant.
 pub(super) fn doubts(settings: &Settings) -> Vec<String> {
-    let mut doubts = Vec::new();
+    let mut doubts = settings.warnings.clone();
     let members = &settings.cluster.initial_members;
     match members.len() {
         _ if settings.cluster.start != ClusterStart::Members => {}

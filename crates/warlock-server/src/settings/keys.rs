@@ -57,6 +57,9 @@ const GIB: u64 = 1024 * MIB;
 /// The highest limit of the data, in bytes.
 pub(super) const DATA_MAX: u64 = 64 * 1024 * GIB;
 
+/// Settings of earlier releases that have no effect any more. They are accepted with a warning.
+pub const RETIRED: &[&str] = &["peer.protocol_max"];
+
 const MEMBERS_EXAMPLE: &str = "\
 1 = \"127.0.0.1:7379\"
 2 = \"127.0.0.1:7380\"
@@ -78,7 +81,7 @@ impl Key {
     /// The environment variable.
     #[must_use]
     pub fn variable(&self) -> String {
-        format!("WARLOCK_{}", self.path.to_uppercase().replace('.', "_"))
+        variable_of(self.path)
     }
 
     /// What the value of the flag stands for.
@@ -146,6 +149,11 @@ pub fn sample() -> String {
         };
     }
     text
+}
+
+/// The environment variable of the setting with this path.
+pub(super) fn variable_of(path: &str) -> String {
+    format!("WARLOCK_{}", path.to_uppercase().replace('.', "_"))
 }
 
 const DEFAULTS: &[Key] = &[

@@ -6,7 +6,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::Settings;
 use super::check;
-use super::keys::{Key, Kind, Standard, keys};
+use super::keys::{Key, Kind, RETIRED, Standard, keys, variable_of};
 use super::problem::{Place, Problem, Problems, suggestion};
 use super::value::{Given, Values};
 
@@ -100,7 +100,7 @@ impl Layers {
             reading.problems = check::relations(&reading.values, is_member);
         }
         if reading.problems.is_empty() {
-            Ok(Settings::from_values(&reading.values))
+            Ok(Settings::from_values(&reading.values, reading.warnings))
         } else {
             Err(Problems(reading.problems))
         }
@@ -112,6 +112,7 @@ impl Layers {
 struct Reading {
     values: Values,
     problems: Vec<Problem>,
+    warnings: Vec<String>,
     /// The file is not TOML: what it holds is unknown, so nothing in it counts as missing.
     unparsed: bool,
 }
@@ -151,6 +152,8 @@ impl Reading {
                 let given = Given::from_toml(value.get_ref());
                 let place = wrong_member(key, value.get_ref()).map_or(place, |at| file.place(at));
                 self.problems.extend(self.values.put(key, &given, place));
+            } else if RETIRED.contains(&path.as_str()) {
+                self.ignore(&path, &place);
             } else if is_section(&path) {
                 if let DeValue::Table(inner) = value.get_ref() {
                     self.table(file, &path, inner);
@@ -178,8 +181,14 @@ impl Reading {
                 self.problems.extend(self.values.put(key, &Given::Word(value.clone()), place));
                 continue;
             }
-            // Orchestrators set variables after the names of services, for example
-            // WARLOCK_SERVICE_HOST: only what looks like a slip of the pen is refused.
+            if let Some(path) = RETIRED.iter().find(|path| variable_of(path) == *variable) {
+                self.ignore(path, &place);
+                continue;
+            }
+            if is_service_variable(variable, value) {
+                continue;
+            }
+            // Other programs use the prefix too, so only a likely typo is refused.
             let hint = suggestion(variable, names.iter().map(|(name, _)| name.as_str()));
             if !hint.is_empty() {
                 let complaint = format!("no setting has this variable{hint}");
@@ -195,9 +204,14 @@ impl Reading {
                 Some(key) => {
                     self.problems.extend(self.values.put(key, &Given::Word(value.clone()), place));
                 }
+                None if RETIRED.contains(&path.as_str()) => self.ignore(path, &place),
                 None => self.problems.push(unknown(place, path)),
             }
         }
+    }
+
+    fn ignore(&mut self, retired: &str, place: &Place) {
+        self.warnings.push(format!("{place}: {retired} has no effect any more and can be removed"));
     }
 
     /// Complains of required keys that nobody gave, unless a given value was refused already.
@@ -278,6 +292,21 @@ fn wrong_member(key: &Key, value: &DeValue<'_>) -> Option<usize> {
         key.kind.take(&Given::Table(pairs.clone())).is_err()
     })?;
     Some(name.span().start)
+}
+
+/// Whether Kubernetes or a Docker link sets this variable for a service whose name starts with
+/// `warlock`. `WARLOCK_CLIENT_PORT=tcp://10.0.0.1:6379` is one, `WARLOCK_CLIENT_PORT=6379` is not.
+fn is_service_variable(name: &str, value: &str) -> bool {
+    let is_url = ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));
+    let is_number = |word: &str| word.parse::<u16>().is_ok();
+    let words: Vec<&str> = name.split('_').collect();
+    match words[..] {
+        [.., "SERVICE", "HOST"] => true,
+        [.., "PORT"] if is_url => true,
+        [.., "PORT", port, "TCP" | "UDP" | "SCTP"]
+        | [.., "PORT", port, "TCP" | "UDP" | "SCTP", "PROTO" | "PORT" | "ADDR"] => is_number(port),
+        _ => words.windows(2).any(|pair| pair == ["SERVICE", "PORT"]),
+    }
 }
 
 fn join(section: &str, name: &str) -> String {

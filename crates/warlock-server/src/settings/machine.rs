@@ -5,6 +5,8 @@ use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
+use super::cgroup;
+
 /// How many I/O workers pay off: core and log need a processor too.
 pub(super) fn workers() -> usize {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
@@ -26,7 +28,7 @@ pub(super) fn memory_for_clients() -> usize {
 /// Bytes that this process may take, by the strictest of all who have a say.
 fn memory() -> Option<u64> {
     let of_process = [Resource::Data, Resource::As].map(|kind| getrlimit(kind).current);
-    let limits = [of_machine(), of_control_group(Path::new("/sys/fs/cgroup"))];
+    let limits = [of_machine(), cgroup::memory_limit(Path::new("/"))];
     limits.into_iter().chain(of_process).flatten().min()
 }
 
@@ -34,14 +36,4 @@ fn of_machine() -> Option<u64> {
     let facts = fs::read_to_string("/proc/meminfo").ok()?;
     let kibibytes = facts.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     kibibytes.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
-}
-
-/// The least that this process' control group or one above it may take.
-fn of_control_group(root: &Path) -> Option<u64> {
-    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    let own = groups.lines().find_map(|line| line.strip_prefix("0::/"))?;
-    let limits = Path::new(own).ancestors().filter_map(|group| {
-        fs::read_to_string(root.join(group).join("memory.max")).ok()?.trim().parse::<u64>().ok()
-    });
-    limits.min()
 }

@@ -4,6 +4,7 @@
 //! key stands once, in [`keys()`]: flags, environment names, defaults, `config/warlock.toml` and
 //! the messages about wrong values follow from there.
 
+mod cgroup;
 mod check;
 mod keys;
 mod layers;
@@ -20,7 +21,7 @@ use std::time::Duration;
 use warlock_node::front::Pose;
 use warlock_paxos::{NodeId, Span};
 
-pub use keys::{Key, keys, sample};
+pub use keys::{Key, RETIRED, keys, sample};
 pub use layers::Layers;
 pub use problem::{Place, Problem, Problems, counterpart};
 
@@ -55,6 +56,8 @@ pub struct Settings {
     pub log: LogSettings,
     /// Sizes of the write-ahead log.
     pub wal: WalSettings,
+    /// A warning for each [retired](RETIRED) setting that was given.
+    pub warnings: Vec<String>,
 }
 
 /// Section `[cluster]`.
@@ -278,7 +281,7 @@ pub struct WalSettings {
 
 impl Settings {
     /// Takes settings out of checked values; every key has one.
-    fn from_values(values: &Values) -> Self {
+    fn from_values(values: &Values, warnings: Vec<String>) -> Self {
         let peer_listen = values.socket("peer.listen");
         let node_id = NodeId::new(values.small("node_id"));
         let start = cluster_start(values);
@@ -328,6 +331,7 @@ impl Settings {
                 segment_bytes: values.number("wal.segment_bytes"),
                 snapshot_after_bytes: values.number("wal.snapshot_after_bytes"),
             },
+            warnings,
         }
     }
 

@@ -376,3 +376,48 @@ fn a_node_of_which_nothing_is_said_stands_alone_where_its_user_may_write() {
     // Whoever says a part of it means a certain cluster.
     assert!(with(&[], &[("node_id", "2")]).is_err());
 }
+
+#[test]
+fn a_retired_setting_is_accepted_with_a_warning() {
+    let mut layers = layers(&with("[peer]\nprotocol_max = 2"));
+    layers.environment = pairs(&[("WARLOCK_PEER_PROTOCOL_MAX", "1")]);
+    layers.flags = pairs(&[("peer.protocol_max", "1")]);
+    let doubts = layers.settings().unwrap().doubts();
+    let places = ["w.toml:11", "environment WARLOCK_PEER_PROTOCOL_MAX", "flag --peer.protocol_max"];
+    for (place, doubt) in places.iter().zip(&doubts[..3]) {
+        assert!(doubt.starts_with(&format!("{place}: peer.protocol_max has no effect")), "{doubt}");
+    }
+    assert!(!sample().contains("protocol_max"));
+}
+
+#[test]
+fn variables_of_kubernetes_services_are_not_typos() {
+    let url = "tcp://10.0.0.1:6379";
+    let suffixes = [
+        ("SERVICE_HOST", "10.0.0.1"),
+        ("SERVICE_PORT", "6379"),
+        ("SERVICE_PORT_RESP", "6379"),
+        ("PORT", url),
+        ("PORT", "udp://[fd00::1]:53"),
+        ("PORT_6379_TCP", url),
+        ("PORT_6379_TCP_PROTO", "tcp"),
+        ("PORT_6379_TCP_PORT", "6379"),
+        ("PORT_53_UDP_ADDR", "10.0.0.1"),
+    ];
+    let mut layers = layers(GOOD);
+    let plain = layers.settings().unwrap();
+    // The names that come closest to a setting start with a part of it.
+    for variable in keys().iter().map(Key::variable) {
+        for (end, _) in variable.match_indices('_') {
+            let variables = suffixes.map(|(suffix, value)| {
+                (format!("{}_{suffix}", &variable[..end]), value.to_owned())
+            });
+            layers.environment = variables.into();
+            assert_eq!(layers.settings().as_ref(), Ok(&plain), "{variable}");
+        }
+    }
+    for typo in [("WARLOCK_CLIENT_PORT", "6380"), ("WARLOCK_CLIENT_LISTN", url)] {
+        layers.environment = pairs(&[typo]);
+        assert!(layers.settings().unwrap_err().to_string().contains("did you mean"), "{typo:?}");
+    }
+}
