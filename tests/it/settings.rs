@@ -200,5 +200,6 @@ fn help_names_every_setting_and_the_version_is_told() {
         assert!(help.log.contains(flag), "{flag} is not in: {}", help.log);
     }
     let version = case.run(&["--version"], &[]);
-    assert_eq!(version.log.trim(), format!("warlockd {}", env!("CARGO_PKG_VERSION")));
+    let start = concat!("warlockd ", env!("CARGO_PKG_VERSION"), " (");
+    assert!(version.log.starts_with(start), "{}", version.log);
 }

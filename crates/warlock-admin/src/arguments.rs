@@ -99,7 +99,7 @@ Examples:
 
 /// Looks at a Warlock cluster and operates it.
 #[derive(Debug, Parser)]
-#[command(name = "warlock-admin", version, after_help = EXAMPLES)]
+#[command(name = "warlock-admin", version = env!("VERSION_AND_COMMIT"), after_help = EXAMPLES)]
 pub(crate) struct Arguments {
     /// Node to ask; several with commas between them: the first that answers.
     #[arg(

@@ -74,8 +74,8 @@ Exit status:
   3  starting it again does not help: it was removed from its cluster, or is too old for it";
 
 #[derive(Debug, Parser)]
-#[command(name = "warlockd", version, about = ABOUT, long_about = LONG_ABOUT)]
-#[command(after_help = EXAMPLES)]
+#[command(name = "warlockd", version = env!("VERSION_AND_COMMIT"))]
+#[command(about = ABOUT, long_about = LONG_ABOUT, after_help = EXAMPLES)]
 struct Cli {
     /// Read settings from this TOML file
     #[arg(long, value_name = "FILE")]
