@@ -28,6 +28,7 @@ mod mutants;
 mod partition;
 mod pause;
 mod power;
+mod program;
 mod protocol;
 mod proven_death;
 mod releases;

@@ -13,6 +13,7 @@ pub mod log;
 mod metrics;
 mod peer;
 mod priority;
+pub mod program;
 mod service;
 pub mod settings;
 mod shutdown;

@@ -22,7 +22,7 @@ use warlock_paxos::Slot;
 use warlock_server::dev::{self, DevError, DevOptions};
 use warlock_server::log::Log;
 use warlock_server::settings::{ClusterStart, Key, Layers, Problems, Settings, counterpart, keys};
-use warlock_server::{Rescue, RunError, Start, USELESS, WATCH_FLAG, Watcher};
+use warlock_server::{Rescue, RunError, Start, USELESS, WATCH_FLAG, Watcher, program};
 use warlock_wal::holds_membership;
 
 #[cfg(warlock_mutants)]
@@ -198,6 +198,7 @@ struct RecoverArguments {
 }
 
 fn main() -> ExitCode {
+    program::restore_name();
     let first = std::env::args_os().nth(1);
     if let Some(id) = first.and_then(|it| it.to_str()?.strip_prefix(WATCH_FLAG)?.parse().ok()) {
         return warlock_server::watch(id)
@@ -515,10 +516,7 @@ fn start_again(below: Option<Slot>) -> io::Error {
     let given = std::env::args_os().skip(1).filter(|argument| !is_older(argument));
     let below = below.map(|below| format!("{FORGET}{}", below.position()).into());
     let arguments: Vec<OsString> = below.into_iter().chain(given).collect();
-    match std::env::current_exe() {
-        Ok(program) => std::process::Command::new(program).args(arguments).exec(),
-        Err(error) => error,
-    }
+    program::command().args(arguments).exec()
 }
 
 /// Stops the node in order when standard input ends, and at once if that takes too long.

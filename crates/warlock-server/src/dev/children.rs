@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
 use crate::USELESS;
+use crate::program;
 use crate::service;
 use crate::settings::keys;
 
@@ -151,9 +152,8 @@ impl Child {
 
     /// What starts the node by hand.
     pub(super) fn command_line(&self) -> String {
-        let program = std::env::current_exe().unwrap_or_default();
         let flags = self.arguments.iter().skip(1);
-        flags.fold(program.display().to_string(), |line, flag| line + " " + flag)
+        flags.fold(program::path().display().to_string(), |line, flag| line + " " + flag)
     }
 
     /// The end of the log, indented.
@@ -171,8 +171,7 @@ impl Child {
     fn launch(&mut self) -> Result<(), DevError> {
         let failed = |error| DevError::System(format!("cannot start node {}", self.node), error);
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
-        let program = std::env::current_exe().map_err(failed)?;
-        let mut command = std::process::Command::new(program);
+        let mut command = program::command();
         command
             .args(&self.arguments)
             .stdin(Stdio::piped())
