@@ -23,6 +23,7 @@ mod lifecycle;
 mod locking;
 mod membership;
 mod memory;
+mod migrate;
 mod moving;
 mod mutants;
 mod partition;

@@ -7,6 +7,7 @@ mod core;
 pub mod dev;
 mod fetchers;
 mod files;
+mod first_release;
 mod front;
 mod http;
 pub mod log;
@@ -23,7 +24,10 @@ mod watcher;
 /// Exit status of a node that is of no use to start again: it was removed, or is too old.
 pub const USELESS: u8 = 3;
 
-pub use core::{Rescue, RunError, Start, restore, run};
+pub use core::{
+    Inspected, Migration, Rescue, RunError, Start, follow_join_file, is_migrating, restore, run,
+};
+pub use first_release::is_first_release;
 pub use peer::frame;
 pub use warlock_node::status;
 pub use watcher::{WATCH_FLAG, Watcher, watch};

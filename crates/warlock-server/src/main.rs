@@ -21,8 +21,13 @@ use rustix::process::{Signal, getpid, kill_process};
 use warlock_paxos::Slot;
 use warlock_server::dev::{self, DevError, DevOptions};
 use warlock_server::log::Log;
-use warlock_server::settings::{ClusterStart, Key, Layers, Problems, Settings, counterpart, keys};
-use warlock_server::{Rescue, RunError, Start, USELESS, WATCH_FLAG, Watcher, program};
+use warlock_server::settings::{
+    ClusterStart, Key, Layers, Problems, RETIRED, Settings, counterpart, keys,
+};
+use warlock_server::{
+    Migration, Rescue, RunError, Start, USELESS, WATCH_FLAG, Watcher, follow_join_file,
+    is_first_release, is_migrating, program,
+};
 use warlock_wal::holds_membership;
 
 #[cfg(warlock_mutants)]
@@ -60,6 +65,7 @@ Examples:
   warlockd --join node1:7379 --config w.toml   ... that joins the cluster of node1
   warlockd restore all.backup --config w.toml  begin a new cluster with a backup
   warlockd recover --config w.toml          go on after a majority was lost for good
+  warlockd migrate --config w.toml          convert a data directory of the first release
   warlockd --config warlock.toml --log.level debug
   WARLOCK_NODE_ID=2 warlockd --config warlock.toml
 
@@ -115,6 +121,8 @@ enum Action {
     Restore(RestoreArguments),
     /// Go on with what this node has, after a majority was lost for good
     Recover(RecoverArguments),
+    /// Convert a data directory of the first release (0.1.0, commit 2296fbd)
+    Migrate(MigrateArguments),
     /// Print what makes a shell complete this program's command line
     Completions {
         /// The shell
@@ -197,6 +205,29 @@ struct RecoverArguments {
     beside: Vec<String>,
 }
 
+/// Stop all nodes, and run this on each to see its log position. Add --yes on the node with the
+/// highest ballot and, among those, the highest slot: it becomes a new cluster with its data. Add
+/// --join and --yes on the others. The old files are kept in the subdirectory pre-migration.
+#[derive(Debug, Args)]
+struct MigrateArguments {
+    /// Read the settings of the node from this TOML file
+    #[arg(id = "migrate_config", long = "config", value_name = "FILE")]
+    config: Option<PathBuf>,
+
+    /// Change the directory; without this, only show what it holds
+    #[arg(long)]
+    yes: bool,
+
+    /// Set this node's data aside, and join the migrated node with this peer address at the next
+    /// start
+    #[arg(id = "migrate_join", long = "join", value_name = "HOST:PORT")]
+    join: Option<String>,
+
+    /// Migrate although another node cannot be reached, or this node was removed
+    #[arg(long, conflicts_with = "migrate_join")]
+    force: bool,
+}
+
 fn main() -> ExitCode {
     program::restore_name();
     let first = std::env::args_os().nth(1);
@@ -213,7 +244,7 @@ fn main() -> ExitCode {
         Err(error) => error.exit(),
     };
     let mut flags = setting_flags(&matches);
-    flags.extend(start_flags(cli.bootstrap, cli.join));
+    flags.extend(start_flags(cli.bootstrap, cli.join.clone()));
     match cli.command {
         Some(Action::Dev(arguments)) => run_dev(arguments, flags),
         Some(Action::CheckConfig { file }) => check_config(&file, flags),
@@ -231,6 +262,13 @@ fn main() -> ExitCode {
         Some(Action::Recover(arguments)) => {
             let file = arguments.config.clone().or(cli.config);
             with_settings(file, flags, |settings| recover(settings, &arguments))
+        }
+        Some(Action::Migrate(MigrateArguments { config, yes, join, force })) => {
+            // As a setting, the address is checked like any other.
+            flags.extend(join.iter().map(|address| ("cluster.join".to_owned(), address.clone())));
+            with_settings(config.or(cli.config), flags, |settings| {
+                migrate(settings, join.or(cli.join).as_deref(), yes, force)
+            })
         }
         Some(Action::Completions { shell }) => {
             // Whoever closed standard output has read enough.
@@ -284,16 +322,20 @@ fn command() -> clap::Command {
             .allow_negative_numbers(true)
             .hide(!is_shown)
     };
+    let retired = || RETIRED.iter().map(|path| Arg::new(path).long(path).hide(true));
     let with_settings = |command: clap::Command| {
         let is_dev = command.get_name() == "dev";
-        let founds = ["restore", "recover"].contains(&command.get_name());
+        let founds = ["restore", "recover", "migrate"].contains(&command.get_name());
         let is_shown = |key: &Key| {
             (is_dev && !dev::OWN_SETTINGS.contains(&key.path))
                 || (founds && ["data_dir", "cluster.name"].contains(&key.path))
         };
-        command.args(keys().iter().map(|key| flag(key, is_shown(key))))
+        command.args(keys().iter().map(|key| flag(key, is_shown(key)))).args(retired())
     };
-    Cli::command().args(keys().iter().map(|key| flag(key, true))).mut_subcommands(with_settings)
+    Cli::command()
+        .args(keys().iter().map(|key| flag(key, true)))
+        .args(retired())
+        .mut_subcommands(with_settings)
 }
 
 /// Settings given as flags, before or after a subcommand.
@@ -303,8 +345,8 @@ fn setting_flags(matches: &ArgMatches) -> Vec<(String, String)> {
         let inner = innermost.and_then(|inner| inner.get_one::<String>(path));
         inner.or_else(|| matches.get_one::<String>(path)).cloned()
     };
-    let pairs = keys().iter().filter_map(|key| Some((key.path.to_owned(), given(key.path)?)));
-    pairs.collect()
+    let paths = keys().iter().map(|key| key.path).chain(RETIRED.iter().copied());
+    paths.filter_map(|path| Some((path.to_owned(), given(path)?))).collect()
 }
 
 /// What `--bootstrap` and `--join` stand for.
@@ -325,13 +367,17 @@ fn run_node(
     start: Start,
     flags: Vec<(String, String)>,
 ) -> ExitCode {
-    let settings = match read_settings(file.as_deref(), flags) {
+    let names_member = flags.iter().any(|(path, _)| path == "cluster.join");
+    let mut settings = match read_settings(file.as_deref(), flags) {
         Ok(settings) => settings,
         Err(problems) => {
             complain(&problems);
             return ExitCode::from(WRONG_USAGE);
         }
     };
+    if !names_member {
+        follow_join_file(&mut settings);
+    }
     let log = match Log::start(&settings.log, settings.node_id) {
         Ok(log) => log,
         Err(error) => return failed(&error),
@@ -383,7 +429,10 @@ fn with_settings(
     act: impl FnOnce(&Settings) -> ExitCode,
 ) -> ExitCode {
     match read_settings_of(file.as_deref(), flags, |_| true) {
-        Ok(settings) => act(&settings),
+        Ok(settings) => {
+            settings.warnings.iter().for_each(|warning| complain(warning));
+            act(&settings)
+        }
         Err(problems) => {
             complain(&problems);
             ExitCode::from(WRONG_USAGE)
@@ -430,6 +479,31 @@ fn recover(settings: &Settings, arguments: &RecoverArguments) -> ExitCode {
     report(rescue.carry_out(beside))
 }
 
+fn migrate(settings: &Settings, join: Option<&str>, yes: bool, force: bool) -> ExitCode {
+    let progress = |line: &str| complain(&line);
+    let migration = match Migration::open(settings) {
+        Ok(migration) => migration,
+        Err(reason) => return failed(&reason),
+    };
+    if let Some(address) = join.filter(|_| yes) {
+        return report(migration.join(address));
+    }
+    let inspected = match migration.inspect(&progress) {
+        Ok(inspected) => inspected,
+        Err(reason) => return failed(&reason),
+    };
+    // Whoever closed standard output reads the exit status.
+    let _ = write!(io::stdout(), "{inspected}");
+    if !yes {
+        complain(
+            &"nothing was changed. Add --yes on the node with the highest log position, and \
+              --join HOST:PORT --yes with its peer address on the others",
+        );
+        return ExitCode::from(WRONG_USAGE);
+    }
+    report(inspected.found(force, &progress))
+}
+
 /// Prints what was done, or why it was not.
 fn report(outcome: Result<String, String>) -> ExitCode {
     match outcome {
@@ -457,7 +531,7 @@ fn check_config(file: &Path, flags: Vec<(String, String)>) -> ExitCode {
 }
 
 fn read_settings(file: Option<&Path>, flags: Vec<(String, String)>) -> Result<Settings, Problems> {
-    read_settings_of(file, flags, holds_membership)
+    read_settings_of(file, flags, |data| holds_membership(data) || is_migrating(data))
 }
 
 fn read_settings_of(
@@ -500,7 +574,13 @@ fn summary(file: &Path, settings: &Settings) -> String {
         settings.data_dir.display(),
         settings.durability,
     );
-    for doubt in settings.doubts() {
+    let migration = is_first_release(&settings.data_dir).then(|| {
+        format!(
+            "the first release wrote data_dir: run `warlockd migrate --config {}`",
+            file.display()
+        )
+    });
+    for doubt in settings.doubts().into_iter().chain(migration) {
         text.push_str("note: ");
         text.push_str(&doubt);
         text.push('\n');

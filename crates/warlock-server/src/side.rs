@@ -95,6 +95,20 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<Side>>, String> {
     Ok(Some(side))
 }
 
+/// The same for a data directory of the first release, which may take any back end.
+///
+/// # Errors
+/// As [`open`].
+pub(crate) fn open_for_migration(settings: &Settings) -> Result<Option<Arc<Side>>, String> {
+    if settings.backend.kind == BackendKind::Redis {
+        make_directory(&settings.data_dir).map_err(|error| error.to_string())?;
+    } else {
+        // An interrupted migration to the back end redis may have left it.
+        let _ = fs::remove_dir_all(settings.data_dir.join(DIRECTORY));
+    }
+    open(settings)
+}
+
 /// Has a data directory be one of the kind `redis`.
 pub(crate) fn make_directory(data_dir: &Path) -> io::Result<PathBuf> {
     let directory = data_dir.join(DIRECTORY);

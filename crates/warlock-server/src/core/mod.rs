@@ -14,6 +14,7 @@ mod engine;
 mod founding;
 mod joining;
 mod mailbox;
+mod migrate;
 mod recovery;
 mod rescue;
 mod roles;
@@ -61,6 +62,7 @@ use founding::{Founder, Said};
 use joining::{Found, Newcomer};
 use router::{LeaderItem, Outlets, ReplicaItem, Router};
 
+pub use migrate::{Inspected, Migration, follow_join_file, is_migrating};
 pub use rescue::{Rescue, restore};
 
 /// Version of `warlockd`.

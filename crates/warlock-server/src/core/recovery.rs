@@ -11,7 +11,8 @@ use warlock_store::Backend;
 use warlock_store::limits::SHARDS;
 use warlock_wal::{FsDisk, Secret};
 
-use super::{RunError, Start, engine, timing};
+use super::{RunError, Start, engine, migrate, timing};
+use crate::first_release::is_first_release;
 use crate::service::{Manager, Progress, StartWatch};
 use crate::settings::{BackendKind, Durability, Settings};
 use crate::side;
@@ -67,6 +68,9 @@ fn read(settings: &Settings, start: Start, disk: FsDisk) -> Result<Recovery<FsDi
         }
     }
     let recovery = Recovery::run(disk.clone(), &options)?;
+    if recovery.identity.is_seated() {
+        migrate::remove_join_file(disk.path());
+    }
     let has_former = options.former.is_some();
     drop(options);
     let is_behind = recovery.roles.leader.applied < recovery.log_start;
@@ -150,11 +154,17 @@ pub(super) fn open_directory(path: &Path, durability: Durability) -> Result<FsDi
     if path.is_file() {
         return Err("it is a file: name a directory, which is made if there is none".to_owned());
     }
+    refuse_first_release(path)?;
     let disk = FsDisk::open(path).map_err(|error| error.to_string())?.freeing_slowly();
     Ok(match durability {
         Durability::Fsync => disk,
         Durability::Os | Durability::Memory => disk.without_sync(),
     })
+}
+
+/// Refuses a directory that needs `warlockd migrate`, before anything in it is touched.
+pub(super) fn refuse_first_release(path: &Path) -> Result<(), String> {
+    if is_first_release(path) { Err(migrate::NEEDS_MIGRATION.to_owned()) } else { Ok(()) }
 }
 
 /// What the system calls the present start of the machine.

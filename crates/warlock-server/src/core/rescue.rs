@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 use std::fs;
 use std::io;
 use std::net::IpAddr;
-use std::os::unix::fs::{MetadataExt as _, chown};
+use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,12 +24,13 @@ use warlock_wal::{
     Claim, ClusterKey, FsDisk, FsFile, Identity, Lineage, Notes, Rivals, SnapshotReader,
 };
 
-use super::recovery::{open_directory, recovery_options, with_backend};
+use super::migrate::running_predecessor;
+use super::recovery::{open_directory, recovery_options, refuse_first_release, with_backend};
 use super::router::Router;
 use crate::clock;
 use crate::peer::{self, Callers, Kin, LocalIdentity, Original, StartBook};
 use crate::settings::{BackendKind, Durability, Settings};
-use crate::side;
+use crate::{first_release, side};
 
 /// Puts the state of the backup in `file` into the empty data directory of `settings`, as the
 /// beginning of a new cluster; says what it is and what to do next. If that `is_copy`, it lives
@@ -43,6 +44,8 @@ pub fn restore(
     is_copy: bool,
     forced: bool,
 ) -> Result<String, String> {
+    let in_directory = |reason| about_directory(settings, reason);
+    refuse_first_release(&settings.data_dir).map_err(in_directory)?;
     let open =
         || FsFile::open(file).map_err(|error| format!("the backup {}: {error}", file.display()));
     // Before the directory is touched.
@@ -52,7 +55,6 @@ pub fn restore(
         return Err(format!("{}: {}", file.display(), RestoreError::OtherKind));
     }
     let options = recovery_options(settings)?;
-    let in_directory = |reason| about_directory(settings, reason);
     let reader = SnapshotReader::open(open()?, "the backup").map_err(|error| error.to_string())?;
     let address = &settings.peer.advertise;
     let lineage = lineage_after(&reader, address, Claim::NONE);
@@ -410,7 +412,7 @@ impl fmt::Display for Rescue<'_> {
 }
 
 /// The claim of a cluster that begins now with the state of another one.
-fn claim_against(rivals: Rivals) -> Claim {
+pub(super) fn claim_against(rivals: Rivals) -> Claim {
     Claim { rivals, since_micros: clock::wall().date_micros() }
 }
 
@@ -511,6 +513,10 @@ pub(super) async fn refuse_contest(
                 .to_owned(),
         );
     }
+    let lineage = identity.lineage();
+    if let Some(reason) = find_predecessor(settings, lineage, &places(settings, lineage)).await {
+        return Err(reason);
+    }
     let found = look_for_rivals(settings, listener, identity, &former).await;
     if found.is_err() {
         give_way(identity)?;
@@ -522,6 +528,18 @@ pub(super) async fn refuse_contest(
              would get each lock from both: stop one of them for good"
         ))
     })
+}
+
+/// Says where a node of the first release runs, if this cluster was migrated from it. Such a node
+/// cannot be told that its cluster has ended.
+async fn find_predecessor(
+    settings: &Settings,
+    lineage: &Lineage,
+    places: &BTreeSet<&str>,
+) -> Option<String> {
+    let name = &settings.cluster.name;
+    lineage.ends().iter().find(|end| end.id == first_release::cluster_key(name).id)?;
+    running_predecessor(places.iter().copied(), name).await
 }
 
 /// The others may only be down when this node starts again.
@@ -664,6 +682,11 @@ pub(super) fn watch_former(
             }
             let (mut places, since) = (places(&settings, &lineage), lineage.claim.since_micros);
             places.retain(|place| membership.members().iter().all(|it| it.address != *place));
+            if let Some(reason) = find_predecessor(&settings, &lineage, &places).await
+                && reminder.lasts(clock::now())
+            {
+                tracing::error!("{reason}");
+            }
             let places = occupied(places, &settings, &local).await;
             // What was restored somewhere else may be a rehearsal, and ends nobody.
             let is_in_place = lineage.addresses().next().is_some();
@@ -719,12 +742,12 @@ fn perhaps_alive(why: &str) -> String {
     )
 }
 
-fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
+pub(super) fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     Ok(runtime.map_err(|error| error.to_string())?.block_on(future))
 }
 
-fn about_directory(settings: &Settings, reason: String) -> String {
+pub(super) fn about_directory(settings: &Settings, reason: String) -> String {
     let next = if reason.ends_with(IN_USE) { ": stop the node first" } else { "" };
     format!("data_dir = {}: {reason}{next}", settings.data_dir.display())
 }
@@ -752,10 +775,13 @@ fn next_steps(settings: &Settings, node: NodeId) -> String {
 
 /// Gives the files to whoever owns the directory: an administrator may have made them, and the node
 /// runs as somebody else. If that is not possible the node says at its start what it may not read.
-fn give_to_owner(directory: &Path) {
+pub(super) fn give_to_owner(directory: &Path) {
     let Ok(owner) = fs::metadata(directory).map(|it| (it.uid(), it.gid())) else { return };
     let Ok(files) = fs::read_dir(directory) else { return };
     for file in files.flatten() {
-        let _ = chown(file.path(), Some(owner.0), Some(owner.1));
+        let _ = lchown(file.path(), Some(owner.0), Some(owner.1));
+        if file.file_type().is_ok_and(|kind| kind.is_dir()) && file.file_name() != "lost+found" {
+            give_to_owner(&file.path());
+        }
     }
 }

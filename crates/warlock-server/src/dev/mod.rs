@@ -16,6 +16,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::is_first_release;
 use crate::settings::Layers;
 use crate::shutdown::Shutdown;
 
@@ -169,8 +170,9 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
     }
     // What all nodes would refuse is better refused once, and before there are any.
     let flags = children::settings(options, 1, Path::new("data"));
-    if let Err(problems) = (Layers { flags, ..Layers::default() }).settings() {
-        return Err(DevError::Usage(problems.to_string()));
+    match (Layers { flags, ..Layers::default() }).settings() {
+        Ok(settings) => settings.warnings.iter().for_each(|warning| complain(warning)),
+        Err(problems) => return Err(DevError::Usage(problems.to_string())),
     }
     if let Some(data) = &options.data_dir {
         let found = (1..=NODES_MAX).take_while(|&node| data.join(directory(node)).is_dir()).count();
@@ -178,6 +180,7 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
             let text = format!("{} holds a cluster of --nodes {found}", data.display());
             return Err(DevError::Usage(text));
         }
+        refuse_first_release(options, data)?;
     }
     for node in 1..=options.nodes {
         let ports = Ports::of(options.base_port, node);
@@ -192,6 +195,26 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         }
     }
     Ok(())
+}
+
+/// Refuses nodes that the first release wrote, and gives the command that migrates each.
+fn refuse_first_release(options: &DevOptions, data: &Path) -> Result<(), DevError> {
+    let old = (1..=options.nodes).filter(|node| is_first_release(&data.join(directory(*node))));
+    let command = |node| {
+        let settings = children::settings(options, node, data).into_iter();
+        let flags: String = settings.map(|(path, value)| format!(" --{path} {value}")).collect();
+        let first = loopback(Ports::of(options.base_port, 1).peer);
+        let join = if node == 1 { String::new() } else { format!(" --join {first}") };
+        format!("\n  warlockd migrate --yes{join}{flags}")
+    };
+    match old.map(command).collect::<String>().as_str() {
+        "" => Ok(()),
+        commands => Err(DevError::Cluster(format!(
+            "{} was written by the first release and has not been changed. To keep the data of \
+             node 1, run:{commands}",
+            data.display()
+        ))),
+    }
 }
 
 /// The directory of a cluster.
@@ -444,7 +467,7 @@ fn complain(line: &str) {
 
 /// How to call `warlock-admin`: it lies beside this program, and may not be in the path.
 fn admin() -> String {
-    let beside = env::current_exe().unwrap_or_default().with_file_name(ADMIN);
+    let beside = crate::program::path().with_file_name(ADMIN);
     let directory = beside.parent().unwrap_or(Path::new(""));
     let path = env::var_os("PATH").unwrap_or_default();
     if !beside.exists() || env::split_paths(&path).any(|it| it == directory) {
