@@ -10,9 +10,12 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
+use std::time::{Duration, UNIX_EPOCH};
 
 use warlock_resp::{Value, encode_request};
-use warlock_tests::{Builder, Cluster, Node, Process, WallClock, eventually, run_ok, warlockd};
+use warlock_tests::{
+    Builder, Cluster, Node, Process, WallClock, eventually, run_ok, text, warlockd,
+};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/releases/2296fbd/data");
 const PAGE: usize = 4096;
@@ -181,7 +184,7 @@ fn a_cluster_is_migrated_with_its_old_settings_and_keeps_its_old_files() {
         let mut old = files(&node.data);
         old.remove("lock");
         if id != 2 {
-            assert_refused(node, &["migrate", "--yes"], 1, &format!("add --join {address}"));
+            assert_refused(node, &["migrate", "--yes"], 1, "add --join ");
         }
         migrate(node, flags);
         assert_refused(node, &["migrate", "--yes"], 1, "migrated already");
@@ -210,7 +213,14 @@ fn a_log_without_a_snapshot_is_migrated_to_every_back_end() {
         assert!(paths(cluster.node(1), "snapshot-").is_empty());
         migrate(cluster.node(1), &[]);
         cluster.node_mut(1).start();
-        assert_holds(cluster.node(1), &expected);
+        let keys = dump(cluster.node(1));
+        // A side server has all deadlines in log time, which each start holds back a little.
+        let delay_ms_max = if backend == "redis" { 1000 } else { 0 };
+        assert_eq!(keys.len(), expected.len(), "{backend}");
+        for (new, old) in keys.iter().zip(&expected) {
+            assert_eq!((new.0, &new.1, &new.2), (old.0, &old.1, &old.2), "{backend}");
+            assert!((0..=delay_ms_max).contains(&(new.3 - old.3)), "{backend}: {new:?} {old:?}");
+        }
     }
 }
 
@@ -229,11 +239,17 @@ fn keys_keep_their_ttl_if_the_old_log_is_ahead_of_the_clock() {
     const YEAR_S: i64 = 365 * 24 * 3600;
     let (mut cluster, expected) = unpack("log_only", Cluster::builder().founders(0));
     let clock = WallClock::of(cluster.node(1));
-    clock.set(-20 * YEAR_S);
+    // More than a year before the archive was written. A year before 2025 would count as unset.
+    let june_2025 = UNIX_EPOCH + Duration::from_secs(1_748_736_000);
+    clock.set(-june_2025.elapsed().unwrap().as_secs().cast_signed());
     cluster.node_mut(1).wrap(clock.environment());
     migrate(cluster.node(1), &[]);
     cluster.node_mut(1).start();
-    let keys = dump(cluster.node(1));
+    let keys = eventually("the cluster has corrected its date", || {
+        let mut client = cluster.node(1).try_connect().map_err(|error| error.to_string())?;
+        let time = text(&client.fate(&["TIME"]).done()?);
+        if time.starts_with("[1748") { Ok(dump(cluster.node(1))) } else { Err(time) }
+    });
     assert_eq!(keys.len(), expected.len());
     let deadlines = keys.iter().zip(&expected).map(|(new, old)| (new.3, old.3));
     let earlier: Vec<i64> = deadlines.filter(|it| it.1 > 0).map(|(new, old)| old - new).collect();

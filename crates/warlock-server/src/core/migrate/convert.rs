@@ -33,6 +33,8 @@ pub(super) fn found(
     // The back ends memory, ordered and disk all start from the same snapshot.
     let backend = side::open_for_migration(settings)?.map_or(Backend::Memory, Backend::Redis);
     let mut applier = warlock_store::with_backend(shards, backend).0;
+    // The new cluster raises its feature version as any other does.
+    applier.request_feature_version(Rules::FIRST.number());
     let (time_ms, keys) = (state.time_us / 1000, state.keys());
     let slot = load(&mut applier, state, time_ms, entropy, progress)?;
     let log_time = LogTime::from_micros(time_ms * 1000);
