@@ -48,7 +48,7 @@ class Node:
         self.process = subprocess.Popen([programs / "warlockd", *arguments, *flags])
 
     def admin(self, *words: str) -> None:
-        command = [self.programs / "warlock-admin", "--addr", f"{HOST}:{self.port}", *words]
+        command = [f"{self.programs}/warlock-admin", "--addr", f"{HOST}:{self.port}", *words]
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
     def connect(self) -> None:
@@ -78,24 +78,27 @@ def draw(rng: random.Random) -> list[Word]:
     """A random write command, valid or not."""
     pick = rng.choice
 
+    def word(choices: list[Word]) -> Word:
+        return pick(choices)
+
     def key() -> Word:
-        return pick([b"", b"\xff\x00\r\n", *(f"k{number}" for number in range(40))])
+        return word([b"", b"\xff\x00\r\n", *(f"k{number}" for number in range(40))])
 
     def number() -> Word:
-        return pick([0, 1, -7, 2**63 - 1, -(2**63), "1.5", "1e400", "-1e-70", "3e-4", "01", "x"])
+        return word([0, 1, -7, 2**63 - 1, -(2**63), "1.5", "1e400", "-1e-70", "3e-4", "01", "x"])
 
     def value() -> Word:
-        return pick([number(), number(), b"", "v", rng.randbytes(5)])
+        return word([number(), number(), b"", "v", rng.randbytes(5)])
 
     def amount(unit: str) -> Word:
         far = {"EX": CENTURY_S, "PX": CENTURY_S * 1000, "EXAT": DATE_S, "PXAT": DATE_S * 1000}
         soon = 1 if unit == "EX" else rng.randrange(1, 30)
-        return pick([far[unit] + rng.randrange(999)] * 5 + [soon, 0, -1, 2**63 - 1, "x"])
+        return word([*[far[unit] + rng.randrange(999)] * 5, soon, 0, -1, 2**63 - 1, "x"])
 
     def options(*others: list[Word]) -> list[Word]:
         times: list[list[Word]] = [[unit, amount(unit)] for unit in ("EX", "PX", "EXAT", "PXAT")]
         chosen = rng.choices([*times, *others], k=pick([0, 1, 1, 1, 2, 2, 3]))
-        return [word for option in chosen for word in option]
+        return [part for option in chosen for part in option]
 
     expire, unit = pick(
         [("EXPIRE", "EX"), ("PEXPIRE", "PX"), ("EXPIREAT", "EXAT"), ("PEXPIREAT", "PXAT")]
@@ -164,7 +167,8 @@ def cluster(start: Start, rng: random.Random) -> list[Node]:
     nodes = [start(number, f"--cluster.initial_members={members}") for number in (1, 2, 3)]
     for node in nodes:
         node.connect()
-    nodes[0].call(*(["SET", f"only-in-snapshot-{number}", "s" * 900] for number in range(300)))
+    old: list[list[Word]] = [["SET", f"only-in-snapshot-{n}", "s" * 900] for n in range(300)]
+    nodes[0].call(*old)
     write(nodes, rng, 150)
     for node in nodes:
         node.admin("snapshot")
