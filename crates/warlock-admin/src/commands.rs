@@ -74,26 +74,7 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         }
         Action::Reset => operator.reset().await?,
         Action::TransferMaster { node } => operator.transfer(node.map(u64::from)).await?,
-        Action::Status => {
-            let (_, status) = survey(&one_that_serves(&client).await?, SETTLING_MAX).await?;
-            match output.json {
-                true => output.print_json(&Judged {
-                    verdict: status.verdict(),
-                    health: status.health(),
-                    status: &status,
-                }),
-                false => {
-                    status.print(output);
-                    let upgrade = upgrade::Progress::of(&status);
-                    if upgrade.is_pending() {
-                        output.print(format!("\n{}\n", upgrade.summary()).as_bytes());
-                    }
-                }
-            }
-            if status.health() == Health::Stopped {
-                return Ok(ExitCode::from(STOPPED));
-            }
-        }
+        Action::Status => return status(&client, output).await,
         Action::Check { node } => return check(&client, *node, output).await,
         Action::Members => {
             let status: Status = describe(&client, "STATUS").await?;
@@ -118,6 +99,20 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         Action::Man { directory } => write_manual(directory)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Shows the cluster as all nodes see it.
+async fn status(client: &Client, output: &Output) -> Result<ExitCode, Failure> {
+    let (_, status) = survey(&one_that_serves(client).await?, SETTLING_MAX).await?;
+    let health = status.health();
+    show(output, &Judged { verdict: status.verdict(), health, status: &status }, || {
+        status.print(output);
+        let upgrade = upgrade::Progress::of(&status);
+        if upgrade.is_pending() {
+            output.print(format!("\n{}\n", upgrade.summary()).as_bytes());
+        }
+    });
+    Ok(if health == Health::Stopped { ExitCode::from(STOPPED) } else { ExitCode::SUCCESS })
 }
 
 /// One of the nodes that were named: one that serves, if there is one.

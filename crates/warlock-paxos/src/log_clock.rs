@@ -1,4 +1,4 @@
-//! The clock of the replicated log (DESIGN 4.2): it advances with CLOCK_BOOTTIME from what was last
+//! The clock of the replicated log: it advances with CLOCK_BOOTTIME from what was last
 //! heard of it. The date that it shows follows the wall clocks on which a quorum agrees.
 //!
 //! Log time must never run ahead: a key whose time to live began by the clock of a slow master

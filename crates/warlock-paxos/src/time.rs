@@ -113,7 +113,7 @@ impl Run {
     }
 }
 
-/// What the clock of the replicated log shows (DESIGN 4.2): how far log time is, and what date that
+/// What the clock of the replicated log shows: how far log time is, and what date that
 /// is, both in microseconds since the Unix epoch.
 ///
 /// Log time tells how long something lasts. It never decreases along the log, and no wall clock

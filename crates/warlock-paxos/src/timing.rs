@@ -36,7 +36,7 @@ impl fmt::Display for TimingError {
 impl core::error::Error for TimingError {}
 
 impl Timing {
-    /// L = 500 ms, renewed every 100 ms, rho = 5 % (DESIGN 4.2).
+    /// L = 500 ms, renewed every 100 ms, rho = 5 %.
     pub const DEFAULT: Self = Self {
         lease: Span::from_millis(500),
         heartbeat: Span::from_millis(100),

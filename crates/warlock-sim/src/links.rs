@@ -1,5 +1,5 @@
 //! Clusters whose links are cut in one shape and stay so: who becomes master, how soon, and how
-//! often that changes (DESIGN section 4, "Election").
+//! often that changes.
 //!
 //! A *link* leads from one node to another; an undirected one is two. A node is *quorum-connected*
 //! if with a majority of the voters, itself included, it has links both ways: its questions reach

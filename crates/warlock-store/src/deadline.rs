@@ -1,7 +1,7 @@
 //! When keys expire, and by which clock.
 //!
 //! `EX` and `PX` say how long a key lasts, `EXAT` and `PXAT` until which date. Log time counts the
-//! one, the date of the log the other (DESIGN 4.2). So nothing that is wrong with the date shortens
+//! one, the date of the log the other. So nothing that is wrong with the date shortens
 //! a time to live, and a date means what it says as soon as the clock is right again.
 
 /// When a key expires. A date has the highest bit set, the rest is milliseconds.

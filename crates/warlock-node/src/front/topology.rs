@@ -84,7 +84,11 @@ pub(super) fn role(turn: &Turn, reply: &mut ReplyWriter<'_>) {
 pub(super) fn run(turn: &mut Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
     let word = request.arg(1).unwrap_or_default().to_ascii_uppercase();
     match word.as_slice() {
-        b"STATUS" => json(&*status(turn), reply),
+        b"STATUS" => {
+            // The rest may be a tick old, but a new cluster never shows an old version.
+            let feature_version = turn.shared.store.feature_version();
+            json(&Status { feature_version, ..Status::clone(&status(turn)) }, reply);
+        }
         b"MEMBERS" => json(&status(turn).nodes, reply),
         b"MEMBERSHIP" => {
             let membership = Arc::clone(&turn.shared.membership.lock());

@@ -1,5 +1,5 @@
-//! Message version 1, which release 0.1.0 speaks. It differs from the next in one field: a heartbeat
-//! lacks its last byte, `is_upgrade_manual`.
+//! Message version 1, which release 0.1.0 speaks. It differs from the next in one field: a
+//! heartbeat lacks its last byte, `is_upgrade_manual`.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! The master's hand on the log clock (DESIGN 4.2).
+//! The master's hand on the log clock.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

@@ -1,5 +1,5 @@
 //! The clocks of one node: readings that relate to true time only within the bounds that the
-//! protocol assumes (DESIGN 4.2).
+//! protocol assumes.
 
 use warlock_paxos::{Instant, LogTime, mutant};
 

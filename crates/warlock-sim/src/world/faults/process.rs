@@ -138,7 +138,7 @@ impl World {
 
     /// Freezes a machine so that no clock of it sees that: a hypervisor does this.
     ///
-    /// No lease survives that without bound (DESIGN 4.2 assumes clocks right up to rho). The master
+    /// No lease survives that without bound (leases assume clocks right up to rho). The master
     /// counts L(1-rho) from before it asked, an acceptor L(1+rho) from after: exact clocks leave
     /// 2 rho L between the two. So a freeze is shorter than that where a lease is held or asked for
     /// and clocks are exact, and a longer one strikes only who neither leads nor stands for

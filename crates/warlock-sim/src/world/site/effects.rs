@@ -227,9 +227,7 @@ impl World {
                     self.counters.log_reads += u64::from(!batches.is_empty());
                     node.with_replica(|it, out| it.handle_log_read(to, from, batches, out));
                 }
-                Effect::Installed { slot, log_time } => {
-                    self.installed(index, slot, log_time);
-                }
+                Effect::Installed { slot, log_time } => self.installed(index, slot, log_time),
                 Effect::Refused => node.replica.handle_snapshot_refused(),
                 Effect::SendChunk { chunk, .. } if wrong.is_some_and(|it| it < chunk.slot) => {}
                 Effect::SendChunk { to, chunk } => {
