@@ -214,12 +214,17 @@ fn a_log_without_a_snapshot_is_migrated_to_every_back_end() {
         migrate(cluster.node(1), &[]);
         cluster.node_mut(1).start();
         let keys = dump(cluster.node(1));
-        // A side server has all deadlines in log time, which each start holds back a little.
-        let delay_ms_max = if backend == "redis" { 1000 } else { 0 };
+        // A side server has all deadlines in log time, which each start holds back a little. It
+        // also ends its range of deadlines a little earlier.
+        let (delay_ms_max, last_ms) =
+            if backend == "redis" { (1000, 1 << 62) } else { (0, i64::MAX) };
         assert_eq!(keys.len(), expected.len(), "{backend}");
         for (new, old) in keys.iter().zip(&expected) {
             assert_eq!((new.0, &new.1, &new.2), (old.0, &old.1, &old.2), "{backend}");
-            assert!((0..=delay_ms_max).contains(&(new.3 - old.3)), "{backend}: {new:?} {old:?}");
+            assert!(
+                (0..=delay_ms_max).contains(&(new.3.min(last_ms) - old.3.min(last_ms))),
+                "{backend}: {new:?} {old:?}"
+            );
         }
     }
 }
