@@ -318,5 +318,6 @@ fn leaves_nothing(mut replica: Replica, engine: &dyn Engine, last: &str) {
     replica.expect(last, "+OK\r\n");
     drop(replica.applier.take_replaced());
     replica.write_back().expect("it is written");
-    assert_eq!(engine.edition().keys(0..u128::MAX, 9), [0], "only the root is left");
+    let keys = engine.edition().keys(0..u128::MAX, 9);
+    assert!(matches!(keys[..], [0, _]), "only the root and the feature version stay: {keys:?}");
 }
