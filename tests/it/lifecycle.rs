@@ -11,6 +11,7 @@ mod bystanders;
 mod connection;
 mod dump;
 mod generator;
+mod reset;
 mod samples;
 mod steps;
 mod transient;

@@ -148,6 +148,8 @@ pub struct Host {
     held_back: HeldBack,
     /// When this node asked to forget its state, and who waits for the answer.
     reset_asked: Option<(Instant, Option<Client>)>,
+    /// It is stopping in order to forget its state, which a newer snapshot would prevent.
+    is_resetting: bool,
     uploads: Uploads,
     attendance: Attendance,
     succession: Succession,
@@ -289,6 +291,7 @@ impl Host {
             next_read: 1,
             held_back: HeldBack::default(),
             reset_asked: None,
+            is_resetting: false,
             waits: Vec::new(),
             operations: Operations::default(),
             held: BTreeMap::new(),
@@ -854,7 +857,7 @@ impl Host {
             plan.missed = Some((log, ballot));
             return;
         }
-        let rests = plan.rests_until.is_some_and(|until| now < until);
+        let rests = self.is_resetting || plan.rests_until.is_some_and(|until| now < until);
         if plan.running || rests || self.applied == Slot::FIRST || self.replay_end.is_some() {
             return;
         }

@@ -362,10 +362,17 @@ impl Host {
     }
 
     /// Has the node forget its state, as far as it may.
-    fn reset(&self, now: Instant, out: &mut Vec<Effect>) -> Result<String, String> {
+    fn reset(&mut self, now: Instant, out: &mut Vec<Effect>) -> Result<String, String> {
         let below = self.forgettable(now)?;
-        let below = if mutant!(ResetForgetsAll) { self.applied } else { below };
-        out.push(Effect::Reset(below.min(self.applied)));
+        let below = if mutant!(ResetForgetsAll) { self.applied } else { below.min(self.applied) };
+        // The next start would keep a snapshot or an engine that covers more, and forget nothing.
+        let snapshot = self.write_backs.snapshot.map_or(self.log.covered, |(slot, _)| slot);
+        let covered = snapshot.max(self.write_backs.begun).max(self.log.start);
+        if self.snapshots.running || below < covered {
+            return Err("TRYAGAIN this node or the other voters have not caught up".to_owned());
+        }
+        self.is_resetting = true;
+        out.push(Effect::Reset(below));
         Ok(r#"{"reset":"begun"}"#.to_owned())
     }
 

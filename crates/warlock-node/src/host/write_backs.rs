@@ -22,7 +22,7 @@ const SHRUNK_BYTES_MIN: u64 = 1024 * 1024;
 #[derive(Debug)]
 pub(super) struct WriteBacks {
     /// The newest one that was begun covers every slot below.
-    begun: Slot,
+    pub(super) begun: Slot,
     /// The state has come from a snapshot or has shrunk by half, or the log has grown enough.
     pub(super) is_due: bool,
     /// Bytes written to the log when the last one became due.
@@ -90,7 +90,7 @@ impl Host {
             return;
         }
         let store = self.shared.store.clone();
-        let Some(_short) = store.keep_short() else { return };
+        let Some(_short) = store.keep_short().filter(|_| !self.is_resetting) else { return };
         let meta = self.snapshot_meta(self.write_backs.ballot);
         let (slot, label) = (meta.slot, label(self.options.incarnation, &meta));
         let job = self.machine().applier().write_back(label);
