@@ -341,7 +341,7 @@ fn process_of(origin: Origin) -> Process {
 mod tests {
     use warlock_paxos::{Incarnation, Stamp};
     use warlock_resp::Protocol;
-    use warlock_store::conformance::Draw;
+    use warlock_store::conformance::{Draw, with_request};
     use warlock_store::{COMMANDS, Class, Transaction, entry};
 
     use super::*;
@@ -384,18 +384,34 @@ mod tests {
 
     const NODE: NodeId = NodeId::new(1);
 
-    /// Commands of all kinds, each followed by one that makes a random choice.
+    /// Commands of all kinds, alone and in transactions, each followed by one that makes a random choice.
     fn random_commands(draw: &mut Draw) -> (Vec<u8>, usize) {
         let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
         let specs: Vec<_> = specs.collect();
         let script = "redis.call('SADD', 'pool', 1, 2, 3, 4) \
                       redis.call('SET', 'drawn', redis.call('SPOP', 'pool'))";
+        let choice = ["EVAL", script, "0"].map(str::as_bytes);
         let (mut commands, count) = (Vec::new(), 8);
         for _ in 0..count {
-            let words = draw.command(&specs);
-            entry::encode(entry::Head::command(0), words.iter().map(Vec::as_slice), &mut commands);
-            let words = ["EVAL", script, "0"].map(str::as_bytes);
-            entry::encode(entry::Head::command(1), words.into_iter(), &mut commands);
+            let mut transaction = Transaction::default();
+            for _ in 0..draw.one(&[0, 0, 4]) {
+                let words = draw.command(&specs);
+                let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+                with_request(&words, |request| transaction.push(0, request));
+                with_request(&choice, |request| transaction.push(1, request));
+            }
+            if transaction.is_empty() {
+                let words = draw.command(&specs);
+                let words = words.iter().map(Vec::as_slice);
+                entry::encode(entry::Head::command(0), words, &mut commands);
+            } else {
+                entry::encode(
+                    entry::Head::of(Kind::Transaction),
+                    transaction.words(),
+                    &mut commands,
+                );
+            }
+            entry::encode(entry::Head::command(1), choice.into_iter(), &mut commands);
         }
         (commands, 2 * count)
     }
