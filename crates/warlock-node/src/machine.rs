@@ -384,7 +384,7 @@ mod tests {
 
     const NODE: NodeId = NodeId::new(1);
 
-    /// Commands of all kinds, alone and in transactions, each followed by one that makes a random choice.
+    /// Commands of all kinds, alone and in transactions, each followed by a random choice.
     fn random_commands(draw: &mut Draw) -> (Vec<u8>, usize) {
         let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
         let specs: Vec<_> = specs.collect();

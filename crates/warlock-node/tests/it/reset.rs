@@ -36,7 +36,8 @@ impl Follower {
             let name = "test".to_owned();
             Overview::new(node, name, &membership, BTreeMap::new(), facts(), patience)
         };
-        let applied = Slot::new(900);
+        // It starts from a snapshot, and applies the log up to slot 900.
+        let applied = Slot::new(log_start);
         let shared = Arc::new(Shared::new(recovery.reader, overview().status(NOW, applied)));
         let options = HostOptions {
             node,
@@ -63,6 +64,9 @@ impl Follower {
         let node = NodeId::new(MASTER);
         let ballot = Ballot { view: View::new(1), round: 1, node };
         follower.notice(Notice::Master(Some(ballot)));
+        while follower.applied < Slot::new(900) {
+            follower.decide(MASTER, Bytes::new(), Vec::new());
+        }
         for id in 2..=nodes {
             follower.host.note_peer(NOW, NodeId::new(id), facts());
         }
