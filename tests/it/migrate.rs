@@ -186,7 +186,8 @@ fn a_cluster_is_migrated_with_its_old_settings_and_keeps_its_old_files() {
         if id != 2 {
             assert_refused(node, &["migrate", "--yes"], 1, "add --join ");
         }
-        migrate(node, flags);
+        assert!(migrate(node, flags).contains("ballot "), "every node shows its position");
+        assert!(node.data.join("identity").exists(), "or the first release would start empty");
         assert_refused(node, &["migrate", "--yes"], 1, "migrated already");
         cluster.node_mut(id).start();
         assert_holds(cluster.node(id), &expected);
@@ -307,12 +308,27 @@ fn a_running_node_of_the_first_release_is_refused() {
             assert!(stream.read(&mut [0; 256]).unwrap() > 0);
             stream.write_all(reply).unwrap();
         }
+        reply
     });
     let text = format!("first release still runs at {}", cluster.node(3).peer);
     assert_refused(cluster.node(2), &["migrate", "--yes", "--force"], 1, &text);
     let started = cluster.node_mut(1).start_and_fail();
     assert!(started.code == Some(1) && started.log.contains(&text), "{started:?}");
-    answering.join().unwrap();
+    let reply = answering.join().unwrap();
+
+    // The old node starts after the migrated one.
+    cluster.node_mut(1).start();
+    dump(cluster.node(1));
+    let old = TcpListener::bind(cluster.node(3).peer).unwrap();
+    thread::spawn(move || {
+        for mut stream in old.incoming().flatten() {
+            drop(stream.read(&mut [0; 256]).and_then(|_| stream.write_all(reply)));
+        }
+    });
+    eventually("the migrated node stops", || {
+        cluster.node(1).try_connect().map_or(Ok(()), |_| Err("it serves".to_owned()))
+    });
+    cluster.node(1).await_log(&text);
 }
 
 #[test]
@@ -368,7 +384,8 @@ fn an_interrupted_migration_can_be_repeated() {
             }
             let again = cluster.node(1).run_another(&arguments);
             assert!(again.code == Some(0) || again.log.contains("migrated already"), "{again:?}");
-            assert!(paths(cluster.node(1), "pre-migration").iter().any(|it| files(it) == old));
+            let kept = paths(cluster.node(1), "pre-migration");
+            assert!(matches!(&kept[..], [only] if files(only) == old), "{inject}: {kept:?}");
             if !joins {
                 cluster.node_mut(1).start();
                 assert_holds(cluster.node(1), &expected);

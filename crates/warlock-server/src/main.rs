@@ -486,6 +486,12 @@ fn migrate(settings: &Settings, join: Option<&str>, yes: bool, force: bool) -> E
         Err(reason) => return failed(&reason),
     };
     if let Some(address) = join.filter(|_| yes) {
+        if let Some(position) = migration.position(&progress) {
+            complain(&format!(
+                "this node is at {position}. If the node at {address} showed a lower position, \
+                 the new cluster lacks writes: go back, and migrate this node instead"
+            ));
+        }
         return report(migration.join(address));
     }
     let inspected = match migration.inspect(&progress) {

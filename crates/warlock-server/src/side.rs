@@ -79,7 +79,7 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<Side>>, String> {
         let was = if is_wanted { "another back end" } else { "the back end redis" };
         return Err(format!(
             "it belongs to a cluster with {was}. All nodes use redis or none: set backend.kind to \
-             what it was, or begin a new cluster in an empty directory"
+             what it was, or move this directory aside to join or begin a cluster with an empty one"
         ));
     }
     if !is_wanted {

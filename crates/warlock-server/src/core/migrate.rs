@@ -15,8 +15,8 @@ use warlock_node::{Answer, Date};
 use warlock_paxos::Incarnation;
 use warlock_wal::{FsDisk, IDENTITY_FILE, Lineage, Rivals};
 
-pub(super) use self::files::remove_join_file;
 pub use self::files::{follow_join_file, is_migrating};
+pub(super) use self::files::{remove_join_file, remove_placeholder};
 use super::rescue::{about_directory, block_on, claim_against, give_to_owner};
 use crate::first_release::{self, Contents, Identity};
 use crate::settings::Settings;
@@ -82,6 +82,14 @@ impl<'a> Migration<'a> {
             ))
         })?;
         Ok(Inspected { migration: self, contents })
+    }
+
+    /// The log position of the directory, if it can be read, for a node that is about to give its
+    /// data up.
+    #[must_use]
+    pub fn position(&self, progress: &dyn Fn(&str)) -> Option<String> {
+        let Contents { ballot, state, .. } = Contents::read(self.disk.path(), progress).ok()?;
+        Some(format!("ballot {ballot}, slot {}", state.next_slot - 1))
     }
 
     /// Sets the old files aside, so that the next start joins the cluster of the node that listens
@@ -238,6 +246,12 @@ fn why_not(settings: &Settings) -> String {
     let directory = &settings.data_dir;
     if let Err(error) = std::fs::read_dir(directory) {
         return error.to_string();
+    }
+    if let Some(address) = files::join_address(directory) {
+        return format!(
+            "it has been migrated already, and joins {address}: start the node. If that address is \
+             wrong, start it with --join HOST:PORT"
+        );
     }
     let reason = match std::fs::File::open(directory.join(IDENTITY_FILE)) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

@@ -59,6 +59,7 @@ pub(super) fn watch_applying(manager: &Manager, shared: &Arc<Shared>) -> io::Res
 }
 
 fn read(settings: &Settings, start: Start, disk: FsDisk) -> Result<Recovery<FsDisk>, String> {
+    migrate::remove_placeholder(disk.path()).map_err(|error| error.to_string())?;
     let segment_bytes = segment_bytes(settings, &disk);
     let options = RecoveryOptions { segment_bytes, ..with_backend(settings, &disk)? };
     if let Start::Forgotten(below) = start {

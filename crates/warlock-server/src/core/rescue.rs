@@ -682,10 +682,10 @@ pub(super) fn watch_former(
             }
             let (mut places, since) = (places(&settings, &lineage), lineage.claim.since_micros);
             places.retain(|place| membership.members().iter().all(|it| it.address != *place));
-            if let Some(reason) = find_predecessor(&settings, &lineage, &places).await
-                && reminder.lasts(clock::now())
-            {
-                tracing::error!("{reason}");
+            match find_predecessor(&settings, &lineage, &places).await {
+                Some(reason) if is_alone => return router.fail(Fatal::Contested(reason)),
+                Some(reason) if reminder.lasts(clock::now()) => tracing::error!("{reason}"),
+                Some(_) | None => {}
             }
             let places = occupied(places, &settings, &local).await;
             // What was restored somewhere else may be a rehearsal, and ends nobody.
@@ -755,13 +755,23 @@ pub(super) fn about_directory(settings: &Settings, reason: String) -> String {
 /// How the error of a directory ends that is locked.
 const IN_USE: &str = "in use by another process";
 
+/// Names the data directory: a unit may pass another one to the node than its settings file has.
+fn where_data_is(settings: &Settings) -> String {
+    format!(
+        "Its data is in {}.\nThe node must run with this data_dir. The unit warlock@NAME uses \
+         /var/lib/warlock-NAME: for that, repeat this command with --data_dir.",
+        settings.data_dir.display()
+    )
+}
+
 /// What makes a whole cluster of the node that there is now.
 fn next_steps(settings: &Settings, node: NodeId) -> String {
     let (address, name) = (&settings.peer.advertise, &settings.cluster.name);
     let mut text = format!(
-        "{node} is a new cluster of one node, named {name:?}. Start it as always, before any other \
-         one; its settings may stay as they are.\nThen have the others join, each with an EMPTY \
-         data directory:\n  warlockd --config FILE --join {address}\n"
+        "{node} is a new cluster of one node, named {name:?}. {}\nStart it before any other node; \
+         its settings may stay as they are.\nThen have the others join, each with an EMPTY \
+         data directory:\n  warlockd --config FILE --join {address}\n",
+        where_data_is(settings)
     );
     if !settings.cluster.initial_members.is_empty() {
         let _ = writeln!(

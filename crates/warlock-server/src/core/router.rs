@@ -154,6 +154,8 @@ pub(super) struct Router {
     behind: RefCell<VecDeque<Output>>,
     /// Bytes of the batches among it.
     unapplied: Cell<usize>,
+    /// Another cluster has the same state: nothing more is decided while this node stops.
+    is_contested: Cell<bool>,
     /// Nodes that want to join, by the number that the host knows them by.
     newcomers: RefCell<BTreeMap<u64, oneshot::Sender<JoinReply>>>,
     next_newcomer: Cell<u64>,
@@ -212,6 +214,7 @@ impl Router {
             is_applying: Cell::new(false),
             behind: RefCell::default(),
             unapplied: Cell::new(0),
+            is_contested: Cell::new(false),
             newcomers: RefCell::default(),
             next_newcomer: Cell::new(1),
             addresses,
@@ -300,7 +303,7 @@ impl Router {
     /// Delivers a message of `from` to the roles that it is for.
     pub(super) fn receive(&self, from: NodeId, message: Message) {
         let waiting = self.unwritten.get() + self.unapplied.get();
-        if from != self.node && !takes_in(&message, waiting) {
+        if self.is_contested.get() || (from != self.node && !takes_in(&message, waiting)) {
             return;
         }
         if message.rules() > RULES {
@@ -328,6 +331,9 @@ impl Router {
 
     /// Stops the node.
     pub(super) fn fail(&self, fatal: Fatal) {
+        if matches!(fatal, Fatal::Contested(_)) {
+            self.is_contested.set(true);
+        }
         let _ = self.outlets.fatal.send(fatal);
     }
 

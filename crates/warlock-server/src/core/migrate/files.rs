@@ -14,27 +14,41 @@ use crate::settings::{ClusterStart, Settings};
 const KEPT_DIRECTORY: &str = "pre-migration";
 /// Holds the peer address of the migrated node until this node has joined its cluster.
 const JOIN_FILE: &str = "join";
+/// Stands in for the identity until the node starts. Without one, the first release would take the
+/// directory for new and found an empty cluster.
+const PLACEHOLDER: &str = "This directory was migrated. Start it with warlockd 0.2.0 or later.\n";
 
-/// Links the files of the first release into a new subdirectory, durably, and returns its path.
+/// Links the files of the first release into a subdirectory, durably, and returns its path. The
+/// subdirectory gets its name only when it is complete.
 pub(super) fn keep_old_files(disk: &FsDisk) -> Result<PathBuf, String> {
     let directory = disk.path();
     let names = first_release::file_names(directory)?;
+    let identity = |directory: &Path| fs::read(directory.join(IDENTITY_FILE)).ok();
     let mut kept = directory.join(KEPT_DIRECTORY);
     for number in 2.. {
         if fs::symlink_metadata(&kept).is_err() {
             break;
         }
+        // An interrupted migration has kept these very files.
+        if identity(&kept) == identity(directory) && names.iter().all(|it| kept.join(it).exists()) {
+            return Ok(kept);
+        }
         kept = directory.join(format!("{KEPT_DIRECTORY}-{number}"));
     }
+    let partial = directory.join(format!("{KEPT_DIRECTORY}.partial"));
     let keep = || {
-        DirBuilder::new().mode(0o700).create(&kept)?;
+        if partial.exists() {
+            fs::remove_dir_all(&partial)?;
+        }
+        DirBuilder::new().mode(0o700).create(&partial)?;
         for name in &names {
-            let (from, to) = (directory.join(name), kept.join(name));
+            let (from, to) = (directory.join(name), partial.join(name));
             // Not every file system has hard links.
             fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?;
             sync(&to)?;
         }
-        sync(&kept).and_then(|()| sync(directory))
+        sync(&partial)?;
+        fs::rename(&partial, &kept).and_then(|()| sync(directory))
     };
     keep().map_err(|error| format!("cannot keep the old files in {}: {error}", kept.display()))?;
     Ok(kept)
@@ -46,19 +60,37 @@ pub(super) fn leave_for(disk: &FsDisk, address: &str) -> Result<PathBuf, String>
     let kept = keep_old_files(disk)?;
     let names = first_release::file_names(directory)?;
     let leave = || {
-        let temporary = directory.join(format!("{JOIN_FILE}.tmp"));
-        let mut file = File::create(&temporary)?;
-        writeln!(file, "{address}").and_then(|()| file.sync_all())?;
-        fs::rename(temporary, directory.join(JOIN_FILE))?;
-        for name in &names {
-            // The identity is the last one, and marks the directory as old until it is gone.
-            sync(directory)?;
+        replace(
+            directory,
+            JOIN_FILE,
+            &format!(
+                "{address}
+"
+            ),
+        )?;
+        for name in names.iter().filter(|name| *name != IDENTITY_FILE) {
             fs::remove_file(directory.join(name))?;
         }
-        sync(directory)
+        // The identity goes last: it marks the directory as old.
+        sync(directory).and_then(|()| replace(directory, IDENTITY_FILE, PLACEHOLDER))
     };
     leave().map_err(|error| format!("cannot move the old files: {error}"))?;
     Ok(kept)
+}
+
+/// Gives a file this content, atomically and durably.
+fn replace(directory: &Path, name: &str, content: &str) -> io::Result<()> {
+    let temporary = directory.join(format!("{JOIN_FILE}.tmp"));
+    let mut file = File::create(&temporary)?;
+    file.write_all(content.as_bytes()).and_then(|()| file.sync_all())?;
+    fs::rename(temporary, directory.join(name)).and_then(|()| sync(directory))
+}
+
+/// Makes way for the identity of a node that starts for the first time after `migrate --join`.
+pub(in crate::core) fn remove_placeholder(directory: &Path) -> io::Result<()> {
+    let path = directory.join(IDENTITY_FILE);
+    let is_placeholder = fs::read(&path).is_ok_and(|content| content == PLACEHOLDER.as_bytes());
+    if is_placeholder { fs::remove_file(path) } else { Ok(()) }
 }
 
 /// Whether a migration has completed in `directory`, which is not one of the first release.
