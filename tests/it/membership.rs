@@ -462,6 +462,16 @@ fn who_comes_without_its_data_gets_no_second_cluster_and_no_second_vote() {
 }
 
 #[test]
+fn an_operator_corrects_the_join_address_of_the_settings() {
+    let mut cluster = Cluster::builder().nodes(2).founders(0).start();
+    let (own, member) = (cluster.node(2).peer.to_string(), cluster.node(1).peer.to_string());
+    cluster.node_mut(2).start_with(&["--cluster.join", &own]);
+    cluster.node(2).await_log("that is this node itself");
+    done(cluster.node(2), &["join", &member]);
+    assert_eq!(voters(cluster.node(1)).unwrap().0, [1, 2]);
+}
+
+#[test]
 fn only_who_can_be_reached_joins_and_nobody_is_barred_by_who_is_gone() {
     let mut cluster = Cluster::builder().nodes(4).founders(3).start();
     let nowhere = "127.0.0.1:1";

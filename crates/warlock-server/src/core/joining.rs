@@ -211,24 +211,30 @@ impl Newcomer {
         router: Rc<Router>,
         mut operators: UnboundedReceiver<(String, bool)>,
     ) {
-        if let Some((address, observer)) = self.by_settings.take()
-            && let Err(reason) = self.join(&router, &self.wish(observer), &address).await
-        {
-            return router.fail(Fatal::NotAdmitted(reason));
-        }
-        let mut order = operators.recv().await;
+        let mut is_by_settings = self.by_settings.is_some();
+        let mut order = match self.by_settings.take() {
+            Some(order) => Some(order),
+            None => operators.recv().await,
+        };
         while let Some((address, observer)) = order {
             let wish = self.wish(observer);
-            // The first address may have been wrong.
+            // An earlier address may have been wrong, also that of the settings.
             order = tokio::select! {
                 newer = operators.recv() => newer,
                 joined = self.join(&router, &wish, &address) => {
-                    if let Err(reason) = joined {
-                        tracing::error!(member = %address, %reason, "cannot join the cluster");
+                    match joined {
+                        Err(reason) if is_by_settings => {
+                            return router.fail(Fatal::NotAdmitted(reason));
+                        }
+                        Err(reason) => {
+                            tracing::error!(member = %address, %reason, "cannot join the cluster");
+                        }
+                        Ok(()) => {}
                     }
                     operators.recv().await
                 }
             };
+            is_by_settings = false;
         }
     }
 
@@ -258,6 +264,7 @@ impl Newcomer {
             let observer = wish.observer || !missed.is_empty();
             let asked = JoinWish { observer, ..wish.clone() };
             let why = match peer::ask_to_join(&target, &self.local, &asked, &seed).await {
+                _ if target == self.address => ITSELF.to_owned(),
                 Ok((JoinReply::Member(membership), key)) => {
                     self.enter(router, &membership, key).await?;
                     if is_settled(&membership, wish) {
@@ -350,6 +357,9 @@ impl Newcomer {
         Ok(())
     }
 }
+
+const ITSELF: &str =
+    "that is this node itself; name another member in cluster.join, or with warlock-admin join";
 
 /// Whether the node is what it wants to be.
 fn is_settled(membership: &Membership, wish: &JoinWish) -> bool {
