@@ -323,7 +323,8 @@ impl<'a> Operator<'a> {
                 return Ok(());
             }
             let progress = self.status().await.ok().and_then(|status| {
-                status.nodes.iter().find(|known| known.id == node).map(Node::progress)
+                let own = status.nodes.iter().find(|known| known.id == node);
+                own.map(Node::progress).or(status.unready)
             });
             let progress = progress.unwrap_or_else(|| "asking for a seat".to_owned());
             self.pause(&format!("n{node}: {progress}")).await?;
@@ -556,6 +557,7 @@ fn parse<T: for<'de> Deserialize<'de>>(value: &Value, what: &str) -> Result<T, F
 fn refused(text: &str) -> Failure {
     let message = text.strip_prefix("REFUSED ").unwrap_or(text).to_owned();
     let ways = [
+        ("start or remove it", "nothing was changed; see `warlock-admin upgrade status`"),
         (
             "of the new voters only",
             "start the nodes that are down, or first `remove` or `replace` what is gone for good",

@@ -51,7 +51,11 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
     options.connect_timeout = arguments.timeout().min(CONNECT_TIMEOUT_MAX);
     let mut operator = Operator::new(options.clone(), output, arguments.timeout());
     let client = Client::new(options.clone());
-    match &arguments.action {
+    let action = &arguments.action;
+    if matches!(action, Action::Leave { .. } | Action::Remove { .. } | Action::Replace { .. }) {
+        upgrade::warn_of_removal(options.clone(), output).await;
+    }
+    match action {
         Action::Join { member, observer } => operator.join(member, *observer).await?,
         Action::Leave { consent } => operator.leave(*consent).await?,
         Action::Remove { node, consent } => {

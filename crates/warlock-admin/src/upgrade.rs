@@ -3,10 +3,11 @@
 use clap::Subcommand;
 use comfy_table::Cell;
 use serde::Serialize;
-use warlock_client::{Client, Command};
+use serde_json::json;
+use warlock_client::{Client, Command, Options};
 
 use crate::changes::Operator;
-use crate::commands::one_that_serves;
+use crate::commands::{describe, one_that_serves};
 use crate::failure::{Failure, Kind};
 use crate::output::Output;
 use crate::status::{Node, Status, known};
@@ -43,7 +44,7 @@ struct Member {
     /// Of `warlockd`.
     version: Option<String>,
     feature_version_max: Option<u32>,
-    upgrade_manual: bool,
+    upgrade_manual: Option<bool>,
     up: bool,
 }
 
@@ -76,6 +77,23 @@ pub(crate) async fn act(
     Ok(())
 }
 
+/// Warns before a member is removed during an upgrade: it may be the last one that keeps the old
+/// feature version in force.
+pub(crate) async fn warn_of_removal(options: Options, output: &Output) {
+    // Briefly: if no node answers, the removal itself reports that.
+    let client = Client::new(Options { call_timeout: SETTLING_MAX, ..options });
+    let Ok(status) = describe::<Status>(&client, "STATUS").await else { return };
+    let progress = Progress::of(&status);
+    let mut versions = progress.nodes.iter().filter_map(|it| it.version.as_ref());
+    let first = versions.next();
+    let is_mixed = status.feature_version.is_none() && versions.any(|it| Some(it) != first);
+    if progress.is_pending() || is_mixed {
+        let text = "an upgrade is in progress. It becomes final, with no rollback, if all \
+                    remaining members run the new release without cluster.upgrade = \"manual\"";
+        output.remark(&format!("warning: {text}"), &json!({ "warning": text }));
+    }
+}
+
 async fn look(client: &Client) -> Result<Progress, Failure> {
     let (_, status) = survey(&one_that_serves(client).await?, SETTLING_MAX).await?;
     Ok(Progress::of(&status))
@@ -97,7 +115,7 @@ impl Progress {
                 feature_version_max: told
                     .and_then(|it| it.feature_version_max)
                     .or(is_old.then_some(UNREPORTED)),
-                upgrade_manual: told.is_some_and(|it| it.upgrade_manual),
+                upgrade_manual: told.map(|it| it.upgrade_manual).or(is_old.then_some(false)),
                 up: views().any(|it| it.state != "down"),
             }
         };
@@ -134,7 +152,7 @@ impl Progress {
     /// The state of the upgrade, and the next step.
     pub(crate) fn summary(&self) -> String {
         let (in_force, wanted) = (self.feature_version, self.feature_version_max);
-        let manual = self.names(|it| it.upgrade_manual);
+        let manual = self.names(|it| it.upgrade_manual == Some(true));
         let rest = match (self.is_pending(), self.obstacle(), manual) {
             (false, ..) => "no upgrade is in progress".to_owned(),
             (true, Some(obstacle), _) => obstacle,
@@ -158,12 +176,13 @@ impl Progress {
         let mut table = output.table(&["NODE", "STATE", "VERSION", "SUPPORTS", "UPGRADE"]);
         for node in &self.nodes {
             let supports = node.feature_version_max.map(|it| it.to_string());
+            let mode = node.upgrade_manual.map(|it| if it { "manual" } else { "auto" }.to_owned());
             table.add_row([
                 Cell::new(format!("n{}", node.id)),
                 Cell::new(if node.up { "up" } else { "down" }),
                 Cell::new(known(node.version.as_ref())),
                 Cell::new(known(supports.as_ref())),
-                Cell::new(if node.upgrade_manual { "manual" } else { "auto" }),
+                Cell::new(known(mode.as_ref())),
             ]);
         }
         output.print_table(&table);
