@@ -520,7 +520,11 @@ impl fmt::Display for IdentityError {
                 "the data directory belongs to cluster {found:?}, and cluster.name is {expected:?}"
             ),
             Self::OtherNode { found, expected } => {
-                write!(f, "the data directory belongs to node {found}, and node_id is {expected}")
+                write!(
+                    f,
+                    "the data directory belongs to node {found}, and node_id is {expected}: \
+                     correct node_id or data_dir"
+                )
             }
         }
     }

@@ -29,6 +29,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rustix::io::Errno;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use warlock_node::front::Identity;
 use warlock_node::front::limits::Limits;
@@ -133,7 +134,7 @@ impl std::fmt::Display for RunError {
                 }
             ),
             Self::Data { path, reason } => {
-                write!(f, "cannot use data_dir = {}: {reason}", path.display())
+                write!(f, "cannot use data_dir = {}: {reason}{}", path.display(), remedy(reason))
             }
             Self::System(error) => write!(f, "the system refused what the node needs: {error}"),
             Self::Disk(error) => write!(
@@ -257,6 +258,20 @@ async fn run_node(
         return Ok(());
     }
     outcome
+}
+
+/// What to do if the system refuses access to the data directory for this `reason`.
+fn remedy(reason: &str) -> &'static str {
+    let is = |error: Errno| reason.ends_with(&io::Error::from(error).to_string());
+    match () {
+        () if is(Errno::ACCESS) => {
+            ". It and all files in it must belong to the node's user: chown -R warlock DIR"
+        }
+        () if is(Errno::ROFS) => {
+            ". Mount it read-write; under systemd, also add it to ReadWritePaths= of the unit"
+        }
+        () => "",
+    }
 }
 
 /// The result of a run that `fatal` ends. `removed` is set if the node was removed before it
