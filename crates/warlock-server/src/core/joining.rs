@@ -329,8 +329,12 @@ impl Newcomer {
             None => {
                 let recorded = identity.record_admission(node, key.clone(), lineage.clone());
                 recorded.map_err(|error| error.to_string())?;
-                router.starts.inherit(lineage);
-                router.transport.belong(key);
+                // Under another name it talks to members only after its restart. One that still
+                // calls the former owner of this name could tell it a view from before its own.
+                if node == self.local.node {
+                    router.starts.inherit(lineage);
+                    router.transport.belong(key);
+                }
                 Ok(())
             }
         }
