@@ -3,13 +3,16 @@
 
 # scripts/test runs the tests whose names start with one of these, in this order.
 readonly QUICK=(
-    admin:: any_node:: conversations:: crash:: dev:: discovery:: foreign_clients::redis_cli_ http::
-    locking:: migrate:: moving:: protocol:: service:: settings:: stop:: tidy:: upgrade::
+    admin::status any_node:: conversations:: crash:: dev:: discovery:: foreign_clients::redis_cli_
+    http:: moving:: protocol:: settings:: stop:: tidy:: upgrade::
+    locking::a_waiting_program locking::session_leaves locking::waiter_is_granted
+    migrate::a_cluster_is_migrated migrate::every_subcommand migrate::the_shipped_settings
+    service::a_reset service::status_follows service::stopping_is_told
     backends::a_cluster_moves_from_one_back_end_to_the_next
     catch_up::snapshots_keep_the_log_small
     expiry::a_key_expires_on_every_node
-    membership::a_master_that_leaves membership::a_node_that_is_reset membership::one_node_grows
-    partition::a_follower_cut_off partition::a_master_cut_off
+    membership::a_master_that_leaves membership::a_node_that_is_reset
+    partition::a_master_cut_off
     waiting::the_clients_of_a_dead_master
     # Last, because some of them run cargo and have to wait for clippy.
     releases::

@@ -70,6 +70,11 @@ pub(super) fn collect(
     let mut cluster = Cluster::builder().nodes(4).founders(3).programs(programs).start();
     cluster.make_master(1);
     let mut client = cluster.node(1).connect();
+    // The lease is reported a moment after an election.
+    eventually("the master reports its lease", || {
+        let status = text(&client.ok(&["WARLOCK", "STATUS"]));
+        if status.contains("lease_ms_left") { Ok(()) } else { Err(status) }
+    });
     add_state(&mut client);
     client.ok(&["HELLO", "3"]);
     add_commands(&mut client, names);
