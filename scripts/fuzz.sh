@@ -6,13 +6,13 @@
 # Without arguments: 60 seconds for each target, as many at a time as there are processors, from
 # the inputs that earlier runs found worth keeping. With --seed: from the committed ones alone and
 # by the same choices each time, so that a verdict speaks of the code and not of luck.
-# A finding leaves its input in fuzz/artifacts/TARGET/ and makes the exit code 1.
+# A finding leaves its input in tests/fuzz/artifacts/TARGET/ and makes the exit code 1.
 #
 # Needs a stable compiler and nothing else. The code is safe Rust with assertions on, so coverage
 # is all that is built in; --address-sanitizer is for the unsafe code of dependencies, takes a
 # build of its own, and is several times slower.
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/../fuzz"
+cd "$(dirname "${BASH_SOURCE[0]}")/../tests/fuzz"
 
 usage() {
     echo "usage: scripts/fuzz.sh [--seconds N] [--jobs N] [--seed S]" \
@@ -87,7 +87,7 @@ run() { # target
     if [[ $verdict != ok ]]; then
         tail --lines=40 "$logs/$target"
         input=$(sed --quiet 's/.*Test unit written to //p' "$logs/$target" | tail --lines=1)
-        printf 'to repeat it:\n  cd fuzz && base64 --decode >INPUT <<<%s && %q INPUT\n' \
+        printf 'to repeat it:\n  cd tests/fuzz && base64 --decode >INPUT <<<%s && %q INPUT\n' \
             "$(base64 --wrap=0 "${input:-/dev/null}")" "$folder/$host/release/$target"
         return 1
     fi
@@ -111,7 +111,7 @@ done
 
 printf '\nfuzz: %d targets in %d s\n' "${#targets[@]}" $((SECONDS - began))
 if ((failed)); then
-    echo "fuzz: found something, see above and fuzz/artifacts/" >&2
+    echo "fuzz: found something, see above and tests/fuzz/artifacts/" >&2
     exit 1
 fi
 echo "fuzz: nothing found"

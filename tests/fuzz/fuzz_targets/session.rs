@@ -9,7 +9,7 @@ use libfuzzer_sys::fuzz_target;
 
 use desk::Desk;
 
-#[path = "../../crates/warlock-node/tests/it/desk.rs"]
+#[path = "../../../crates/warlock-node/tests/it/desk.rs"]
 mod desk;
 
 fuzz_target!(|data: &[u8]| {

@@ -8,7 +8,7 @@ use warlock_paxos::{LogTime, NodeId};
 
 use random::Random;
 
-#[path = "../../crates/warlock-paxos/tests/it/support/liar.rs"]
+#[path = "../../../crates/warlock-paxos/tests/it/support/liar.rs"]
 mod liar;
 
 const WALL_START: LogTime = LogTime::from_micros(1_000_000_000_000);
