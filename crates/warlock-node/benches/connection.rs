@@ -12,8 +12,8 @@ use std::time;
 
 use divan::{AllocProfiler, Bencher};
 use warlock_node::Shared;
-use warlock_node::front::limits::Limits;
-use warlock_node::front::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
+use warlock_node::client::limits::Limits;
+use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
 use warlock_node::seam::ConnectionId;
 use warlock_node::status::Status;
 use warlock_paxos::{Instant, LogTime};
@@ -99,7 +99,7 @@ fn turn() -> Turn {
         settings_file: None,
         run_id: String::new(),
         started: Instant::from_nanos(0),
-        pose: warlock_node::front::Pose::Own,
+        pose: warlock_node::client::Pose::Own,
     };
     let clock = Box::new(Clock(time::Instant::now()));
     Turn::new(0, Arc::new(Front::new(Limits::DEFAULT, identity, 6379, 1, clock)), shared)

@@ -10,9 +10,9 @@
 
 pub mod backlog;
 mod backup;
+pub mod client;
 mod date;
 mod founding;
-pub mod front;
 mod host;
 mod ledger;
 pub mod limits;

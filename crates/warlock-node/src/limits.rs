@@ -1,5 +1,5 @@
 //! Every bound of what a node keeps for others, with the reason for its value. The limits of its
-//! clients are in [`front::limits`](crate::front::limits).
+//! clients are in [`client::limits`](crate::client::limits).
 
 use warlock_paxos::Span;
 

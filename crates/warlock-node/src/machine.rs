@@ -63,7 +63,7 @@ impl Work {
     }
 
     /// What the batch needs of an engine, if there is one, for the clients of other nodes. Those of
-    /// this one have [seen to it](crate::front::Connection::fetch) before.
+    /// this one have [seen to it](crate::client::Connection::fetch) before.
     #[must_use]
     pub fn fetch(&self, store: &Reader) -> Option<Fetch> {
         let (mut fetch, mut spans) = (store.fetch()?, RequestSpans::default());

@@ -6,7 +6,7 @@ use warlock_paxos::{Instant, NodeId};
 use warlock_store::entry::{self, Head};
 
 use super::{Effect, Host};
-use crate::front::split_address;
+use crate::client::split_address;
 use crate::seam::{Bulletin, Chunk, Maintenance};
 
 /// What clients were told of the master.

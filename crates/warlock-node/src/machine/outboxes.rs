@@ -10,7 +10,7 @@ use std::sync::Arc;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::{Class, Event, LOST_REPLY};
 
-use crate::front::limits::REPLY_ALWAYS;
+use crate::client::limits::REPLY_ALWAYS;
 use crate::host::Effect;
 use crate::seam::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
 

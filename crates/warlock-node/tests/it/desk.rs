@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_node::Shared;
-use warlock_node::front::limits::Limits;
-use warlock_node::front::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
+use warlock_node::client::limits::Limits;
+use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
 use warlock_node::seam::{Answer, Ask, Chunk, ConnectionId, Replies, Undelivered};
 use warlock_node::status::Status;
 use warlock_paxos::{Instant, LogTime};
@@ -132,7 +132,7 @@ fn identity() -> Identity {
         settings_file: None,
         run_id: "0".repeat(40),
         started: Instant::from_nanos(0),
-        pose: warlock_node::front::Pose::Own,
+        pose: warlock_node::client::Pose::Own,
     }
 }
 

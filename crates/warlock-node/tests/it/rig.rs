@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use warlock_node::front::limits::Limits;
-use warlock_node::front::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
+use warlock_node::client::limits::Limits;
+use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
 use warlock_node::seam::{Answer, ConnectionId};
 use warlock_node::{
     Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery,
@@ -421,7 +421,7 @@ fn front(clock: Clock) -> Arc<Front> {
         settings_file: None,
         run_id: "0".repeat(40),
         started: clock.now(),
-        pose: warlock_node::front::Pose::Own,
+        pose: warlock_node::client::Pose::Own,
     };
     Arc::new(Front::new(Limits::DEFAULT, identity, 6379, 1, Box::new(clock)))
 }

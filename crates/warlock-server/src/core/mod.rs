@@ -31,8 +31,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rustix::io::Errno;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use warlock_node::front::Identity;
-use warlock_node::front::limits::Limits;
+use warlock_node::client::Identity;
+use warlock_node::client::limits::Limits;
 use warlock_node::limits::{LONG_BATCH, LONG_COMMAND};
 use warlock_node::seam::Ask;
 use warlock_node::{

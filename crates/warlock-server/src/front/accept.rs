@@ -19,8 +19,8 @@ use crate::clock;
 use crate::front::AnswerQueue;
 use warlock_node::{Reminder, Shared};
 
-use warlock_node::front::Front;
-use warlock_node::front::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
+use warlock_node::client::Front;
+use warlock_node::client::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
 
 use super::Halt;
 

@@ -1,5 +1,5 @@
 //! Limits of the front end that concern sockets; those of clients are in
-//! [`warlock_node::front::limits`].
+//! [`warlock_node::client::limits`].
 
 use warlock_paxos::Span;
 

@@ -10,7 +10,7 @@
 //! once per turn. A task per connection would pay a wake, a channel send and a separate
 //! proposal for each command.
 //!
-//! What clients say and hear is the business of [`warlock_node::front`]; here are its sockets and
+//! What clients say and hear is the business of [`warlock_node::client`]; here are its sockets and
 //! threads.
 
 mod accept;
@@ -33,8 +33,8 @@ use std::thread::JoinHandle;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::Shared;
-use warlock_node::front::limits::Limits;
-use warlock_node::front::{Front, Identity, Turn};
+use warlock_node::client::limits::Limits;
+use warlock_node::client::{Front, Identity, Turn};
 use warlock_node::seam::Ask;
 use warlock_paxos::{Instant, Span};
 

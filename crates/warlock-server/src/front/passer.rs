@@ -7,7 +7,7 @@ use std::thread;
 
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::Shared;
-use warlock_node::front::Reads;
+use warlock_node::client::Reads;
 use warlock_node::seam::Ask;
 
 use super::answers::AnswerQueue;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use warlock_node::front::{ProcessFacts, Surroundings};
+use warlock_node::client::{ProcessFacts, Surroundings};
 use warlock_paxos::{Instant, LogTime};
 
 use crate::clock;

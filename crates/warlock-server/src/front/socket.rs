@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Read};
 use std::net::Shutdown;
 
 use mio::net::TcpStream;
-use warlock_node::front::{Connection, Turn};
+use warlock_node::client::{Connection, Turn};
 use warlock_paxos::Instant;
 use warlock_resp::RequestSpans;
 use warlock_store::Fetch;

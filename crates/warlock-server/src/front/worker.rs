@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
-use warlock_node::front::{Admission, Connection, Connections, Polling, Reads, Turn};
+use warlock_node::client::{Admission, Connection, Connections, Polling, Reads, Turn};
 use warlock_node::seam::{Answer, Ask, ConnectionId};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use warlock_node::front::limits::REQUEST_LENGTH_MAX;
+use warlock_node::client::limits::REQUEST_LENGTH_MAX;
 
 /// One setting.
 #[derive(Debug)]

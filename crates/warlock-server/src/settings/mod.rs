@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use warlock_node::front::Pose;
+use warlock_node::client::Pose;
 use warlock_paxos::{NodeId, Span};
 
 pub use keys::{Key, RETIRED, keys, sample};

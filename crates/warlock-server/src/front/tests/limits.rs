@@ -1,6 +1,6 @@
 //! Every limit holds at its value and bites one past it.
 
-use warlock_node::front::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
+use warlock_node::client::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
 
 use super::*;
 

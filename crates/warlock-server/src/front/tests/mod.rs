@@ -28,8 +28,8 @@ use warlock_store::{Applier, Reader, entry};
 use crate::clock;
 use crate::front::AnswerQueue;
 use warlock_node::Shared;
-use warlock_node::front::Identity;
-use warlock_node::front::limits::Limits;
+use warlock_node::client::Identity;
+use warlock_node::client::limits::Limits;
 use warlock_node::seam::{Answer, Ask, Chunk, Replies, Undelivered};
 use warlock_node::status::{NodeStatus, Role, State, Status};
 
@@ -165,7 +165,7 @@ impl Node {
                 settings_file: None,
                 run_id: "0".repeat(40),
                 started: clock::now(),
-                pose: warlock_node::front::Pose::Own,
+                pose: warlock_node::client::Pose::Own,
             },
         };
         let (asks, receiver) = unbounded_channel();

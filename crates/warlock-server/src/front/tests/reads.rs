@@ -1,6 +1,6 @@
 //! A read never sees less than it must (L3), with and without the lease.
 
-use warlock_node::front::limits::TICKETS_IN_FLIGHT;
+use warlock_node::client::limits::TICKETS_IN_FLIGHT;
 
 use super::*;
 

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use warlock_node::Shared;
-use warlock_node::front::limits::Limits;
-use warlock_node::front::{
+use warlock_node::client::limits::Limits;
+use warlock_node::client::{
     Connection, Connections, Front as Sessions, Identity, ProcessFacts, Surroundings, Turn,
 };
 use warlock_node::seam::{Answer, Ask, ConnectionId};
@@ -86,7 +86,7 @@ impl Front {
             settings_file: None,
             run_id: "0".repeat(40),
             started: now,
-            pose: warlock_node::front::Pose::Own,
+            pose: warlock_node::client::Pose::Own,
         };
         let surroundings = Box::new(watch.clone());
         let sessions = Sessions::new(limits, identity, 0, 1, surroundings);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use warlock_node::front::limits::Limits;
+use warlock_node::client::limits::Limits;
 use warlock_node::{
     Founding, Host, HostOptions, LogUse, Overview, PeerFacts, Recovery, RecoveryOptions, Shared,
     SnapshotDesk, StartRegister,

@@ -1,0 +1,367 @@
+//! `INFO`: facts of this node under the names that Redis gives them, and a section of its own.
+
+use std::fmt::{Display, Write as _};
+use std::sync::atomic::Ordering;
+
+use warlock_paxos::Instant;
+use warlock_resp::{ReplyWriter, Request};
+
+use crate::status::{NodeStatus, State};
+
+use crate::client::commands::topology;
+use crate::client::connection::state::DATABASES;
+use crate::client::worker::Turn;
+
+/// The Redis version whose commands this node speaks; clients choose features by it.
+pub(crate) const REDIS_VERSION: &str = "7.2.4";
+
+/// A section: its title, and what writes its lines.
+type Section = (&'static str, fn(&Turn, &mut Page));
+
+/// In the order of Redis. A field of Redis that this node cannot fill with what it knows is left
+/// out: dashboards show a gap, and no zero that means nothing.
+const SECTIONS: &[Section] = &[
+    ("Server", server),
+    ("Clients", clients),
+    ("Memory", memory),
+    ("Persistence", persistence),
+    ("Stats", stats),
+    ("Replication", replication),
+    ("CPU", cpu),
+    ("Modules", |_, _| ()),
+    (COMMAND_STATS, command_stats),
+    ("Errorstats", error_stats),
+    ("Cluster", |turn, page| {
+        page.line("cluster_enabled", u8::from(topology::mode(turn) == "cluster"));
+    }),
+    ("Keyspace", keyspace),
+    ("Warlock", warlock),
+];
+
+/// The section that is long, so that who asks for no section does not get it.
+const COMMAND_STATS: &str = "Commandstats";
+
+/// Answers `INFO`.
+pub(crate) fn run(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
+    let mut page = Page(String::with_capacity(4096));
+    for (title, write) in SECTIONS {
+        if is_wanted(title, request) {
+            page.title(title);
+            write(turn, &mut page);
+        }
+    }
+    reply.verbatim("txt", page.0.as_bytes());
+}
+
+fn is_wanted(title: &str, request: Request<'_>) -> bool {
+    let is_default = title != COMMAND_STATS;
+    request.len() == 1 && is_default
+        || request.args().skip(1).any(|word| {
+            let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+            is(title) || is("all") || is("everything") || is_default && is("default")
+        })
+}
+
+/// The text of a reply to `INFO`.
+struct Page(String);
+
+impl Page {
+    fn title(&mut self, title: &str) {
+        let gap = if self.0.is_empty() { "" } else { "\r\n" };
+        write!(self.0, "{gap}# {title}\r\n").expect("writing to a string does not fail");
+    }
+
+    fn line(&mut self, name: &str, value: impl Display) {
+        write!(self.0, "{name}:{value}\r\n").expect("writing to a string does not fail");
+    }
+
+    /// A size in bytes, also in the form for people.
+    fn size(&mut self, name: &str, bytes: u64) {
+        self.line(name, bytes);
+        self.line(&format!("{name}_human"), human(bytes));
+    }
+}
+
+fn server(turn: &Turn, page: &mut Page) {
+    let identity = &turn.front.identity;
+    let process = turn.front.surroundings.process();
+    let uptime = turn.now.since(identity.started).millis() / 1000;
+    let file = identity.settings_file.as_ref().map(|path| path.display().to_string());
+    page.line("redis_version", REDIS_VERSION);
+    page.line("warlock_version", &identity.version);
+    page.line("warlock_feature_version", turn.shared.store.feature_version());
+    page.line("warlock_backend", turn.shared.store.backend());
+    page.line("redis_mode", topology::mode(turn));
+    page.line("os", format_args!("{} {}", std::env::consts::OS, std::env::consts::ARCH));
+    page.line("arch_bits", usize::BITS);
+    page.line("monotonic_clock", "POSIX clock_gettime");
+    page.line("multiplexing_api", "epoll");
+    page.line("process_id", process.id);
+    page.line("run_id", &identity.run_id);
+    page.line("tcp_port", turn.front.port);
+    page.line("server_time_usec", turn.front.surroundings.wall().micros());
+    page.line("uptime_in_seconds", uptime);
+    page.line("uptime_in_days", uptime / 86_400);
+    page.line("hz", 10);
+    page.line("configured_hz", 10);
+    page.line("executable", process.executable.display());
+    page.line("config_file", file.unwrap_or_default());
+    page.line("io_threads_active", u8::from(turn.front.workers > 1));
+}
+
+fn clients(turn: &Turn, page: &mut Page) {
+    page.line("connected_clients", turn.shared.connections.load(Ordering::Relaxed));
+    page.line("cluster_connections", 0);
+    page.line("maxclients", turn.front.limits.connections);
+    let clients = turn.front.registry.all();
+    let buffered = || clients.iter().map(|client| client.buffered());
+    let input = buffered().map(|(input, _)| input).max();
+    let output = buffered().map(|(_, output)| output).max();
+    page.line("client_recent_max_input_buffer", input.unwrap_or(0));
+    page.line("client_recent_max_output_buffer", output.unwrap_or(0));
+    page.line("blocked_clients", turn.front.blocked.load(Ordering::Relaxed));
+    let standings: Vec<_> = turn.front.registry.all().iter().map(|it| it.standing()).collect();
+    page.line("tracking_clients", standings.iter().filter(|it| it.redirection >= 0).count());
+    page.line("pubsub_clients", standings.iter().filter(|it| it.is_subscribed()).count());
+    page.line("cluster_blocked_clients", turn.shared.store.audience().parked);
+}
+
+fn memory(turn: &Turn, page: &mut Page) {
+    let process = turn.front.surroundings.process();
+    let resident = process.resident_bytes;
+    let dataset = turn.shared.store.used_bytes();
+    page.size("used_memory", resident);
+    page.size("used_memory_rss", resident);
+    page.size("used_memory_peak", process.resident_bytes_max);
+    page.line("used_memory_peak_perc", percent(resident, process.resident_bytes_max));
+    page.line("used_memory_overhead", resident.saturating_sub(dataset));
+    page.line("used_memory_dataset", dataset);
+    page.line("used_memory_dataset_perc", percent(dataset, resident));
+    page.size("total_system_memory", process.machine_bytes);
+    page.line("mem_clients_normal", crate::client::commands::memory::buffered(turn));
+    page.size("maxmemory", turn.front.limits.data);
+    page.line("maxmemory_policy", turn.shared.store.settings().get("maxmemory-policy"));
+    page.line("mem_allocator", "libc");
+}
+
+fn persistence(turn: &Turn, page: &mut Page) {
+    let loading = u8::from(turn.loading);
+    page.line("loading", loading);
+    page.line("async_loading", 0);
+    if loading == 1 {
+        // Clients wait at least this long before they look again.
+        page.line("loading_eta_seconds", 1);
+    }
+    snapshots(turn, page);
+    // The log of this node; taking a snapshot is what makes it shorter.
+    page.line("aof_enabled", 1);
+    page.line("aof_rewrite_in_progress", 0);
+    // A node whose log cannot be written stops.
+    page.line("aof_last_write_status", "ok");
+    page.line("aof_current_size", turn.shared.counters.log_bytes.load(Ordering::Relaxed));
+}
+
+/// When the last snapshot was complete, in seconds of Unix time. Redis, too, says when it started
+/// if there was none since.
+pub(crate) fn last_save(turn: &Turn) -> u64 {
+    let last = turn.shared.snapshots.lock().last;
+    let saved = last.map_or(turn.front.identity.started, |(ended, _)| ended);
+    let wall = turn.front.surroundings.wall().micros() / 1_000_000;
+    wall.saturating_sub(turn.now.since(saved).millis() / 1000)
+}
+
+/// Snapshots, as Redis tells of its RDB files.
+fn snapshots(turn: &Turn, page: &mut Page) {
+    let history = *turn.shared.snapshots.lock();
+    let applied = turn.shared.counters.commands_applied.load(Ordering::Relaxed);
+    let seconds = |since: Instant| turn.now.since(since).millis() / 1000;
+    page.line("rdb_changes_since_last_save", applied.saturating_sub(history.commands));
+    page.line("rdb_bgsave_in_progress", u8::from(history.running.is_some()));
+    page.line("rdb_last_save_time", last_save(turn));
+    page.line("rdb_last_bgsave_status", if history.has_failed { "err" } else { "ok" });
+    match history.last {
+        Some((_, took)) => page.line("rdb_last_bgsave_time_sec", took.millis() / 1000),
+        None => page.line("rdb_last_bgsave_time_sec", -1),
+    }
+    match history.running {
+        Some((since, _)) => page.line("rdb_current_bgsave_time_sec", seconds(since)),
+        None => page.line("rdb_current_bgsave_time_sec", -1),
+    }
+    page.line("rdb_saves", turn.shared.counters.snapshots.load(Ordering::Relaxed));
+}
+
+fn stats(turn: &Turn, page: &mut Page) {
+    let front = &turn.front;
+    let totals = [&turn.shared.commands_total, &front.input_total, &front.output_total]
+        .map(|total| total.load(Ordering::Relaxed));
+    let [commands, input, output] = front.rates.lock().per_second(turn.now, totals);
+    let kilobytes = |bytes: u64| format!("{}.{:02}", bytes / 1024, bytes % 1024 * 100 / 1024);
+    page.line("total_connections_received", turn.shared.connections_total.load(Ordering::Relaxed));
+    page.line("total_commands_processed", totals[0]);
+    page.line("instantaneous_ops_per_sec", commands);
+    page.line("total_net_input_bytes", totals[1]);
+    page.line("total_net_output_bytes", totals[2]);
+    page.line("instantaneous_input_kbps", kilobytes(input));
+    page.line("instantaneous_output_kbps", kilobytes(output));
+    page.line("rejected_connections", front.refused.load(Ordering::Relaxed));
+    page.line("evicted_keys", turn.shared.store.evicted());
+    let [channels, patterns, shard_channels] = turn.shared.store.audience().topics;
+    page.line("pubsub_channels", channels);
+    page.line("pubsub_patterns", patterns);
+    page.line("pubsubshard_channels", shard_channels);
+    page.line("dismissed_clients", turn.front.dismissed.load(Ordering::Relaxed));
+    let errors: u64 = front.tally.lock().errors.values().sum();
+    page.line("total_error_replies", errors);
+}
+
+fn replication(turn: &Turn, page: &mut Page) {
+    let status = topology::status(turn);
+    let applied = topology::applied(turn);
+    if topology::poses_as_master(turn) {
+        let followers: Vec<_> = topology::others(&status).collect();
+        page.line("role", "master");
+        page.line("connected_slaves", followers.len());
+        for (index, (host, port, node)) in followers.into_iter().enumerate() {
+            page.line(
+                &format!("slave{index}"),
+                format_args!(
+                    "ip={host},port={port},state={},offset={},lag=0",
+                    link_state(node),
+                    node.applied
+                ),
+            );
+        }
+    } else {
+        let master = topology::master_address(&status);
+        let (host, port) = master.unwrap_or(("", 0));
+        page.line("role", "slave");
+        page.line("master_host", host);
+        page.line("master_port", port);
+        page.line("master_link_status", if master.is_some() { "up" } else { "down" });
+        // A master is known for as long as it was heard of within its lease.
+        page.line("master_last_io_seconds_ago", if master.is_some() { 0 } else { -1 });
+        page.line("master_sync_in_progress", u8::from(turn.loading));
+        page.line("slave_repl_offset", applied);
+        page.line("slave_priority", 100);
+        page.line("slave_read_only", 0);
+        page.line("connected_slaves", 0);
+    }
+    page.line("master_failover_state", "no-failover");
+    page.line("master_repl_offset", applied);
+}
+
+/// The state of a follower in the words of Redis.
+fn link_state(node: &NodeStatus) -> &'static str {
+    match node.state {
+        State::Up => "online",
+        State::Recovering => "send_bulk",
+        State::Down | State::Faulty => "wait_bgsave",
+    }
+}
+
+fn cpu(turn: &Turn, page: &mut Page) {
+    let process = turn.front.surroundings.process();
+    let seconds = |ticks: u64| format!("{}.{:02}0000", ticks / TICKS, ticks % TICKS);
+    page.line("used_cpu_sys", seconds(process.system_ticks));
+    page.line("used_cpu_user", seconds(process.user_ticks));
+    // There are none.
+    page.line("used_cpu_sys_children", seconds(0));
+    page.line("used_cpu_user_children", seconds(0));
+}
+
+/// What commands were and cost this node's workers; what the log costs is not in it, as in Redis
+/// the disk is not.
+fn command_stats(turn: &Turn, page: &mut Page) {
+    for (name, count) in turn.front.tally.lock().commands() {
+        let hundredths = count.nanos / count.calls.max(1) / 10;
+        page.line(
+            &format!("cmdstat_{name}"),
+            format_args!(
+                "calls={},usec={},usec_per_call={}.{:02},rejected_calls={},failed_calls={}",
+                count.calls,
+                count.nanos / 1000,
+                hundredths / 100,
+                hundredths % 100,
+                count.rejected,
+                count.failed
+            ),
+        );
+    }
+}
+
+fn error_stats(turn: &Turn, page: &mut Page) {
+    for (word, count) in &turn.front.tally.lock().errors {
+        page.line(&format!("errorstat_{word}"), format_args!("count={count}"));
+    }
+}
+
+fn keyspace(turn: &Turn, page: &mut Page) {
+    let store = &turn.shared.store;
+    for database in 0..DATABASES {
+        let keys = store.keys(database);
+        if keys > 0 {
+            page.line(
+                &format!("db{database}"),
+                format_args!("keys={keys},expires={},avg_ttl=0", store.keys_with_expiry(database)),
+            );
+        }
+    }
+}
+
+fn warlock(turn: &Turn, page: &mut Page) {
+    let status = topology::status(turn);
+    page.line("cluster", &turn.front.identity.cluster);
+    page.line("node", turn.front.identity.node);
+    page.line("view", status.view);
+    match status.master {
+        Some(master) => page.line("master", master),
+        None => page.line("master", "none"),
+    }
+    page.line("ballot", &status.ballot);
+    page.line("members", status.nodes.len());
+    page.line("applied", topology::applied(turn));
+    page.line("log_time_us", turn.shared.store.log_time_us());
+}
+
+/// `part` of `whole` in the form of Redis.
+fn percent(part: u64, whole: u64) -> String {
+    let hundredths = u128::from(part) * 10_000 / u128::from(whole.max(1));
+    format!("{}.{:02}%", hundredths / 100, hundredths % 100)
+}
+
+/// Ticks per second of processor time.
+const TICKS: u64 = 100;
+
+/// A size in the form of Redis: two decimals and a unit.
+fn human(bytes: u64) -> String {
+    const UNITS: [&str; 5] = ["B", "K", "M", "G", "T"];
+    let mut unit = 0;
+    let mut scale = 1u64;
+    while unit + 1 < UNITS.len() && bytes / scale >= 1024 {
+        scale *= 1024;
+        unit += 1;
+    }
+    if unit == 0 {
+        return format!("{bytes}B");
+    }
+    let hundredths = u128::from(bytes) * 100 / u128::from(scale);
+    format!("{}.{:02}{}", hundredths / 100, hundredths % 100, UNITS[unit])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_read_as_in_redis() {
+        for (bytes, text) in [
+            (0, "0B"),
+            (1023, "1023B"),
+            (1024, "1.00K"),
+            (916_912, "895.42K"),
+            (25_276_510_208, "23.54G"),
+        ] {
+            assert_eq!(human(bytes), text);
+        }
+    }
+}

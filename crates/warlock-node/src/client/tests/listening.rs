@@ -1,0 +1,177 @@
+//! Connections that are parked, subscribe or track keys, with a core that a test plays.
+
+use warlock_store::limits::SHORT_VALUE;
+use warlock_store::{Event, Process};
+
+use super::*;
+use crate::client::limits::{PREFIX_LENGTH_MAX, PREFIXES_MAX, SUBSCRIBER_OUTPUT_MAX};
+use crate::seam::{Answer, Bulletin, Events, Replies, Undelivered};
+
+const OWN: ConnectionId = ConnectionId(1);
+
+impl Desk {
+    /// A connection in RESP3 whose command the log has executed.
+    fn after(command: &str) -> Self {
+        let mut desk = Self::with_lease_until(u64::MAX);
+        desk.applier.begin_proposal(Process::default(), true);
+        desk.receive(format!("HELLO 3\r\n{command}\r\n"));
+        desk.execute();
+        let events = desk.applier.take_events();
+        desk.tell(events);
+        desk.replies();
+        desk
+    }
+
+    fn tell(&mut self, events: Vec<Event>) {
+        let undelivered = Undelivered::default();
+        let events = Some(Arc::new(Events::new(events, &undelivered)));
+        let replies = Replies::new(Vec::new(), Vec::new(), &undelivered).among(events, Vec::new());
+        self.take(Answer::Replies(replies));
+    }
+
+    fn take(&mut self, answer: Answer) {
+        self.turn.take_answer(answer, &mut self.connection);
+        self.connection.advance(&mut self.turn);
+    }
+
+    fn cancels(&mut self) -> bool {
+        self.finish().iter().any(|ask| matches!(ask, Ask::Cancel(OWN)))
+    }
+}
+
+fn changed(key: &str) -> Vec<Event> {
+    vec![Event::Changed { key: key.into(), by: None }]
+}
+
+const INVALIDATED: &str = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n";
+
+#[test]
+fn what_comes_behind_a_parked_command_waits() {
+    let mut desk = Desk::after("BLPOP q 0\r\nGET k\r\nSET k v");
+    assert!(desk.finish().is_empty() && desk.connection.is_parked());
+    desk.tell(vec![Event::Woken { connection: OWN, reply: b"+woken\r\n".to_vec() }]);
+    assert_eq!(desk.replies(), "+woken\r\n_\r\n");
+    assert!(matches!(desk.finish(), [Ask::Write(_)]));
+}
+
+#[test]
+fn a_parked_client_that_hangs_up_is_cancelled() {
+    let mut desk = Desk::after("BLPOP q 0");
+    desk.connection.end(&mut desk.turn);
+    assert!(desk.connection.is_done(&desk.turn));
+    desk.connection.abandon(&mut desk.turn);
+    assert!(desk.cancels());
+}
+
+#[test]
+fn a_wait_of_unknown_fate_is_cancelled_and_its_late_reply_dropped() {
+    let mut desk = Desk::new();
+    desk.receive("BLPOP q 0\r\n");
+    desk.finish();
+    desk.connection.flow.on_reply(b"-UNKNOWN\r\n", &mut desk.turn);
+    assert!(desk.cancels());
+    desk.tell(vec![Event::Woken { connection: OWN, reply: b"-UNBLOCKED\r\n".to_vec() }]);
+    assert_eq!(desk.replies(), "-UNKNOWN\r\n");
+}
+
+#[test]
+fn after_a_snapshot_only_who_is_still_parked_waits_on() {
+    let mut desk = Desk::after("BLPOP q 0");
+    for (parked, reply) in [(vec![OWN], ""), (Vec::new(), "-UNKNOWN why;")] {
+        desk.take(Answer::Told([Bulletin::Interrupted { reason: "why", parked }].into()));
+        assert_eq!(desk.replies().split(" the").next(), Some(reply));
+    }
+}
+
+#[test]
+fn a_subscriber_that_does_not_read_is_told_why_it_gets_no_more() {
+    let mut desk = Desk::after("SUBSCRIBE c");
+    let message = |length| Event::Message { to: Arc::new(vec![OWN]), push: vec![b'*'; length] };
+    desk.tell(vec![message(SUBSCRIBER_OUTPUT_MAX - 1), message(1)]);
+    assert!(!desk.cancels());
+    desk.tell(vec![message(1), message(1)]);
+    assert!(desk.cancels());
+    let replies = desk.replies();
+    assert!(replies[SUBSCRIBER_OUTPUT_MAX..].starts_with("-ERR closing the connection"));
+    assert!(desk.connection.is_done(&desk.turn));
+}
+
+#[test]
+fn a_change_before_a_read_in_the_log_does_not_use_its_key_up() {
+    let mut desk = Desk::after("CLIENT TRACKING ON");
+    desk.receive("MULTI\r\nGET k\r\nEXEC\r\n");
+    desk.tell(changed("k"));
+    desk.execute();
+    desk.replies();
+    desk.tell(changed("k"));
+    desk.tell(changed("k"));
+    assert_eq!(desk.replies(), INVALIDATED);
+}
+
+#[test]
+fn a_connection_that_tracks_keys_forgets_all_before_it_is_dismissed() {
+    let mut desk = Desk::after("CLIENT TRACKING ON");
+    desk.tell(vec![Event::Dismissed { connection: None, reason: "why" }]);
+    assert!(desk.replies().starts_with(">2\r\n$10\r\ninvalidate\r\n_\r\n-ERR closing"));
+}
+
+#[test]
+fn prefixes_have_limits() {
+    for (count, length, reply) in [
+        (PREFIXES_MAX, PREFIX_LENGTH_MAX, ""),
+        (PREFIXES_MAX + 1, PREFIX_LENGTH_MAX, "-ERR"),
+        (1, PREFIX_LENGTH_MAX + 1, "-ERR"),
+    ] {
+        let prefixes: Vec<String> = (0..count).map(|it| format!("PREFIX {it:0length$}")).collect();
+        let mut desk = Desk::new();
+        desk.receive(format!("CLIENT TRACKING ON BCAST {}\r\n", prefixes.join(" ")));
+        assert_eq!(desk.replies().split(' ').next(), Some(reply));
+    }
+}
+
+#[test]
+fn a_write_behind_reads_waits_for_the_database_that_a_transaction_selects() {
+    let mut desk = Desk::with_lease_until(u64::MAX);
+    desk.receive("MULTI\r\nSELECT 1\r\nEXEC\r\nGET k\r\nSET k v\r\n");
+    desk.execute();
+    desk.execute();
+    let keys = [0, 1].map(|db| desk.turn.shared.store.keys(db));
+    assert_eq!(keys, [0, 1]);
+}
+
+#[test]
+fn only_who_listens_to_patterns_is_dismissed_when_these_were_not_tried() {
+    for (command, is_dismissed) in [("SUBSCRIBE c", false), ("PSUBSCRIBE c", true)] {
+        let mut desk = Desk::after(command);
+        desk.tell(vec![Event::PatternsUntried]);
+        assert_eq!(desk.replies().starts_with("-ERR closing"), is_dismissed);
+    }
+}
+
+#[test]
+fn what_was_read_in_another_mode_is_not_told_again_with_a_prefix() {
+    let mut desk = Desk::after("CLIENT TRACKING ON");
+    desk.receive("GET k\r\nCLIENT TRACKING OFF\r\nCLIENT TRACKING ON BCAST\r\n");
+    desk.execute();
+    desk.replies();
+    desk.tell(changed("k"));
+    assert_eq!(desk.replies(), INVALIDATED);
+}
+
+#[test]
+fn a_reset_whose_reply_is_skipped_has_none() {
+    let mut desk = Desk::new();
+    desk.receive("CLIENT REPLY SKIP\r\nRESET\r\nPING\r\n");
+    assert_eq!(desk.replies(), "+PONG\r\n");
+}
+
+#[test]
+fn pops_of_long_elements_are_in_the_log_one_at_a_time_however_they_get_there() {
+    let fill = format!("RPUSH long {0} {0}", "x".repeat(SHORT_VALUE));
+    for pipeline in ["LMPOP 1 long LEFT\r\nLMPOP 1 long LEFT\r\n", "RENAME long k\r\nLPOP k\r\n"] {
+        let mut desk = Desk::after(&fill);
+        desk.receive(pipeline);
+        let asks = desk.finish();
+        assert!(matches!(asks, [Ask::Write(chunk)] if chunk.calls.len() == 1), "{pipeline}");
+    }
+}

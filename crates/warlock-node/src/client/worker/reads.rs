@@ -1,0 +1,70 @@
+//! Reads that a side server answers, beside the log.
+//!
+//! Those of one turn go together. All that a connection has under way are among the same ones, and
+//! its other commands wait for them: so nothing is overtaken if they have to go through the log
+//! after all.
+
+use warlock_paxos::Instant;
+use warlock_resp::{Protocol, ReplyWriter, Request};
+use warlock_store::entry::{self, Head, Kind};
+
+use crate::machine::TOO_MANY_REPLIES;
+use crate::seam::{Answer, Ask, Caller, Chunk, Replies, Undelivered};
+use crate::shared::Shared;
+
+/// The reads of one turn of a worker.
+#[derive(Debug)]
+pub struct Reads {
+    pub(crate) chunk: Chunk,
+    /// Estimate of the log time, in microseconds.
+    now_us: u64,
+    /// One of them has no other right than that this node holds the master lease.
+    needs_lease: bool,
+}
+
+impl Reads {
+    pub(crate) fn new(worker: usize, now_us: u64) -> Self {
+        let (entries, calls, cancelled) = (Vec::new(), Vec::new(), Vec::new());
+        let chunk = Chunk { worker, entries, calls, weight: 0, cancelled };
+        Self { chunk, now_us, needs_lease: false }
+    }
+
+    /// Adds a read in database `db`, and gives its length in bytes.
+    pub(crate) fn push(
+        &mut self,
+        caller: Caller,
+        db: u8,
+        request: Request<'_>,
+        is_leased: bool,
+    ) -> usize {
+        let (head, before) = (Head::of(Kind::Command(db)), self.chunk.entries.len());
+        let head = Head { caller: Some(caller), ..head };
+        entry::encode(head, request.args(), &mut self.chunk.entries);
+        self.chunk.calls.push(caller);
+        self.needs_lease |= is_leased;
+        self.chunk.entries.len() - before
+    }
+
+    /// Waits for the side server, and gives the answer for the worker.
+    ///
+    /// # Errors
+    /// The lease has ended meanwhile (L3): the core is to be asked this.
+    pub fn run(self, shared: &Shared, clock: impl FnOnce() -> Instant) -> Result<Answer, Ask> {
+        let (mut bytes, mut ends, mut calls) = (Vec::new(), Vec::new(), self.chunk.calls.iter());
+        shared.store.pass(&self.chunk.entries, self.now_us, |reply| {
+            match bytes.len() > REPLIED_MAX {
+                true => ReplyWriter::new(&mut bytes, Protocol::Resp2).error(TOO_MANY_REPLIES),
+                false => bytes.extend_from_slice(reply),
+            }
+            let end = u32::try_from(bytes.len()).expect("replies have a limit");
+            ends.extend(calls.next().map(|call| (call.connection, end)));
+        });
+        if self.needs_lease && shared.lease.held(clock).is_none() {
+            return Err(Ask::Write(self.chunk));
+        }
+        Ok(Answer::Replies(Replies::new(bytes, ends, &Undelivered::default())))
+    }
+}
+
+/// Bytes of replies after which further reads of the same turn are refused.
+const REPLIED_MAX: usize = 256 * 1024 * 1024;

@@ -1,0 +1,209 @@
+//! What clients' commands were and cost, for `INFO`: each worker counts for itself, and adds it to
+//! what all have counted once per turn.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use warlock_paxos::{Instant, Span};
+use warlock_store::CommandSpec;
+
+/// Counts of one worker in this turn, or of all of them since the start.
+#[derive(Debug, Default)]
+pub(crate) struct Tally {
+    /// By their place in the command table.
+    commands: Vec<Count>,
+    /// Places of commands that were counted.
+    counted: Vec<usize>,
+    /// Error replies by their first word.
+    pub(crate) errors: BTreeMap<String, u64>,
+    /// Commands that ran since the clock was last looked at, with how often in a row.
+    untimed: Vec<(&'static CommandSpec, u64)>,
+}
+
+/// What is known of one command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Count {
+    /// How often it ran.
+    pub(crate) calls: u64,
+    /// Time that workers spent on it, in nanoseconds.
+    pub(crate) nanos: u64,
+    /// How often it was refused before it ran.
+    pub(crate) rejected: u64,
+    /// How often its reply was an error.
+    pub(crate) failed: u64,
+}
+
+impl Tally {
+    /// A command ran, or is on its way to the log.
+    pub(crate) fn ran(&mut self, spec: &'static CommandSpec) {
+        match self.untimed.last_mut() {
+            Some((last, calls)) if std::ptr::eq(*last, spec) => *calls += 1,
+            _ => self.untimed.push((spec, 1)),
+        }
+    }
+
+    /// The commands that [ran](Self::ran) since took so long: each as much as the others, because
+    /// looking at the clock for each would cost more than many of them.
+    pub(crate) fn took(&mut self, span: Span) {
+        let mut untimed = std::mem::take(&mut self.untimed);
+        let all: u64 = untimed.iter().map(|(_, calls)| calls).sum();
+        let share = span.nanos() / all.max(1);
+        for (spec, calls) in untimed.drain(..) {
+            let count = self.count(spec);
+            count.calls += calls;
+            count.nanos += share * calls;
+        }
+        self.untimed = untimed;
+    }
+
+    /// A command was refused before it ran; `None` if there is no such command.
+    pub(crate) fn rejected(&mut self, spec: Option<&CommandSpec>, reply: &[u8]) {
+        if let Some(spec) = spec {
+            self.count(spec).rejected += 1;
+        }
+        self.error(reply);
+    }
+
+    /// Notes the reply to a command, if it is an error.
+    pub(crate) fn replied(&mut self, spec: Option<&CommandSpec>, reply: &[u8]) {
+        if reply.first() == Some(&b'-') {
+            if let Some(spec) = spec {
+                self.count(spec).failed += 1;
+            }
+            self.error(reply);
+        }
+    }
+
+    /// Adds these counts to `total`, and begins anew.
+    pub(crate) fn move_to(&mut self, total: &mut Self) {
+        self.took(Span::ZERO);
+        for place in self.counted.drain(..) {
+            let Count { calls, nanos, rejected, failed } =
+                std::mem::take(&mut self.commands[place]);
+            let total = total.count_at(place);
+            total.calls += calls;
+            total.nanos += nanos;
+            total.rejected += rejected;
+            total.failed += failed;
+        }
+        for (word, count) in std::mem::take(&mut self.errors) {
+            *total.errors.entry(word).or_default() += count;
+        }
+    }
+
+    /// The commands that somebody sent, by name.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = (&'static str, Count)> {
+        let counts = warlock_store::COMMANDS.iter().filter_map(|spec| {
+            let count = self.commands.get(spec.place())?;
+            Some((spec.name, *count))
+        });
+        counts.filter(|(_, count)| *count != Count::default())
+    }
+
+    fn count(&mut self, spec: &CommandSpec) -> &mut Count {
+        self.count_at(spec.place())
+    }
+
+    /// Whoever asks adds something.
+    fn count_at(&mut self, place: usize) -> &mut Count {
+        if place >= self.commands.len() {
+            self.commands.resize(place + 1, Count::default());
+        }
+        let count = &mut self.commands[place];
+        if *count == Count::default() {
+            self.counted.push(place);
+        }
+        count
+    }
+
+    /// Counts an error reply by its first word, which is a code of this node and no text of a
+    /// client's: there are few.
+    fn error(&mut self, reply: &[u8]) {
+        let text = reply.strip_prefix(b"-").unwrap_or(reply);
+        let word = text.split(|byte| byte.is_ascii_whitespace()).next().unwrap_or_default();
+        *self.errors.entry(String::from_utf8_lossy(word).into_owned()).or_default() += 1;
+    }
+}
+
+/// [u64; 3] at some moments of the last seconds: commands, bytes received, bytes sent.
+#[derive(Debug, Default)]
+pub(crate) struct Rates {
+    samples: VecDeque<(Instant, [u64; 3])>,
+}
+
+impl Rates {
+    /// Notes the totals as they were at `now`, before more was added to them.
+    pub(crate) fn note(&mut self, now: Instant, totals: [u64; 3]) {
+        if self.samples.back().is_some_and(|(last, _)| now.since(*last) < SAMPLE) {
+            return;
+        }
+        while self.samples.front().is_some_and(|(first, _)| now.since(*first) > WINDOW) {
+            self.samples.pop_front();
+        }
+        self.samples.push_back((now, totals));
+    }
+
+    /// How much `totals` grew per second up to `now`.
+    pub(crate) fn per_second(&self, now: Instant, totals: [u64; 3]) -> [u64; 3] {
+        let is_recent = |(at, _): &&(Instant, [u64; 3])| now.since(*at) <= WINDOW;
+        let Some((since, before)) = self.samples.iter().find(is_recent) else { return [0; 3] };
+        let millis = now.since(*since).millis().max(SAMPLE.millis());
+        let mut rates = totals;
+        for (rate, before) in rates.iter_mut().zip(before) {
+            *rate = rate.saturating_sub(*before).saturating_mul(1000) / millis;
+        }
+        rates
+    }
+}
+
+/// The least time between two samples.
+const SAMPLE: Span = Span::from_millis(100);
+
+/// How far back a rate looks, as in Redis.
+const WINDOW: Span = Span::from_millis(1600);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn spec(name: &str) -> &'static CommandSpec {
+        warlock_store::lookup(name.as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn counts_of_workers_add_up() {
+        let (mut one, mut total) = (Tally::default(), Tally::default());
+        for _ in 0..2 {
+            one.ran(spec("get"));
+            one.ran(spec("set"));
+            one.took(Span::from_nanos(300));
+            one.replied(Some(spec("set")), b"-OOM disk full\r\n");
+            one.replied(Some(spec("set")), b"+OK\r\n");
+            one.rejected(None, b"-ERR unknown\r\n");
+            one.move_to(&mut total);
+        }
+        let get = Count { calls: 2, nanos: 300, ..Count::default() };
+        let mut commands: Vec<_> = total.commands().collect();
+        commands.sort_by_key(|(name, _)| *name);
+        assert_eq!(commands, [("get", get), ("set", Count { failed: 2, ..get })]);
+        let errors: Vec<_> = total.errors.into_iter().collect();
+        assert_eq!(errors, [("ERR".to_owned(), 2), ("OOM".to_owned(), 2)]);
+    }
+
+    #[test]
+    fn rates_are_those_of_the_last_moments() {
+        let at = |millis| Instant::from_nanos(0).after(Span::from_millis(millis));
+        let mut rates = Rates::default();
+        assert_eq!(rates.per_second(at(0), [5; 3]), [0; 3]);
+        let mut total = 0;
+        for turn in 0..1000 {
+            rates.note(at(10_000 + 10 * turn), [total; 3]);
+            total += 7;
+        }
+        let rate = rates.per_second(at(20_000), [total, total, 0]);
+        assert_eq!(rate, [700, 700, 0]);
+        assert!(rates.samples.len() < 20);
+        assert_eq!(rates.per_second(at(30_000), [total; 3]), [0; 3], "nothing came since");
+        rates.note(at(30_000), [total; 3]);
+        assert_eq!(rates.per_second(at(30_001), [total + 10; 3]), [100; 3]);
+    }
+}
