@@ -4,7 +4,7 @@ set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # Drivers of foreign libraries and of ptrace. They have no type hints.
-readonly UNTYPED=(':!tests/clients' ':!tests/libraries' ':!tests/src/hold_thread.py')
+readonly UNTYPED=(':!tests/clients' ':!tests/libraries' ':!tests/src/machine/hold_thread.py')
 mapfile -t sources < <(git ls-files --cached --others --exclude-standard '*.py' "${UNTYPED[@]}")
 ((${#sources[@]} > 0)) || exit 0
 

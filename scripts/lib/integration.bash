@@ -3,17 +3,18 @@
 
 # scripts/test runs the tests whose names start with one of these, in this order.
 readonly QUICK=(
-    admin::status any_node:: conversations:: crash:: dev:: discovery:: foreign_clients::redis_cli_
-    http:: moving:: protocol:: settings:: stop:: tidy:: upgrade::
-    locking::a_waiting_program locking::session_leaves locking::waiter_is_granted
-    migrate::a_cluster_is_migrated migrate::every_subcommand migrate::the_shipped_settings
-    service::a_reset service::status_follows service::stopping_is_told
-    backends::a_cluster_moves_from_one_back_end_to_the_next
-    catch_up::snapshots_keep_the_log_small
-    expiry::a_key_expires_on_every_node
-    membership::a_master_that_leaves membership::a_node_that_is_reset
-    partition::a_master_cut_off
-    waiting::the_clients_of_a_dead_master
+    tidy::
+    clients::{any_node,conversations,discovery,moving,protocol}::
+    clients::blocking::the_clients_of_a_dead_master
+    clients::expiry::a_key_expires_on_every_node
+    clients::libraries::redis_cli_
+    clients::locking::{a_waiting_program,session_leaves,waiter_is_granted}
+    faults::{crash::,catch_up::snapshots_keep_the_log_small,partition::a_master_cut_off}
+    operations::{admin::status,dev::,http::,settings::,stop::,upgrade::}
+    operations::backends::a_cluster_moves_from_one_back_end_to_the_next
+    operations::membership::{a_master_that_leaves,a_node_that_is_reset}
+    operations::migrate::{a_cluster_is_migrated,every_subcommand,the_shipped_settings}
+    operations::service::{a_reset,status_follows,stopping_is_told}
     # Last, because some of them run cargo and have to wait for clippy.
     releases::
 )

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::machine::Machine;
-use crate::network::Network;
+use crate::machine::network::Network;
 use crate::node::Node;
 use crate::programs::Programs;
 use crate::wait::eventually;

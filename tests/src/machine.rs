@@ -1,4 +1,10 @@
-//! The machine that tests share, and foreign programs on it.
+//! The machine that tests share: its disks, networks, clocks and other programs.
+
+pub(crate) mod disk;
+pub(crate) mod hold;
+pub(crate) mod network;
+pub(crate) mod volume;
+pub(crate) mod wall_clock;
 
 use std::ffi::OsStr;
 use std::fs::File;

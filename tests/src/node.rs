@@ -16,8 +16,8 @@ use warlock_resp::Value;
 
 use crate::client::{Client, text};
 use crate::http::{self, Page};
+use crate::machine::network::Network;
 use crate::machine::run;
-use crate::network::Network;
 use crate::process::{Finished, Process, read, tail};
 use crate::programs::{Programs, warlockd};
 use crate::wait::eventually;

@@ -11,7 +11,7 @@ use std::path::Path;
 use warlock_tests::releases::{MANUAL_UPGRADE, Release, data, state};
 use warlock_tests::{Programs, done};
 
-use crate::upgrade::crc32c;
+use crate::operations::upgrade::crc32c;
 
 /// The recorded part of the state, and a name of the same length for writing it again.
 const RECORDED: &str = "log";

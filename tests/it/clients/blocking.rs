@@ -3,7 +3,7 @@
 use warlock_resp::Value;
 use warlock_tests::{Client, Cluster, Node, eventually, text};
 
-use crate::conversations::await_parked;
+use super::conversations::await_parked;
 
 fn parked(node: &Node) -> Client {
     let mut client = node.connect();

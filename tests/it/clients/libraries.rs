@@ -118,8 +118,8 @@ fn redis_py_connects_sets_gets_and_pipelines() {
 fn the_sessions_of_the_page_on_locks_are_true() {
     let cluster = Cluster::start();
     let page = concat!(
-        include_str!("../../docs/using/native-locks.md"),
-        include_str!("../../docs/using/sessions.md")
+        include_str!("../../../docs/using/native-locks.md"),
+        include_str!("../../../docs/using/sessions.md")
     );
     let sessions = page.split("```console\n> ").skip(1).filter_map(|it| it.split("```").next());
     let (mut tokens, mut count) = (Vec::<(String, String)>::new(), 0);

@@ -81,7 +81,7 @@ fn expand(name: &str) -> Vec<String> {
 #[test]
 fn the_unit_allows_every_system_call_of_a_node() {
     let mut allowed = BTreeSet::new();
-    let unit = include_str!("../../config/warlockd.service").lines();
+    let unit = include_str!("../../../config/warlockd.service").lines();
     for filter in unit.filter_map(|line| line.strip_prefix("SystemCallFilter=")) {
         for call in filter.trim_start_matches('~').split(' ').flat_map(expand) {
             match filter.starts_with('~') {

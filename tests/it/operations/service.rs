@@ -214,8 +214,8 @@ fn the_template_is_the_unit_but_for_names() {
         lines.map(str::to_owned).collect()
     };
     let named = |line: &str| line.replace(" %i", "").replace("-%i", "").replace("%i", "warlock");
-    let unit = keys(include_str!("../../config/warlockd.service"));
-    let template = keys(include_str!("../../config/warlock@.service"));
+    let unit = keys(include_str!("../../../config/warlockd.service"));
+    let template = keys(include_str!("../../../config/warlock@.service"));
     let template: Vec<String> = template
         .iter()
         .map(|line| named(line).replace(" --data_dir ${STATE_DIRECTORY}", ""))

@@ -1,0 +1,15 @@
+//! What clients see: the protocol, locks, blocking commands and client libraries.
+
+mod actors;
+mod any_node;
+mod blocking;
+mod conversations;
+mod discovery;
+mod expiry;
+mod grants;
+mod hostile;
+mod largest;
+mod libraries;
+mod locking;
+mod moving;
+mod protocol;

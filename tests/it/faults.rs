@@ -1,0 +1,14 @@
+//! Failures of processes, networks, disks and clocks.
+
+mod catch_up;
+mod chaos;
+mod clocks;
+mod crash;
+mod disk;
+mod memory;
+mod partition;
+mod pause;
+mod power;
+mod proven_death;
+mod repair;
+mod slow_links;

@@ -1,0 +1,17 @@
+//! What operators do: settings, membership changes, backups, upgrades and monitoring.
+
+mod admin;
+mod backends;
+mod backing_redis;
+mod dev;
+mod http;
+mod import;
+mod membership;
+mod migrate;
+mod program;
+mod recovery;
+mod service;
+mod settings;
+mod stop;
+mod system_calls;
+pub(crate) mod upgrade;
