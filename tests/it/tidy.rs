@@ -9,6 +9,7 @@ mod documents;
 mod functions;
 mod links;
 mod mutants;
+mod structure;
 mod text;
 
 use std::fmt;

@@ -118,7 +118,7 @@ fn body_end(code: &str) -> Option<usize> {
 
 /// Replaces what is inside comments, strings and character literals by blanks, so that braces
 /// in them do not count. Line breaks stay.
-fn blank_comments_and_strings(text: &str) -> String {
+pub(super) fn blank_comments_and_strings(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(first) = rest.chars().next() {

@@ -1,0 +1,164 @@
+//! Rules about structure: the layers of a crate, and the sizes of folders and structs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::functions::blank_comments_and_strings;
+use super::{Findings, SourceFile, files};
+
+/// The top-level modules of each layered crate, highest first. A module may import only the modules
+/// after it.
+const LAYERS: &[(&str, &[&str])] = &[];
+
+const FOLDER_FILES_MAX: usize = 20;
+
+/// Folders with one file for each family of commands.
+const COMMAND_FOLDERS: &[&str] = &[];
+
+const STRUCT_FIELDS_MAX: usize = 24;
+
+/// Structs that are plain tables of settings, limits or metrics.
+const TABLES: &[&str] = &[];
+
+#[test]
+fn imports_point_to_lower_layers() {
+    let mut findings = Findings::default();
+    let files = files();
+    for (name, layers) in LAYERS {
+        let source = format!("crates/{name}/src/");
+        let mut unseen: BTreeSet<&str> = layers.iter().copied().collect();
+        for file in files.iter().filter(|file| is_shipped(file)) {
+            let Some(path) = file.path.strip_prefix(&source) else { continue };
+            let module = path.split(['/', '.']).next().expect("split gives at least one part");
+            if ["lib", "main"].contains(&module) {
+                continue;
+            }
+            let Some(level) = layers.iter().position(|layer| *layer == module) else {
+                findings.add(&file.path, format!("add `{module}` to LAYERS, or move the file"));
+                continue;
+            };
+            unseen.remove(module);
+            let depth = path.matches('/').count() + usize::from(!path.ends_with("/mod.rs"));
+            for import in imports(&shipped_code(&file.text()), depth) {
+                if !layers[level..].contains(&import.as_str()) {
+                    let advice = format!("`{import}` is no layer below `{module}`: move it down");
+                    findings.add(&file.path, advice);
+                }
+            }
+        }
+        for layer in unseen {
+            findings.add(&source, format!("remove `{layer}` from LAYERS"));
+        }
+    }
+    findings.assert_none();
+}
+
+#[test]
+fn folders_are_small() {
+    let mut findings = Findings::default();
+    let files = files();
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for file in files.iter().filter(|file| file.extension() == "rs") {
+        let folder = file.path.rsplit_once('/').map_or("", |(folder, _)| folder);
+        *counts.entry(folder).or_default() += 1;
+    }
+    for (folder, count) in counts {
+        if count > FOLDER_FILES_MAX && !COMMAND_FOLDERS.contains(&folder) {
+            findings.add(folder, format!("{count} source files: group them in folders"));
+        }
+    }
+    findings.assert_none();
+}
+
+#[test]
+fn structs_are_small() {
+    let mut findings = Findings::default();
+    for file in files().iter().filter(|file| file.extension() == "rs") {
+        for (name, fields) in structs(&blank_comments_and_strings(&file.text())) {
+            if fields > STRUCT_FIELDS_MAX && !TABLES.contains(&name) {
+                let advice = format!("{name} has {fields} fields: split it into parts");
+                findings.add(&file.path, advice);
+            }
+        }
+    }
+    findings.assert_none();
+}
+
+fn is_shipped(file: &SourceFile) -> bool {
+    file.extension() == "rs" && !file.path.contains("/tests/") && file.name() != "tests.rs"
+}
+
+/// The code of a file without comments, strings and the test module at its end.
+fn shipped_code(text: &str) -> String {
+    let mut code = blank_comments_and_strings(text);
+    code.truncate(code.find("#[cfg(test)]\nmod tests {").unwrap_or(code.len()));
+    code
+}
+
+/// The names that `code` takes from the root of its crate, which is `depth` modules above it.
+fn imports(code: &str, depth: usize) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for root in ["crate::".to_owned(), "super::".repeat(depth)] {
+        for (position, _) in code.match_indices(&root) {
+            // A macro's `$crate::` is resolved where the macro is used.
+            if !code[..position].ends_with(|it: char| it.is_alphanumeric() || "_:$".contains(it)) {
+                names.extend(first_segments(&code[position + root.len()..]).map(str::to_owned));
+            }
+        }
+    }
+    names
+}
+
+/// The first segment of a path, or of each path in a group such as `{a::b, c::{d, e}}`.
+fn first_segments(path: &str) -> impl Iterator<Item = &str> {
+    let paths = path.strip_prefix('{').map_or_else(|| vec![path], list_items);
+    paths.into_iter().map(identifier).filter(|name| !name.is_empty())
+}
+
+/// The name and the number of fields of each struct with named fields.
+fn structs(code: &str) -> Vec<(&str, usize)> {
+    let declarations = code.match_indices("struct ").filter_map(|(position, keyword)| {
+        let rest = &code[position + keyword.len()..];
+        let body = rest[rest.find(['{', ';'])?..].strip_prefix('{')?;
+        // A comma between type arguments also ends an item, but the rest of the type has no name.
+        let is_field = |item: &&str| item.contains(": ");
+        Some((identifier(rest), list_items(body).into_iter().filter(is_field).count()))
+    });
+    declarations.collect()
+}
+
+/// The comma-separated items of a list, up to the bracket that closes it.
+fn list_items(list: &str) -> Vec<&str> {
+    let (mut items, mut start, mut depth) = (Vec::new(), 0, 0);
+    for (position, character) in list.char_indices() {
+        match character {
+            '{' | '(' | '[' => depth += 1,
+            '}' | ')' | ']' if depth > 0 => depth -= 1,
+            ',' | '}' if depth == 0 => {
+                items.push(list[start..position].trim());
+                start = position + 1;
+                if character == '}' {
+                    break;
+                }
+            }
+            _ => {}
+        }
+    }
+    items
+}
+
+fn identifier(text: &str) -> &str {
+    &text[..text.find(|it: char| !it.is_alphanumeric() && it != '_').unwrap_or(text.len())]
+}
+
+#[test]
+fn imports_are_found_in_every_form() {
+    let code = "use crate::a::X; use crate::{b::{Y, z}, c}; crate::d::f(); super::super::e::W; \
+                super::sibling::V; other_crate::g; $crate::h; pub(crate) fn i() {}";
+    assert_eq!(Vec::from_iter(imports(code, 2)), ["a", "b", "c", "d", "e"]);
+}
+
+#[test]
+fn fields_are_counted() {
+    let code = "struct A<T: B> { pub(crate) a: Map<u8, (T, T)>, b: fn(x: u8) -> u8 } struct C(u8);";
+    assert_eq!(structs(code), [("A", 2)]);
+}
