@@ -3,7 +3,7 @@
 
 # scripts/test runs the tests whose names start with one of these, in this order.
 readonly QUICK=(
-    tidy::
+    tidy:: manual::sessions::
     clients::{any_node,conversations,discovery,moving,protocol}::
     clients::blocking::the_clients_of_a_dead_master
     clients::expiry::a_key_expires_on_every_node

@@ -3,6 +3,7 @@
 mod clients;
 mod faults;
 mod lifecycle;
+mod manual;
 mod mutants;
 mod operations;
 mod releases;

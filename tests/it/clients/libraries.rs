@@ -111,40 +111,6 @@ fn redis_py_connects_sets_gets_and_pipelines() {
     script(&cluster, &python, "redis_py.py");
 }
 
-/// Each command of the page goes through `redis-cli` to another node. Tokens and times are not
-/// those that the page shows, so long numbers stand for what has come in their place, and short
-/// ones vary.
-#[test]
-fn the_sessions_of_the_page_on_locks_are_true() {
-    let cluster = Cluster::start();
-    let page = concat!(
-        include_str!("../../../docs/using/native-locks.md"),
-        include_str!("../../../docs/using/sessions.md")
-    );
-    let sessions = page.split("```console\n> ").skip(1).filter_map(|it| it.split("```").next());
-    let (mut tokens, mut count) = (Vec::<(String, String)>::new(), 0);
-    for (exchange, node) in
-        sessions.flat_map(|it| it.split("\n> ")).zip(cluster.nodes.iter().cycle())
-    {
-        let real =
-            tokens.iter().fold(exchange.to_owned(), |text, (shown, is)| text.replace(shown, is));
-        let (command, shown) = real.split_once('\n').unwrap();
-        let (host, port) = (node.client.ip(), node.client.port());
-        let line = format!("set -f; redis-cli --no-raw -h {host} -p {port} {command}");
-        let said = run_ok("sh", &["-c", &line]);
-        let [shown, said] = [shown, &said].map(|text| text.split_whitespace().collect::<Vec<_>>());
-        assert_eq!(shown.len(), said.len(), "{command}: {said:?}");
-        for (place, (word, is)) in shown.iter().zip(&said).enumerate().filter(|(_, (a, b))| a != b)
-        {
-            let is_time = place > 2 && ["\"age\"", "\"ttl\""].contains(&shown[place - 3]);
-            assert!(is_time || (place == 1 && word.len() == 16), "{command}: {said:?}");
-            tokens.extend((!is_time).then(|| ((*word).to_owned(), (*is).to_owned())));
-        }
-        count += 1;
-    }
-    assert_eq!(count, page.matches("\n> ").count());
-}
-
 #[test]
 fn ioredis_connects_sets_gets_and_pipelines() {
     let cluster = Cluster::start();

@@ -1,0 +1,9 @@
+//! Runs the examples of the manual, as they stand on its pages.
+//!
+//! Other tests run the rest: `tests/libraries/recipes.py` the recipes, `scripts/pods.sh` the
+//! Kubernetes manifest, and `scripts/install-check` and `scripts/package --check` the installation.
+
+mod machines;
+mod operating;
+mod page;
+mod sessions;

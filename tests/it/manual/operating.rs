@@ -1,0 +1,182 @@
+//! The operating guides. Each test follows the prose of a page and runs all of its examples.
+
+use warlock_tests::{eventually, text};
+
+use super::machines::Machines;
+use super::page::Page;
+
+const HEALTHY: &str = "healthy, survives 1 failure";
+
+/// Follows "Three machines with systemd", and stores one key.
+fn three_machines() -> Machines {
+    let page = Page::read("docs/operating/install.md");
+    let [settings] = page.take("Configure the nodes");
+    let [start, check] = page.take("Start the nodes");
+    let [join] = page.take("Prevent a second bootstrap");
+    let mut machines = Machines::new();
+    for number in 1..=3 {
+        machines.configure(number, &for_machine(settings, 1, number));
+        machines.run(number, start);
+    }
+    machines.run(1, check.lines().next().expect("the example is not empty"));
+    machines.await_status(1, HEALTHY);
+    machines.run(1, check);
+    for number in 1..=3 {
+        machines.configure(number, &join.replace(".2:", if number == 2 { ".1:" } else { ".2:" }));
+    }
+    machines.connect(1).ok(&["SET", "day", "monday"]);
+    machines
+}
+
+/// Adapts the `node_id` and the listen addresses of an example to another machine.
+fn for_machine(settings: &str, shown: u16, number: u16) -> String {
+    settings
+        .replace(&format!("node_id = {shown}"), &format!("node_id = {number}"))
+        .replace(&format!("listen = \"10.0.0.{shown}"), &format!("listen = \"10.0.0.{number}"))
+}
+
+#[track_caller]
+fn assert_data_is_on(machines: &Machines, number: u16) {
+    assert_eq!(text(&machines.connect(number).ok(&["GET", "day"])), "monday");
+}
+
+/// Waits until `warlock-admin status` is healthy with exactly these nodes.
+#[track_caller]
+fn await_nodes(machines: &mut Machines, nodes: &[&str]) {
+    eventually(&format!("the nodes are {nodes:?}"), || {
+        let status = machines.try_run(1, "warlock-admin --addr 10.0.0.1:6379 status", "")?;
+        let names = status.lines().filter_map(|line| line.split_whitespace().next());
+        let listed = names.filter(|name| name.len() == 2 && name.starts_with('n'));
+        if listed.eq(nodes.iter().copied()) { Ok(()) } else { Err(status) }
+    });
+}
+
+#[test]
+fn a_cluster_is_installed_and_maintained() {
+    let mut machines = three_machines();
+    let page = Page::read("docs/operating/maintenance.md");
+    for example in page.all().chain(Page::read("docs/operating/backends.md").all()) {
+        machines.await_status(1, HEALTHY);
+        machines.run(3, example);
+    }
+    machines.await_status(1, "disk");
+    machines.await_status(1, "master n2");
+    assert_data_is_on(&machines, 3);
+
+    for program in ["report.sh", "make", "read.sh"] {
+        machines.add_program(1, program);
+    }
+    let page = Page::read("docs/using/shell.md");
+    let [commands] = page.take("Run a program under a lock");
+    page.assert_all_taken();
+    assert_eq!(machines.run(1, commands).matches("ran under").count(), 4);
+}
+
+#[test]
+fn a_backup_is_restored() {
+    let mut machines = three_machines();
+    let page = Page::read("docs/operating/backup.md");
+    let [backup] = page.take("Create a backup");
+    let [verify] = page.take("Verify a backup");
+    let [stop, restore, join, start] = page.take("Restore from a backup");
+    let [copy] = page.take("Restore a copy for testing");
+    page.assert_all_taken();
+
+    machines.run(1, backup);
+    machines.run(1, verify);
+    machines.connect(1).ok(&["SET", "day", "tuesday"]);
+    for number in 1..=3 {
+        machines.run(number, stop);
+    }
+    machines.run(1, restore);
+    for number in 2..=3 {
+        machines.delete_initial_members(number);
+        machines.configure(number, join);
+        machines.run(number, start);
+    }
+    machines.await_status(1, HEALTHY);
+    assert_data_is_on(&machines, 3);
+
+    for setting in [
+        "node_id = 1",
+        "data_dir = \"copy\"",
+        "cluster.start = \"bootstrap\"",
+        "client.listen = \"10.0.0.9:6379\"",
+        "peer.listen = \"10.0.0.9:7379\"",
+    ] {
+        machines.run(1, &format!("echo '{setting}' >>copy.toml"));
+    }
+    machines.run(1, copy);
+    assert_data_is_on(&machines, 1);
+}
+
+#[test]
+fn a_cluster_is_recovered_from_one_node() {
+    let mut machines = three_machines();
+    let page = Page::read("docs/operating/recovery.md");
+    let [stop, inspect, recover, move_aside, start] = page.take("Recover the cluster");
+    page.assert_all_taken();
+
+    machines.kill(2);
+    machines.kill(3);
+    machines.run(1, stop);
+    machines.try_run(1, inspect, "no").expect_err("nothing is changed without a yes");
+    machines.run(1, recover);
+    for number in 2..=3 {
+        machines.run(number, move_aside);
+        machines.delete_initial_members(number);
+        machines.configure(number, "start = \"join\"\njoin = \"10.0.0.1:7379\"");
+        machines.run(number, start);
+    }
+    machines.await_status(1, HEALTHY);
+    assert_data_is_on(&machines, 3);
+}
+
+/// The sections of the page are alternatives, and several remove `n3`. Here each section acts on
+/// the node that the previous one added.
+#[test]
+fn nodes_are_added_replaced_and_removed() {
+    let mut machines = three_machines();
+    let page = Page::read("docs/operating/membership.md");
+    let [settings, start] = page.take("Add a node");
+    let [promote] = page.take("Add an observer");
+    let [replace] = page.take("Replace a node");
+    let [remove] = page.take("Remove a node");
+    let [remove_lost, restart] = page.take("Replace a node that lost its data");
+    let [reset] = page.take("Reset a node");
+    let [readdress] = page.take("Change a node's address");
+    page.assert_all_taken();
+    let add_observer = |machines: &mut Machines, number| {
+        machines.delete_initial_members(number);
+        machines.configure(number, &for_machine(settings, 4, number));
+        machines.configure(number, "join_as = \"observer\"");
+        machines.run(number, start);
+        machines.await_status(1, "observer");
+    };
+
+    machines.run(1, "export WARLOCK_ADDR=10.0.0.1:6379,10.0.0.2:6379");
+    machines.run(1, reset);
+    machines.configure(3, "[peer]\nlisten = \"10.0.0.9:7379\"");
+    machines.run(3, "systemctl stop warlockd && systemctl start --no-block warlockd");
+    machines.run(1, readdress);
+    machines.await_status(1, HEALTHY);
+
+    add_observer(&mut machines, 4);
+    machines.run(1, replace);
+    await_nodes(&mut machines, &["n1", "n2", "n4"]);
+    add_observer(&mut machines, 5);
+    machines.run(1, &promote.replace("n4", "n5"));
+    let (by_name, by_itself) = remove.split_once('\n').expect("the example shows two ways");
+    machines.run(1, &by_name.replace("n3", "n4"));
+    await_nodes(&mut machines, &["n1", "n2", "n5"]);
+
+    machines.kill(5);
+    machines.run(5, "rm --recursive /var/lib/warlock");
+    machines.run(1, &remove_lost.replace("n3", "n5"));
+    machines.configure(5, "join_as = \"voter\"");
+    machines.run(5, restart);
+    await_nodes(&mut machines, &["n1", "n2", "n6"]);
+    assert_data_is_on(&machines, 5);
+    machines.run(1, &by_itself.replace("10.0.0.3", "10.0.0.5"));
+    await_nodes(&mut machines, &["n1", "n2"]);
+}
