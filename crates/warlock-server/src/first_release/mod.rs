@@ -84,7 +84,7 @@ impl Contents {
 
 /// Whether the first release wrote the data directory at `path`. Changes nothing.
 #[must_use]
-pub fn is_first_release(path: &Path) -> bool {
+pub(crate) fn is_first_release(path: &Path) -> bool {
     Identity::read(path).is_some()
 }
 

@@ -15,7 +15,7 @@ use warlock_node::Shared;
 use warlock_node::status::{State, Status};
 use warlock_paxos::Instant;
 
-use crate::clock;
+use crate::process::clock;
 
 /// Number of databases that a client can select.
 const DATABASES: u8 = 16;

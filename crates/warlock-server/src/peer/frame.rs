@@ -28,7 +28,7 @@ const FILLER_LENGTH: u32 = 16 * 1024;
 
 /// Why a connection cannot go on.
 #[derive(Debug, PartialEq, Eq)]
-pub enum FrameError {
+pub(crate) enum FrameError {
     /// The length is zero or above the limit.
     Length(usize),
     /// The checksum does not match: the bytes changed on the way.
@@ -51,7 +51,7 @@ impl fmt::Display for FrameError {
 
 /// The frame of `message` in this message `version`; `None` if it is above the length limit.
 #[must_use]
-pub fn encode(message: &Message, version: u8) -> Option<Bytes> {
+pub(crate) fn encode(message: &Message, version: u8) -> Option<Bytes> {
     let mut bytes = Vec::with_capacity(256);
     bytes.resize(HEAD_LENGTH, 0);
     warlock_paxos::encode(message, version, &mut bytes);
@@ -69,7 +69,7 @@ pub(super) fn version(frame: &[u8]) -> u8 {
 
 /// A frame that says nothing, and shows that long packets get through.
 #[must_use]
-pub fn filler() -> Bytes {
+pub(crate) fn filler() -> Bytes {
     static FRAME: LazyLock<Bytes> = LazyLock::new(|| {
         headed(vec![0; HEAD_LENGTH + FILLER_LENGTH as usize], FILLER | FILLER_LENGTH)
     });
@@ -91,19 +91,19 @@ fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
 
 /// Bytes of one connection that are received and not decoded yet.
 #[derive(Debug, Default)]
-pub struct FrameBuffer {
+pub(crate) struct FrameBuffer {
     bytes: BytesMut,
 }
 
 impl FrameBuffer {
     /// A buffer for a new connection.
     #[must_use]
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { bytes: BytesMut::with_capacity(READ_BUFFER_LENGTH) }
     }
 
     /// Where the next read appends. Grows with what arrived and not with what a length promises.
-    pub fn space(&mut self) -> &mut BytesMut {
+    pub(crate) fn space(&mut self) -> &mut BytesMut {
         if self.bytes.is_empty() && self.bytes.capacity() > READ_BUFFER_KEPT_MAX {
             self.bytes = BytesMut::with_capacity(READ_BUFFER_LENGTH);
         }
@@ -129,7 +129,7 @@ impl FrameBuffer {
     ///
     /// # Errors
     /// [`FrameError`]: the connection must be closed, because nothing says where a frame starts.
-    pub fn next_message(&mut self) -> Result<Option<Message>, FrameError> {
+    pub(crate) fn next_message(&mut self) -> Result<Option<Message>, FrameError> {
         loop {
             let Some((head, rest)) = self.bytes.split_first_chunk::<HEAD_LENGTH>() else {
                 return Ok(None);
@@ -158,7 +158,7 @@ impl FrameBuffer {
 
     /// Whether the received bytes end with a whole frame.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 }

@@ -19,7 +19,7 @@
 mod accept;
 mod callers;
 mod dial;
-pub mod frame;
+mod frame;
 mod handshake;
 mod limits;
 mod lives;
@@ -50,7 +50,7 @@ use warlock_store::Reader;
 use warlock_wal::ClusterKey;
 
 use crate::metrics::{Metrics, PeerMetrics};
-use crate::watcher::Watcher;
+use crate::process::watcher::Watcher;
 
 pub(crate) use callers::{Callers, await_callers};
 pub(crate) use dial::{ask_former, ask_member, ask_to_join, call, may_run, state};

@@ -16,7 +16,7 @@ use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Lineage};
 
 use super::PeerEvent;
 use super::handshake::{Hello, Original};
-use crate::clock;
+use crate::process::clock;
 
 /// The register that all connections and the core share.
 pub(crate) struct StartBook {

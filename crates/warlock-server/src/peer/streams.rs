@@ -28,7 +28,7 @@ impl Streams {
         let handle = runtime.handle().clone();
         let (end, ended) = oneshot::channel::<()>();
         std::thread::Builder::new().name("snapshot-streams".to_owned()).spawn(move || {
-            crate::priority::lower();
+            crate::process::priority::lower();
             // An error means that the sender is gone, which is the point.
             let _ = runtime.block_on(ended);
         })?;

@@ -68,7 +68,7 @@ fn start_book(
     let (disk, seed) = (FsDisk::open(directory).unwrap(), Secret::new([1; 32]));
     let (node, patience) = (local.node, Span::from_millis(400));
     let identity = Identity::create(disk, &local.cluster, node, local.incarnation, seed).unwrap();
-    let (life, now) = (life(node.number()), crate::clock::now());
+    let (life, now) = (life(node.number()), crate::process::clock::now());
     let register = StartRegister::new(node, life, identity.notes(), patience, now);
     Arc::new(StartBook::new(register, Arc::new(Mutex::new(identity)), inbox))
 }

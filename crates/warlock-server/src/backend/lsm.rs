@@ -1,0 +1,359 @@
+//! The engine of the back end `disk`: a log-structured merge tree with long values beside it.
+//!
+//! It has no log and no buffer of its own: each write of the store becomes one sorted run. A thread
+//! merges runs, and from time to time all of them, which gives the space of old values back.
+
+mod blobs;
+mod files;
+
+use std::fs::File;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use std::{fmt, io, thread};
+
+use lsm_tree::compaction::Leveled;
+use lsm_tree::config::PinningPolicy;
+use lsm_tree::{
+    AbstractTree, AnyTree, Cache, Config, DescriptorTable, Guard, KvSeparationOptions,
+    SequenceNumberCounter,
+};
+use parking_lot::{Mutex, RwLock};
+use warlock_store::{Change, DiskOptions, Edition, Engine};
+use warlock_wal::{Disk, FsDisk};
+
+use self::blobs::BlobDirectory;
+
+/// Its directory, in the data directory.
+const DIRECTORY: &str = "engine";
+
+/// Of `backend.cache_max`, one part in so many is for what was read, and one for the changes at
+/// which they are written back: three times as many may be in memory. The rest is for the log.
+const CACHE_SHARE: u64 = 4;
+const CHANGED_SHARE: u64 = 16;
+
+/// Values of so many bytes stay where they are when runs are merged.
+const APART_BYTES: u32 = 256;
+
+/// Bytes of one file of keys. The newest level has four: a few runs are merged with that, and not
+/// with all keys.
+const TABLE_BYTES: u64 = 4 * 1024 * 1024;
+
+/// Everything is merged when one part in so many of it is new, or says that keys are gone.
+const MERGED_SHARE: u64 = 4;
+
+/// How often the thread looks for work, and how long it rests after a failure.
+const LOOK: Duration = Duration::from_millis(200);
+const REST: Duration = Duration::from_secs(10);
+
+/// Runs that may wait to be merged, and for so many looks a write waits until they are fewer. The
+/// list of files of lsm-tree counts them in one byte.
+const RUNS_MAX: usize = 128;
+const LOOKS_MAX: usize = 300;
+
+/// Whether the data directory has an engine with any data.
+pub(crate) fn exists(disk: &FsDisk) -> Result<bool, String> {
+    let path = disk.path().join(DIRECTORY);
+    files::check(&path).map_err(|error| unreadable(&path, &error))
+}
+
+/// Removes an engine whose state is not needed any more.
+pub(crate) fn remove(disk: &FsDisk) -> Result<(), String> {
+    let path = disk.path().join(DIRECTORY);
+    files::remove(&path).map_err(|error| format!("cannot empty {}: {error}", path.display()))
+}
+
+/// Opens the engine of a data directory, or makes one, for a node with so many bytes of memory.
+pub(crate) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, String> {
+    let (path, changed_bytes) = (disk.path().join(DIRECTORY), memory / CHANGED_SHARE);
+    let lsm = Lsm::open(disk, &path, memory).map_err(|error| unreadable(&path, &error))?;
+    let weak = Arc::downgrade(&lsm);
+    let merger = thread::Builder::new().name("merger".to_owned()).spawn(move || merge(&weak));
+    merger.map_err(|error| error.to_string())?;
+    Ok(DiskOptions { engine: lsm, changed_bytes })
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> String {
+    let advice = match error.kind() == io::ErrorKind::StorageFull {
+        true => "Make room on its disk, and start again",
+        false => {
+            "If that lasts, and the other nodes are well, move it away and start again: this node \
+             then gets its data from them. Without them, restore a backup"
+        }
+    };
+    format!("cannot read {}: {error}. {advice}", path.display())
+}
+
+struct Lsm {
+    tree: AnyTree,
+    blobs: BlobDirectory,
+    disk: FsDisk,
+    /// The newest change of the tree that is complete.
+    visible: SequenceNumberCounter,
+    newest: RwLock<Arc<Moment>>,
+    /// Those that may still be read, the oldest first.
+    moments: Mutex<Vec<Weak<Moment>>>,
+    /// Bytes that were written since everything was merged.
+    fresh_bytes: AtomicU64,
+    /// Bytes that a write or a merge of runs may need on the disk.
+    room: u64,
+}
+
+/// The tree as it was at a sequence number.
+struct Moment {
+    tree: AnyTree,
+    sequence: u64,
+}
+
+impl Lsm {
+    fn open(disk: &FsDisk, path: &Path, memory: u64) -> io::Result<Arc<Self>> {
+        files::check(path)?;
+        // To read what is there it needs none.
+        let _ = make_room(disk, 1024 * 1024);
+        let [sequence, visible] = [(); 2].map(|()| SequenceNumberCounter::default());
+        let apart = KvSeparationOptions::default().separation_threshold(APART_BYTES);
+        let open_files =
+            usize::try_from(crate::process::files::of_engine() / 2).unwrap_or(usize::MAX);
+        let blobs = BlobDirectory::of(path);
+        let tree = Config::new(path, sequence.clone(), visible.clone())
+            .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files))))
+            .use_cache(Arc::new(Cache::with_capacity_bytes(memory / CACHE_SHARE)))
+            // Two bytes a key. In the cache, values would push them out all the time.
+            .filter_block_pinning_policy(PinningPolicy::all(true))
+            .index_block_pinning_policy(PinningPolicy::all(true))
+            // In parts they would go through the cache all the same.
+            .filter_block_partitioning_policy(PinningPolicy::all(false))
+            .index_block_partitioning_policy(PinningPolicy::all(false))
+            .with_kv_separation(Some(apart.staleness_threshold(0.5).age_cutoff(1.0)))
+            .with_compaction_filter_factory(Some(Arc::new(blobs.clone())))
+            .open()
+            .map_err(plain)?;
+        // What a killed process has left is acted upon, so it must be durable.
+        blobs.sync()?;
+        File::open(path)?.sync_all()?;
+        disk.sync_directory()?;
+        let next = tree.get_highest_seqno().map_or(1, |highest| highest + 1);
+        [&sequence, &visible].into_iter().for_each(|counter| counter.set(next));
+        let first = Arc::new(Moment { tree: tree.clone(), sequence: next });
+        let (moments, newest) = (Mutex::new(vec![Arc::downgrade(&first)]), RwLock::new(first));
+        let (disk, fresh_bytes, room) = (disk.clone(), AtomicU64::new(0), memory / 2);
+        Ok(Arc::new(Self { tree, blobs, disk, visible, newest, moments, fresh_bytes, room }))
+    }
+
+    /// Has readers see the last change of the tree. Gives the oldest one that anybody still reads.
+    fn publish(&self) -> u64 {
+        let (mut moments, sequence) = (self.moments.lock(), self.visible.get());
+        if self.newest.read().sequence < sequence {
+            let moment = Arc::new(Moment { tree: self.tree.clone(), sequence });
+            moments.push(Arc::downgrade(&moment));
+            *self.newest.write() = moment;
+        }
+        moments.retain(|moment| moment.strong_count() > 0);
+        moments.iter().find_map(Weak::upgrade).map_or(sequence, |oldest| oldest.sequence)
+    }
+
+    /// Waits until there is a place for one more run.
+    fn await_merging(&self) -> io::Result<()> {
+        for _ in 0..LOOKS_MAX {
+            if self.tree.l0_run_count() < RUNS_MAX {
+                return Ok(());
+            }
+            thread::sleep(LOOK);
+        }
+        Err(io::Error::other("its files are not merged in time"))
+    }
+
+    /// Merges what is worth it, and says whether the tree has changed. `stale` is what the last
+    /// merge of everything has left in vain.
+    fn merge_some(&self, stale: &mut u64) -> io::Result<bool> {
+        let (tree, oldest, before) = (&self.tree, self.publish(), self.visible.get());
+        let history = tree.get_version_history_lock().maintenance(self.path(), oldest);
+        history.map_err(plain)?;
+        let (bytes, stale_now) = (tree.disk_space(), tree.stale_blob_bytes());
+        let is_fresh =
+            self.fresh_bytes.load(Ordering::Relaxed) > bytes / MERGED_SHARE + self.room / 2;
+        let is_hollow = tree.tombstone_count() > tree.approximate_len() as u64 / MERGED_SHARE
+            || (stale_now > bytes / 2 && stale_now != *stale);
+        // Nothing goes that somebody may still read.
+        let is_free = oldest == self.visible.get();
+        if (is_fresh || (is_hollow && is_free)) && self.disk.free()? > bytes / 2 {
+            self.fresh_bytes.store(0, Ordering::Relaxed);
+            tree.major_compact(TABLE_BYTES, oldest).map_err(plain)?;
+            *stale = stale_now;
+        } else if self.disk.free()? >= self.room / 4 {
+            let levels = Leveled::default().with_table_target_size(TABLE_BYTES);
+            tree.compact(Arc::new(levels), oldest).map_err(plain)?;
+        }
+        self.publish();
+        Ok(self.visible.get() > before)
+    }
+
+    fn path(&self) -> &PathBuf {
+        &self.tree.tree_config().path
+    }
+}
+
+/// Sees to it that there is `room`, at the cost of what is set aside: files that fail halfway stay
+/// until the next start.
+fn make_room(disk: &FsDisk, room: u64) -> io::Result<()> {
+    if disk.free()? < room {
+        disk.reserve(0, 0)?;
+    }
+    if disk.free()? >= room / 4 { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+}
+
+/// Merges for as long as there is an engine.
+fn merge(lsm: &Weak<Lsm>) {
+    crate::process::priority::lower();
+    let mut stale = 0;
+    while let Some(merged) = lsm.upgrade().map(|lsm| lsm.merge_some(&mut stale)) {
+        match merged {
+            Ok(true) => {}
+            Ok(false) => thread::sleep(LOOK),
+            Err(error) => {
+                tracing::warn!(%error, "the engine cannot tidy up");
+                thread::sleep(REST);
+            }
+        }
+    }
+}
+
+impl Engine for Lsm {
+    fn edition(&self) -> Arc<dyn Edition> {
+        Arc::<Moment>::clone(&self.newest.read())
+    }
+
+    fn write(&self, changes: &mut dyn Iterator<Item = Change>) -> io::Result<()> {
+        let mut changes = changes.peekable();
+        if changes.peek().is_none() {
+            return Ok(());
+        }
+        make_room(&self.disk, self.room)?;
+        self.await_merging()?;
+        let (mut run, mut bytes) = (self.tree.ingestion().map_err(plain)?, 0);
+        for (key, value) in changes {
+            bytes += value.as_ref().map_or(0, Vec::len) + size_of_val(&key);
+            let written = match value {
+                Some(value) => run.write(key.to_be_bytes(), value),
+                None => run.write_tombstone(key.to_be_bytes()),
+            };
+            written.map_err(plain)?;
+        }
+        // The run has created all of its blob files; `finish` commits a version that names them.
+        self.blobs.sync()?;
+        run.finish().map_err(plain)?;
+        self.fresh_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.publish();
+        Ok(())
+    }
+}
+
+impl Edition for Moment {
+    fn get(&self, key: u128) -> Option<Vec<u8>> {
+        self.certain(self.tree.get(key.to_be_bytes(), self.sequence)).map(|value| value.to_vec())
+    }
+
+    fn keys(&self, range: Range<u128>, most: usize) -> Vec<u128> {
+        let range = range.start.to_be_bytes()..range.end.to_be_bytes();
+        let keys = self.tree.range(range, self.sequence, None).take(most);
+        let keys = keys.map(|entry| self.certain(entry.key()));
+        keys.filter_map(|key| Some(u128::from_be_bytes(*key.first_chunk()?))).collect()
+    }
+}
+
+impl Moment {
+    /// What was read. Without it this node could only guess, so it ends.
+    fn certain<T>(&self, read: lsm_tree::Result<T>) -> T {
+        read.unwrap_or_else(|error| {
+            crate::process::log::last_words(&unreadable(
+                &self.tree.tree_config().path,
+                &plain(error),
+            ))
+        })
+    }
+}
+
+/// An error in words for people.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are bytes that make no sense")]
+fn plain(error: lsm_tree::Error) -> io::Error {
+    match error {
+        lsm_tree::Error::Io(error) => error,
+        lsm_tree::Error::ChecksumMismatch { .. } => files::damaged("a checksum is wrong"),
+        lsm_tree::Error::Unrecoverable => files::damaged("a file is missing"),
+        other => files::damaged(&format!("{other:?}")),
+    }
+}
+
+impl fmt::Debug for Lsm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.path().fmt(f)
+    }
+}
+
+impl fmt::Debug for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.sequence.fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use warlock_store::{Backend, conformance};
+
+    use super::*;
+
+    #[test]
+    fn the_engine_conforms() {
+        let directory = tempfile::tempdir().unwrap();
+        let count = AtomicU64::new(0);
+        let backend = || {
+            let name = count.fetch_add(1, Ordering::Relaxed).to_string();
+            let disk = FsDisk::open(&directory.path().join(name)).unwrap();
+            Backend::Disk(open(&disk, 4 * 1024 * 1024).unwrap())
+        };
+        conformance::check_all(backend);
+    }
+
+    /// An engine with one key, that nobody uses any more, and its directory.
+    fn written() -> (tempfile::TempDir, FsDisk, PathBuf) {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = FsDisk::open(directory.path()).unwrap();
+        let path = disk.path().join(DIRECTORY);
+        let lsm = Lsm::open(&disk, &path, 1 << 20).unwrap();
+        lsm.write(&mut [(1, Some(vec![7; 1000]))].into_iter()).unwrap();
+        (directory, disk, path)
+    }
+
+    #[test]
+    fn every_flipped_bit_in_the_list_of_files_is_noticed() {
+        let (_directory, disk, path) = written();
+        for name in ["current", "v1"] {
+            let whole = std::fs::read(path.join(name)).unwrap();
+            for place in 0..whole.len() {
+                let mut bytes = whole.clone();
+                bytes[place] ^= 1;
+                std::fs::write(path.join(name), bytes).unwrap();
+                assert!(exists(&disk).is_err(), "byte {place} of {name}");
+            }
+            std::fs::write(path.join(name), whole).unwrap();
+        }
+        assert_eq!(exists(&disk), Ok(true));
+    }
+
+    #[test]
+    fn files_without_their_list_are_not_taken_for_an_empty_engine() {
+        let (_directory, disk, path) = written();
+        std::fs::remove_file(path.join("current")).unwrap();
+        assert!(open(&disk, 1 << 20).unwrap_err().contains("it is damaged"));
+    }
+
+    #[test]
+    fn a_removal_that_was_begun_is_completed() {
+        let (_directory, disk, path) = written();
+        std::fs::write(path.join(files::OBSOLETE), "").unwrap();
+        std::fs::remove_file(path.join("v1")).unwrap();
+        assert_eq!((exists(&disk), path.exists()), (Ok(false), false));
+    }
+}

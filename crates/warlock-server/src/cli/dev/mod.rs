@@ -1,0 +1,483 @@
+//! `warlockd dev`: a development cluster of child processes on loopback.
+//!
+//! Children run the same program with settings as flags. They watch their standard input, a pipe
+//! that ends with this process however it ends, so no node outlives its cluster.
+
+mod children;
+mod watch;
+
+use std::env;
+use std::fmt::{self, Write as _};
+use std::io::{self, IsTerminal, Write};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::first_release::is_first_release;
+use crate::process::shutdown::Shutdown;
+use crate::settings::Layers;
+
+use children::{Child, Exit};
+use watch::{BallotOrder, Watcher};
+
+/// Distance between the ports of clients, peers and HTTP; also the most nodes' worth of ports.
+const PORT_SPAN: u16 = 100;
+
+/// Most nodes of a development cluster.
+pub(crate) const NODES_MAX: u16 = 7;
+
+/// How often people are told what a cluster that is not ready waits for.
+const REPORTED_EVERY: Duration = Duration::from_secs(5);
+
+/// How long a cluster may take to be ready.
+const READY_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// A cluster without a master for so long needs its operator.
+const ELECTION_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// Name of the directory of a node in that of its cluster.
+fn directory(node: u16) -> String {
+    format!("node-{node}")
+}
+
+/// How long children may take to stop before they are killed.
+const STOP_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Settings that a development cluster gives to each node itself.
+pub(crate) const OWN_SETTINGS: &[&str] = &[
+    "node_id",
+    "data_dir",
+    "cluster.name",
+    "cluster.initial_members",
+    "cluster.start",
+    "cluster.join",
+    "cluster.join_as",
+    "client.listen",
+    "client.advertise",
+    "peer.listen",
+    "peer.advertise",
+    "http.listen",
+];
+
+/// What kind of cluster to run.
+#[derive(Clone, Debug)]
+pub(crate) struct DevOptions {
+    /// How many nodes, 1 to [`NODES_MAX`].
+    pub(crate) nodes: u16,
+    /// Port for clients of node 1.
+    pub(crate) base_port: u16,
+    /// Where data is kept; `None` for a temporary directory.
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Whether a node that exits is started again.
+    pub(crate) restart: bool,
+    /// Further settings for every node, by key path.
+    pub(crate) settings: Vec<(String, String)>,
+}
+
+/// Why a development cluster could not run, or ended by itself.
+#[derive(Debug)]
+pub(crate) enum DevError {
+    /// The options do not make sense; what is allowed.
+    Usage(String),
+    /// A port is taken; the message names it.
+    Port(String),
+    /// The system refused something.
+    System(String, io::Error),
+    /// The nodes run, but not as a cluster, or not at all any more.
+    Cluster(String),
+}
+
+impl fmt::Display for DevError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Usage(text) | Self::Port(text) | Self::Cluster(text) => f.write_str(text),
+            Self::System(what, error) => write!(f, "{what}: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for DevError {}
+
+/// Addresses of one node.
+#[derive(Clone, Copy, Debug)]
+struct Ports {
+    client: u16,
+    peer: u16,
+    http: u16,
+}
+
+impl Ports {
+    fn of(base: u16, node: u16) -> Self {
+        let client = base + node - 1;
+        Self { client, peer: client + PORT_SPAN, http: client + 2 * PORT_SPAN }
+    }
+}
+
+fn loopback(port: u16) -> SocketAddr {
+    SocketAddrV4::new(Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// Runs a cluster until the operator stops it.
+///
+/// # Errors
+/// [`DevError`] if it cannot start or all of its nodes end.
+pub(crate) fn run(options: &DevOptions) -> Result<(), DevError> {
+    check(options)?;
+    let data = Data::open(options.data_dir.as_deref())?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| DevError::System("cannot start".into(), error))?;
+    let outcome = runtime.block_on(async {
+        let mut shutdown = Shutdown::install()
+            .and_then(Shutdown::with_terminal)
+            .map_err(|error| DevError::System("cannot catch signals".into(), error))?;
+        let mut cluster = Cluster::start(options, data.path())?;
+        let outcome = tokio::select! {
+            outcome = cluster.supervise() => outcome,
+            _ = shutdown.next() => Ok(()),
+        };
+        tokio::select! {
+            () = cluster.stop() => {}
+            _ = shutdown.next() => cluster.kill().await,
+        }
+        outcome
+    });
+    data.close(outcome.is_ok());
+    outcome
+}
+
+/// Refuses options and ports before anything is started.
+fn check(options: &DevOptions) -> Result<(), DevError> {
+    if !(1..=NODES_MAX).contains(&options.nodes) {
+        let text = format!("--nodes {}: must be 1 to {NODES_MAX}", options.nodes);
+        return Err(DevError::Usage(text));
+    }
+    let base_max = u16::MAX - 2 * PORT_SPAN - NODES_MAX;
+    if !(1..=base_max).contains(&options.base_port) {
+        let text = format!("--base-port {}: must be 1 to {base_max}", options.base_port);
+        return Err(DevError::Usage(text));
+    }
+    if let Some((own, _)) =
+        options.settings.iter().find(|(path, _)| OWN_SETTINGS.contains(&path.as_str()))
+    {
+        let hint = if own == "data_dir" { "did you mean --data-dir?" } else { "leave it out" };
+        let text = format!("--{own}: dev gives every node its own; {hint}");
+        return Err(DevError::Usage(text));
+    }
+    // What all nodes would refuse is better refused once, and before there are any.
+    let flags = children::settings(options, 1, Path::new("data"));
+    match (Layers { flags, ..Layers::default() }).settings() {
+        Ok(settings) => settings.warnings.iter().for_each(|warning| complain(warning)),
+        Err(problems) => return Err(DevError::Usage(problems.to_string())),
+    }
+    if let Some(data) = &options.data_dir {
+        let found = (1..=NODES_MAX).take_while(|&node| data.join(directory(node)).is_dir()).count();
+        if found > 0 && found != usize::from(options.nodes) {
+            let text = format!("{} holds a cluster of --nodes {found}", data.display());
+            return Err(DevError::Usage(text));
+        }
+        refuse_first_release(options, data)?;
+    }
+    for node in 1..=options.nodes {
+        let ports = Ports::of(options.base_port, node);
+        let uses = [("clients", ports.client), ("peers", ports.peer), ("HTTP", ports.http)];
+        for (what, port) in uses {
+            if let Err(error) = TcpListener::bind(loopback(port)) {
+                return Err(DevError::Port(format!(
+                    "port {port} ({what} of node {node}) cannot be used: {error}; \
+                     stop what uses it or choose another --base-port"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Refuses nodes that the first release wrote, and gives the command that migrates each.
+fn refuse_first_release(options: &DevOptions, data: &Path) -> Result<(), DevError> {
+    let old = (1..=options.nodes).filter(|node| is_first_release(&data.join(directory(*node))));
+    let command = |node| {
+        let settings = children::settings(options, node, data).into_iter();
+        let flags: String = settings.map(|(path, value)| format!(" --{path} {value}")).collect();
+        let first = loopback(Ports::of(options.base_port, 1).peer);
+        let join = if node == 1 { String::new() } else { format!(" --join {first}") };
+        format!("\n  warlockd migrate --yes{join}{flags}")
+    };
+    match old.map(command).collect::<String>().as_str() {
+        "" => Ok(()),
+        commands => Err(DevError::Cluster(format!(
+            "{} was written by the first release and has not been changed. To keep the data of \
+             node 1, run:{commands}",
+            data.display()
+        ))),
+    }
+}
+
+/// The directory of a cluster.
+enum Data {
+    Kept(PathBuf),
+    Temporary(TempDir),
+}
+
+impl Data {
+    fn open(path: Option<&Path>) -> Result<Self, DevError> {
+        match path {
+            Some(path) => {
+                let refused = |error| {
+                    DevError::System(format!("cannot use --data-dir {}", path.display()), error)
+                };
+                std::fs::create_dir_all(path).map_err(refused)?;
+                Ok(Self::Kept(path.canonicalize().map_err(refused)?))
+            }
+            None => tempfile::Builder::new()
+                .prefix("warlock-dev-")
+                .tempdir()
+                .map(Self::Temporary)
+                .map_err(|error| DevError::System("no temporary directory".into(), error)),
+        }
+    }
+
+    fn path(&self) -> &Path {
+        match self {
+            Self::Kept(path) => path,
+            Self::Temporary(directory) => directory.path(),
+        }
+    }
+
+    /// Removes temporary data, unless somebody will want to see the logs.
+    fn close(self, orderly: bool) {
+        let Self::Temporary(directory) = self else {
+            return;
+        };
+        if orderly {
+            if let Err(error) = directory.close() {
+                complain(&format!("cannot remove the temporary data: {error}"));
+            }
+        } else {
+            complain(&format!("data and logs are kept in {}", directory.keep().display()));
+        }
+    }
+}
+
+/// A running cluster.
+struct Cluster {
+    children: Vec<Child>,
+    data: PathBuf,
+    /// They stay when the cluster ends.
+    is_kept: bool,
+    restart: bool,
+    master: Option<BallotOrder>,
+}
+
+impl Cluster {
+    fn start(options: &DevOptions, data: &Path) -> Result<Self, DevError> {
+        let children = (1..=options.nodes)
+            .map(|node| Child::start(options, node, data))
+            .collect::<Result<_, _>>()?;
+        let (data, is_kept) = (data.to_owned(), options.data_dir.is_some());
+        Ok(Self { children, data, is_kept, restart: options.restart, master: None })
+    }
+
+    /// Reports what happens; returns when it makes no sense to go on.
+    async fn supervise(&mut self) -> Result<(), DevError> {
+        self.wait_until_ready().await?;
+        say(&if io::stdout().is_terminal() { self.introduction() } else { self.ready_line() });
+        let mut watcher = Watcher::new(self.https());
+        // When the master was there last; nothing once its absence was told.
+        let mut led = None;
+        loop {
+            if let Some(ballot) = watcher.newest_master() {
+                led = Some(Instant::now());
+                if self.master.is_none_or(|known| known < ballot) {
+                    say(&format!("master {ballot}"));
+                    self.master = Some(ballot);
+                }
+            } else if led.is_some_and(|led| led.elapsed() > ELECTION_TIME_MAX) {
+                say(&format!("the cluster is stopped: {}", watcher.reasons()));
+                led = None;
+            }
+            let due = self.children.iter().filter_map(|child| child.due).min();
+            tokio::select! {
+                exit = next_exit(&mut self.children) => self.exited(exit)?,
+                () = watcher.poll() => {}
+                () = next_start(due) => self.start_again()?,
+            }
+        }
+    }
+
+    async fn wait_until_ready(&mut self) -> Result<(), DevError> {
+        let deadline = Instant::now() + READY_TIME_MAX;
+        let mut watcher = Watcher::new(self.https());
+        let mut report = Instant::now() + REPORTED_EVERY;
+        while !watcher.all_ready() {
+            tokio::select! {
+                () = sleep_until(report) => {
+                    complain(&format!("not ready yet: {}", watcher.reasons()));
+                    report += REPORTED_EVERY;
+                }
+                exit = next_exit(&mut self.children) => {
+                    return Err(DevError::Cluster(format!(
+                        "{exit} before the cluster was ready\n{}",
+                        self.child(exit.node).last_words()
+                    )));
+                }
+                () = watcher.poll() => {}
+                () = sleep_until(deadline) => {
+                    return Err(DevError::Cluster(format!(
+                        "the cluster is not ready after {} s: {}",
+                        READY_TIME_MAX.as_secs(),
+                        watcher.reasons()
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// What people see when the cluster is ready: where everything is, and what to try.
+    fn introduction(&self) -> String {
+        let mut text = format!("\n  {:<6}{:<18}{:<26}PROCESS\n", "NODE", "CLIENTS", "STATUS PAGE");
+        for Child { node, ports, pid, .. } in &self.children {
+            let (client, http) = (loopback(ports.client), loopback(ports.http));
+            let page = format!("http://{http}/");
+            let _ = writeln!(text, "  n{node:<5}{:<18}{page:<26}{pid}", client.to_string());
+        }
+        let Some(first) = self.children.first() else { return text };
+        let (port, last) = (first.ports.client, self.children.last().unwrap_or(first));
+        let _ = write!(
+            text,
+            "\n  Data and logs are in {}{}.\n\n  Try in another terminal:\n    \
+             redis-cli -p {port} SET lock:demo me NX PX 30000\n    \
+             redis-cli -p {} GET lock:demo\n    \
+             {} --addr 127.0.0.1:{port} status\n\n  Ctrl-C stops everything.\n",
+            self.data.display(),
+            if self.is_kept { "" } else { ", until Ctrl-C; --data-dir DIR keeps them" },
+            last.ports.client,
+            admin()
+        );
+        text
+    }
+
+    /// The same in one line for programs.
+    fn ready_line(&self) -> String {
+        let list = |item: fn(&Child) -> String| {
+            self.children.iter().map(item).collect::<Vec<_>>().join(",")
+        };
+        format!(
+            "ready nodes={} clients={} http={} pids={} data={}",
+            self.children.len(),
+            list(|child| loopback(child.ports.client).to_string()),
+            list(|child| loopback(child.ports.http).to_string()),
+            list(|child| child.pid.to_string()),
+            self.data.display()
+        )
+    }
+
+    fn exited(&mut self, exit: Exit) -> Result<(), DevError> {
+        say(&exit.to_string());
+        if self.restart && exit.may_pass() {
+            self.child(exit.node).start_later();
+        } else if io::stdout().is_terminal() && self.children.iter().any(Child::runs) {
+            let line = self.child(exit.node).command_line();
+            say(&format!("  To have it back (--restart does that by itself):\n    {line}"));
+        } else if self.children.iter().all(|child| !child.runs()) {
+            return Err(DevError::Cluster("every node has exited".into()));
+        }
+        Ok(())
+    }
+
+    fn start_again(&mut self) -> Result<(), DevError> {
+        for child in &mut self.children {
+            if child.is_due() {
+                child.start_again()?;
+                say(&format!("node {} pid {} restarted", child.node, child.pid));
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends all children: politely, and after a while not.
+    async fn stop(&mut self) {
+        for child in &self.children {
+            child.terminate();
+        }
+        let all_gone = async {
+            for child in &mut self.children {
+                child.gone().await;
+            }
+        };
+        if timeout(STOP_TIME_MAX, all_gone).await.is_err() {
+            self.kill().await;
+        }
+    }
+
+    async fn kill(&mut self) {
+        for child in &mut self.children {
+            if child.runs() {
+                complain(&format!("node {} had not stopped yet, and was killed", child.node));
+                child.kill().await;
+            }
+        }
+    }
+
+    fn https(&self) -> Vec<SocketAddr> {
+        self.children.iter().map(|child| loopback(child.ports.http)).collect()
+    }
+
+    fn child(&mut self, node: u16) -> &mut Child {
+        let position = usize::from(node) - 1;
+        self.children.get_mut(position).expect("nodes are numbered from 1")
+    }
+}
+
+/// The next child to exit; for ever, if none runs.
+async fn next_exit(children: &mut [Child]) -> Exit {
+    std::future::poll_fn(|context| {
+        for child in children.iter_mut() {
+            if let std::task::Poll::Ready(exit) = child.poll_exit(context) {
+                return std::task::Poll::Ready(exit);
+            }
+        }
+        std::task::Poll::Pending
+    })
+    .await
+}
+
+/// Returns when the next start is due; never, if there is none.
+async fn next_start(due: Option<Instant>) {
+    match due {
+        Some(due) => sleep_until(due).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// One line on standard output, where scripts read. Whoever closed it does not want to know.
+fn say(line: &str) {
+    let _ = writeln!(io::stdout(), "{line}");
+}
+
+/// One line on standard error.
+fn complain(line: &str) {
+    let _ = writeln!(io::stderr(), "warlockd dev: {line}");
+}
+
+/// How to call `warlock-admin`: it lies beside this program, and may not be in the path.
+fn admin() -> String {
+    let beside = crate::process::program::path().with_file_name(ADMIN);
+    let directory = beside.parent().unwrap_or(Path::new(""));
+    let path = env::var_os("PATH").unwrap_or_default();
+    if !beside.exists() || env::split_paths(&path).any(|it| it == directory) {
+        return ADMIN.to_owned();
+    }
+    let here = env::current_dir().unwrap_or_default();
+    beside.strip_prefix(here).unwrap_or(&beside).display().to_string()
+}
+
+const ADMIN: &str = "warlock-admin";
+
+#[cfg(test)]
+mod tests;

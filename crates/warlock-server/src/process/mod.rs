@@ -1,0 +1,10 @@
+//! The operating system process: clocks, signals, limits, the log and the service manager.
+
+pub(crate) mod clock;
+pub(crate) mod files;
+pub(crate) mod log;
+pub(crate) mod priority;
+pub(crate) mod program;
+pub(crate) mod shutdown;
+pub(crate) mod systemd;
+pub(crate) mod watcher;

@@ -1,0 +1,32 @@
+//! The thread that waits for a side server, so that its I/O worker need not.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
+use std::thread;
+
+use tokio::sync::mpsc::UnboundedSender;
+use warlock_node::Shared;
+use warlock_node::client::Reads;
+use warlock_node::seam::Ask;
+
+use super::answers::AnswerQueue;
+
+/// Starts it for the worker that has `queue`. It ends when the sender is dropped.
+pub(super) fn start(
+    shared: Arc<Shared>,
+    queue: Arc<AnswerQueue>,
+    asks: UnboundedSender<Ask>,
+) -> io::Result<Sender<Reads>> {
+    let (sender, all) = channel::<Reads>();
+    thread::Builder::new().name("side-reader".to_owned()).spawn(move || {
+        for reads in all {
+            match reads.run(&shared, crate::process::clock::now) {
+                Ok(answer) => queue.push(answer),
+                // Without a core the process is ending.
+                Err(ask) => _ = asks.send(ask),
+            }
+        }
+    })?;
+    Ok(sender)
+}

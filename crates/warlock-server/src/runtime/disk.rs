@@ -1,0 +1,292 @@
+//! The two threads that touch the disk: one appends and syncs the log, one reads and writes
+//! snapshots, and reads the log for peers that lag.
+//!
+//! The log thread takes everything that queued while it was syncing, and makes it durable with one
+//! write and one sync (group commit). Then it sends the votes that waited for that.
+
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::{Duration, Instant as StdInstant};
+
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
+use warlock_node::{Reader, Reminder, SnapshotDesk, SnapshotEvent, SnapshotJob};
+use warlock_paxos::{NodeId, Record, Slot, SnapshotChunk};
+use warlock_wal::{FsDisk, Snapshots, Wal, WalError};
+
+use crate::metrics::SharedMetrics;
+use crate::peer::{ChunkSender, StartBook, Votes};
+use crate::process::clock;
+
+/// How long a step towards a snapshot is rested from, as a multiple of what it took. Clients wait
+/// for what a snapshot takes from processors and disk; but the longer it takes, the more of the
+/// state changes before the stream has passed, and must be kept twice.
+const REST: u32 = 5;
+
+/// How long to rest between two steps that give the space of removed files back.
+const FREE_REST: Duration = Duration::from_millis(5);
+
+/// How long the thread of the snapshots waits before it looks for removed files again: it is not
+/// told of those of the log.
+const FREE_LOOK: Duration = Duration::from_secs(1);
+
+/// How long a log that finds no room waits before it looks again.
+const ROOM_LOOK: Duration = Duration::from_millis(100);
+
+enum LogOp {
+    Append(Vec<Record>, Votes),
+    Truncate(Slot),
+    /// Write nothing any more, and say when the log is closed.
+    Close(oneshot::Sender<()>),
+}
+
+/// What the disk threads tell the core.
+pub(crate) enum DiskEvent {
+    /// So many more records are durable.
+    Synced(u64),
+    /// The log waits for room on the disk.
+    Full,
+    /// Writing failed; nothing further will be durable (P8).
+    Failed(String),
+    /// What became of a snapshot job.
+    Snapshot(SnapshotEvent),
+    /// A part of a snapshot was sent to a peer.
+    Sent(NodeId, SnapshotChunk),
+}
+
+/// The core's end of the log thread.
+#[derive(Clone)]
+pub(crate) struct LogHandle {
+    ops: Sender<LogOp>,
+}
+
+impl LogHandle {
+    /// Queues records. When they are durable `votes` are sent, and [`DiskEvent::Synced`] says so.
+    /// Of records that came one by one the first would often get a sync of its own.
+    pub(crate) fn append(&self, records: Vec<Record>, votes: Votes) {
+        // The thread ends only after it has reported a failure, which stops the node.
+        let _ = self.ops.send(LogOp::Append(records, votes));
+    }
+
+    /// Has log files dropped that hold only slots below `slot`.
+    pub(crate) fn truncate(&self, slot: Slot) {
+        let _ = self.ops.send(LogOp::Truncate(slot));
+    }
+
+    /// Closes the log behind what was queued; resolves when that is done, or has failed.
+    pub(crate) async fn close(&self) {
+        let (closed, done) = oneshot::channel();
+        let _ = self.ops.send(LogOp::Close(closed));
+        let _ = done.await;
+    }
+}
+
+/// Starts the thread that owns the log. It ends when every handle is dropped.
+pub(crate) fn start_log(
+    wal: Wal<FsDisk>,
+    starts: &Arc<StartBook>,
+    events: UnboundedSender<DiskEvent>,
+    metrics: SharedMetrics,
+) -> std::io::Result<LogHandle> {
+    let ((ops, queue), starts) = (channel(), Arc::clone(starts));
+    std::thread::Builder::new().name("wal".to_owned()).spawn(move || {
+        if let Err(error) = run_log(wal, &queue, &starts, &events, &metrics) {
+            let _ = events.send(DiskEvent::Failed(error.to_string()));
+        }
+    })?;
+    Ok(LogHandle { ops })
+}
+
+fn run_log(
+    mut wal: Wal<FsDisk>,
+    queue: &Receiver<LogOp>,
+    starts: &StartBook,
+    events: &UnboundedSender<DiskEvent>,
+    metrics: &SharedMetrics,
+) -> Result<(), WalError> {
+    let mut reminder = Reminder::default();
+    while let Ok(first) = queue.recv() {
+        let (began, before) = (StdInstant::now(), wal.stats().syncs);
+        let mut group = Group::default();
+        group.take(first, &mut wal);
+        loop {
+            // While there is no room, it is a truncation behind the records that makes some.
+            queue.try_iter().for_each(|op| group.take(op, &mut wal));
+            match wal.commit() {
+                Ok(()) => break,
+                Err(WalError::Full(error)) => {
+                    if reminder.lasts(clock::now()) {
+                        tracing::error!(%error, "the log waits for room on the disk: make some");
+                    }
+                    // Meanwhile this node counts as absent, like any whose disk hangs.
+                    let _ = events.send(DiskEvent::Full);
+                    std::thread::sleep(ROOM_LOOK);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        if reminder.ends() {
+            tracing::info!("the log goes on");
+        }
+        let Group { records, votes, covered, closed } = group;
+        votes.send(starts);
+        if records > 0 {
+            if wal.stats().syncs > before {
+                metrics.synced(began.elapsed());
+            }
+            let _ = events.send(DiskEvent::Synced(records));
+            wal.seal()?;
+        }
+        if let Some(slot) = covered {
+            wal.truncate_below(slot)?;
+        }
+        let written = wal.stats().bytes_written;
+        metrics.wal_written_bytes.inc_by(written - metrics.wal_written_bytes.get());
+        metrics.wal_bytes.set(wal.bytes().cast_signed());
+        if let Some(done) = closed {
+            wal.close()?;
+            let _ = done.send(());
+            return Ok(());
+        }
+    }
+    Ok(())
+}
+
+/// What one write makes durable.
+#[derive(Default)]
+struct Group {
+    records: u64,
+    votes: Votes,
+    /// Files are to be dropped that hold only slots below.
+    covered: Option<Slot>,
+    closed: Option<oneshot::Sender<()>>,
+}
+
+impl Group {
+    fn take(&mut self, op: LogOp, wal: &mut Wal<FsDisk>) {
+        match op {
+            LogOp::Append(records, votes) => {
+                self.votes.append(&votes);
+                records.iter().for_each(|record| wal.append(record));
+                self.records += records.len() as u64;
+            }
+            LogOp::Truncate(slot) => {
+                wal.cover_below(slot);
+                self.covered = self.covered.max(Some(slot));
+            }
+            LogOp::Close(done) => self.closed = Some(done),
+        }
+    }
+}
+
+/// Where jobs for the snapshot files go.
+pub(crate) struct SnapshotHandle {
+    takes: Sender<SnapshotJob>,
+    others: Sender<SnapshotJob>,
+}
+
+impl SnapshotHandle {
+    /// Queues a job; false if its thread is gone.
+    pub(crate) fn order(&self, job: SnapshotJob) -> bool {
+        // Nobody waits for spare time to hear that the disk is full.
+        let takes = matches!(
+            job,
+            SnapshotJob::Take { .. }
+                | SnapshotJob::WriteBack { .. }
+                | SnapshotJob::KeepOnly(_)
+                | SnapshotJob::Reserve { .. }
+        );
+        let jobs = if takes { &self.takes } else { &self.others };
+        jobs.send(job).is_ok()
+    }
+}
+
+/// Starts the threads that own the snapshots. They end when the handle is dropped.
+///
+/// Two, because of their priorities. Taking a snapshot holds locks that the core may wait for, so
+/// that thread runs like all others and rests; what peers are sent and what comes from them holds
+/// none, and is done with what processors have to spare.
+pub(crate) fn start_snapshots(
+    snapshots: Snapshots<FsDisk>,
+    events: UnboundedSender<DiskEvent>,
+    chunks: ChunkSender,
+) -> std::io::Result<SnapshotHandle> {
+    let (takes, queue) = channel();
+    let (desk, disk) = (SnapshotDesk::new(snapshots.clone()), snapshots.disk().clone());
+    let (to, sender) = (events.clone(), chunks.clone());
+    std::thread::Builder::new()
+        .name("snapshots".to_owned())
+        .spawn(move || run_desk(desk, &queue, &to, &sender, Some(&disk)))?;
+    let (others, queue) = channel();
+    let desk = SnapshotDesk::new(snapshots);
+    std::thread::Builder::new().name("transfers".to_owned()).spawn(move || {
+        crate::process::priority::lower();
+        run_desk(desk, &queue, &events, &chunks, None);
+    })?;
+    Ok(SnapshotHandle { takes, others })
+}
+
+fn run_desk(
+    mut desk: SnapshotDesk<FsDisk>,
+    queue: &Receiver<SnapshotJob>,
+    events: &UnboundedSender<DiskEvent>,
+    chunks: &ChunkSender,
+    frees: Option<&FsDisk>,
+) {
+    while take_jobs(&mut desk, queue, frees) {
+        let (began, in_no_hurry) = (StdInstant::now(), desk.is_in_no_hurry());
+        if let Some(event) = desk.step() {
+            let _ = events.send(match event {
+                // The core need not carry the bytes.
+                SnapshotEvent::Read(Reader::Peer(to), chunk) => {
+                    chunks.send(to, chunk.clone());
+                    DiskEvent::Sent(to, chunk)
+                }
+                event @ (SnapshotEvent::Read(Reader::Client(..), _)
+                | SnapshotEvent::Taken(_)
+                | SnapshotEvent::Failed(_)
+                | SnapshotEvent::WrittenBack { .. }
+                | SnapshotEvent::Inexact
+                | SnapshotEvent::Damaged { .. }
+                | SnapshotEvent::Alone { .. }
+                | SnapshotEvent::Reserved { .. }
+                | SnapshotEvent::LogRead { .. }
+                | SnapshotEvent::Written { .. }
+                | SnapshotEvent::Received { .. }
+                | SnapshotEvent::Refused(_)
+                | SnapshotEvent::Probed { .. }) => DiskEvent::Snapshot(event),
+            });
+        }
+        if in_no_hurry {
+            // Snapshots can follow each other closely; what they replace must not pile up.
+            let _ = frees.map(FsDisk::free_some);
+            match queue.recv_timeout(began.elapsed() * REST) {
+                Ok(job) => desk.give(job),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+}
+
+/// Takes over what waits, and waits if there is nothing to do. False when nothing more comes.
+fn take_jobs(
+    desk: &mut SnapshotDesk<FsDisk>,
+    queue: &Receiver<SnapshotJob>,
+    frees: Option<&FsDisk>,
+) -> bool {
+    while desk.is_idle() {
+        let job = match frees.map(FsDisk::free_some) {
+            None => queue.recv().map_err(|_| RecvTimeoutError::Disconnected),
+            Some(true) => queue.recv_timeout(FREE_REST),
+            Some(false) => queue.recv_timeout(FREE_LOOK),
+        };
+        match job {
+            Ok(job) => desk.give(job),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return false,
+        }
+    }
+    queue.try_iter().for_each(|job| desk.give(job));
+    true
+}
