@@ -12,7 +12,7 @@ const LAW_CRATES: &[&str] =
     &["warlock-node", "warlock-paxos", "warlock-resp", "warlock-store", "warlock-wal"];
 
 /// Law crates that do without an operating system altogether.
-const NO_STD_CRATES: &[&str] = &["warlock-paxos", "warlock-resp"];
+const NO_STD_CRATES: &[&str] = &["warlock-errors", "warlock-paxos", "warlock-resp"];
 
 /// What a law crate must not even reach through others: clocks, sockets, random sources and
 /// executors. (`rustix` in `warlock-wal` is how it reaches its disk.)
@@ -35,7 +35,7 @@ const FORBIDDEN_IN_LAW: &[&str] = &[
 ];
 
 /// At most this many crates: a new one must be a law, an artefact or a quarantine.
-const CRATES_MAX: usize = 9;
+const CRATES_MAX: usize = 12;
 
 /// Direct dependencies that each crate may have. To add one, add it here with the change that
 /// needs it, and say in the description of the change why no present library does the job.
@@ -54,12 +54,14 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "tempfile",
             "tokio",
             "warlock-client",
+            "warlock-errors",
             "warlock-node",
             "warlock-resp",
             "warlock-wal",
         ],
     ),
     ("warlock-client", &["bytes", "getrandom", "rustix", "tokio", "warlock-resp"]),
+    ("warlock-errors", &[]),
     (
         "warlock-node",
         &[
@@ -71,6 +73,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "serde_json",
             "sha2",
             "tracing",
+            "warlock-errors",
             "warlock-paxos",
             "warlock-resp",
             "warlock-store",
@@ -102,6 +105,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "toml",
             "tracing",
             "tracing-subscriber",
+            "warlock-errors",
             "warlock-node",
             "warlock-paxos",
             "warlock-resp",

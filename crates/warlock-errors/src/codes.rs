@@ -1,0 +1,163 @@
+//! The error codes. A code in capitals is the prefix of its reply.
+
+catalogue! {
+    /// An error that a program can tell from others. Its `Display` form is the code.
+    #[non_exhaustive]
+    ErrorCode: &'static str,
+    "Errors that clients receive" {
+        /// The node cannot reach a master with a majority, or is out of service. The command was
+        /// not executed.
+        ClusterDown = "CLUSTERDOWN" => "Retry, or use another node. If it persists, run \
+            `warlock-admin status` to see which nodes are down or have moved. If a majority is \
+            permanently lost, see `warlockd recover --help`.",
+        /// The node does not have all data yet. The command was not executed.
+        Loading = "LOADING" => "Retry, or use another node.",
+        /// The command was not confirmed in time, or its reply was lost. It may or may not take
+        /// effect.
+        Unknown = "UNKNOWN" => "Check the result, or retry if the command is idempotent.",
+        /// The disk or the memory of the named nodes is full. The command was not executed.
+        OutOfMemory = "OOM" => "Free disk space or memory on the nodes that are full."
+            see "operating/capacity.md",
+        /// Scripts before this one took too long. It had no effect.
+        Busy = "BUSY" => "Retry.",
+        /// The token does not hold the lock.
+        Fenced = "FENCED" => "Stop the protected work.",
+        /// The session has ended.
+        NoSession = "NOSESSION" => "Stop the protected work and open a new session.",
+        /// A blocking command or a `BLOCK` wait for a lock ended without a result.
+        Unblocked = "UNBLOCKED" => "Send the request again.",
+        /// The node has reached its limit of client connections.
+        TooManyClients = "too-many-clients" => "Close connections (`CLIENT LIST` shows them), or \
+            raise the limit that the node's log names.",
+        /// Clients are sending large values, or commands that process millions of elements. Every
+        /// node must finish such a command before it applies later writes. The command was not
+        /// executed.
+        ClusterBusy = "cluster-busy" => "Retry later. The condition clears by itself.",
+        /// Replicating the command would take too long. It was not executed.
+        LinksTooSlow = "links-too-slow" => "Write smaller values or raise \
+            `client.request_timeout_ms`. Links must carry at least 10 Mbit/s; below that, the \
+            cluster may be unable to elect a master.",
+        /// The command needs a newer feature version than the one in force.
+        FeatureNotEnabled = "feature-not-enabled" => "Finish the upgrade: see \
+            `warlock-admin upgrade status`." see "operating/upgrading.md",
+    }
+    "Refusals of operator commands" {
+        /// The command must go to the master. The reply names the master and its client address.
+        NotMaster = "NOTMASTER" => "Send the command to that address.",
+        /// A refusal that does not clear by itself, with no code that the reader knows.
+        Refused = "REFUSED" => "Nothing was changed. Correct the command.",
+        /// A temporary refusal with no code that the reader knows.
+        TryAgain = "TRYAGAIN" => "Retry.",
+        /// The cluster has no master.
+        NoMaster = "no-master" => "Run `warlock-admin status` to see which nodes are up.",
+        /// The master was just elected, and is still confirming earlier decisions.
+        MasterNotReady = "master-not-ready" => "Retry.",
+        /// Another membership change has not finished.
+        ChangeInProgress = "change-in-progress" => "Retry.",
+        /// The membership changed after the view that the request names.
+        ViewChanged = "view-changed" => "Check `warlock-admin members`, and decide again.",
+        /// Too few of the new voters are up and healthy to form a majority.
+        WouldLoseQuorum = "would-lose-quorum" => "Start the nodes that are down, or first `remove` \
+            or `replace` those that are permanently lost.",
+        /// The change would remove the last voter.
+        LastVoter = "last-voter" => "Add another node first, or stop this one.",
+        /// The change exceeds the limit on voters, observers, node ids or address length.
+        MembershipLimit = "membership-limit" => "Stay within the limit in the message. Remove \
+            members that are no longer needed.",
+        /// The cluster is already in the requested state.
+        NoChange = "no-change" => "None needed. See `warlock-admin members`.",
+        /// The named node is not a member.
+        NotAMember = "not-a-member" => "List the members with `warlock-admin members`.",
+        /// The named node must be a voter, and is not.
+        NotAVoter = "not-a-voter" => "List the voters with `warlock-admin members`.",
+        /// The replacement for a voter must be an observer.
+        AlreadyAVoter = "already-a-voter" => "Start a node with --cluster.join_as observer, or \
+            remove the old voter.",
+        /// The node that should join already belongs to a cluster.
+        AlreadyInCluster = "already-in-cluster" => "Name a node with an empty data directory with \
+            --addr.",
+        /// The named node does not respond.
+        NodeUnreachable = "node-unreachable" => "Start that node, or name another one.",
+        /// The named node responds, but has the fault that the message names.
+        NodeUnhealthy = "node-unhealthy" => "Fix that node first, or name another one.",
+        /// A node that the request depends on has not caught up with the log.
+        NodeLagging = "node-lagging" => "Retry. `warlock-admin members` shows the lag.",
+        /// The master did not find the node at its new address.
+        NotAtAddress = "not-at-address" => "Start the node there first, and name its peer address \
+            (port 7379 by default).",
+        /// The master cannot check its own new address.
+        MasterReaddress = "master-readdress" => "Run `warlock-admin transfer-master`, and retry.",
+        /// No other voter is up and healthy, so none can become the master.
+        NoSuccessor = "no-successor" => "Start, fix or add another voter first.",
+        /// Too few other voters respond. A reset could lose data that only this node has.
+        ResetUnsafe = "reset-unsafe" => "Start the nodes that are down first.",
+        /// This node or another one is being reset, or the cluster did not grant the reset in time.
+        ResetNotGranted = "reset-not-granted" => "Retry. Reset one node at a time.",
+        /// A member is down or does not support the new feature version.
+        UpgradeBlocked = "upgrade-blocked" => "Upgrade, start or remove that member. See \
+            `warlock-admin upgrade status`." see "operating/upgrading.md",
+        /// Nothing was ever written to the cluster.
+        NothingToBackUp = "nothing-to-back-up" => "None needed.",
+        /// The node's data differs from that of other nodes, so it takes no snapshot.
+        StateDiverged = "state-diverged" => "Use another node, or wait until this one has rebuilt \
+            its state.",
+        /// The node could not write a snapshot.
+        SnapshotFailed = "snapshot-failed" => "Fix the disk error in the message, and retry.",
+        /// The node is serving its maximum number of backups.
+        TooManyBackups = "too-many-backups" => "Retry when one of them has finished.",
+        /// The copy took so long that the node deleted its snapshot.
+        BackupExpired = "backup-expired" => "Start the backup again.",
+    }
+    "Failures of warlock-admin" {
+        /// The arguments are valid one by one, but do not fit together or do not fit the cluster.
+        InvalidUsage = "invalid-usage" => "Correct the command line.",
+        /// No node, or the source of an import, can be reached. Nothing was changed.
+        CannotConnect = "cannot-connect" => "Check that warlockd runs and listens for clients \
+            there, or name another node with --addr or WARLOCK_ADDR. `warlock-admin status` on any \
+            node shows which are up.",
+        /// The server at the address is not Warlock. The default address is also that of Redis.
+        NotWarlock = "not-warlock" => "Name a node of the cluster with --addr.",
+        /// The node's reply does not have the expected form.
+        UnexpectedReply = "unexpected-reply" => "Use the warlock-admin of the node's version.",
+        /// The node answered with an ordinary Redis error, such as `ERR` or `WRONGTYPE`.
+        CommandRejected = "command-rejected" => "Nothing was changed. Correct the command.",
+        /// The operation did not finish within `--timeout`. It may still finish.
+        TimedOut = "timed-out" => "Check the progress with `warlock-admin members`, or allow more \
+            time with --timeout.",
+        /// The question whether the cluster may tolerate fewer failures was not answered with yes.
+        NotConfirmed = "not-confirmed" => "Add another node first, or pass --yes.",
+        /// After the change, no node could reach a majority of the voters.
+        VotersPartitioned = "voters-partitioned" => "Find the broken links with \
+            `warlock-admin status`, and fix them first.",
+        /// The election after a leadership transfer chose another node than the requested one.
+        TransferFailed = "transfer-failed" => "Check with `warlock-admin status` that the node is \
+            healthy, and retry.",
+        /// The backup file already exists.
+        FileExists = "file-exists" => "Name another file, or pass --overwrite.",
+        /// A file cannot be created or written.
+        FileNotWritable = "file-not-writable" => "Use a writable directory with free space.",
+        /// The file cannot be read, or is not a backup.
+        NotABackup = "not-a-backup" => "Name a file that `warlock-admin backup` wrote.",
+        /// The backup failed verification.
+        BackupDamaged = "backup-damaged" => "Use another backup.",
+        /// A newer version of Warlock wrote the backup.
+        BackupTooNew = "backup-too-new" => "Use the programs of that version, or of a newer one.",
+        /// The source cannot be read, or the cluster cannot accept its data.
+        ImportFailed = "import-failed" => "Follow the advice after the message."
+            see "operating/import.md",
+        /// Others held the lock for all of `--wait`.
+        LockBusy = "lock-busy" => "See the holders with `warlock-admin locks`, or raise --wait.",
+        /// The lock was lost or could not be renewed, so the program was stopped.
+        LockLost = "lock-lost" => "Check what the program left unfinished. `warlock-admin locks` \
+            shows the current holder.",
+        /// The program that should run under the lock cannot be started.
+        ProgramNotStarted = "program-not-started" => "Check the path and permissions of the \
+            program after --. Shell syntax needs sh -c.",
+    }
+}
+
+impl core::fmt::Display for ErrorCode {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str(self.code())
+    }
+}

@@ -1,0 +1,47 @@
+//! The exit statuses of the two programs, other than 0.
+
+catalogue! {
+    /// Why `warlockd` exited.
+    DaemonExit: u8,
+    "Exit status of warlockd" {
+        /// The node failed.
+        Failed = 1 => "Read the reason on standard error.",
+        /// The command line or the settings are invalid.
+        Usage = 2 => "Correct them. `warlockd check-config FILE` explains a settings file.",
+        /// The node was removed from its cluster, or is too old for it.
+        Permanent = 3 => "Restarting does not help. Upgrade the node, or add it as a new node.",
+    }
+}
+
+catalogue! {
+    /// Why `warlock-admin` exited.
+    AdminExit: u8,
+    "Exit status of warlock-admin" {
+        /// The command was refused. Nothing was changed.
+        Refused = 1 => "Follow the advice after the message.",
+        /// The command line is invalid.
+        Usage = 2 => "See `warlock-admin --help`.",
+        /// No node can be reached. Nothing was changed.
+        CannotConnect = 3 => "Check `--addr`, and that the node runs.",
+        /// The command timed out, or its outcome is unknown. An import has copied part of the data.
+        Unknown = 4 => "Check whether it took effect before you repeat it.",
+        /// `check`: a voter or a link has a problem, but the node can be stopped.
+        Degraded = 5 => "Find the problem with `warlock-admin status`.",
+        /// `check`: the cluster would stop without this node.
+        NodeNeeded = 6 => "Keep the node running until the other voters are healthy.",
+        /// `check`, `status`, `backup`: the cluster has no master.
+        NoMaster = 7 => "Start the nodes that are down.",
+        /// `check`: the cluster rejects writes. Too few nodes have free space or working disks.
+        RejectsWrites = 8 => "Free space, or repair the disks.",
+        /// `import`: something was skipped.
+        ImportIncomplete = 9 => "The summary lists what was skipped and why.",
+        /// `import`: verification found differences.
+        ImportDiffers = 10 => "The summary lists the differences.",
+        /// `lock`: others held the lock for all of `--wait`. The program did not run.
+        LockBusy = 11 => "Retry, or raise `--wait`.",
+        /// `lock`: the lock was lost or could not be renewed. The program was stopped.
+        LockLost = 12 => "Check what the program left unfinished.",
+        /// `lock`: the program cannot be started.
+        ProgramNotStarted = 127 => "Check its path and permissions.",
+    }
+}

@@ -1,0 +1,69 @@
+//! Finds the code of an error reply.
+
+use crate::ErrorCode;
+
+/// Replies that carry no code, as (prefix, phrase, code); the first match counts. No other place
+/// may choose by a phrase.
+///
+/// Nodes of 0.1.0 send refusals without a code. Its `warlock-admin` matches the same phrases, so
+/// refusals with these codes must keep them. The `ERR` replies have the prefix that Redis clients
+/// expect.
+const PHRASES: &[(&str, &str, ErrorCode)] = &[
+    ("REFUSED", "of the new voters only", ErrorCode::WouldLoseQuorum),
+    ("REFUSED", "is in force, look again", ErrorCode::ViewChanged),
+    ("REFUSED", "would be lost", ErrorCode::ResetUnsafe),
+    ("REFUSED", "cannot see itself", ErrorCode::MasterReaddress),
+    ("REFUSED", "is not at", ErrorCode::NotAtAddress),
+    ("REFUSED", "does not answer", ErrorCode::NodeUnreachable),
+    ("REFUSED", "cannot lead", ErrorCode::NodeUnhealthy),
+    ("REFUSED", "answers, but", ErrorCode::NodeUnhealthy),
+    ("REFUSED", "has no vote that", ErrorCode::NotAVoter),
+    ("REFUSED", "has a vote already", ErrorCode::AlreadyAVoter),
+    ("REFUSED", "there is no master", ErrorCode::NoMaster),
+    ("REFUSED", "is no member", ErrorCode::NotAMember),
+    ("REFUSED", "no voter left", ErrorCode::LastVoter),
+    ("REFUSED", "nothing would change", ErrorCode::NoChange),
+    ("REFUSED", "belongs to a cluster already", ErrorCode::AlreadyInCluster),
+    ("ERR", "max number of clients", ErrorCode::TooManyClients),
+    ("ERR", "too much is to be done before", ErrorCode::ClusterBusy),
+    ("ERR", "the links between the nodes are too slow", ErrorCode::LinksTooSlow),
+    ("ERR", "needs feature version", ErrorCode::FeatureNotEnabled),
+];
+
+/// Splits an error reply into its prefix, its message and the code in brackets that ends the
+/// refusal of an operator command: `REFUSED n9 is no member [not-a-member]`.
+#[must_use]
+pub fn split_reply(reply: &str) -> (&str, &str, Option<&str>) {
+    let (prefix, rest) = reply.split_once(' ').unwrap_or((reply, ""));
+    let is_code = |code: &str| code.bytes().all(|it| it.is_ascii_lowercase() || it == b'-');
+    match (prefix, rest.strip_suffix(']').and_then(|rest| rest.rsplit_once(" ["))) {
+        ("REFUSED" | "TRYAGAIN", Some((message, code))) if is_code(code) => {
+            (prefix, message, Some(code))
+        }
+        _ => (prefix, rest, None),
+    }
+}
+
+impl ErrorCode {
+    /// The error with this code, if this version knows it.
+    #[must_use]
+    pub fn parse(code: &str) -> Option<Self> {
+        Self::ALL.iter().find(|(_, entry)| entry.code == code).map(|(error, _)| *error)
+    }
+
+    /// The most specific code of an error reply, given without its `-`. A code of a later version
+    /// falls back to the prefix. Ordinary Redis errors have none.
+    #[must_use]
+    pub fn of_reply(reply: &str) -> Option<Self> {
+        let (prefix, message, code) = split_reply(reply);
+        let specific = match code {
+            Some(code) => Self::parse(code),
+            None => PHRASES
+                .iter()
+                .find(|(only, phrase, _)| *only == prefix && message.contains(phrase))
+                .map(|(.., error)| *error),
+        };
+        let is_prefix = prefix.bytes().all(|it| it.is_ascii_uppercase());
+        specific.or(Self::parse(prefix).filter(|_| is_prefix))
+    }
+}

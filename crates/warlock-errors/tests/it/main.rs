@@ -1,0 +1,4 @@
+//! Tests of the catalogue.
+
+mod reference;
+mod replies;

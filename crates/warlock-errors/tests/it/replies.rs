@@ -1,0 +1,78 @@
+//! Codes are unique, and replies of every release map to them.
+
+use std::collections::BTreeSet;
+
+use warlock_errors::{ErrorCode, split_reply};
+
+#[test]
+fn codes_are_unique_and_parse_back() {
+    let mut seen = BTreeSet::new();
+    for (error, entry) in ErrorCode::ALL {
+        let code = entry.code;
+        assert!(seen.insert(code), "{code} is declared twice");
+        let is_prefix = code.bytes().all(|it| it.is_ascii_uppercase());
+        let is_kebab = code.bytes().all(|it| it.is_ascii_lowercase() || it == b'-');
+        assert!(is_prefix || is_kebab, "{code}: write a code as PREFIX or as kebab-case");
+        assert_eq!(error.to_string(), code);
+        assert_eq!(ErrorCode::parse(code), Some(*error));
+        assert!(entry.cause.ends_with('.') && entry.remedy.ends_with('.'), "{code}: use sentences");
+    }
+}
+
+#[test]
+fn a_trailing_code_wins_over_phrases_and_the_prefix() {
+    let reply = "REFUSED n2 does not answer: start or remove it [upgrade-blocked]";
+    assert_eq!(ErrorCode::of_reply(reply), Some(ErrorCode::UpgradeBlocked));
+    let message = "n2 does not answer: start or remove it";
+    assert_eq!(split_reply(reply), ("REFUSED", message, Some("upgrade-blocked")));
+    let reply = "TRYAGAIN wait [change-in-progress]";
+    assert_eq!(ErrorCode::of_reply(reply), Some(ErrorCode::ChangeInProgress));
+}
+
+#[test]
+fn a_code_of_a_later_version_falls_back_to_the_prefix() {
+    let reply = "REFUSED n2 does not answer [not-invented-yet]";
+    assert_eq!(ErrorCode::of_reply(reply), Some(ErrorCode::Refused));
+}
+
+#[test]
+fn other_brackets_are_part_of_the_message() {
+    assert_eq!(split_reply("REFUSED it is at [::1]"), ("REFUSED", "it is at [::1]", None));
+    assert_eq!(ErrorCode::of_reply("ERR a script says [no-master]"), None);
+    assert_eq!(ErrorCode::of_reply("no-master is what a script says"), None);
+}
+
+#[test]
+fn replies_without_a_code_are_recognised() {
+    for (reply, code) in [
+        // As nodes of 0.1.0 send them.
+        ("REFUSED v3 is in force, look again", "view-changed"),
+        (
+            "REFUSED of the new voters only 1 can be counted on, 2 are needed: n2 answers, but \
+             its disk is full; mend it first, or remove n2",
+            "would-lose-quorum",
+        ),
+        (
+            "REFUSED n1 is not at a:1: the master cannot see itself as others do: transfer the \
+             mastership first",
+            "master-readdress",
+        ),
+        ("REFUSED n2 is not at a:1: it does not answer", "not-at-address"),
+        ("REFUSED n2 cannot lead: it does not answer", "node-unreachable"),
+        ("REFUSED n2 cannot lead: its disk is full", "node-unhealthy"),
+        ("REFUSED n9 is no member", "not-a-member"),
+        ("REFUSED there is no other voter", "REFUSED"),
+        ("TRYAGAIN another change is in flight, ask again", "TRYAGAIN"),
+        // As every version sends them.
+        ("NOTMASTER n2 10.0.0.2:6379", "NOTMASTER"),
+        ("CLUSTERDOWN no master with a quorum can be reached", "CLUSTERDOWN"),
+        ("OOM disk full on n1: the command was not executed", "OOM"),
+        ("UNBLOCKED", "UNBLOCKED"),
+        ("ERR max number of clients reached", "too-many-clients"),
+        ("ERR too much is to be done before this command: its 9 bytes", "cluster-busy"),
+    ] {
+        assert_eq!(ErrorCode::of_reply(reply).map(ErrorCode::code), Some(code), "{reply}");
+    }
+    assert_eq!(ErrorCode::of_reply("WRONGTYPE Operation against a key"), None);
+    assert_eq!(ErrorCode::of_reply("CLUSTERDOWNED"), None);
+}
