@@ -36,7 +36,7 @@ const STEP_BYTES: usize = UNWRITTEN_BYTES_MAX / 16;
 
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Ballot, Batch, Learned, LogTime, P2a, P2b, Rules, Slot, Stamp};
+    use warlock_paxos::{Ballot, Batch, FeatureVersion, Learned, LogTime, P2a, P2b, Slot, Stamp};
 
     use super::*;
 
@@ -44,7 +44,11 @@ mod tests {
 
     #[test]
     fn a_node_that_catches_up_has_room_left_to_vote() {
-        let batch = Batch::no_op(Stamp { log_time: LogTime::ZERO, seed: 0, rules: Rules::FIRST });
+        let batch = Batch::no_op(Stamp {
+            log_time: LogTime::ZERO,
+            seed: 0,
+            feature_version: FeatureVersion::FIRST,
+        });
         let missed =
             Learned { from: SLOT, batches: vec![batch.clone()], decided: SLOT, snapshot: None };
         let offer = Learned { batches: Vec::new(), snapshot: Some(SLOT), ..missed };

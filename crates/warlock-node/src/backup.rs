@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use warlock_paxos::Rules;
+use warlock_paxos::FeatureVersion;
 use warlock_store::limits::SHARDS;
 use warlock_store::{Audit, Contents, RestoreError};
 use warlock_wal::{DiskFile, SnapshotError, SnapshotMeta, SnapshotReader};
@@ -28,11 +28,11 @@ impl Backup {
     pub fn read<F: DiskFile>(file: F) -> Result<Self, BackupError> {
         let mut reader = SnapshotReader::open(file, NAME)?;
         let meta = reader.meta().clone();
-        let known = Rules::new(warlock_store::RULES);
-        if meta.rules > known {
+        let known = FeatureVersion::new(warlock_store::RULES);
+        if meta.feature_version > known {
             return Err(BackupError::Newer(format!(
                 "{}, this program supports {known}",
-                meta.rules
+                meta.feature_version
             )));
         }
         let audit = Audit::new(SHARDS);

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use warlock_paxos::{Charter, Incarnation, Membership, NodeId, View, mutant};
+use warlock_paxos::{Incarnation, Membership, MembershipRecord, NodeId, View, mutant};
 use warlock_wal::{ClusterId, ClusterKey, Disk, Identity, Secret};
 
 use crate::proof::{derived, incarnation_of, leading};
@@ -84,7 +84,7 @@ impl Founding {
         is_in_force: bool,
     ) -> Self {
         let first = identity.founding().filter(|_| !is_in_force).cloned();
-        let first = first.and_then(|first| Membership::from_charter(first).ok());
+        let first = first.and_then(|first| Membership::from_record(first).ok());
         let key = identity.key().filter(|_| is_in_force || !mutant!(FoundsBySettings));
         match (key.cloned(), first) {
             (Some(key), Some(first)) => {
@@ -223,7 +223,7 @@ impl Founding {
 
     /// The founding to be made durable now, if every founder was heard.
     #[must_use]
-    pub fn due(&self) -> Option<(ClusterKey, Charter)> {
+    pub fn due(&self) -> Option<(ClusterKey, MembershipRecord)> {
         let own = self.own.as_ref().filter(|_| self.recorded.is_none())?;
         if !matches!(self.seekers, Seekers::None) && !mutant!(FoundsUnasked) {
             return None;
@@ -249,7 +249,7 @@ impl Founding {
         let founders = own.founders.iter().filter_map(founder);
         // Settings name no more founders, and no longer addresses, than a membership may have.
         let first = Membership::founded(View::new(1), founders).ok()?;
-        Some((ClusterKey { id, secret: Secret::new(secret) }, first.charter().clone()))
+        Some((ClusterKey { id, secret: Secret::new(secret) }, first.record().clone()))
     }
 
     /// The founding is durable here: from now on the founders are those that it names, whatever the
@@ -445,7 +445,7 @@ mod tests {
     fn record(founding: &mut Founding) -> Option<ClusterId> {
         let (key, first) = founding.due()?;
         let id = key.id;
-        founding.recorded(key, Membership::from_charter(first).unwrap());
+        founding.recorded(key, Membership::from_record(first).unwrap());
         Some(id)
     }
 

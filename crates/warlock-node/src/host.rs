@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use warlock_paxos::{
     Ack, Ballot, Event, Fault, Heartbeat, Incarnation, Instant, LogTime, NodeId, Notice, Shortage,
-    Slot, SnapshotChunk, Span, Support, encode_charter, mutant,
+    Slot, SnapshotChunk, Span, Support, encode_membership, mutant,
 };
 use warlock_store::Directive;
 use warlock_wal::SnapshotMeta;
@@ -619,8 +619,8 @@ impl Host {
     }
 
     /// A peer lost what it had promised, and asks others to be reminded.
-    pub fn note_amnesia(&mut self, now: Instant, from: NodeId) {
-        self.options.overview.note_amnesia(now, from);
+    pub fn note_state_lost(&mut self, now: Instant, from: NodeId) {
+        self.options.overview.note_state_lost(now, from);
     }
 
     /// There is no connection with whoever is at the address of a member, for the reason given.
@@ -909,17 +909,18 @@ impl Host {
     fn snapshot_meta(&mut self, ballot: Ballot) -> SnapshotMeta {
         let covered = self.applied.position() + u64::from(mutant!(SnapshotSlotAhead))
             - u64::from(mutant!(SnapshotSlotBehind));
-        let (log_time, rules) = (self.machine().log_time(), self.machine().rules());
+        let (log_time, feature_version) =
+            (self.machine().log_time(), self.machine().feature_version());
         let HostOptions { node, ref overview, .. } = self.options;
         let (cluster, membership) =
-            (overview.cluster().to_owned(), encode_charter(overview.membership().charter()));
+            (overview.cluster().to_owned(), encode_membership(overview.membership().record()));
         SnapshotMeta {
             cluster,
             node,
             slot: Slot::new(covered),
             ballot,
             log_time,
-            rules,
+            feature_version,
             membership,
         }
     }
@@ -991,7 +992,7 @@ impl Host {
             | Event::ClockStarted { .. }
             | Event::Lost(_)
             | Event::Unreadable(_)
-            | Event::Amnesia { .. }
+            | Event::StateLost { .. }
             | Event::Reminded(_) => {}
         }
     }

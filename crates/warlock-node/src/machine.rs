@@ -10,7 +10,7 @@ mod outboxes;
 use std::convert::Infallible;
 use std::mem;
 
-use warlock_paxos::{Batch, LogTime, NodeId, Origin, Proposal, Rules, Slot, mutant};
+use warlock_paxos::{Batch, FeatureVersion, LogTime, NodeId, Origin, Proposal, Slot, mutant};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
@@ -166,10 +166,10 @@ impl Machine {
                 self.make_room().err().map(|error| Effect::Fatal(Fatal::Engine(error.to_string()))),
             );
             self.executor.applier.limit_events(self.outboxes.begin_batch());
-            let before = self.rules();
+            let before = self.feature_version();
             self.executor.begin_batch(*slot, batch.stamp());
-            if self.rules() > before && !self.is_repeating {
-                tracing::info!(%slot, "{} is in force", self.rules());
+            if self.feature_version() > before && !self.is_repeating {
+                tracing::info!(%slot, "{} is in force", self.feature_version());
             }
         }
         let (first, skipped) = progress.next.unwrap_or_default();
@@ -229,8 +229,8 @@ impl Machine {
 
     /// The feature version in force.
     #[must_use]
-    pub fn rules(&self) -> Rules {
-        Rules::new(self.executor.applier.feature_version())
+    pub fn feature_version(&self) -> FeatureVersion {
+        FeatureVersion::new(self.executor.applier.feature_version())
     }
 
     /// Takes the log time of a snapshot that replaced the state, of which it is a part.
@@ -424,7 +424,7 @@ mod tests {
             let (commands, count) = random_commands(&mut draw);
             let origin = Origin { node: NODE, incarnation: Incarnation::new(1), sequence: slot };
             let log_time = LogTime::from_micros(slot * 1000);
-            let stamp = Stamp { log_time, seed: slot, rules: Rules::FIRST };
+            let stamp = Stamp { log_time, seed: slot, feature_version: FeatureVersion::FIRST };
             let proposal = Proposal { origin, commands: commands.clone().into() };
             let batch = Batch::new(stamp, &[proposal]);
             remote.apply(&Decided::unasked(Slot::new(slot), batch.clone()), &mut Vec::new());
@@ -463,8 +463,11 @@ mod tests {
                 commands[place] = u8::try_from(draw(256)).expect("a byte");
             }
             let origin = Origin { node: NODE, incarnation: Incarnation::new(1), sequence: slot };
-            let stamp =
-                Stamp { log_time: LogTime::from_micros(slot), seed: slot, rules: Rules::FIRST };
+            let stamp = Stamp {
+                log_time: LogTime::from_micros(slot),
+                seed: slot,
+                feature_version: FeatureVersion::FIRST,
+            };
             let batch = Batch::new(stamp, &[Proposal { origin, commands: commands.into() }]);
             let digests = machines.each_mut().map(|(machine, reader)| {
                 machine.is_long(&batch, usize::MAX);

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use warlock_paxos::{
-    Ballot, Fault, Heartbeat, Instant, Membership, NodeId, Rules, Seat, Shortage, Slot, Span,
-    Support,
+    Ballot, Fault, FeatureVersion, Heartbeat, Instant, Membership, NodeId, Seat, Shortage, Slot,
+    Span, Support,
 };
 
 use crate::status::{NodeStatus, Role, State, Status, Trouble};
@@ -54,7 +54,7 @@ struct Member {
     /// Why there is no connection with whoever is at its address, and when that was found.
     refusal: Option<(String, Instant)>,
     /// When it last said that it lost what it had promised.
-    amnesia: Option<Instant>,
+    state_lost: Option<Instant>,
     applied: Slot,
     recorded: Slot,
     /// How far others were when it was first heard on this connection, or last met one.
@@ -150,7 +150,7 @@ impl Overview {
                 connected: None,
                 heard: None,
                 refusal: None,
-                amnesia: None,
+                state_lost: None,
                 applied: Slot::FIRST,
                 recorded: Slot::FIRST,
                 goal: None,
@@ -232,7 +232,7 @@ impl Overview {
     fn absence(&self, now: Instant, node: NodeId) -> Option<String> {
         let member = self.members.get(&node);
         let is_forgetful = |at: Instant| now.since(at) < REFUSAL_COUNTS;
-        if member.and_then(|member| member.amnesia).is_some_and(is_forgetful) {
+        if member.and_then(|member| member.state_lost).is_some_and(is_forgetful) {
             return Some("it lost what it had promised and does not vote yet".to_owned());
         }
         let fault = member.and_then(|member| member.fault);
@@ -320,9 +320,9 @@ impl Overview {
         }
     }
 
-    pub(super) fn note_amnesia(&mut self, now: Instant, node: NodeId) {
+    pub(super) fn note_state_lost(&mut self, now: Instant, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
-            member.amnesia = Some(now);
+            member.state_lost = Some(now);
         }
     }
 
@@ -490,7 +490,7 @@ impl Overview {
                 let reason = || format!("this node catches up: it lacks {lag} slots");
                 self.has_missed(self.local, applied, lag).then(reason)
             }),
-            feature_version: Rules::FIRST.number(),
+            feature_version: FeatureVersion::FIRST.number(),
             nodes,
             local: self.local.number(),
             ballot: self.master.map(|ballot| ballot.to_string()).unwrap_or_default(),

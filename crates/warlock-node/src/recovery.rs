@@ -2,8 +2,8 @@
 
 use parking_lot::Mutex;
 use warlock_paxos::{
-    AcceptorState, Incarnation, LeaderState, Life, LogTime, Membership, Memory, NodeId, Record,
-    ReplicaState, Rules, Slot, Span, View, mutant,
+    AcceptorState, BootReport, FeatureVersion, Incarnation, LeaderState, LogTime, Membership,
+    Memory, NodeId, Record, ReplicaState, Slot, Span, View, mutant,
 };
 use warlock_store::{Applier, Backend, DiskOptions, Reader, RestoreError, SnapshotStep};
 use warlock_wal::{
@@ -39,7 +39,7 @@ pub struct RecoveryOptions<'a> {
     /// For how long this start grants a lease.
     pub grant: Span,
     /// The newest feature version that this program supports.
-    pub rules: Rules,
+    pub feature_version: FeatureVersion,
     /// A random number of the present start of the machine; 0 if nobody knows it.
     pub boot: u128,
     /// Whether a sync of the disk is one: if not, what was written is lost with the power.
@@ -109,7 +109,7 @@ pub struct Recovery<D: Disk> {
     /// Which data directory this is (P7).
     pub incarnation: Incarnation,
     /// Its starts, this one included, and what it had on disk then.
-    pub life: Life,
+    pub life: BootReport,
     /// The identity file, which also remembers the data directories of peers.
     pub identity: Identity<D>,
 }
@@ -135,7 +135,7 @@ impl<D: Disk> Recovery<D> {
         let recovered = found.recovered();
         let covered = recovered.snapshot.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
         // Others count on what it has, and after a loss it does not know all of that itself.
-        if below < recovered.floor.max(covered) || recovered.amnesia {
+        if below < recovered.floor.max(covered) || recovered.state_lost {
             return Ok(false);
         }
         let (mut wal, recovered) = found.open().map_err(|error| error.to_string())?;
@@ -195,8 +195,8 @@ impl<D: Disk> Recovery<D> {
             log_time,
             noted: identity.notes().clocks,
             seed: salt(incarnation) ^ starts ^ options.entropy,
-            rules: options.rules,
-            amnesia: recovered.amnesia,
+            feature_version: options.feature_version,
+            state_lost: recovered.state_lost,
         };
         let roles = role_states(&recovered, incarnation, starts, earlier_grant, leader);
         let (recorded, log_start) = (recovered.recorded(), recovered.floor);
@@ -221,10 +221,10 @@ impl<D: Disk> Recovery<D> {
 }
 
 /// What this start tells of itself.
-fn life<D: Disk>(identity: &Identity<D>, wal: &Wal<D>, recovered: &Recovered) -> Life {
+fn life<D: Disk>(identity: &Identity<D>, wal: &Wal<D>, recovered: &Recovered) -> BootReport {
     let mut memory = wal.memory();
     recovered.snapshot.iter().for_each(|meta| memory.note_below(meta.slot));
-    Life { starts: identity.starts().clone(), memory, amnesia: recovered.amnesia }
+    BootReport { starts: identity.starts().clone(), memory, state_lost: recovered.state_lost }
 }
 
 /// Restores the newest good state, of a snapshot or of the engine, and reads the log behind it.
@@ -244,8 +244,8 @@ pub(crate) fn read_state<D: Disk>(
             .map_err(|error| error.to_string())?;
         let Some(meta) = &found.recovered().snapshot else { return Ok((found, below)) };
         // First, because a newer layout would look like damage.
-        if meta.rules > options.rules {
-            return Err(outdated(meta.rules, options.rules));
+        if meta.feature_version > options.feature_version {
+            return Err(outdated(meta.feature_version, options.feature_version));
         }
         let restored = match Some(meta) == kept.as_ref() {
             true => resume(applier).map_err(Unrestored::Refused),
@@ -343,7 +343,7 @@ const fn salt(incarnation: Incarnation) -> u64 {
 fn known_membership(recovered: &Recovered) -> Result<Option<Membership>, String> {
     let known = recovered.membership.clone();
     let known = known.filter(|it| it.view > View::new(1) || !mutant!(FoundsBySettings));
-    known.map(Membership::from_charter).transpose().map_err(|error| error.to_string())
+    known.map(Membership::from_record).transpose().map_err(|error| error.to_string())
 }
 
 /// Logs what an operator should know.
@@ -363,11 +363,11 @@ fn open<D: Disk>(
     is_member: bool,
 ) -> Result<(Wal<D>, Recovered), String> {
     let (mut wal, mut recovered) = found.open().map_err(|error| error.to_string())?;
-    if recovered.amnesia && !is_member && identity.key().is_none() {
+    if recovered.state_lost && !is_member && identity.key().is_none() {
         let nothing = Memory { ballot: recovered.ballot, end: Slot::FIRST, reconfiguration: None };
         wal.append(&Record::Reminded(nothing));
         wal.sync().map_err(|error| error.to_string())?;
-        recovered.amnesia = false;
+        recovered.state_lost = false;
         recovered.unknown.clear();
     }
     Ok((wal, recovered))
@@ -380,7 +380,7 @@ fn refuse_alone(
     recovered: &Recovered,
 ) -> Result<(), String> {
     let alone = membership.is_some_and(|membership| membership.has_any_quorum(|it| it == node));
-    if !recovered.amnesia || !alone {
+    if !recovered.state_lost || !alone {
         return Ok(());
     }
     let notes: Vec<String> = recovered.notes.iter().map(ToString::to_string).collect();
@@ -466,7 +466,7 @@ fn restore<D: Disk>(
 
 /// What to do about a log that has been taken further than this program can follow.
 #[must_use]
-pub fn outdated(in_force: Rules, known: Rules) -> String {
+pub fn outdated(in_force: FeatureVersion, known: FeatureVersion) -> String {
     format!(
         "the cluster is at {in_force}, and this program supports only {known}: upgrade this node"
     )
@@ -532,7 +532,7 @@ fn role_states(
             earlier_grant: (starts > 1).then_some(earlier_grant),
             incarnation,
             reconfiguration: recovered.reconfiguration.clone(),
-            amnesia: recovered.amnesia,
+            state_lost: recovered.state_lost,
         },
         leader,
         replica: ReplicaState {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Ballot, Batch, LogTime, Membership, NodeId, Rules, Run, Slot, Stamp, decode_charter,
+    Ballot, Batch, FeatureVersion, LogTime, Membership, NodeId, Run, Slot, Stamp, decode_membership,
 };
 use warlock_store::{Audit, SnapshotStep};
 use warlock_wal::{
@@ -54,8 +54,8 @@ pub fn lineage_after<F: DiskFile>(
     address: &str,
     claim: Claim,
 ) -> Lineage {
-    let charter = decode_charter(&backup.meta().membership).ok();
-    let members = charter.iter().flat_map(|it| &it.members).map(|it| it.address.as_str());
+    let record = decode_membership(&backup.meta().membership).ok();
+    let members = record.iter().flat_map(|it| &it.members).map(|it| it.address.as_str());
     backup.lineage().continued(claim, backup.ended().clone(), members).seen_from(address)
 }
 
@@ -166,17 +166,17 @@ impl<D: Disk> Survivor<D> {
         let recovered = found.recovered();
         let mut notes: Vec<String> = recovered.notes.iter().map(ToString::to_string).collect();
         let founding = || {
-            let charter = identity.founding().filter(|_| recovered.recorded() > Slot::FIRST)?;
+            let record = identity.founding().filter(|_| recovered.recorded() > Slot::FIRST)?;
             notes.push("the membership is lost: this is the one that it was founded with".into());
-            Some(charter.clone())
+            Some(record.clone())
         };
-        let Some(charter) = recovered.membership.clone().or_else(founding) else {
+        let Some(record) = recovered.membership.clone().or_else(founding) else {
             return Err(
                 "this node belongs to no cluster yet, so there is none to recover: start it"
                     .to_owned(),
             );
         };
-        let membership = Membership::from_charter(charter).map_err(|error| error.to_string())?;
+        let membership = Membership::from_record(record).map_err(|error| error.to_string())?;
         let snapshot = recovered.snapshot.as_ref();
         let log_time = snapshot.map_or(LogTime::ZERO, |meta| meta.log_time);
         let first = snapshot.map_or(Slot::FIRST, |meta| meta.slot);
@@ -187,19 +187,19 @@ impl<D: Disk> Survivor<D> {
             slot: first,
             recorded: first,
             undecided: 0,
-            is_damaged: recovered.amnesia || !recovered.unknown.is_empty(),
-            may_lack_end: recovered.amnesia,
+            is_damaged: recovered.state_lost || !recovered.unknown.is_empty(),
+            may_lack_end: recovered.state_lost,
             lost: 0,
             notes,
             identity,
             disk,
         };
-        survivor.apply(recovered, options.rules)?;
+        survivor.apply(recovered, options.feature_version)?;
         Ok(survivor)
     }
 
     /// Applies what the log has, decided or not. Gaps are as a new master leaves them (P3).
-    fn apply(&mut self, recovered: &Recovered, known: Rules) -> Result<(), String> {
+    fn apply(&mut self, recovered: &Recovered, known: FeatureVersion) -> Result<(), String> {
         let mut batches: BTreeMap<Slot, &Batch> = recovered.batches();
         for pvalue in &recovered.forgotten {
             batches.entry(pvalue.slot).or_insert(&pvalue.batch);
@@ -207,16 +207,19 @@ impl<D: Disk> Survivor<D> {
         let mut out = Vec::new();
         for (&slot, &batch) in batches.range(self.slot..) {
             while self.slot < slot {
-                let stamp =
-                    Stamp { log_time: self.machine.log_time(), seed: 0, rules: Rules::FIRST };
+                let stamp = Stamp {
+                    log_time: self.machine.log_time(),
+                    seed: 0,
+                    feature_version: FeatureVersion::FIRST,
+                };
                 let filler = Decided::unasked(self.slot, Batch::no_op(stamp));
                 self.machine.apply(&filler, &mut out);
                 self.slot = self.slot.next();
                 self.lost += 1;
             }
-            let rules = batch.stamp().rules;
-            if rules > known {
-                return Err(outdated(rules, known));
+            let feature_version = batch.stamp().feature_version;
+            if feature_version > known {
+                return Err(outdated(feature_version, known));
             }
             self.machine.apply(&Decided::unasked(slot, batch.clone()), &mut out);
             self.slot = slot.next();
@@ -264,7 +267,7 @@ impl<D: Disk> Survivor<D> {
             slot: self.slot,
             ballot: Ballot::ZERO,
             log_time: self.machine.log_time(),
-            rules: self.machine.rules(),
+            feature_version: self.machine.feature_version(),
             membership: Vec::new(),
         };
         let mut stream = self.machine.applier().snapshot();

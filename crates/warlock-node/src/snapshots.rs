@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use warlock_paxos::limits::{LEARNED_BYTES, SNAPSHOT_CHUNK_BYTES};
-use warlock_paxos::{Batch, NodeId, Rules, Slot, SnapshotChunk};
+use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
 use warlock_store::{Replaced, Restore, Restored, SnapshotStep, SnapshotStream, WriteBack};
 use warlock_wal::{
     Disk, DiskFile, IDENTITY_FILE, LogReader, SnapshotError, SnapshotMeta, SnapshotReader,
@@ -76,7 +76,7 @@ pub enum SnapshotJob {
         /// Where its state is built, beside the one that is served.
         restore: Box<Restore>,
         /// The newest that this program knows.
-        rules: Rules,
+        feature_version: FeatureVersion,
     },
     /// Write a part of it, verify and restore what is whole.
     Receive {
@@ -211,7 +211,7 @@ struct Taking<D: Disk> {
 struct Receiving<D: Disk> {
     file: SnapshotReceiver<D>,
     restore: Box<Restore>,
-    rules: Rules,
+    feature_version: FeatureVersion,
 }
 
 #[derive(Debug)]
@@ -299,12 +299,12 @@ impl<D: Disk> SnapshotDesk<D> {
                 self.serving.remove(&reader);
                 None
             }
-            SnapshotJob::Begin { slot, total, restore, rules } => {
+            SnapshotJob::Begin { slot, total, restore, feature_version } => {
                 // The old file goes first: the new one may have its name.
                 self.give_up();
                 match self.snapshots.receive(slot, total) {
                     Ok(file) => {
-                        self.receiving = Some(Receiving { file, restore, rules });
+                        self.receiving = Some(Receiving { file, restore, feature_version });
                         None
                     }
                     Err(error) => Some(self.refuse(error.to_string())),
@@ -500,10 +500,11 @@ impl<D: Disk> Receiving<D> {
     fn take(&mut self, offset: u64, bytes: &[u8]) -> Result<u64, String> {
         self.file.write_at(bytes, offset).map_err(|error| error.to_string())?;
         while let Some(chunk) = self.file.next_chunk().map_err(|error| error.to_string())? {
-            let rules = self.file.meta().map_or(Rules::FIRST, |meta| meta.rules);
-            if rules > self.rules {
+            let feature_version =
+                self.file.meta().map_or(FeatureVersion::FIRST, |meta| meta.feature_version);
+            if feature_version > self.feature_version {
                 // One peer's word ends no node: another one is asked.
-                return Err(outdated(rules, self.rules));
+                return Err(outdated(feature_version, self.feature_version));
             }
             self.restore.chunk(&chunk).map_err(|error| error.to_string())?;
         }

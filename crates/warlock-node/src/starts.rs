@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use warlock_paxos::{
-    Ballot, Durable, Horizon, Instant, Life, LogTime, Membership, Message, Met, MetMember, NodeId,
-    Span, Start, Starts,
+    Ballot, Boot, BootReport, Boots, Durable, Horizon, Instant, LogTime, Membership, Message, Met,
+    MetMember, NodeId, Span,
     limits::{WALL_AHEAD_ERROR_MICROS, WALL_CLOCK_MICROS},
     mutant,
 };
@@ -111,7 +111,7 @@ pub struct Rejection {
 #[derive(Debug)]
 pub struct StartRegister {
     node: NodeId,
-    life: Life,
+    life: BootReport,
     /// What this start found on disk.
     found: Durable,
     patience: Span,
@@ -142,11 +142,11 @@ pub struct StartRegister {
 #[derive(Debug)]
 struct Acquaintance {
     /// The start on record.
-    start: Start,
+    start: Boot,
     /// The record is durable.
     is_recorded: bool,
     /// All starts up to this one, if they are known.
-    starts: Option<Starts>,
+    starts: Option<Boots>,
     /// What it has on disk at least.
     memory: Durable,
     /// It has lost a part of its log, so that what others remember of it says nothing.
@@ -169,15 +169,21 @@ struct Acquaintance {
     /// They may have been taken here or elsewhere, so that no other start can take its place.
     counted: bool,
     /// Which start of each member it has on record.
-    told: BTreeMap<NodeId, Start>,
+    told: BTreeMap<NodeId, Boot>,
 }
 
 impl StartRegister {
     /// The register of `node`, whose directory has had this `life` and has these `notes`. Silence
     /// of `patience` makes a copy dead.
     #[must_use]
-    pub fn new(node: NodeId, life: Life, notes: &Notes, patience: Span, now: Instant) -> Self {
-        let known = |(&node, &(start, memory)): (&NodeId, &(Start, Durable))| {
+    pub fn new(
+        node: NodeId,
+        life: BootReport,
+        notes: &Notes,
+        patience: Span,
+        now: Instant,
+    ) -> Self {
+        let known = |(&node, &(start, memory)): (&NodeId, &(Boot, Durable))| {
             let mut known = Acquaintance::new(start, None, memory, now);
             // Nobody remembers whether it did.
             (known.is_recorded, known.counted) = (true, true);
@@ -206,7 +212,7 @@ impl StartRegister {
 
     /// What this node says of itself.
     #[must_use]
-    pub fn life(&self) -> Life {
+    pub fn life(&self) -> BootReport {
         self.life.clone()
     }
 
@@ -235,25 +241,25 @@ impl StartRegister {
         &mut self,
         now: Instant,
         node: NodeId,
-        life: &Life,
+        life: &BootReport,
         address: &str,
         before: &Durable,
     ) -> Result<(), Rejection> {
         let newest = newest(life)?;
         self.judge(now, node, life)?;
         match self.members.get_mut(&node).filter(|known| known.start == newest) {
-            Some(_) if !life.amnesia && !life.memory.covers(before) => return Err(older_copy()),
+            Some(_) if !life.state_lost && !life.memory.covers(before) => return Err(older_copy()),
             Some(known) => known.starts = Some(life.starts.clone()),
             None => {
                 self.take(now, node, newest, Some(life.starts.clone()), life.memory);
-                let found = Some(life.memory).filter(|_| !life.amnesia);
+                let found = Some(life.memory).filter(|_| !life.state_lost);
                 self.members.entry(node).and_modify(|known| known.found = found);
             }
         }
         if let Some(known) = self.members.get_mut(&node) {
             known.heard = Some(now);
             address.clone_into(&mut known.address);
-            if life.amnesia {
+            if life.state_lost {
                 (known.memory, known.has_lost) = (life.memory, true);
             }
         }
@@ -266,7 +272,7 @@ impl StartRegister {
     ///
     /// # Errors
     /// The [`Rejection`] that it should be told.
-    pub fn judge(&self, now: Instant, node: NodeId, life: &Life) -> Result<(), Rejection> {
+    pub fn judge(&self, now: Instant, node: NodeId, life: &BootReport) -> Result<(), Rejection> {
         let newest = newest(life)?;
         let is_other = |known: &&Acquaintance| known.start != newest && !mutant!(StartsNotCompared);
         let Some(known) = self.members.get(&node).filter(is_other) else { return Ok(()) };
@@ -277,7 +283,7 @@ impl StartRegister {
         match (life.starts.contains(known.start), is_alive) {
             // The process before it may just have lost its power.
             (true, true) => running(false),
-            (true, false) if life.amnesia || life.memory.covers(&known.memory) => Ok(()),
+            (true, false) if life.state_lost || life.memory.covers(&known.memory) => Ok(()),
             (false, true) if known.counted => running(true),
             // Of two that begin together the lower number stays.
             (false, true) if newest.number > known.start.number => running(false),
@@ -319,7 +325,7 @@ impl StartRegister {
 
     /// Whether roles may see a message that came from this start of a member.
     #[must_use]
-    pub fn takes(&self, from: NodeId, start: Start) -> bool {
+    pub fn takes(&self, from: NodeId, start: Boot) -> bool {
         let known = self.members.get(&from);
         let is_known = |known: &Acquaintance| known.start == start || mutant!(AnyStartSpeaks);
         known.is_some_and(|known| known.counts && !known.has_died && is_known(known))
@@ -358,7 +364,7 @@ impl StartRegister {
 
     /// Handles the proof that the process of a start has ended; nothing of it is taken any more.
     /// Gives the ballot of the lease that this very start has asked for, which is over then (L6).
-    pub fn handle_death(&mut self, node: NodeId, start: Start) -> Option<Ballot> {
+    pub fn handle_death(&mut self, node: NodeId, start: Boot) -> Option<Ballot> {
         let is_meant = |known: &&mut Acquaintance| known.start == start || mutant!(AnyStartDies);
         let known = self.members.get_mut(&node).filter(is_meant)?;
         (known.has_died, known.heard) = (known.start == start, None);
@@ -367,7 +373,7 @@ impl StartRegister {
 
     /// Handles what a start of a member says of the others. If it says something new of one that
     /// this node cannot reach itself, that is to be [`recorded`](Self::recorded).
-    pub fn handle_met(&mut self, now: Instant, from: NodeId, start: Start, met: &Met) {
+    pub fn handle_met(&mut self, now: Instant, from: NodeId, start: Boot, met: &Met) {
         let on_record = |known: &&mut Acquaintance| known.start == start && known.is_recorded;
         let Some(sender) = self.members.get_mut(&from).filter(on_record) else { return };
         sender.heard = Some(now);
@@ -384,7 +390,7 @@ impl StartRegister {
     /// What a peer knows of this node shows whether this start found all that was there.
     fn remind(&mut self, now: Instant, from: NodeId, own: &MetMember) {
         let is_earlier = self.life.starts.newest() != Some(own.start);
-        let is_complete = self.life.amnesia || self.found.covers(&own.memory);
+        let is_complete = self.life.state_lost || self.found.covers(&own.memory);
         if is_earlier && self.life.starts.contains(own.start) && !is_complete {
             self.note_rejection(now, from, Some(older_copy()));
         }
@@ -392,7 +398,8 @@ impl StartRegister {
 
     fn compare(&mut self, now: Instant, theirs: &MetMember) {
         let (node, memory) = (theirs.node, theirs.memory);
-        let life = theirs.starts.clone().map(|starts| Life { starts, memory, amnesia: false });
+        let life =
+            theirs.starts.clone().map(|starts| BootReport { starts, memory, state_lost: false });
         let fits = match self.members.get_mut(&node) {
             None => self.voters.contains(&node),
             Some(known) if known.start == theirs.start => {
@@ -556,8 +563,8 @@ impl StartRegister {
         &mut self,
         now: Instant,
         node: NodeId,
-        start: Start,
-        starts: Option<Starts>,
+        start: Boot,
+        starts: Option<Boots>,
         memory: Durable,
     ) {
         let mut known = Acquaintance::new(start, starts, memory, now);
@@ -599,7 +606,7 @@ impl StartRegister {
 }
 
 impl Acquaintance {
-    fn new(start: Start, starts: Option<Starts>, memory: Durable, since: Instant) -> Self {
+    fn new(start: Boot, starts: Option<Boots>, memory: Durable, since: Instant) -> Self {
         Self {
             start,
             is_recorded: false,
@@ -637,7 +644,7 @@ const fn older_copy() -> Rejection {
 }
 
 /// The start that speaks.
-fn newest(life: &Life) -> Result<Start, Rejection> {
+fn newest(life: &BootReport) -> Result<Boot, Rejection> {
     // Whoever runs has started.
     life.starts.newest().ok_or_else(older_copy)
 }

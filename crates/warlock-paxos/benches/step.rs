@@ -5,9 +5,9 @@ use bytes::Bytes;
 use divan::Bencher;
 use divan::counter::ItemsCount;
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ballot, HandOver, Incarnation, Instant, Leader, LeaderState, LogTime,
-    Membership, Node, NodeEffect, NodeId, NodeState, Notice, Replica, ReplicaState, Rules, Slot,
-    Span, Timing, View,
+    Acceptor, AcceptorState, Ballot, FeatureVersion, HandOver, Incarnation, Instant, Leader,
+    LeaderState, LogTime, Membership, Node, NodeEffect, NodeId, NodeState, Notice, Replica,
+    ReplicaState, Slot, Span, Timing, View,
 };
 
 /// Submissions that a node takes before the network moves.
@@ -96,7 +96,7 @@ fn new_node(id: NodeId, membership: &Membership, now: Instant) -> Node {
         earlier_grant: None,
         incarnation: Incarnation::new(u128::from(id.number())),
         reconfiguration: None,
-        amnesia: false,
+        state_lost: false,
     };
     let leader = LeaderState {
         ballot: Ballot::ZERO,
@@ -104,8 +104,8 @@ fn new_node(id: NodeId, membership: &Membership, now: Instant) -> Node {
         log_time: LogTime::ZERO,
         noted: None,
         seed: u64::from(id.number()),
-        rules: Rules::FIRST,
-        amnesia: false,
+        feature_version: FeatureVersion::FIRST,
+        state_lost: false,
     };
     let replica = ReplicaState {
         incarnation: Incarnation::new(u128::from(id.number())),

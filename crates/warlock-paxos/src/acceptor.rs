@@ -8,14 +8,14 @@
 //!
 //! It also keeps the membership in force, and from then on refuses lower views for ever (M4).
 
-mod amnesia;
+mod state_lost;
 mod views;
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use self::amnesia::Amnesia;
+use self::state_lost::StateLost;
 use crate::batch::Batch;
 use crate::codec::MESSAGE_LENGTH_MAX;
 use crate::health::Fault;
@@ -50,7 +50,7 @@ pub struct AcceptorState {
     /// What was accepted for the reconfiguration slot after the membership in force.
     pub reconfiguration: Option<Reconfiguration>,
     /// Promises may be lost: others have to tell what matters of them before it votes.
-    pub amnesia: bool,
+    pub state_lost: bool,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
@@ -100,7 +100,7 @@ pub struct Acceptor {
     /// What else is wrong with this node, as its host found.
     found: Option<(Fault, Instant)>,
     /// While it must not vote, as promises were lost.
-    amnesia: Option<Amnesia>,
+    state_lost: Option<StateLost>,
 }
 
 impl Acceptor {
@@ -132,7 +132,7 @@ impl Acceptor {
         Self {
             node,
             incarnation: state.incarnation,
-            reconfiguration: state.reconfiguration.filter(|found| found.charter.view == next),
+            reconfiguration: state.reconfiguration.filter(|found| found.record.view == next),
             membership,
             timing,
             ballot: remembered,
@@ -157,7 +157,7 @@ impl Acceptor {
             waiting_since: None,
             slow_since: None,
             found: None,
-            amnesia: state.amnesia.then(Amnesia::default),
+            state_lost: state.state_lost.then(StateLost::default),
         }
     }
 
@@ -171,7 +171,7 @@ impl Acceptor {
                 Message::Heartbeat(heartbeat) => self.handle_heartbeat(now, from, &heartbeat, out),
                 Message::Release(release) => self.handle_release(&release),
                 Message::P2aView(p2a) => self.handle_p2a_view(now, from, p2a, out),
-                Message::InForce(told) => self.handle_in_force(now, told.charter, out),
+                Message::InForce(told) => self.handle_in_force(now, told.record, out),
                 Message::Reminded(told) => self.handle_reminded(now, from, told, out),
                 other => panic!("routing brought {other:?} to the acceptor"),
             },
@@ -192,7 +192,7 @@ impl Acceptor {
         }
         let ahead = p1a.ballot.view > self.membership.view();
         let takes = self.is_admitted() && self.membership.is_elector(from);
-        if (!ahead && !takes) || self.has_amnesia() {
+        if (!ahead && !takes) || self.has_lost_state() {
             return;
         }
         if self.refuses_promise(now, p1a.ballot) {
@@ -227,7 +227,7 @@ impl Acceptor {
             return;
         }
         let present = ballot.view == self.membership.view() || mutant!(LowerViewAccepted);
-        let takes = present && self.is_admitted() && !self.has_amnesia();
+        let takes = present && self.is_admitted() && !self.has_lost_state();
         if !takes || !self.membership.is_elector(from) {
             return;
         }
@@ -294,7 +294,7 @@ impl Acceptor {
             recorded: self.recorded(),
             granted,
             fault: self.fault(now),
-            silent: self.is_silent(now) || self.has_amnesia(),
+            silent: self.is_silent(now) || self.has_lost_state(),
         };
         out.push(Output::Send { to: from, message: Message::Ack(ack) });
         if from == self.node {
@@ -513,7 +513,7 @@ impl Acceptor {
         let (ballot, held) = (self.ballot, self.held);
         // In a view that is over nobody leads, and a node that is left out takes part in none (M4).
         let present = ballot.view >= self.membership.view() && self.is_admitted();
-        let present = present && !self.has_amnesia();
+        let present = present && !self.has_lost_state();
         if ballot == Ballot::ZERO || !present {
             return;
         }
@@ -548,7 +548,7 @@ impl Acceptor {
         if ballot.node != from || ballot.view != self.membership.view() || ballot < self.ballot {
             return false;
         }
-        if !self.is_admitted() || self.has_amnesia() {
+        if !self.is_admitted() || self.has_lost_state() {
             return false;
         }
         if self.grant.is_some_and(|grant| grant.ballot > ballot && now < grant.end) {

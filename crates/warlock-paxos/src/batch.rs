@@ -24,9 +24,9 @@ use crate::time::LogTime;
 /// A new program may add commands or change their results. So a version takes effect only when
 /// every member supports it, and a batch is always executed under the version of its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
-pub struct Rules(u32);
+pub struct FeatureVersion(u32);
 
-impl Rules {
+impl FeatureVersion {
     /// The rules that every program knows.
     pub const FIRST: Self = Self(1);
 
@@ -43,13 +43,13 @@ impl Rules {
     }
 }
 
-impl Default for Rules {
+impl Default for FeatureVersion {
     fn default() -> Self {
         Self::FIRST
     }
 }
 
-impl fmt::Display for Rules {
+impl fmt::Display for FeatureVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "feature version {}", self.0)
     }
@@ -63,7 +63,7 @@ pub struct Stamp {
     /// The only source of randomness that applying the batch may use.
     pub seed: u64,
     /// The feature version that the master asked for. The highest so far in the log is in force.
-    pub rules: Rules,
+    pub feature_version: FeatureVersion,
 }
 
 /// Commands of one node, on their way into one slot.
@@ -107,7 +107,7 @@ impl Batch {
         let mut bytes = BytesMut::with_capacity(HEAD_LENGTH + payload);
         stamp.log_time.encode(&mut bytes);
         bytes.put_u64_le(stamp.seed);
-        bytes.put_u32_le(stamp.rules.0);
+        bytes.put_u32_le(stamp.feature_version.0);
         bytes.put_u32_le(u32::try_from(proposals.len()).expect("fewer than 2^32 proposals"));
         for Proposal { origin, commands } in proposals {
             bytes.put_u16_le(origin.node.number());
@@ -169,7 +169,7 @@ impl Batch {
         Stamp {
             log_time: LogTime::decode(&mut head),
             seed: head.get_u64_le(),
-            rules: Rules(head.get_u32_le()),
+            feature_version: FeatureVersion(head.get_u32_le()),
         }
     }
 

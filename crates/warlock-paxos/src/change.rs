@@ -7,7 +7,7 @@ use core::fmt;
 use crate::health::Fault;
 use crate::ids::{Incarnation, NodeId, Slot, View};
 use crate::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
-use crate::membership::{Charter, Member, Membership, Seat};
+use crate::membership::{Member, Membership, MembershipRecord, Seat};
 use crate::used_ids::UsedIds;
 
 /// What shall become of the membership.
@@ -299,8 +299,8 @@ impl Membership {
             member.voted = transitional && self.is_voter(member.node);
         }
         let view = self.view().next();
-        let charter = Charter { view, transitional, used, members };
-        Ok(Self::checked(charter))
+        let record = MembershipRecord { view, transitional, used, members };
+        Ok(Self::checked(record))
     }
 }
 

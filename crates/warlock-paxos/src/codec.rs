@@ -14,7 +14,7 @@ use wincode::config::{self, Configuration};
 use crate::batch::Batch;
 use crate::ids::{Ballot, Slot};
 use crate::limits::NUMBERS_END;
-use crate::membership::{Charter, Membership};
+use crate::membership::{Membership, MembershipRecord};
 use crate::message::{
     Ack, Decision, Declined, HandOver, InForce, Learn, Learned, Message, P1a, P1b, P2a, P2aView,
     P2b, P2bView, Propose, ReadIndexed, Reconfiguration, Release, Remind, Reminded, SnapshotChunk,
@@ -111,30 +111,29 @@ pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
 /// # Panics
 /// Never in practice: a charter has no unencodable values.
 #[must_use]
-pub fn encode_charter(charter: &Charter) -> Vec<u8> {
+pub fn encode_membership(record: &MembershipRecord) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_u8(CHARTER_VERSION);
-    config::serialize_into(&mut out, charter, CONFIGURATION)
-        .expect("every charter has an encoding");
+    config::serialize_into(&mut out, record, CONFIGURATION).expect("every charter has an encoding");
     out
 }
 
-/// Decodes what [`encode_charter`] wrote, if it is a membership.
+/// Decodes what [`encode_membership`] wrote, if it is a membership.
 ///
 /// # Errors
 /// [`DecodeError`] for anything else.
-pub fn decode_charter(bytes: &[u8]) -> Result<Charter, DecodeError> {
+pub fn decode_membership(bytes: &[u8]) -> Result<MembershipRecord, DecodeError> {
     let (&version, body) = bytes.split_first().ok_or(DecodeError::Empty)?;
     if version != CHARTER_VERSION {
         return Err(DecodeError::Version(version));
     }
-    let charter =
+    let record =
         config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)?;
-    if is_membership(&charter) { Ok(charter) } else { Err(DecodeError::Malformed) }
+    if is_membership(&record) { Ok(record) } else { Err(DecodeError::Malformed) }
 }
 
-fn is_membership(charter: &Charter) -> bool {
-    Membership::from_charter(charter.clone()).is_ok()
+fn is_membership(record: &MembershipRecord) -> bool {
+    Membership::from_record(record.clone()).is_ok()
 }
 
 /// The highest slot, view, round, length or time in a message. What could overflow is refused
@@ -153,11 +152,11 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
         Message::P2b(P2b { asked, promised, slot, held }) => {
             of(asked).max(of(promised)).max(slot.position()).max(held.position())
         }
-        Message::P2aView(P2aView { ballot, charter }) => of(ballot).max(charter.view.number()),
+        Message::P2aView(P2aView { ballot, record }) => of(ballot).max(record.view.number()),
         Message::P2bView(P2bView { asked, promised, view }) => {
             of(asked).max(of(promised)).max(view.number())
         }
-        Message::InForce(InForce { charter }) => charter.view.number(),
+        Message::InForce(InForce { record }) => record.view.number(),
         Message::Propose(Propose { ballot, .. }) | Message::Declined(Declined { ballot, .. }) => {
             of(ballot)
         }
@@ -167,7 +166,7 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
                 Standing::Follower { ballot, barrier } => {
                     of(ballot).max(barrier.map_or(0, Slot::position))
                 }
-                Standing::Unhappy => 0,
+                Standing::NoMaster => 0,
             };
             let slots = [heartbeat.applied.position(), heartbeat.decided.position()];
             let time = time(&heartbeat.log_time);
@@ -244,7 +243,7 @@ fn highest_of_promise(p1b: &P1b) -> u64 {
 }
 
 fn highest_of_accepted(accepted: &Reconfiguration) -> u64 {
-    highest_of(&accepted.ballot).max(accepted.charter.view.number())
+    highest_of(&accepted.ballot).max(accepted.record.view.number())
 }
 
 fn highest_of(ballot: &Ballot) -> u64 {
@@ -257,17 +256,17 @@ fn contents_are_well_formed(message: &Message) -> bool {
     };
     match message {
         Message::P1b(P1b { pvalues, reconfiguration, .. }) => {
-            let accepted = reconfiguration.as_ref().map(|accepted| &accepted.charter);
+            let accepted = reconfiguration.as_ref().map(|accepted| &accepted.record);
             accepted.is_none_or(is_membership)
                 && pvalues.iter().all(|pvalue| well_formed(&pvalue.batch))
         }
-        Message::P2aView(P2aView { charter, .. }) | Message::InForce(InForce { charter }) => {
-            is_membership(charter)
+        Message::P2aView(P2aView { record, .. }) | Message::InForce(InForce { record }) => {
+            is_membership(record)
         }
         Message::P2a(p2a) => well_formed(&p2a.batch),
         Message::Learned(Learned { batches, .. }) => batches.iter().all(well_formed),
         Message::Reminded(Reminded { memory, .. }) => {
-            memory.reconfiguration.as_ref().is_none_or(|accepted| is_membership(&accepted.charter))
+            memory.reconfiguration.as_ref().is_none_or(|accepted| is_membership(&accepted.record))
         }
         Message::Met(met) => met.is_well_formed(),
         Message::P1a(_)

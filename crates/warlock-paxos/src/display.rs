@@ -19,7 +19,7 @@ impl fmt::Display for Message {
             }
             Self::P2b(m) => write!(f, "P2b {} {} refused by {}", m.asked, m.slot, m.promised),
             Self::P2aView(m) => {
-                write!(f, "P2a {} {} {}", m.ballot, m.charter.view.slot(), m.charter)
+                write!(f, "P2a {} {} {}", m.ballot, m.record.view.slot(), m.record)
             }
             Self::P2bView(m) if m.promised == m.asked => {
                 write!(f, "P2b {} {}", m.asked, m.view.slot())
@@ -27,7 +27,7 @@ impl fmt::Display for Message {
             Self::P2bView(m) => {
                 write!(f, "P2b {} {} refused by {}", m.asked, m.view.slot(), m.promised)
             }
-            Self::InForce(m) => write!(f, "InForce {} {}", m.charter.view.slot(), m.charter),
+            Self::InForce(m) => write!(f, "InForce {} {}", m.record.view.slot(), m.record),
             Self::Decision(m) => write!(f, "Decision {} decided {}", m.ballot, m.decided),
             Self::Propose(m) => {
                 write!(f, "Propose {} {}", m.ballot, m.origin)?;
@@ -80,8 +80,8 @@ impl fmt::Display for Message {
 
 impl fmt::Display for Reminded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let amnesia = if self.amnesia { ", lost promises too" } else { "" };
-        write!(f, "Reminded #{} {}{amnesia}", self.question, self.memory)
+        let state_lost = if self.state_lost { ", lost promises too" } else { "" };
+        write!(f, "Reminded #{} {}{state_lost}", self.question, self.memory)
     }
 }
 
@@ -112,7 +112,7 @@ impl fmt::Display for Memory {
 
 impl fmt::Display for Reconfiguration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({} {} {})", self.ballot, self.charter.view.slot(), self.charter)
+        write!(f, "({} {} {})", self.ballot, self.record.view.slot(), self.record)
     }
 }
 
@@ -134,7 +134,7 @@ impl fmt::Display for Standing {
         match self {
             Self::Master { ballot, barrier } => write!(f, "master {ballot} from {barrier}"),
             Self::Follower { ballot, .. } => write!(f, "follows {ballot}"),
-            Self::Unhappy => f.write_str("unhappy"),
+            Self::NoMaster => f.write_str("unhappy"),
         }
     }
 }
@@ -166,10 +166,10 @@ impl fmt::Display for Event {
             Self::Contradicted(slot) => write!(f, "is told two contents of {slot}"),
             Self::Unreadable(slot) => write!(f, "finds too few who can read {slot}"),
             Self::Lost(slot) => write!(f, "finds {slot} decided and too few who can read it"),
-            Self::Amnesia { waiting } if waiting.is_empty() => {
+            Self::StateLost { waiting } if waiting.is_empty() => {
                 f.write_str("lost promises, as others did, so that nobody knows all of them")
             }
-            Self::Amnesia { waiting } => {
+            Self::StateLost { waiting } => {
                 f.write_str("lost promises, and votes again once it is reminded by")?;
                 waiting.iter().try_for_each(|node| write!(f, " {node}"))
             }

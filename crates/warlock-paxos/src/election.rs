@@ -137,7 +137,7 @@ impl Surroundings {
         self.heard(now)
             .filter_map(|(_, standing)| match standing {
                 Standing::Master { ballot, barrier } => Some((ballot, barrier)),
-                Standing::Follower { .. } | Standing::Unhappy => None,
+                Standing::Follower { .. } | Standing::NoMaster => None,
             })
             .filter(|(ballot, _)| self.counts(*ballot))
             .max()
@@ -169,7 +169,7 @@ impl Surroundings {
             Standing::Master { ballot, .. } | Standing::Follower { ballot, .. } => {
                 self.counts(ballot)
             }
-            Standing::Unhappy => false,
+            Standing::NoMaster => false,
         })
     }
 
@@ -265,8 +265,8 @@ mod tests {
     #[test]
     fn only_round_trips_connect_and_they_age_from_the_sending() {
         let (membership, mut seen) = five();
-        seen.note_heard(at(0), node(2), Standing::Unhappy);
-        seen.note_heard(at(0), node(3), Standing::Unhappy);
+        seen.note_heard(at(0), node(2), Standing::NoMaster);
+        seen.note_heard(at(0), node(3), Standing::NoMaster);
         assert!(!seen.is_quorum_connected(at(0), &membership));
         seen.note_round(7, at(0));
         seen.note_ack(node(2), 7);

@@ -122,10 +122,10 @@ fn submissions_are_in_order(node: &Node) -> Result<(), Violation> {
 fn only_the_next_membership_is_accepted(node: &Node) -> Result<(), Violation> {
     let Some(accepted) = node.acceptor.reconfiguration() else { return Ok(()) };
     let present = node.acceptor.membership();
-    let (ballot, charter) = (accepted.ballot, &accepted.charter);
-    let is_next = charter.view == present.view().next() && ballot.view == present.view();
+    let (ballot, record) = (accepted.ballot, &accepted.record);
+    let is_next = record.view == present.view().next() && ballot.view == present.view();
     require(is_next && ballot <= node.acceptor.ballot(), "M1", || {
-        format!("{charter} is accepted under {ballot} in {present}")
+        format!("{record} is accepted under {ballot} in {present}")
     })
 }
 

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use crate::batch::{Proposal, Rules};
+use crate::batch::{FeatureVersion, Proposal};
 use crate::ids::{Ballot, Incarnation, NodeId, Origin, Slot};
 use crate::lease::MasterLease;
 use crate::limits::{BATCH_BYTES, QUEUE_BYTES_MAX, READS_ASKED_MAX, WINDOW_MAX, WINDOW_MIN};
@@ -48,7 +48,7 @@ pub(crate) struct Lead {
     pub(crate) in_flight: BTreeMap<Slot, InFlight>,
     held: BTreeMap<NodeId, Slot>,
     /// The feature version that the batches of this ballot ask for; it only rises.
-    pub(crate) rules: Rules,
+    pub(crate) feature_version: FeatureVersion,
     pub(crate) tick_wanted: bool,
     pub(crate) leaving: Option<Leaving>,
     /// Questions for a read index that came before this node may answer one.
@@ -89,7 +89,7 @@ impl Lead {
             missing: BTreeSet::new(),
             in_flight: BTreeMap::new(),
             held: BTreeMap::new(),
-            rules: Rules::FIRST,
+            feature_version: FeatureVersion::FIRST,
             tick_wanted: false,
             leaving: None,
             asked: Vec::new(),

@@ -15,7 +15,7 @@ mod upgrading;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::batch::Rules;
+use crate::batch::FeatureVersion;
 use crate::digests::Digests;
 use crate::election::Surroundings;
 use crate::ids::{Ballot, NodeId, Slot};
@@ -52,9 +52,9 @@ pub struct LeaderState {
     /// Seed for jitter and batch seeds.
     pub seed: u64,
     /// The newest feature version that this node supports.
-    pub rules: Rules,
+    pub feature_version: FeatureVersion,
     /// Promises may be lost, and with them ballots that this node stood for.
-    pub amnesia: bool,
+    pub state_lost: bool,
 }
 
 /// The leader role of one node.
@@ -100,7 +100,7 @@ pub struct Leader {
     /// This node is not part of the membership in force, and takes part in nothing (M4).
     retired: bool,
     /// It may have forgotten ballots of its own, and would use one twice if it stood for election.
-    amnesia: bool,
+    state_lost: bool,
 }
 
 impl Leader {
@@ -141,17 +141,17 @@ impl Leader {
             held_back_until: now,
             farewell: None,
             mastership_told: None,
-            standing_told: Standing::Unhappy,
+            standing_told: Standing::NoMaster,
             deadline: None,
             listeners: Vec::new(),
             digests: Digests::default(),
             upgrade: Upgrade {
-                own: Support { newest: state.rules, is_manual: false },
+                own: Support { newest: state.feature_version, is_manual: false },
                 waits_until: now.after(timing.patience()),
             },
             shortage: None,
             retired,
-            amnesia: state.amnesia,
+            state_lost: state.state_lost,
         }
     }
 
@@ -329,8 +329,8 @@ mod tests {
             log_time: LogTime::ZERO,
             noted: None,
             seed,
-            rules: Rules::FIRST,
-            amnesia: false,
+            feature_version: FeatureVersion::FIRST,
+            state_lost: false,
         };
         Leader::new(NodeId::new(1), membership, Timing::DEFAULT, state, NOW)
     }

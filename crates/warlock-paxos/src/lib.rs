@@ -56,18 +56,18 @@ mod wall_clocks;
 
 pub use acceptor::{Acceptor, AcceptorState};
 
-pub use batch::{Batch, MalformedBatch, Proposal, Rules, Stamp};
+pub use batch::{Batch, FeatureVersion, MalformedBatch, Proposal, Stamp};
 pub use change::{Change, ChangeRequest, Refusal, Verdict};
 pub use codec::{
-    DecodeError, MESSAGE_LENGTH_MAX, MESSAGE_VERSION, MESSAGE_VERSION_MIN, decode, decode_charter,
-    encode, encode_charter,
+    DecodeError, MESSAGE_LENGTH_MAX, MESSAGE_VERSION, MESSAGE_VERSION_MIN, decode,
+    decode_membership, encode, encode_membership,
 };
 pub use commander::Commander;
 pub use health::Fault;
 pub use horizon::Horizon;
 pub use ids::{Ballot, Incarnation, NodeId, Origin, ReconfigurationSlot, Slot, SlotRange, View};
 pub use leader::{Leader, LeaderState};
-pub use membership::{Charter, MalformedMembership, Member, Membership, Seat, Tally};
+pub use membership::{MalformedMembership, Member, Membership, MembershipRecord, Seat, Tally};
 pub use message::{
     Ack, Decision, Declined, HandOver, Heartbeat, InForce, Learn, Learned, Memory, Message, P1a,
     P1b, P2a, P2aView, P2b, P2bView, Propose, ReadIndex, ReadIndexed, Reconfiguration, Release,
@@ -79,7 +79,7 @@ pub use record::{PValue, Record};
 pub use replica::{Replica, ReplicaState};
 pub use route::{Input, RoleName, addressee, route_message};
 pub use scout::Scout;
-pub use starts::{Durable, Life, Met, MetMember, Start, Starts};
+pub use starts::{Boot, BootReport, Boots, Durable, Met, MetMember};
 pub use time::{Instant, LogTime, Run, Span};
 pub use timing::{Timing, TimingError};
 pub use upgrade::Support;

@@ -54,7 +54,7 @@ pub struct Member {
 
 /// The plain content of a membership, as it stands in messages and records.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
-pub struct Charter {
+pub struct MembershipRecord {
     /// Number of the view, equal to the reconfiguration slot that decides it.
     pub view: View,
     /// The voters differ from those of the view before, which the members name (M2).
@@ -77,7 +77,7 @@ impl fmt::Display for MalformedMembership {
 
 impl core::error::Error for MalformedMembership {}
 
-impl Charter {
+impl MembershipRecord {
     fn nodes(&self, belongs: impl Fn(&Member) -> bool) -> Arc<[NodeId]> {
         self.members.iter().filter(|member| belongs(member)).map(|member| member.node).collect()
     }
@@ -115,7 +115,7 @@ impl Charter {
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Body {
-    charter: Charter,
+    record: MembershipRecord,
     voters: Arc<[NodeId]>,
     /// The voters of the view before, in a transitional membership.
     previous: Option<Arc<[NodeId]>>,
@@ -161,7 +161,7 @@ impl Membership {
         let mut members: Vec<Member> = voters.into_iter().map(member).collect();
         members.sort_unstable_by_key(|member| member.node);
         let used = UsedIds::of(members.iter().map(|member| member.node));
-        Self::from_charter(Charter { view, transitional: false, used, members })
+        Self::from_record(MembershipRecord { view, transitional: false, used, members })
     }
 
     /// What a node starts from that was told of no membership yet: it votes for nobody, asks
@@ -169,14 +169,14 @@ impl Membership {
     #[must_use]
     pub fn unknown() -> Self {
         let nobody: Arc<[NodeId]> = Arc::new([]);
-        let charter = Charter {
+        let record = MembershipRecord {
             view: View::new(0),
             transitional: false,
             used: UsedIds::NONE,
             members: Vec::new(),
         };
         Self(Arc::new(Body {
-            charter,
+            record,
             voters: nobody.clone(),
             previous: None,
             electors: nobody.clone(),
@@ -188,30 +188,30 @@ impl Membership {
     ///
     /// # Errors
     /// [`MalformedMembership`] if not.
-    pub fn from_charter(charter: Charter) -> Result<Self, MalformedMembership> {
-        charter.check()?;
-        let voters = charter.nodes(|member| member.seat == Seat::Voter);
-        let previous = charter.transitional.then(|| charter.nodes(|member| member.voted));
-        let electors = charter.nodes(|member| member.seat == Seat::Voter || member.voted);
-        let everyone = charter.nodes(|_| true);
-        Ok(Self(Arc::new(Body { charter, voters, previous, electors, everyone })))
+    pub fn from_record(record: MembershipRecord) -> Result<Self, MalformedMembership> {
+        record.check()?;
+        let voters = record.nodes(|member| member.seat == Seat::Voter);
+        let previous = record.transitional.then(|| record.nodes(|member| member.voted));
+        let electors = record.nodes(|member| member.seat == Seat::Voter || member.voted);
+        let everyone = record.nodes(|_| true);
+        Ok(Self(Arc::new(Body { record, voters, previous, electors, everyone })))
     }
 
     /// What the protocol itself makes of a membership is one.
-    pub(crate) fn checked(charter: Charter) -> Self {
-        Self::from_charter(charter).unwrap_or_else(|error| panic!("M1: {error}"))
+    pub(crate) fn checked(record: MembershipRecord) -> Self {
+        Self::from_record(record).unwrap_or_else(|error| panic!("M1: {error}"))
     }
 
     /// The plain content.
     #[must_use]
-    pub fn charter(&self) -> &Charter {
-        &self.0.charter
+    pub fn record(&self) -> &MembershipRecord {
+        &self.0.record
     }
 
     /// Number of the view.
     #[must_use]
     pub fn view(&self) -> View {
-        self.0.charter.view
+        self.0.record.view
     }
 
     /// The voters by node id.
@@ -230,7 +230,7 @@ impl Membership {
     /// one that makes the membership stable (M3).
     #[must_use]
     pub fn is_transitional(&self) -> bool {
-        self.0.charter.transitional
+        self.0.record.transitional
     }
 
     /// Whose promises count: the voters, and those of the view before while that counts too.
@@ -254,7 +254,7 @@ impl Membership {
     /// The nodes with all that is known of them, by id.
     #[must_use]
     pub fn members(&self) -> &[Member] {
-        &self.0.charter.members
+        &self.0.record.members
     }
 
     /// What is known of `node`, if it is a member.
@@ -274,7 +274,7 @@ impl Membership {
     /// The ids that any node ever had (P7).
     #[must_use]
     pub fn used_ids(&self) -> &UsedIds {
-        &self.0.charter.used
+        &self.0.record.used
     }
 
     /// The id of the node with this data directory, if that is part of the view.
@@ -343,13 +343,13 @@ impl Membership {
         assert!(self.is_transitional(), "M3: {self} is stable already");
         let members = self.members().iter().filter(|member| member.seat != Seat::Leaving);
         let members = members.map(|member| Member { voted: false, ..member.clone() }).collect();
-        let charter = Charter {
+        let record = MembershipRecord {
             view: self.view().next(),
             transitional: false,
             used: self.used_ids().clone(),
             members,
         };
-        Self::checked(charter)
+        Self::checked(record)
     }
 
     /// Whether `next` may follow this one: the view after it, no id lost from memory, and, if the
@@ -382,7 +382,7 @@ impl fmt::Display for Membership {
             f.write_str(" from ")?;
             write_nodes(f, previous)?;
         }
-        let observers = self.charter().nodes(|member| member.seat == Seat::Observer);
+        let observers = self.record().nodes(|member| member.seat == Seat::Observer);
         if !observers.is_empty() {
             f.write_str(", ")?;
             write_nodes(f, &observers)?;
@@ -399,9 +399,9 @@ fn write_nodes(f: &mut fmt::Formatter<'_>, nodes: &[NodeId]) -> fmt::Result {
     Ok(())
 }
 
-impl fmt::Display for Charter {
+impl fmt::Display for MembershipRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match Membership::from_charter(self.clone()) {
+        match Membership::from_record(self.clone()) {
             Ok(membership) => membership.fmt(f),
             Err(_) => write!(f, "{}[?]", self.view),
         }

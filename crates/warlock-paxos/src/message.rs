@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::batch::{Batch, Rules};
+use crate::batch::{Batch, FeatureVersion};
 use crate::health::Fault;
 use crate::ids::{Ballot, NodeId, Origin, Slot, SlotRange, View};
-use crate::membership::Charter;
+use crate::membership::MembershipRecord;
 use crate::record::PValue;
 use crate::starts::Met;
 use crate::time::{LogTime, Span};
@@ -67,14 +67,14 @@ pub enum Message {
 impl Message {
     /// The newest rules that anybody needs who records or executes what is in it.
     #[must_use]
-    pub fn rules(&self) -> Rules {
-        let rules = |batch: &Batch| batch.stamp().rules;
+    pub fn feature_version(&self) -> FeatureVersion {
+        let feature_version = |batch: &Batch| batch.stamp().feature_version;
         let newest = if let Self::P2a(p2a) = self {
-            Some(rules(&p2a.batch))
+            Some(feature_version(&p2a.batch))
         } else if let Self::P1b(p1b) = self {
-            p1b.pvalues.iter().map(|pvalue| rules(&pvalue.batch)).max()
+            p1b.pvalues.iter().map(|pvalue| feature_version(&pvalue.batch)).max()
         } else if let Self::Learned(learned) = self {
-            learned.batches.iter().map(rules).max()
+            learned.batches.iter().map(feature_version).max()
         } else {
             None
         };
@@ -159,7 +159,7 @@ pub struct Reconfiguration {
     /// The ballot that it was accepted under, of the view before.
     pub ballot: Ballot,
     /// The content.
-    pub charter: Charter,
+    pub record: MembershipRecord,
 }
 
 /// Asks an acceptor to accept a membership for the reconfiguration slot after the ballot's view.
@@ -168,7 +168,7 @@ pub struct P2aView {
     /// The ballot of the leader.
     pub ballot: Ballot,
     /// The membership proposed.
-    pub charter: Charter,
+    pub record: MembershipRecord,
 }
 
 /// Answers a [`P2aView`].
@@ -187,7 +187,7 @@ pub struct P2bView {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct InForce {
     /// The membership.
-    pub charter: Charter,
+    pub record: MembershipRecord,
 }
 
 /// Asks an acceptor to accept a batch.
@@ -270,7 +270,7 @@ pub enum Standing {
         barrier: Option<Slot>,
     },
     /// I see no master that has a quorum.
-    Unhappy,
+    NoMaster,
 }
 
 /// Tells that the sender lives and what it sees.
@@ -300,7 +300,7 @@ pub struct Heartbeat {
     /// Digest of the state before a slot, for comparison (state digests equal on all replicas).
     pub digest: Option<(Slot, u64)>,
     /// The newest feature version that the sender supports.
-    pub rules: Rules,
+    pub feature_version: FeatureVersion,
     /// What the sender's node has too little of for more data.
     pub shortage: Option<Shortage>,
     /// The feature version must not rise until an operator says so. Since message version 2.
@@ -325,14 +325,14 @@ impl Heartbeat {
             view,
             ballot: Ballot::ZERO,
             lease: false,
-            standing: Standing::Unhappy,
+            standing: Standing::NoMaster,
             applied: Slot::FIRST,
             decided: Slot::FIRST,
             held: Vec::new(),
             log_time: None,
             wall: None,
             digest: None,
-            rules: Rules::FIRST,
+            feature_version: FeatureVersion::FIRST,
             shortage: None,
             is_upgrade_manual: false,
         }
@@ -438,7 +438,7 @@ pub struct Reminded {
     /// What acceptor and leader of the node remember.
     pub memory: Memory,
     /// The node lost promises itself.
-    pub amnesia: bool,
+    pub state_lost: bool,
 }
 
 /// What a node knows of votes that it and others may have given.
@@ -484,17 +484,24 @@ mod tests {
 
     #[test]
     fn who_takes_a_message_needs_the_newest_rules_in_it() {
-        let batch = |rules| {
-            let stamp = Stamp { log_time: LogTime::ZERO, seed: 1, rules: Rules::new(rules) };
+        let batch = |feature_version| {
+            let stamp = Stamp {
+                log_time: LogTime::ZERO,
+                seed: 1,
+                feature_version: FeatureVersion::new(feature_version),
+            };
             Batch::no_op(stamp)
         };
         let ballot = Ballot { view: View::new(1), round: 1, node: NodeId::new(1) };
         let slot = Slot::FIRST;
         let p2a = P2a { ballot, slot, batch: batch(5), decided: slot };
-        assert_eq!(Message::P2a(p2a).rules(), Rules::new(5));
+        assert_eq!(Message::P2a(p2a).feature_version(), FeatureVersion::new(5));
         let batches = vec![batch(1), batch(7), batch(2)];
         let learned = Learned { from: slot, batches, decided: slot, snapshot: None };
-        assert_eq!(Message::Learned(learned).rules(), Rules::new(7));
-        assert_eq!(Message::Learn(Learn { from: slot, wait: false }).rules(), Rules::FIRST);
+        assert_eq!(Message::Learned(learned).feature_version(), FeatureVersion::new(7));
+        assert_eq!(
+            Message::Learn(Learn { from: slot, wait: false }).feature_version(),
+            FeatureVersion::FIRST
+        );
     }
 }

@@ -12,7 +12,7 @@ use crate::change::Verdict;
 use crate::commander::Commander;
 use crate::health::Fault;
 use crate::ids::{Ballot, NodeId, Slot};
-use crate::membership::{Charter, Membership};
+use crate::membership::{Membership, MembershipRecord};
 use crate::message::{Decision, Heartbeat, Memory, Message, ReadIndex, Remind};
 use crate::record::{PValue, Record};
 use crate::scout::Scout;
@@ -213,7 +213,7 @@ pub struct Adopted {
     /// A voter that reported the highest `decided`.
     pub informant: NodeId,
     /// For the next reconfiguration slot the membership of the highest ballot, if any was accepted.
-    pub reconfiguration: Option<Charter>,
+    pub reconfiguration: Option<MembershipRecord>,
 }
 
 /// What a role tells the host.
@@ -392,7 +392,7 @@ pub enum Event {
     Lost(Slot),
     /// This node lost promises, and takes part in no vote until these have reminded it. If it waits
     /// for nobody, then so many nodes lost promises that nobody can tell what they were.
-    Amnesia {
+    StateLost {
         /// Who has not answered yet.
         waiting: Vec<NodeId>,
     },

@@ -6,7 +6,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use crate::batch::Batch;
 use crate::ids::{Ballot, Slot};
-use crate::membership::Charter;
+use crate::membership::MembershipRecord;
 use crate::message::{Memory, Reconfiguration};
 
 /// A batch accepted for a slot under a ballot.
@@ -49,7 +49,7 @@ pub enum Record {
     /// implies the promise of its ballot, and replaces what was accepted before.
     AcceptView(Reconfiguration),
     /// This membership is decided and in force; what was accepted for its slot counts no more.
-    InForce(Charter),
+    InForce(MembershipRecord),
     /// Nothing, which leaves no trace: only whether the disk still confirms writes.
     Probe,
     /// The other nodes told this one, which had lost promises, what may matter of them. Whatever it
@@ -84,10 +84,10 @@ impl fmt::Display for Record {
             }
             Self::Learn { slot, batch } => write!(f, "learn {slot} {batch}"),
             Self::Decided { slot } => write!(f, "decided {slot}"),
-            Self::AcceptView(Reconfiguration { ballot, charter }) => {
-                write!(f, "accept {ballot} {} {charter}", charter.view.slot())
+            Self::AcceptView(Reconfiguration { ballot, record }) => {
+                write!(f, "accept {ballot} {} {record}", record.view.slot())
             }
-            Self::InForce(charter) => write!(f, "in force {} {charter}", charter.view.slot()),
+            Self::InForce(record) => write!(f, "in force {} {record}", record.view.slot()),
             Self::Probe => f.write_str("nothing, to probe the disk"),
             Self::Reminded(memory) => write!(f, "reminded {memory}"),
         }

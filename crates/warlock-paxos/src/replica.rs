@@ -609,7 +609,7 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{Rules, Stamp};
+    use crate::batch::{FeatureVersion, Stamp};
     use crate::ids::{Origin, View};
     use crate::time::Span;
 
@@ -631,8 +631,11 @@ mod tests {
     }
 
     fn pvalue(round: u64, slot: u64) -> PValue {
-        let batch =
-            Batch::no_op(Stamp { rules: Rules::FIRST, log_time: LogTime::ZERO, seed: slot });
+        let batch = Batch::no_op(Stamp {
+            feature_version: FeatureVersion::FIRST,
+            log_time: LogTime::ZERO,
+            seed: slot,
+        });
         PValue { ballot: ballot(round), slot: Slot::new(slot), batch }
     }
 

@@ -102,8 +102,8 @@ impl Scout {
         }
         if p1b.view < self.ballot.view {
             // It can promise once it knows the view; it is asked again soon.
-            let charter = self.membership.charter().clone();
-            out.push(Output::Send { to: from, message: Message::InForce(InForce { charter }) });
+            let record = self.membership.record().clone();
+            out.push(Output::Send { to: from, message: Message::InForce(InForce { record }) });
             out.push(Output::Send { to: from, message: self.question() });
             return;
         }
@@ -208,7 +208,7 @@ impl Scout {
         let reconfiguration = accepted
             .filter(|accepted| accepted.ballot.view == self.ballot.view)
             .max_by_key(|accepted| accepted.ballot)
-            .map(|accepted| accepted.charter.clone());
+            .map(|accepted| accepted.record.clone());
         Adopted { ballot: self.ballot, decided, pvalues, log_time, informant, reconfiguration }
     }
 }

@@ -17,14 +17,14 @@ const DROPPED_MAX: u64 = u64::MAX / 2;
 
 /// One start of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
-pub struct Start {
+pub struct Boot {
     /// Its position among the starts of the directory, from 1.
     pub count: u64,
     /// A random number that it drew, so that two starts of two copies differ.
     pub number: u64,
 }
 
-impl fmt::Display for Start {
+impl fmt::Display for Boot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{:016x}", self.count, self.number)
     }
@@ -32,13 +32,13 @@ impl fmt::Display for Start {
 
 /// The starts of one data directory, the newest last.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
-pub struct Starts {
+pub struct Boots {
     /// So many are not in the list any more.
     dropped: u64,
     numbers: Vec<u64>,
 }
 
-impl Starts {
+impl Boots {
     /// Those of a directory that was never started.
     pub const NONE: Self = Self { dropped: 0, numbers: Vec::new() };
 
@@ -69,14 +69,14 @@ impl Starts {
 
     /// The newest start.
     #[must_use]
-    pub fn newest(&self) -> Option<Start> {
-        self.numbers.last().map(|&number| Start { count: self.count(), number })
+    pub fn newest(&self) -> Option<Boot> {
+        self.numbers.last().map(|&number| Boot { count: self.count(), number })
     }
 
     /// Whether `start` is one of them. One that is older than the list reaches passes for one: a
     /// node that was merely restarted often must not be locked out.
     #[must_use]
-    pub fn contains(&self, start: Start) -> bool {
+    pub fn contains(&self, start: Boot) -> bool {
         let Some(index) = start.count.checked_sub(self.dropped + 1) else { return true };
         let number = usize::try_from(index).ok().and_then(|index| self.numbers.get(index));
         number == Some(&start.number)
@@ -151,7 +151,7 @@ pub struct Met {
 impl Met {
     pub(crate) fn is_well_formed(&self) -> bool {
         let mut lists = self.members.iter().filter_map(|met| met.starts.as_ref());
-        lists.all(Starts::is_well_formed)
+        lists.all(Boots::is_well_formed)
     }
 }
 
@@ -161,33 +161,33 @@ pub struct MetMember {
     /// The member.
     pub node: NodeId,
     /// The start.
-    pub start: Start,
+    pub start: Boot,
     /// It may have counted already with the sender.
     pub counted: bool,
     /// What it had on disk at least, as far as the sender knows.
     pub memory: Durable,
     /// All its starts, for an addressee that has another one on record: it may be cut off from the
     /// member.
-    pub starts: Option<Starts>,
+    pub starts: Option<Boots>,
 }
 
 /// What a node says of the life of its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
-pub struct Life {
+pub struct BootReport {
     /// Its starts; the present one is the last.
-    pub starts: Starts,
+    pub starts: Boots,
     /// What it had on disk when it said so.
     pub memory: Durable,
     /// It knows that it had more once, and does not vote before others have told it what.
-    pub amnesia: bool,
+    pub state_lost: bool,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn starts(count: u64) -> Starts {
-        let mut starts = Starts::NONE;
+    fn starts(count: u64) -> Boots {
+        let mut starts = Boots::NONE;
         (1..=count).for_each(|number| starts.push(number * 7));
         starts
     }
@@ -211,13 +211,13 @@ mod tests {
     fn at_the_limit_the_oldest_is_dropped_and_passes() {
         let limit = STARTS_MAX as u64;
         let full = starts(limit);
-        let (first, other) = (Start { count: 1, number: 7 }, Start { count: 1, number: 8 });
+        let (first, other) = (Boot { count: 1, number: 7 }, Boot { count: 1, number: 8 });
         assert!(full.contains(first) && !full.contains(other));
         let beyond = starts(limit + 1);
         assert_eq!((beyond.numbers().len(), beyond.count()), (STARTS_MAX, limit + 1));
         assert!(beyond.contains(first) && beyond.contains(other), "nobody can tell any more");
-        assert!(beyond.contains(Start { count: 2, number: 14 }));
-        assert!(!beyond.contains(Start { count: 2, number: 15 }));
-        assert_eq!(Starts::new(0, alloc::vec![0; STARTS_MAX + 1]), None);
+        assert!(beyond.contains(Boot { count: 2, number: 14 }));
+        assert!(!beyond.contains(Boot { count: 2, number: 15 }));
+        assert_eq!(Boots::new(0, alloc::vec![0; STARTS_MAX + 1]), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Decides which feature version a master asks for.
 
-use crate::batch::Rules;
+use crate::batch::FeatureVersion;
 use crate::message::Heartbeat;
 use crate::time::Instant;
 
@@ -8,7 +8,7 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Support {
     /// The newest version that its program supports.
-    pub newest: Rules,
+    pub newest: FeatureVersion,
     /// The version must not rise until an operator says so.
     pub is_manual: bool,
 }
@@ -17,7 +17,7 @@ impl Support {
     /// What the sender of `heartbeat` supports.
     #[must_use]
     pub const fn of(heartbeat: &Heartbeat) -> Self {
-        Self { newest: heartbeat.rules, is_manual: heartbeat.is_upgrade_manual }
+        Self { newest: heartbeat.feature_version, is_manual: heartbeat.is_upgrade_manual }
     }
 }
 
@@ -33,14 +33,22 @@ pub(crate) struct Upgrade {
 impl Upgrade {
     /// The newest version that every member supports. A member that is not heard may come back with
     /// an older program.
-    pub(crate) fn supported(&self, others: impl Iterator<Item = Option<Support>>) -> Rules {
-        others.map(|it| it.map_or(Rules::FIRST, |it| it.newest)).fold(self.own.newest, Rules::min)
+    pub(crate) fn supported(
+        &self,
+        others: impl Iterator<Item = Option<Support>>,
+    ) -> FeatureVersion {
+        others
+            .map(|it| it.map_or(FeatureVersion::FIRST, |it| it.newest))
+            .fold(self.own.newest, FeatureVersion::min)
     }
 
     /// The version that may take effect without an operator.
-    pub(crate) fn automatic(&self, others: impl Iterator<Item = Option<Support>>) -> Rules {
+    pub(crate) fn automatic(
+        &self,
+        others: impl Iterator<Item = Option<Support>>,
+    ) -> FeatureVersion {
         match self.own.is_manual {
-            true => Rules::FIRST,
+            true => FeatureVersion::FIRST,
             false => self.supported(others.map(|it| it.filter(|it| !it.is_manual))),
         }
     }
@@ -52,7 +60,9 @@ impl Upgrade {
         now: Instant,
         mut others: impl Iterator<Item = Option<Support>>,
     ) -> bool {
-        self.own.newest > Rules::FIRST && now < self.waits_until && others.any(|it| it.is_none())
+        self.own.newest > FeatureVersion::FIRST
+            && now < self.waits_until
+            && others.any(|it| it.is_none())
     }
 }
 
@@ -61,7 +71,7 @@ mod tests {
     use super::*;
 
     const fn support(newest: u32, is_manual: bool) -> Support {
-        Support { newest: Rules::new(newest), is_manual }
+        Support { newest: FeatureVersion::new(newest), is_manual }
     }
 
     #[test]
@@ -78,7 +88,11 @@ mod tests {
             let upgrade = Upgrade { own, waits_until: Instant::from_nanos(0) };
             let others = || [Some(auto), other].into_iter();
             let found = [upgrade.supported(others()), upgrade.automatic(others())];
-            assert_eq!(found.map(Rules::number), [supported, automatic], "{own:?}, {other:?}");
+            assert_eq!(
+                found.map(FeatureVersion::number),
+                [supported, automatic],
+                "{own:?}, {other:?}"
+            );
         }
     }
 }

@@ -11,9 +11,9 @@ use std::fmt;
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ballot, Fate, HandOver, Incarnation, Instant, Leader, LeaderState,
-    LogTime, Membership, Message, Node, NodeEffect, NodeId, NodeState, Notice, Replica,
-    ReplicaState, Rules, Slot, Span, Timing, View, encode,
+    Acceptor, AcceptorState, Ballot, Fate, FeatureVersion, HandOver, Incarnation, Instant, Leader,
+    LeaderState, LogTime, Membership, Message, Node, NodeEffect, NodeId, NodeState, Notice,
+    Replica, ReplicaState, Slot, Span, Timing, View, encode,
 };
 
 const MILLISECOND: u64 = 1_000_000;
@@ -373,7 +373,7 @@ fn start(id: NodeId, membership: &Membership, seed: u64) -> Node {
         earlier_grant: None,
         incarnation: Incarnation::new(u128::from(id.number())),
         reconfiguration: None,
-        amnesia: false,
+        state_lost: false,
     };
     let leader = LeaderState {
         ballot: Ballot::ZERO,
@@ -381,8 +381,8 @@ fn start(id: NodeId, membership: &Membership, seed: u64) -> Node {
         log_time: LogTime::ZERO,
         noted: None,
         seed: seed * 100 + u64::from(id.number()),
-        rules: Rules::FIRST,
-        amnesia: false,
+        feature_version: FeatureVersion::FIRST,
+        state_lost: false,
     };
     let replica = ReplicaState {
         incarnation: Incarnation::new(u128::from(id.number())),

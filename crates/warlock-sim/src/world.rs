@@ -26,7 +26,7 @@ mod weather;
 use std::collections::BTreeMap;
 
 use warlock_node::incarnation_of;
-use warlock_paxos::{Membership, NodeId, Rules, Slot};
+use warlock_paxos::{FeatureVersion, Membership, NodeId, Slot};
 use warlock_wal::FaultyDisk;
 
 use crate::check::{
@@ -199,9 +199,9 @@ impl World {
     }
 
     /// In a run with upgrades the first members have the old program.
-    const fn first_rules(&self, index: usize) -> Rules {
+    const fn first_rules(&self, index: usize) -> FeatureVersion {
         match self.weather.weights.upgrade > 0 && index < self.weather.nodes {
-            true => Rules::FIRST,
+            true => FeatureVersion::FIRST,
             false => upgrade::NEWEST,
         }
     }
@@ -237,7 +237,7 @@ impl World {
             second_copy: None,
             forgets: None,
             frozen_at: None,
-            rules: self.first_rules(index),
+            feature_version: self.first_rules(index),
         }
     }
 

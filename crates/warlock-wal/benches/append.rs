@@ -4,8 +4,8 @@ use bytes::Bytes;
 use divan::Bencher;
 use divan::counter::BytesCount;
 use warlock_paxos::{
-    Ballot, Batch, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record, Rules, Slot,
-    Stamp, View,
+    Ballot, Batch, FeatureVersion, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record,
+    Slot, Stamp, View,
 };
 use warlock_wal::{Disk, FaultyDisk, FsDisk, Wal, WalOptions};
 
@@ -19,7 +19,11 @@ fn main() {
 }
 
 fn accept(slot: u64) -> Record {
-    let stamp = Stamp { rules: Rules::FIRST, log_time: LogTime::from_micros(slot), seed: slot };
+    let stamp = Stamp {
+        feature_version: FeatureVersion::FIRST,
+        log_time: LogTime::from_micros(slot),
+        seed: slot,
+    };
     let node = NodeId::new(1);
     let proposal = Proposal {
         origin: Origin { node, incarnation: Incarnation::new(1), sequence: slot },

@@ -7,7 +7,7 @@
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, BufMut};
-use warlock_paxos::Start;
+use warlock_paxos::Boot;
 
 use crate::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
@@ -43,9 +43,9 @@ pub(crate) struct End {
     /// How often the file of the membership was written.
     pub(crate) membership: u32,
     /// Promises were lost, and the other nodes have not told yet what matters of them.
-    pub(crate) amnesia: bool,
+    pub(crate) state_lost: bool,
     /// The newest start on record in the identity when the log was opened last.
-    pub(crate) start: Start,
+    pub(crate) start: Boot,
 }
 
 /// The file, open for writing.
@@ -62,7 +62,7 @@ impl End {
         frame: 0,
         boot: 0,
         membership: 0,
-        amnesia: false,
+        state_lost: false,
         start: NO_START,
     };
 
@@ -102,7 +102,7 @@ impl End {
         block.put_u64_le(self.frame);
         block.put_u128_le(self.boot);
         block.put_u32_le(self.membership);
-        block.put_u32_le(u32::from(self.amnesia));
+        block.put_u32_le(u32::from(self.state_lost));
         block.put_u64_le(self.start.count);
         block.put_u64_le(self.start.number);
         filled(block, PAGE)
@@ -115,8 +115,8 @@ impl End {
             frame: from.get_u64_le(),
             boot: from.get_u128_le(),
             membership: from.get_u32_le(),
-            amnesia: from.get_u32_le() != 0,
-            start: Start { count: from.get_u64_le(), number: from.get_u64_le() },
+            state_lost: from.get_u32_le() != 0,
+            start: Boot { count: from.get_u64_le(), number: from.get_u64_le() },
         }
     }
 }

@@ -4,7 +4,7 @@
 //! directory another identity. Before it, the directory is what it was; from then on it belongs to
 //! the new cluster, and whoever opens it next puts the state in its place, should that not be done.
 
-use warlock_paxos::{Charter, Incarnation, LogTime, NodeId, Slot};
+use warlock_paxos::{Incarnation, LogTime, MembershipRecord, NodeId, Slot};
 
 use crate::disk::Disk;
 use crate::end;
@@ -29,7 +29,7 @@ pub struct Foundation {
     /// The clocks at the end of that state, as in [`Notes`](crate::Notes).
     pub clocks: Option<LogTime>,
     /// Its first membership, which is in force.
-    pub first: Charter,
+    pub first: MembershipRecord,
     /// The id that the settings of its node name, if that is another one.
     pub wish: Option<NodeId>,
     /// Its state: what [`Snapshots::lay`](crate::Snapshots::lay) wrote of the slots below.

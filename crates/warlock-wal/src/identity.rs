@@ -7,8 +7,8 @@ use std::io::{self, IoSlice};
 
 use bytes::{Buf, BufMut};
 use warlock_paxos::{
-    Ballot, Charter, Durable, Incarnation, LogTime, NodeId, Slot, Span, Start, Starts, View,
-    decode_charter, encode_charter,
+    Ballot, Boot, Boots, Durable, Incarnation, LogTime, MembershipRecord, NodeId, Slot, Span, View,
+    decode_membership, encode_membership,
 };
 
 use crate::block::{self, HEAD_LENGTH};
@@ -41,13 +41,13 @@ pub struct Identity<D: Disk> {
     cluster: String,
     node: NodeId,
     incarnation: Incarnation,
-    starts: Starts,
+    starts: Boots,
     /// Proves that somebody has this directory; nobody can tell it from the incarnation.
     seed: Secret,
     /// The id that the node asked for, if its cluster gave it another one.
     pub(crate) wish: Option<NodeId>,
     pub(crate) key: Option<ClusterKey>,
-    pub(crate) founding: Option<Charter>,
+    pub(crate) founding: Option<MembershipRecord>,
     /// The state of the slots below is still to be put in the place of everything else here.
     pub(crate) foundation: Option<Slot>,
     pub(crate) lineage: Lineage,
@@ -67,7 +67,7 @@ pub(crate) struct Owner {
     pub(crate) ended: ClusterKey,
     pub(crate) lineage: Lineage,
     /// The newest start on record, and the one before it.
-    starts: [Start; 2],
+    starts: [Boot; 2],
 }
 
 impl Owner {
@@ -76,33 +76,33 @@ impl Owner {
             Err(IdentityError::Io(error)) => return Err(error),
             found => found.ok().flatten(),
         };
-        let starts = identity.as_ref().map_or(Starts::NONE, |it| it.starts().clone());
+        let starts = identity.as_ref().map_or(Boots::NONE, |it| it.starts().clone());
         let (count, mut numbers) = (starts.count(), starts.numbers().iter().rev());
-        let mut next = |count| numbers.next().map_or(NO_START, |&number| Start { count, number });
+        let mut next = |count| numbers.next().map_or(NO_START, |&number| Boot { count, number });
         let starts = [next(count), next(count.saturating_sub(1))];
         let (key, lineage) = identity.map_or((None, Lineage::NONE), |it| (it.key, it.lineage));
         Ok(Self { ended: key.map_or(ClusterKey::NONE, |key| key.ended()), lineage, starts })
     }
 
     /// The newest start on record.
-    pub(crate) const fn newest_start(&self) -> Start {
+    pub(crate) const fn newest_start(&self) -> Boot {
         let [newest, _] = self.starts;
         newest
     }
 
     /// Whether a log that was opened last when `start` was the newest on record is the newest log:
     /// since then one start was recorded, or none if the process ended before it could.
-    pub(crate) fn opened_last_after(&self, start: Start) -> bool {
+    pub(crate) fn opened_last_after(&self, start: Boot) -> bool {
         self.starts.contains(&start)
     }
 }
 
 /// Stands for the newest start of a directory that was never started.
-pub(crate) const NO_START: Start = Start { count: 0, number: 0 };
+pub(crate) const NO_START: Boot = Boot { count: 0, number: 0 };
 
 /// The newest start of each member that a node has on record, and what that start, or the one
 /// before, had on disk at least.
-pub type Encounters = BTreeMap<NodeId, (Start, Durable)>;
+pub type Encounters = BTreeMap<NodeId, (Boot, Durable)>;
 
 /// What a node remembers of the world around its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -187,7 +187,7 @@ impl<D: Disk> Identity<D> {
             cluster: cluster.to_owned(),
             node,
             incarnation,
-            starts: Starts::NONE,
+            starts: Boots::NONE,
             seed,
             wish: None,
             key: None,
@@ -279,7 +279,7 @@ impl<D: Disk> Identity<D> {
     pub fn record_founding(
         &mut self,
         key: ClusterKey,
-        first: Charter,
+        first: MembershipRecord,
     ) -> Result<(), IdentityError> {
         self.key = Some(key);
         self.founding = Some(first);
@@ -378,13 +378,13 @@ impl<D: Disk> Identity<D> {
 
     /// The first membership of the cluster, if this directory was there when it was founded.
     #[must_use]
-    pub const fn founding(&self) -> Option<&Charter> {
+    pub const fn founding(&self) -> Option<&MembershipRecord> {
         self.founding.as_ref()
     }
 
     /// The starts of this directory.
     #[must_use]
-    pub const fn starts(&self) -> &Starts {
+    pub const fn starts(&self) -> &Boots {
         &self.starts
     }
 
@@ -456,7 +456,7 @@ impl<D: Disk> Identity<D> {
     }
 
     fn encode_belonging(&self, block: &mut Vec<u8>) {
-        let founding = self.founding.as_ref().map(encode_charter).unwrap_or_default();
+        let founding = self.founding.as_ref().map(encode_membership).unwrap_or_default();
         block.put_slice(self.seed.expose());
         block.put_u16_le(self.wish.map_or(0, NodeId::number));
         block.put_u8(self.key.is_some().into());
@@ -549,7 +549,7 @@ impl From<IoError> for IdentityError {
     }
 }
 
-fn put_met(block: &mut Vec<u8>, node: NodeId, (start, memory): &(Start, Durable)) {
+fn put_met(block: &mut Vec<u8>, node: NodeId, (start, memory): &(Boot, Durable)) {
     block.put_u16_le(node.number());
     block.put_u64_le(start.count);
     block.put_u64_le(start.number);
@@ -559,9 +559,9 @@ fn put_met(block: &mut Vec<u8>, node: NodeId, (start, memory): &(Start, Durable)
     block.put_u64_le(memory.slot.position());
 }
 
-fn take_met(from: &mut &[u8]) -> (NodeId, (Start, Durable)) {
+fn take_met(from: &mut &[u8]) -> (NodeId, (Boot, Durable)) {
     let node = NodeId::new(from.get_u16_le());
-    let start = Start { count: from.get_u64_le(), number: from.get_u64_le() };
+    let start = Boot { count: from.get_u64_le(), number: from.get_u64_le() };
     let (view, round) = (View::new(from.get_u64_le()), from.get_u64_le());
     let ballot = Ballot { view, round, node: NodeId::new(from.get_u16_le()) };
     (node, (start, Durable { ballot, slot: Slot::new(from.get_u64_le()) }))
@@ -622,7 +622,7 @@ struct Belonging {
     key: Option<ClusterKey>,
     lineage: Lineage,
     is_seated: bool,
-    founding: Option<Charter>,
+    founding: Option<MembershipRecord>,
     foundation: Option<Slot>,
 }
 
@@ -639,7 +639,7 @@ fn take_belonging(from: &mut &[u8]) -> Option<Belonging> {
     *from = rest;
     let founding = match founding {
         [] => None,
-        bytes => Some(decode_charter(bytes).ok()?),
+        bytes => Some(decode_membership(bytes).ok()?),
     };
     let foundation = Some(from.try_get_u64_le().ok()?).filter(|it| *it > 0).map(Slot::new);
     let seed = Secret::new(seed);
@@ -659,7 +659,7 @@ fn take_key(from: &mut &[u8]) -> Option<Option<ClusterKey>> {
 struct Past {
     notes: Notes,
     longest_grant: Span,
-    starts: Starts,
+    starts: Boots,
 }
 
 /// What changes with the starts of this directory and of others; `None` if it is damaged.
@@ -673,7 +673,7 @@ fn take_past(from: &mut &[u8], dropped: u64) -> Option<Past> {
     let longest_grant = Span::from_nanos(from.try_get_u64_le().ok()?);
     let count = usize::from(from.try_get_u16_le().ok()?);
     let numbers = (0..count).map(|_| from.try_get_u64_le().ok()).collect::<Option<_>>()?;
-    let starts = Starts::new(dropped, numbers)?;
+    let starts = Boots::new(dropped, numbers)?;
     let met = usize::from(from.try_get_u16_le().ok()?);
     if met > MET_MAX || from.len() < met * MET_LENGTH {
         return None;

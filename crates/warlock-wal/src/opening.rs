@@ -7,7 +7,7 @@ use std::io;
 
 use std::collections::VecDeque;
 
-use warlock_paxos::{Ballot, Charter, Slot, SlotRange, decode_charter, mutant};
+use warlock_paxos::{Ballot, MembershipRecord, Slot, SlotRange, decode_membership, mutant};
 
 use crate::disk::{Disk, DiskFile};
 use crate::end::{End, EndFile};
@@ -110,8 +110,8 @@ impl<D: Disk> FoundLog<D> {
         let lost_power = end.boot != 0 && end.boot != options.boot;
         let is_lost =
             matches!(scan.tail, Tail::Lost { .. }) || lost_power || known.is_none() || is_foreign;
-        let amnesia = !is_new && (end.amnesia || is_lost);
-        let (found, mut recovered) = judge(scan, logged, amnesia);
+        let state_lost = !is_new && (end.state_lost || is_lost);
+        let (found, mut recovered) = judge(scan, logged, state_lost);
         if is_new {
             recovered.tail = Tail::Clean;
             recovered.notes.clear();
@@ -160,7 +160,7 @@ impl<D: Disk> FoundLog<D> {
             frame: end.frame.max(found.sequence),
             boot: if options.syncs { 0 } else { options.boot.max(1) },
             membership: views.edition,
-            amnesia: recovered.amnesia,
+            state_lost: recovered.state_lost,
             start: owner.newest_start(),
             ..end
         };
@@ -235,10 +235,10 @@ impl<F: DiskFile> Found<F> {
 }
 
 /// Sets apart what the roles start from and what the log needs to go on.
-fn judge<F>(scan: Scan<F>, logged: Ballot, amnesia: bool) -> (Found<F>, Recovered) {
+fn judge<F>(scan: Scan<F>, logged: Ballot, state_lost: bool) -> (Found<F>, Recovered) {
     let Scan { mut slots, summary, tail, notes, segments, last, sequence } = scan;
     let mut forgotten = Vec::new();
-    if amnesia {
+    if state_lost {
         // Whatever is not decided may have been accepted anew.
         let first = summary.decided.max(summary.floor);
         forgotten = slots.accepted_from(first);
@@ -250,15 +250,15 @@ fn judge<F>(scan: Scan<F>, logged: Ballot, amnesia: bool) -> (Found<F>, Recovere
         highest: segment.highest,
     });
     let found = Found { summary, logged, closed: closed.collect(), last, sequence };
-    let recovered = Recovered { amnesia, tail, notes, forgotten, ..slots.finish(&summary) };
+    let recovered = Recovered { state_lost, tail, notes, forgotten, ..slots.finish(&summary) };
     (found, recovered)
 }
 
-fn newest_membership(views: &Views, snapshot: Option<&SnapshotMeta>) -> Option<Charter> {
+fn newest_membership(views: &Views, snapshot: Option<&SnapshotMeta>) -> Option<MembershipRecord> {
     let snapshot = snapshot.filter(|_| !mutant!(SnapshotMembershipIgnored));
-    let of_snapshot = snapshot.and_then(|meta| decode_charter(&meta.membership).ok());
+    let of_snapshot = snapshot.and_then(|meta| decode_membership(&meta.membership).ok());
     let known = views.in_force.iter().chain(&of_snapshot);
-    known.max_by_key(|charter| charter.view).cloned()
+    known.max_by_key(|record| record.view).cloned()
 }
 
 /// First sequences of the segments among `names`, ascending.

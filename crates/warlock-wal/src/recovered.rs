@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use warlock_paxos::{Ballot, Batch, Charter, PValue, Reconfiguration, Slot, SlotRange, mutant};
+use warlock_paxos::{
+    Ballot, Batch, MembershipRecord, PValue, Reconfiguration, Slot, SlotRange, mutant,
+};
 
 use crate::mark::Summary;
 use crate::snapshot::SnapshotMeta;
@@ -29,8 +31,8 @@ pub struct Recovered {
     /// Slots whose pvalue was accepted when they were known to be decided, so that it need not be
     /// what was decided.
     pub late: BTreeSet<Slot>,
-    /// What was accepted for slots that are not known to be decided, if `amnesia` is set. No vote
-    /// may come of it, but clients may have been told that it is done.
+    /// What was accepted for slots that are not known to be decided, if `state_lost` is set. No
+    /// vote may come of it, but clients may have been told that it is done.
     pub forgotten: Vec<PValue>,
     /// Decided batches that were learned after what `pvalues` has for their slots, by slot.
     pub learned: Vec<(Slot, Batch)>,
@@ -41,12 +43,12 @@ pub struct Recovered {
     pub snapshot: Option<SnapshotMeta>,
     /// The newest membership known to be in force, of the log or of the snapshot; `None` if the
     /// node belongs to no cluster yet.
-    pub membership: Option<Charter>,
+    pub membership: Option<MembershipRecord>,
     /// What was accepted for the reconfiguration slot after it.
     pub reconfiguration: Option<Reconfiguration>,
     /// Promises may be lost, or were at an earlier start and no other node has told since what
     /// matters of them: the node must not vote (P2). Every slot that is not decided is unknown.
-    pub amnesia: bool,
+    pub state_lost: bool,
     /// How the log ends.
     pub tail: Tail,
     /// What an operator should know, in the order of the log.
@@ -338,7 +340,7 @@ impl Slots {
             snapshot: None,
             membership: None,
             reconfiguration: None,
-            amnesia: false,
+            state_lost: false,
             tail: Tail::Clean,
             notes: Vec::new(),
         }

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use bytes::{Buf, BufMut};
 use warlock_paxos::{
-    Ballot, Charter, NodeId, Reconfiguration, View, decode_charter, encode_charter,
+    Ballot, MembershipRecord, NodeId, Reconfiguration, View, decode_membership, encode_membership,
 };
 
 use crate::block::{self, HEAD_LENGTH};
@@ -37,7 +37,7 @@ pub(crate) struct Views {
     /// How often the file was written. The log repeats it, so that a lost file is noticed.
     pub(crate) edition: u32,
     /// The newest membership known to be in force; `None` before there is one.
-    pub(crate) in_force: Option<Charter>,
+    pub(crate) in_force: Option<MembershipRecord>,
     /// What was accepted for the reconfiguration slot after it.
     pub(crate) accepted: Option<Reconfiguration>,
 }
@@ -79,8 +79,8 @@ impl Views {
 
     fn encode(&self) -> Vec<u8> {
         let ballot = self.accepted.as_ref().map_or(Ballot::ZERO, |accepted| accepted.ballot);
-        let in_force = self.in_force.as_ref().map(encode_charter).unwrap_or_default();
-        let accepted = self.accepted.as_ref().map(|accepted| encode_charter(&accepted.charter));
+        let in_force = self.in_force.as_ref().map(encode_membership).unwrap_or_default();
+        let accepted = self.accepted.as_ref().map(|accepted| encode_membership(&accepted.record));
         let accepted = accepted.unwrap_or_default();
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).expect("memberships are limited");
         let mut block = Vec::new();
@@ -122,16 +122,16 @@ fn decode(block: &[u8]) -> Result<Views, WalError> {
     from.advance(2);
     let in_force_length = from.get_u32_le() as usize;
     let accepted_length = from.get_u32_le() as usize;
-    let mut charter = |length: usize| -> Result<Option<Charter>, WalError> {
+    let mut membership_record = |length: usize| -> Result<Option<MembershipRecord>, WalError> {
         let bytes = from.get(..length).ok_or(WalError::MembershipLost)?;
         from.advance(length);
         match length {
             0 => Ok(None),
-            _ => decode_charter(bytes).map(Some).map_err(|_| WalError::MembershipLost),
+            _ => decode_membership(bytes).map(Some).map_err(|_| WalError::MembershipLost),
         }
     };
-    let in_force = charter(in_force_length)?;
-    let accepted = charter(accepted_length)?;
-    let accepted = accepted.map(|charter| Reconfiguration { ballot, charter });
+    let in_force = membership_record(in_force_length)?;
+    let accepted = membership_record(accepted_length)?;
+    let accepted = accepted.map(|record| Reconfiguration { ballot, record });
     Ok(Views { edition, in_force, accepted })
 }

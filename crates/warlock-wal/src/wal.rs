@@ -163,7 +163,7 @@ impl<D: Disk> Wal<D> {
             is_poisoned: false,
             stats: WalStats::default(),
         };
-        wal.note_end(wal.end.end().amnesia)?;
+        wal.note_end(wal.end.end().state_lost)?;
         Ok(wal)
     }
 
@@ -208,10 +208,10 @@ impl<D: Disk> Wal<D> {
                 self.views.accepted = Some(accepted.clone());
                 self.views_are_dirty = true;
             }
-            Record::InForce(charter) => {
+            Record::InForce(record) => {
                 let known = self.views.in_force.as_ref().map(|known| known.view);
-                assert!(known < Some(charter.view), "M4: {} after {known:?}", charter.view);
-                self.views.in_force = Some(charter.clone());
+                assert!(known < Some(record.view), "M4: {} after {known:?}", record.view);
+                self.views.in_force = Some(record.clone());
                 self.views.accepted = None;
                 self.views_are_dirty = true;
             }
@@ -303,7 +303,7 @@ impl<D: Disk> Wal<D> {
                 wal.write_frame()?;
             }
             wal.seal_frame()?;
-            wal.note_end(wal.end.end().amnesia)?;
+            wal.note_end(wal.end.end().state_lost)?;
             while let Some(oldest) = wal.closed.front()
                 && oldest.highest.is_none_or(|highest| highest < slot)
             {
@@ -326,7 +326,7 @@ impl<D: Disk> Wal<D> {
     /// As for [`sync`](Self::sync).
     pub fn close(mut self) -> Result<(), WalError> {
         self.sync()?;
-        self.note_end(self.end.end().amnesia)?;
+        self.note_end(self.end.end().state_lost)?;
         if !self.options.syncs {
             self.disk.sync_all().doing("sync", ".")?;
             self.end.write(End { boot: 0, ..*self.end.end() })?;
@@ -466,18 +466,18 @@ impl<D: Disk> Wal<D> {
             });
         }
         self.stats.segments_created += 1;
-        Ok(self.note_end(self.end.end().amnesia)?)
+        Ok(self.note_end(self.end.end().state_lost)?)
     }
 
     /// Says apart from the log how far it reaches: before the first frame of a segment, so that a
     /// missing one is missed, and when there is little else to do.
-    fn note_end(&mut self, amnesia: bool) -> Result<(), IoError> {
+    fn note_end(&mut self, state_lost: bool) -> Result<(), IoError> {
         let known = *self.end.end();
         let end = End {
             segment: self.active.first,
             frame: self.sequence - 1,
             membership: self.views.edition,
-            amnesia,
+            state_lost,
             ..known
         };
         if end == known { Ok(()) } else { self.end.write(end) }

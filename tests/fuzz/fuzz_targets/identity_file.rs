@@ -9,7 +9,7 @@ use std::io::IoSlice;
 
 use libfuzzer_sys::fuzz_target;
 use warlock_paxos::{Incarnation, NodeId, Span};
-use warlock_wal::{Lineage, ClusterId, ClusterKey, Disk, DiskFile, FaultyDisk, Identity, Secret};
+use warlock_wal::{ClusterId, ClusterKey, Disk, DiskFile, FaultyDisk, Identity, Lineage, Secret};
 
 /// What an identity says.
 type Told = (String, NodeId, Incarnation, Option<ClusterId>);

@@ -9,7 +9,7 @@
 use std::io::IoSlice;
 
 use libfuzzer_sys::fuzz_target;
-use warlock_paxos::{Ballot, LogTime, NodeId, Rules, Slot, View};
+use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, View};
 use warlock_wal::{
     Disk, DiskFile, FaultyDisk, SnapshotError, SnapshotMeta, SnapshotReader, Snapshots,
 };
@@ -121,7 +121,7 @@ fn meta() -> SnapshotMeta {
         slot: SLOT,
         ballot: Ballot { view: View::new(1), round: 3, node: NodeId::new(2) },
         log_time: LogTime::from_micros(77),
-        rules: Rules::FIRST,
+        feature_version: FeatureVersion::FIRST,
         membership: b"1=a,2=b".to_vec(),
     }
 }

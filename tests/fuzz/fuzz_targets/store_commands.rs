@@ -7,8 +7,8 @@
 
 use libfuzzer_sys::fuzz_target;
 use warlock_resp::{Protocol, ReplyWriter};
-use warlock_store::entry::Head;
 use warlock_store::conformance::with_request;
+use warlock_store::entry::Head;
 use warlock_store::{Applier, COMMANDS, Class, CommandSpec, ReadOutcome, Reader, SnapshotStream};
 
 fuzz_target!(|data: &[u8]| {

@@ -10,8 +10,8 @@ use std::io::IoSlice;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use warlock_paxos::{
-    Ballot, Batch, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record, Rules, Slot,
-    Stamp, View,
+    Ballot, Batch, FeatureVersion, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record,
+    Slot, Stamp, View,
 };
 use warlock_wal::{Disk, DiskFile, FaultyDisk, Wal, WalOptions};
 
@@ -68,7 +68,7 @@ fn ballot(position: u64) -> Ballot {
 
 fn batch(position: u64) -> Batch {
     let log_time = LogTime::from_micros(position);
-    let stamp = Stamp { rules: Rules::FIRST, log_time, seed: position };
+    let stamp = Stamp { feature_version: FeatureVersion::FIRST, log_time, seed: position };
     let origin =
         Origin { node: NodeId::new(1), incarnation: Incarnation::new(9), sequence: position };
     let commands = Bytes::from(vec![u8::try_from(position).unwrap_or(0); 300]);

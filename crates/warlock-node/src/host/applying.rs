@@ -38,15 +38,16 @@ impl Host {
         tickets: Vec<(usize, u64)>,
         out: &mut Vec<Effect>,
     ) {
-        let (rules, supported) = (batch.stamp().rules, self.options.support.newest);
+        let (feature_version, supported) =
+            (batch.stamp().feature_version, self.options.support.newest);
         if self.is_outdated {
             // What comes behind a batch that was not applied is not applied either.
             return;
         }
-        if rules > supported {
+        if feature_version > supported {
             // To guess what the commands mean would make another state of it.
             self.is_outdated = true;
-            let reason = outdated(rules, supported);
+            let reason = outdated(feature_version, supported);
             return out.push(Effect::Fatal(Fatal::Outdated(reason)));
         }
         let chunks = tickets.iter().map(|(_, ticket)| self.ledger.resolve(*ticket)).collect();
@@ -216,8 +217,13 @@ impl Host {
         received.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         if offset == 0 {
             let restore = Box::new(self.machine().applier().restore());
-            let rules = self.options.support.newest;
-            out.push(Effect::Snapshot(SnapshotJob::Begin { slot, total, restore, rules }));
+            let feature_version = self.options.support.newest;
+            out.push(Effect::Snapshot(SnapshotJob::Begin {
+                slot,
+                total,
+                restore,
+                feature_version,
+            }));
         }
         out.push(Effect::Snapshot(SnapshotJob::Receive { slot, offset, bytes }));
     }

@@ -13,7 +13,7 @@ pub(super) fn hindrance(event: &Event) -> Option<Option<String>> {
         Event::Unreadable(slot) => Some(format!(
             "{slot} is damaged on too many of the nodes that are up: start the others"
         )),
-        Event::Amnesia { waiting } => Some(forgetful(waiting)),
+        Event::StateLost { waiting } => Some(forgetful(waiting)),
         Event::Reminded(_) => None,
         Event::Scouting(_)
         | Event::LeaseHeld(_)
@@ -72,12 +72,12 @@ pub(super) fn log(event: &Event, machine: Option<&mut Machine>) {
              before a data directory that has it is restored (with the back end disk, its \
              directory engine too)"
         ),
-        Event::Amnesia { waiting } if waiting.is_empty() => tracing::error!(
+        Event::StateLost { waiting } if waiting.is_empty() => tracing::error!(
             "{}. Acknowledged writes may be lost, so the cluster does not go on by itself: keep \
              all data directories",
             forgetful(waiting)
         ),
-        Event::Amnesia { waiting } => tracing::warn!(
+        Event::StateLost { waiting } => tracing::warn!(
             "{}. If one of them is gone for good, remove that one, or replace this node by a new \
              one",
             forgetful(waiting)

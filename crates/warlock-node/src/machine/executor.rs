@@ -47,7 +47,7 @@ impl Executor {
         if self.log_time.run().master != master {
             self.applier.note_new_master();
         }
-        self.applier.request_feature_version(stamp.rules.number());
+        self.applier.request_feature_version(stamp.feature_version.number());
         self.applier.set_date_ahead(self.log_time.date_ahead());
         self.applier.begin_batch(slot.position(), self.log_time.micros(), stamp.seed);
     }

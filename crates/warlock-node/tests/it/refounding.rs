@@ -3,7 +3,8 @@
 
 use warlock_node::{Recovery, Survivor, incarnation_of, restore};
 use warlock_paxos::{
-    Batch, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record, Rules, Run, Slot, Stamp,
+    Batch, FeatureVersion, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record, Run,
+    Slot, Stamp,
 };
 use warlock_store::entry;
 use warlock_store::entry::Head;
@@ -45,7 +46,7 @@ fn a_backup_begins_a_cluster_that_has_all_of_it_and_nothing_else() {
     let log_time = backup().meta().log_time;
     assert_eq!(recovery.log_time.micros(), log_time.micros(), "it never goes back behind that");
     assert_eq!(recovery.log_time.run(), Run::NONE, "those of the old cluster mean nothing");
-    assert!(!recovery.roles.acceptor.amnesia && recovery.roles.acceptor.unknown.is_empty());
+    assert!(!recovery.roles.acceptor.state_lost && recovery.roles.acceptor.unknown.is_empty());
     assert_eq!(recovery.log_start, recovery.roles.replica.snapshot, "there is no log before");
     drop(recovery.wal);
     let mut rig = Rig::start(disk, 8, NEVER);
@@ -111,7 +112,7 @@ fn batch(words: &[&[u8]], log_time: LogTime) -> Batch {
     let mut commands = Vec::new();
     entry::encode(Head::command(0), words.iter().copied(), &mut commands);
     let origin = Origin { node: NodeId::new(2), incarnation: Incarnation::new(2), sequence: 1 };
-    let stamp = Stamp { log_time, seed: 1, rules: Rules::FIRST };
+    let stamp = Stamp { log_time, seed: 1, feature_version: FeatureVersion::FIRST };
     Batch::new(stamp, &[Proposal { origin, commands: commands.into() }])
 }
 

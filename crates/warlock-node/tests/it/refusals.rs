@@ -13,7 +13,7 @@ fn used(voters: u16) -> FaultyDisk {
     let disk = FaultyDisk::new(1);
     let mut recovery = Recovery::run(disk.clone(), &options(7)).expect("the disk is new");
     let membership = Membership::new(View::new(2), (1..=voters).map(NodeId::new));
-    recovery.wal.append(&Record::InForce(membership.charter().clone()));
+    recovery.wal.append(&Record::InForce(membership.record().clone()));
     recovery.wal.sync().expect("the disk works");
     drop(recovery);
     disk.create("snapshot-0000000000000009.snap.tmp").expect("the disk works");
@@ -77,7 +77,7 @@ fn what_was_lost_before_there_was_a_cluster_is_for_nobody_to_tell() {
     disk.remove(&newest_segment(&disk)).expect("the disk works");
     for _ in 0..2 {
         let recovery = Recovery::run(disk.clone(), &options(7)).expect("it belongs to nobody");
-        assert!(!recovery.roles.acceptor.amnesia && !recovery.roles.leader.amnesia);
+        assert!(!recovery.roles.acceptor.state_lost && !recovery.roles.leader.state_lost);
     }
 }
 
@@ -87,6 +87,6 @@ fn a_member_that_lost_the_end_of_its_log_starts_and_knows_it_each_time() {
     disk.remove(&newest_segment(&disk)).expect("the disk works");
     for _ in 0..3 {
         let recovery = Recovery::run(disk.clone(), &options(7)).expect("others can tell");
-        assert!(recovery.roles.acceptor.amnesia && recovery.roles.leader.amnesia);
+        assert!(recovery.roles.acceptor.state_lost && recovery.roles.leader.state_lost);
     }
 }

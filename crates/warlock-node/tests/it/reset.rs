@@ -8,8 +8,8 @@ use warlock_node::operations::Operation;
 use warlock_node::seam::{Answer, ConnectionId};
 use warlock_node::{Effect, Host, HostOptions, Machine, Overview, PeerFacts, Recovery, Shared};
 use warlock_paxos::{
-    Ack, Ballot, Batch, Heartbeat, Incarnation, Instant, LogTime, Membership, NodeId, Notice,
-    Origin, Proposal, Rules, Slot, Span, Stamp, Timing, View,
+    Ack, Ballot, Batch, FeatureVersion, Heartbeat, Incarnation, Instant, LogTime, Membership,
+    NodeId, Notice, Origin, Proposal, Slot, Span, Stamp, Timing, View,
 };
 use warlock_store::Directive;
 use warlock_wal::{FaultyDisk, Outcome};
@@ -83,7 +83,8 @@ impl Follower {
     fn decide(&mut self, node: u16, commands: Bytes, tickets: Vec<(usize, u64)>) -> Vec<Effect> {
         let node = NodeId::new(node);
         let origin = Origin { node, incarnation: Incarnation::new(1), sequence: 1 };
-        let stamp = Stamp { log_time: LogTime::ZERO, seed: 1, rules: Rules::FIRST };
+        let stamp =
+            Stamp { log_time: LogTime::ZERO, seed: 1, feature_version: FeatureVersion::FIRST };
         let batch = Batch::new(stamp, &[Proposal { origin, commands }]);
         let slot = self.applied;
         self.applied = slot.next();

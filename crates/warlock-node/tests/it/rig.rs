@@ -14,8 +14,8 @@ use warlock_node::{
     RecoveryOptions, Shared, SnapshotDesk, SnapshotJob, TICK, Work,
 };
 use warlock_paxos::{
-    Acceptor, Ballot, ChangeRequest, Fault, Incarnation, Instant, Leader, LogTime, Membership,
-    Node, NodeEffect, NodeId, NodeState, Notice, Record, Replica, Rules, Span, Timing, View,
+    Acceptor, Ballot, ChangeRequest, Fault, FeatureVersion, Incarnation, Instant, Leader, LogTime,
+    Membership, Node, NodeEffect, NodeId, NodeState, Notice, Record, Replica, Span, Timing, View,
 };
 use warlock_resp::RequestSpans;
 use warlock_wal::{FaultyDisk, Secret, Wal, WalError};
@@ -95,7 +95,10 @@ impl Rig {
         let host = Host::new(
             HostOptions {
                 node: NODE,
-                support: warlock_paxos::Support { newest: options.rules, is_manual: false },
+                support: warlock_paxos::Support {
+                    newest: options.feature_version,
+                    is_manual: false,
+                },
                 request_timeout: Span::from_millis(10_000),
                 long_command: 300,
                 long_batch: usize::MAX,
@@ -394,7 +397,7 @@ pub(crate) fn options(number: u8) -> RecoveryOptions<'static> {
         seed: seed(number),
         entropy: 1,
         grant: Timing::DEFAULT.grant(),
-        rules: Rules::new(2),
+        feature_version: FeatureVersion::new(2),
         boot: 0,
         syncs: true,
         crew: |work| work(),

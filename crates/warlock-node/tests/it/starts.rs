@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use warlock_node::{Misfit, Rejection, StartRegister};
 use warlock_paxos::{
-    Ballot, Durable, Instant, Life, LogTime, Membership, Message, NodeId, P2b, Slot, Span, Start,
-    Starts, View,
+    Ballot, Boot, BootReport, Boots, Durable, Instant, LogTime, Membership, Message, NodeId, P2b,
+    Slot, Span, View,
 };
 use warlock_wal::Notes;
 
@@ -14,7 +14,7 @@ const PATIENCE: Span = Span::from_millis(400);
 /// A data directory as far as starts go.
 #[derive(Clone)]
 struct Directory {
-    starts: Starts,
+    starts: Boots,
     memory: Durable,
     notes: Notes,
 }
@@ -32,7 +32,7 @@ fn node(number: u16) -> NodeId {
 }
 
 fn new() -> Directory {
-    Directory { starts: Starts::NONE, memory: Durable::NONE, notes: Notes::default() }
+    Directory { starts: Boots::NONE, memory: Durable::NONE, notes: Notes::default() }
 }
 
 impl Scene {
@@ -44,8 +44,11 @@ impl Scene {
     fn start(&mut self, place: &'static str, id: u16, mut directory: Directory) -> Directory {
         self.numbers -= 1;
         directory.starts.push(self.numbers);
-        let life =
-            Life { starts: directory.starts.clone(), memory: directory.memory, amnesia: false };
+        let life = BootReport {
+            starts: directory.starts.clone(),
+            memory: directory.memory,
+            state_lost: false,
+        };
         let mut register = StartRegister::new(node(id), life, &directory.notes, PATIENCE, self.now);
         register.enter(self.now, &Membership::new(View::new(1), (1..=self.voters).map(node)));
         self.running.insert(place, (node(id), register));
@@ -96,7 +99,7 @@ impl Scene {
         }
     }
 
-    fn of(&self, place: &str) -> Start {
+    fn of(&self, place: &str) -> Boot {
         self.running[place].1.life().starts.newest().expect("it has started")
     }
 

@@ -2,7 +2,7 @@
 //! power fails at every step of it.
 
 use warlock_node::{Reader, SnapshotDesk, SnapshotEvent, SnapshotJob};
-use warlock_paxos::{Ballot, LogTime, NodeId, Rules, Slot};
+use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot};
 use warlock_store::conformance::Replica;
 use warlock_store::{Applier, Checkpoint};
 use warlock_wal::{FaultyDisk, Outcome, SnapshotMeta, Snapshots};
@@ -11,7 +11,7 @@ const PEER: Reader = Reader::Peer(NodeId::new(2));
 
 const SHARDS: usize = 16;
 
-const RULES: Rules = Rules::new(2);
+const RULES: FeatureVersion = FeatureVersion::new(2);
 
 fn filled(keys: u32) -> Replica {
     let mut replica = Replica::new(warlock_store::new(SHARDS));
@@ -39,7 +39,7 @@ fn begin(desk: &mut SnapshotDesk<FaultyDisk>, replica: &mut Replica) -> Checkpoi
         slot: Slot::new(then.next_slot),
         ballot: Ballot::ZERO,
         log_time: LogTime::from_micros(then.log_time_us),
-        rules: RULES,
+        feature_version: RULES,
         membership: Vec::new(),
     };
     desk.give(SnapshotJob::Take { meta, stream: Box::new(replica.applier.snapshot()) });
@@ -91,7 +91,7 @@ fn send(
         let at = offset - bytes.len() as u64;
         if at == 0 {
             let restore = Box::new(applier.restore());
-            to.give(SnapshotJob::Begin { slot, total, restore, rules: RULES });
+            to.give(SnapshotJob::Begin { slot, total, restore, feature_version: RULES });
         }
         to.give(SnapshotJob::Receive { slot, offset: at, bytes });
         match run(to) {
@@ -195,7 +195,8 @@ fn jobs(keys: u32, change: impl Fn(&mut Vec<u8>)) -> Vec<SnapshotJob> {
     let mut bytes = chunk.bytes.to_vec();
     change(&mut bytes);
     let quarter = bytes.len() / 4;
-    let mut jobs = vec![SnapshotJob::Begin { slot, total: chunk.total, restore, rules: RULES }];
+    let mut jobs =
+        vec![SnapshotJob::Begin { slot, total: chunk.total, restore, feature_version: RULES }];
     jobs.extend(bytes.chunks(quarter).take(3).enumerate().map(|(number, part)| {
         let (offset, bytes) = ((number * quarter) as u64, part.to_vec().into());
         SnapshotJob::Receive { slot, offset, bytes }
@@ -214,8 +215,8 @@ fn a_damaged_snapshot_is_refused_as_it_comes_and_only_once() {
 #[test]
 fn a_snapshot_by_rules_that_nobody_here_knows_is_refused_as_it_comes() {
     let mut jobs = jobs(5_000, |_| {});
-    let SnapshotJob::Begin { rules, .. } = &mut jobs[0] else { panic!("it begins") };
-    *rules = Rules::FIRST;
+    let SnapshotJob::Begin { feature_version, .. } = &mut jobs[0] else { panic!("it begins") };
+    *feature_version = FeatureVersion::FIRST;
     jobs.push(SnapshotJob::Install);
     let told = told(jobs);
     let [SnapshotEvent::Refused(reason)] = &told[..] else { panic!("{told:?}") };

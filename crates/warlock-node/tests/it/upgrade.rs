@@ -1,7 +1,7 @@
 //! What a program does not know it does not execute.
 
 use warlock_node::{Fatal, Recovery, RecoveryOptions};
-use warlock_paxos::Rules;
+use warlock_paxos::FeatureVersion;
 use warlock_wal::{FaultyDisk, Outcome};
 
 use crate::rig::{Rig, options};
@@ -29,5 +29,5 @@ fn a_program_that_is_too_old_for_its_data_says_so() {
 }
 
 fn old_options() -> RecoveryOptions<'static> {
-    RecoveryOptions { rules: Rules::FIRST, ..options(7) }
+    RecoveryOptions { feature_version: FeatureVersion::FIRST, ..options(7) }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::Acceptor;
 use crate::ids::{Ballot, NodeId, Slot, View};
-use crate::membership::{Charter, Membership};
+use crate::membership::{Membership, MembershipRecord};
 use crate::message::{InForce, Message, P2aView, P2bView, Reconfiguration};
 use crate::output::{Notice, Output, Tell};
 use crate::record::Record;
@@ -21,21 +21,21 @@ impl Acceptor {
         p2a: P2aView,
         out: &mut Vec<Output>,
     ) {
-        let P2aView { ballot, charter } = p2a;
+        let P2aView { ballot, record } = p2a;
         if ballot.node != from || self.answers_lower_view(from, ballot.view, out) {
             return;
         }
         let known = self.reconfiguration.as_ref().filter(|known| known.ballot == ballot);
         let takes = ballot.view == self.membership.view()
-            && charter.view == ballot.view.next()
-            && known.is_none_or(|known| known.charter == charter)
+            && record.view == ballot.view.next()
+            && known.is_none_or(|known| known.record == record)
             && self.membership.is_voter(self.node)
             && self.is_admitted()
-            && !self.has_amnesia();
+            && !self.has_lost_state();
         if !takes || !self.membership.is_elector(from) {
             return;
         }
-        let (view, again) = (charter.view, known.is_some());
+        let (view, again) = (record.view, known.is_some());
         if ballot < self.ballot {
             let p2b = P2bView { asked: ballot, promised: self.ballot, view };
             out.push(Output::Send { to: from, message: Message::P2bView(p2b) });
@@ -46,7 +46,7 @@ impl Acceptor {
             self.raise_ballot(ballot);
             out.push(Output::Tell(Tell::Promised(ballot)));
         }
-        let record = (!again).then_some(Reconfiguration { ballot, charter });
+        let record = (!again).then_some(Reconfiguration { ballot, record });
         if let Some(accepted) = &record {
             self.reconfiguration = Some(accepted.clone());
         }
@@ -58,11 +58,16 @@ impl Acceptor {
 
     /// Handles the word that a membership is decided: from now on lower views are refused. Of two
     /// for one view the first stays (M1).
-    pub fn handle_in_force(&mut self, now: Instant, charter: Charter, out: &mut Vec<Output>) {
-        if charter.view <= self.membership.view() {
+    pub fn handle_in_force(
+        &mut self,
+        now: Instant,
+        record: MembershipRecord,
+        out: &mut Vec<Output>,
+    ) {
+        if record.view <= self.membership.view() {
             return;
         }
-        let Ok(membership) = Membership::from_charter(charter.clone()) else {
+        let Ok(membership) = Membership::from_record(record.clone()) else {
             return;
         };
         self.membership = membership.clone();
@@ -81,7 +86,7 @@ impl Acceptor {
         if !admitted {
             then.push(Output::Notify(Notice::Retired));
         }
-        self.persist(now, Some(Record::InForce(charter)), then, out);
+        self.persist(now, Some(Record::InForce(record)), then, out);
     }
 
     /// The membership in force.
@@ -132,8 +137,8 @@ impl Acceptor {
         if to == self.node || self.membership.members().is_empty() {
             return;
         }
-        let charter = self.membership.charter().clone();
-        out.push(Output::Send { to, message: Message::InForce(InForce { charter }) });
+        let record = self.membership.record().clone();
+        out.push(Output::Send { to, message: Message::InForce(InForce { record }) });
     }
 
     /// What is durable here for the leader of `ballot`.

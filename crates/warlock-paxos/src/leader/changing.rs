@@ -229,8 +229,8 @@ impl Leader {
             return;
         };
         if !changing.accepts.contains(to) {
-            let charter = changing.next.charter().clone();
-            let message = Message::P2aView(P2aView { ballot: lead.ballot, charter });
+            let record = changing.next.record().clone();
+            let message = Message::P2aView(P2aView { ballot: lead.ballot, record });
             out.push(Output::Send { to, message });
         }
     }
@@ -266,7 +266,7 @@ impl Leader {
             return;
         }
         changing.decided = true;
-        let charter = changing.next.charter().clone();
+        let record = changing.next.record().clone();
         if let Some(ticket) = changing.ticket.take() {
             let verdict = Verdict::Decided(changing.next.clone());
             out.push(Output::Notify(Notice::ChangeAnswered { ticket, verdict }));
@@ -276,7 +276,7 @@ impl Leader {
         let all = self.membership.everyone().iter().chain(changing.next.everyone().iter());
         let all: BTreeSet<NodeId> = all.copied().collect();
         let to: Arc<[NodeId]> = all.into_iter().collect();
-        out.push(Output::Broadcast { to, message: Message::InForce(InForce { charter }) });
+        out.push(Output::Broadcast { to, message: Message::InForce(InForce { record }) });
     }
 
     pub(super) fn ask_again_for_change(&mut self, now: Instant, out: &mut Vec<Output>) {
@@ -371,9 +371,16 @@ mod tests {
         let membership = membership.changed(&add).unwrap();
         let ballot = Ballot { view: membership.view(), round: 1, node: NodeId::new(1) };
         let (log_time, applied) = (LogTime::ZERO, Slot::new(40));
-        let (seed, rules) = (1, crate::batch::Rules::FIRST);
-        let state =
-            LeaderState { ballot, applied, log_time, noted: None, seed, rules, amnesia: false };
+        let (seed, feature_version) = (1, crate::batch::FeatureVersion::FIRST);
+        let state = LeaderState {
+            ballot,
+            applied,
+            log_time,
+            noted: None,
+            seed,
+            feature_version,
+            state_lost: false,
+        };
         let mut leader = Leader::new(ballot.node, membership, Timing::DEFAULT, state, now);
         leader.surroundings.note_round(1, now);
         leader.surroundings.note_ack(observer, 1);

@@ -7,7 +7,7 @@ use super::{Leader, Phase};
 use crate::ids::{Ballot, NodeId, Slot};
 use crate::lead::Lead;
 use crate::limits::WINDOW_MAX;
-use crate::membership::{Charter, Membership};
+use crate::membership::{Membership, MembershipRecord};
 use crate::message::{Ack, Heartbeat, Memory, Reconfiguration, Remind, Standing};
 use crate::output::{Adopted, Event, Notice, Output, Reason, Tell};
 use crate::scout::Scout;
@@ -65,7 +65,7 @@ impl Leader {
 
     /// Handles the word of this node's acceptor that it promised, or accepted under, a ballot.
     pub fn handle_promised(&mut self, now: Instant, ballot: Ballot, out: &mut Vec<Output>) {
-        self.amnesia = false;
+        self.state_lost = false;
         self.note_ballot(ballot);
         if ballot.node == self.node {
             return;
@@ -149,8 +149,8 @@ impl Leader {
             Phase::Scouting { ballot, .. } => Memory { ballot: *ballot, ..Memory::default() },
             Phase::Leading(lead) => {
                 let ballot = lead.ballot;
-                let next = lead.changing.as_ref().map(|changing| changing.next.charter().clone());
-                let reconfiguration = next.map(|charter| Reconfiguration { ballot, charter });
+                let next = lead.changing.as_ref().map(|changing| changing.next.record().clone());
+                let reconfiguration = next.map(|record| Reconfiguration { ballot, record });
                 Memory { ballot, end: lead.next_slot, reconfiguration }
             }
         };
@@ -162,7 +162,7 @@ impl Leader {
             && self.may_stand()
             && now >= self.held_back_until
             && !self.awaits_first_members(now)
-            && self.standing(now) == Standing::Unhappy
+            && self.standing(now) == Standing::NoMaster
             && self.surroundings.can_promise(now)
             && (mutant!(YieldToAnyHigher) || !self.surroundings.somebody_is_happy(now))
             && !(mutant!(OnlyWhenSilent) && self.surroundings.hears(now, self.ballot_seen.node))
@@ -185,7 +185,7 @@ impl Leader {
     /// Whether its promise counts in the view in force.
     pub(super) fn may_stand(&self) -> bool {
         let heard = self.ballot_seen.view > self.membership.view();
-        !self.retired && !self.amnesia && self.membership.is_elector(self.node) && !heard
+        !self.retired && !self.state_lost && self.membership.is_elector(self.node) && !heard
     }
 
     /// Remembers a ballot, to exceed it. Those of views that this node was not told of do not
@@ -240,6 +240,6 @@ impl Leader {
 }
 
 /// Sound acceptors took only what holds together.
-fn inherited(charter: Charter) -> Option<Membership> {
-    Membership::from_charter(charter).ok()
+fn inherited(record: MembershipRecord) -> Option<Membership> {
+    Membership::from_record(record).ok()
 }

@@ -22,8 +22,8 @@ impl Leader {
         self.surroundings.note_silent(from, ack.silent);
         self.surroundings.faults.note_own(now, from, ack.fault);
         if ack.view < self.membership.view() && from != self.node {
-            let charter = self.membership.charter().clone();
-            out.push(Output::Send { to: from, message: Message::InForce(InForce { charter }) });
+            let record = self.membership.record().clone();
+            out.push(Output::Send { to: from, message: Message::InForce(InForce { record }) });
         }
         let Phase::Leading(lead) = &mut self.phase else {
             self.tell_mastership(now, out);
@@ -139,7 +139,7 @@ impl Leader {
                 let is_deaf = self.surroundings.is_deaf(now, ballot.node);
                 Standing::Follower { ballot, barrier: (!is_deaf).then_some(barrier) }
             }
-            None => Standing::Unhappy,
+            None => Standing::NoMaster,
         }
     }
 
@@ -152,7 +152,7 @@ impl Leader {
             // A master that does not hear this node can do nothing for its clients, unless another
             // node passes on what they want; else they must be told so, and not that the outcome is
             // unknown.
-            Standing::Follower { barrier: None, .. } | Standing::Unhappy => {
+            Standing::Follower { barrier: None, .. } | Standing::NoMaster => {
                 self.surroundings.detour(now)
             }
         }
@@ -229,7 +229,7 @@ impl Leader {
             log_time,
             wall: self.told_wall_clock(now),
             digest: self.digests.newest(self.node),
-            rules: self.upgrade.own.newest,
+            feature_version: self.upgrade.own.newest,
             shortage: self.shortage,
             is_upgrade_manual: self.upgrade.own.is_manual,
         };

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::leaving::decline;
 use super::{Leader, Phase};
-use crate::batch::{Batch, Rules, Stamp};
+use crate::batch::{Batch, FeatureVersion, Stamp};
 use crate::commander::Commander;
 use crate::ids::{Ballot, NodeId, Slot};
 use crate::lead::InFlight;
@@ -241,8 +241,9 @@ impl Leader {
 
     pub(super) fn stamp(&mut self, now: Instant) -> Stamp {
         self.consider_upgrade(now);
-        let rules = self.lead().map_or(Rules::FIRST, |lead| lead.rules);
+        let feature_version =
+            self.lead().map_or(FeatureVersion::FIRST, |lead| lead.feature_version);
         let log_time = self.clock.now(now).unwrap_or(self.clock.applied());
-        Stamp { log_time, seed: self.random.next(), rules }
+        Stamp { log_time, seed: self.random.next(), feature_version }
     }
 }

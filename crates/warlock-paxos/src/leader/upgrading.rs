@@ -1,7 +1,7 @@
 //! Raises the feature version of the cluster, by asking for it in a batch.
 
 use super::{Leader, Phase};
-use crate::batch::Rules;
+use crate::batch::FeatureVersion;
 use crate::ids::Slot;
 use crate::time::Instant;
 
@@ -23,12 +23,12 @@ impl Leader {
         let others = || self.surroundings.supports(now);
         // A new cluster has no earlier release to go back to.
         let is_new = self.lead().is_some_and(|lead| lead.next_slot == Slot::FIRST);
-        let rules = match is_new || mutant!(ManualUpgradeIgnored) {
+        let feature_version = match is_new || mutant!(ManualUpgradeIgnored) {
             _ if mutant!(RulesOfMaster) => self.upgrade.own.newest,
             true => self.upgrade.supported(others()),
             false => self.upgrade.automatic(others()),
         };
-        self.ask_for_rules(rules);
+        self.ask_for_rules(feature_version);
     }
 
     /// Whether this node delays its election to hear the other members of a new cluster.
@@ -36,12 +36,12 @@ impl Leader {
         self.applied == Slot::FIRST && self.upgrade.waits(now, self.surroundings.supports(now))
     }
 
-    /// Has the next batch ask for `rules`, also if the log is idle.
-    fn ask_for_rules(&mut self, rules: Rules) {
+    /// Has the next batch ask for `feature_version`, also if the log is idle.
+    fn ask_for_rules(&mut self, feature_version: FeatureVersion) {
         if let Phase::Leading(lead) = &mut self.phase
-            && rules > lead.rules
+            && feature_version > lead.feature_version
         {
-            (lead.rules, lead.tick_wanted) = (rules, true);
+            (lead.feature_version, lead.tick_wanted) = (feature_version, true);
         }
     }
 }

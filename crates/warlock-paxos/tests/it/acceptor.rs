@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use warlock_paxos::limits::PVALUE_OVERHEAD_BYTES;
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ballot, Batch, Change, Heartbeat, Incarnation, Instant, LogTime,
-    Membership, Message, NodeId, Origin, Output, P1a, P2a, Proposal, Record, Release, Rules, Slot,
-    SlotRange, Stamp, Tell, Timing, View,
+    Acceptor, AcceptorState, Ballot, Batch, Change, FeatureVersion, Heartbeat, Incarnation,
+    Instant, LogTime, Membership, Message, NodeId, Origin, Output, P1a, P2a, Proposal, Record,
+    Release, Slot, SlotRange, Stamp, Tell, Timing, View,
 };
 
 use crate::support::node;
@@ -32,7 +32,7 @@ fn restarted_with(ballot: Ballot, membership: Membership, unknown: Vec<SlotRange
         earlier_grant: None,
         incarnation: Incarnation::new(1),
         reconfiguration: None,
-        amnesia: false,
+        state_lost: false,
     };
     Acceptor::new(node(1), membership, Timing::DEFAULT, state, NOW)
 }
@@ -42,7 +42,8 @@ fn ballot(round: u64, number: u16) -> Ballot {
 }
 
 fn batch(sequence: u64) -> Batch {
-    let stamp = Stamp { rules: Rules::FIRST, log_time: LogTime::ZERO, seed: sequence };
+    let stamp =
+        Stamp { feature_version: FeatureVersion::FIRST, log_time: LogTime::ZERO, seed: sequence };
     let origin = Origin { node: node(1), incarnation: Incarnation::new(1), sequence };
     Batch::new(stamp, &[Proposal { origin, commands: Bytes::from_static(b"x") }])
 }
@@ -304,7 +305,7 @@ fn a_grant_outlives_the_view_that_it_was_given_in() {
     let next = Membership::new(View::new(1), (1..=3).map(node));
     let next = next.changed(&Change::Remove { node: node(2) }).expect("it may go");
     let mut out = Vec::new();
-    acceptor.handle_in_force(NOW, next.charter().clone(), &mut out);
+    acceptor.handle_in_force(NOW, next.record().clone(), &mut out);
     let promises = |acceptor: &mut Acceptor, number: u16| {
         let asked = Ballot { view: next.view(), ..ballot(1, number) };
         let out = scout(acceptor, node(number), asked);

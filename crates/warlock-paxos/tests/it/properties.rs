@@ -5,11 +5,12 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use warlock_paxos::limits::NUMBERS_END;
 use warlock_paxos::{
-    Ack, Ballot, Batch, Charter, Decision, Declined, Fault, HandOver, Heartbeat, InForce,
-    Incarnation, Instant, Learn, Learned, LogTime, Member, Membership, Message, NodeId, Origin,
-    P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex, ReadIndexed,
-    Reconfiguration, Release, Rules, Seat, Slot, SlotRange, SnapshotChunk, SnapshotFetch, Span,
-    Stamp, Standing, Tally, Timing, UsedIds, View, decode, decode_charter, encode, encode_charter,
+    Ack, Ballot, Batch, Decision, Declined, Fault, FeatureVersion, HandOver, Heartbeat, InForce,
+    Incarnation, Instant, Learn, Learned, LogTime, Member, Membership, MembershipRecord, Message,
+    NodeId, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex,
+    ReadIndexed, Reconfiguration, Release, Seat, Slot, SlotRange, SnapshotChunk, SnapshotFetch,
+    Span, Stamp, Standing, Tally, Timing, UsedIds, View, decode, decode_membership, encode,
+    encode_membership,
 };
 
 fn ballots() -> impl Strategy<Value = Ballot> {
@@ -48,7 +49,7 @@ fn proposals() -> impl Strategy<Value = Vec<Proposal>> {
 
 fn batches() -> impl Strategy<Value = Batch> {
     (log_times(), any::<u64>(), proposals()).prop_map(|(log_time, seed, proposals)| {
-        Batch::new(Stamp { rules: Rules::FIRST, log_time, seed }, &proposals)
+        Batch::new(Stamp { feature_version: FeatureVersion::FIRST, log_time, seed }, &proposals)
     })
 }
 
@@ -66,7 +67,7 @@ fn standings() -> impl Strategy<Value = Standing> {
         (ballots(), slots()).prop_map(|(ballot, barrier)| Standing::Master { ballot, barrier }),
         (ballots(), proptest::option::of(slots()))
             .prop_map(|(ballot, barrier)| Standing::Follower { ballot, barrier }),
-        Just(Standing::Unhappy),
+        Just(Standing::NoMaster),
     ]
 }
 
@@ -85,19 +86,18 @@ fn members(transitional: bool) -> impl Strategy<Value = Vec<Member>> {
     })
 }
 
-fn charters() -> impl Strategy<Value = Charter> {
+fn charters() -> impl Strategy<Value = MembershipRecord> {
     let parts = any::<bool>()
         .prop_flat_map(|transitional| (1..9_u64, Just(transitional), members(transitional)));
-    let charter = parts.prop_map(|(view, transitional, members)| {
+    let record = parts.prop_map(|(view, transitional, members)| {
         let used = UsedIds::of((1..99).map(NodeId::new));
-        Charter { view: View::new(view), transitional, used, members }
+        MembershipRecord { view: View::new(view), transitional, used, members }
     });
-    charter
-        .prop_filter("no membership", |charter| Membership::from_charter(charter.clone()).is_ok())
+    record.prop_filter("no membership", |record| Membership::from_record(record.clone()).is_ok())
 }
 
 fn reconfigurations() -> impl Strategy<Value = Reconfiguration> {
-    (ballots(), charters()).prop_map(|(ballot, charter)| Reconfiguration { ballot, charter })
+    (ballots(), charters()).prop_map(|(ballot, record)| Reconfiguration { ballot, record })
 }
 
 fn heartbeats() -> impl Strategy<Value = Message> {
@@ -118,7 +118,7 @@ fn heartbeats() -> impl Strategy<Value = Message> {
                 log_time,
                 wall,
                 digest,
-                rules: Rules::FIRST,
+                feature_version: FeatureVersion::FIRST,
                 shortage: None,
                 is_upgrade_manual: round % 2 == 0,
             })
@@ -166,11 +166,11 @@ fn messages() -> impl Strategy<Value = Message> {
             Message::P2b(P2b { asked, promised, slot, held })
         }),
         (ballots(), charters())
-            .prop_map(|(ballot, charter)| Message::P2aView(P2aView { ballot, charter })),
+            .prop_map(|(ballot, record)| Message::P2aView(P2aView { ballot, record })),
         (ballots(), ballots(), 0..9_u64).prop_map(|(asked, promised, view)| {
             Message::P2bView(P2bView { asked, promised, view: View::new(view) })
         }),
-        charters().prop_map(|charter| Message::InForce(InForce { charter })),
+        charters().prop_map(|record| Message::InForce(InForce { record })),
         decisions().prop_map(Message::Decision),
         (ballots(), origins(), previous, commands()).prop_map(
             |(ballot, origin, previous, commands)| {
@@ -307,10 +307,10 @@ proptest! {
     }
 
     #[test]
-    fn charters_survive_the_disk(charter in charters(), cut in any::<prop::sample::Index>()) {
-        let bytes = encode_charter(&charter);
-        prop_assert_eq!(decode_charter(&bytes), Ok(charter));
-        prop_assert!(decode_charter(&bytes[..cut.index(bytes.len())]).is_err());
+    fn charters_survive_the_disk(record in charters(), cut in any::<prop::sample::Index>()) {
+        let bytes = encode_membership(&record);
+        prop_assert_eq!(decode_membership(&bytes), Ok(record));
+        prop_assert!(decode_membership(&bytes[..cut.index(bytes.len())]).is_err());
     }
 
     #[test]
@@ -342,7 +342,7 @@ proptest! {
     fn a_batch_holds_what_was_put_into_it(
         time in log_times(), seed in any::<u64>(), proposals in proposals(),
     ) {
-        let stamp = Stamp { rules: Rules::FIRST, log_time: time, seed };
+        let stamp = Stamp { feature_version: FeatureVersion::FIRST, log_time: time, seed };
         let batch = Batch::new(stamp, &proposals);
         prop_assert_eq!(batch.stamp(), stamp);
         prop_assert_eq!(batch.proposals(), proposals);
@@ -366,7 +366,11 @@ fn numbers_that_could_overflow_are_refused() {
         Message::Release(Release { ballot: Ballot { view: View::new(number), ..Ballot::ZERO } })
     };
     let time = |number| {
-        let stamp = Stamp { log_time: LogTime::from_micros(number), seed: 0, rules: Rules::FIRST };
+        let stamp = Stamp {
+            log_time: LogTime::from_micros(number),
+            seed: 0,
+            feature_version: FeatureVersion::FIRST,
+        };
         let (ballot, slot) = (Ballot::ZERO, Slot::FIRST);
         Message::P2a(P2a { ballot, slot, batch: Batch::no_op(stamp), decided: slot })
     };

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use warlock_paxos::limits::{LEARNED_BYTES, LOG_BYTES_KEPT, SUBMISSIONS_BYTES_MAX};
 use warlock_paxos::{
-    Ballot, Batch, Decision, Declined, Fate, Heartbeat, Incarnation, Instant, Learn, Learned,
-    LogTime, Mastership, Message, Notice, Origin, Output, PValue, Proposal, ReadIndexed, Replica,
-    ReplicaState, Rules, Slot, SnapshotChunk, Span, Stamp, Standing, Timing, View,
+    Ballot, Batch, Decision, Declined, Fate, FeatureVersion, Heartbeat, Incarnation, Instant,
+    Learn, Learned, LogTime, Mastership, Message, Notice, Origin, Output, PValue, Proposal,
+    ReadIndexed, Replica, ReplicaState, Slot, SnapshotChunk, Span, Stamp, Standing, Timing, View,
 };
 
 use crate::support::node;
@@ -18,7 +18,8 @@ const BATCHES: u64 = 48;
 fn batch(slot: u64, length: usize) -> Batch {
     let origin = Origin { node: node(3), incarnation: Incarnation::new(1), sequence: slot };
     let commands = Bytes::from(vec![0; length]);
-    let stamp = Stamp { rules: Rules::FIRST, log_time: LogTime::ZERO, seed: slot };
+    let stamp =
+        Stamp { feature_version: FeatureVersion::FIRST, log_time: LogTime::ZERO, seed: slot };
     Batch::new(stamp, &[Proposal { origin, commands }])
 }
 

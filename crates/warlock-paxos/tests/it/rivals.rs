@@ -10,9 +10,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Acceptor, Change, ChangeRequest, Charter, HandOver, Instant, Leader, Member, Membership,
-    Message, Node, NodeEffect, NodeId, NodeState, Notice, Release, Replica, Seat, Span, Timing,
-    UsedIds, View,
+    Acceptor, Change, ChangeRequest, HandOver, Instant, Leader, Member, Membership,
+    MembershipRecord, Message, Node, NodeEffect, NodeId, NodeState, Notice, Release, Replica, Seat,
+    Span, Timing, UsedIds, View,
 };
 
 use crate::exploration::number;
@@ -47,8 +47,8 @@ fn first() -> Membership {
     };
     let members = (1..=NODES).map(member).collect();
     let used = UsedIds::of((1..=NODES).map(node));
-    let charter = Charter { view: View::new(1), transitional: false, used, members };
-    Membership::from_charter(charter).expect("a membership")
+    let record = MembershipRecord { view: View::new(1), transitional: false, used, members };
+    Membership::from_record(record).expect("a membership")
 }
 
 impl Rivals {
@@ -66,7 +66,7 @@ impl Rivals {
         };
         let nodes = (1..=NODES).map(|number| start(node(number))).collect();
         let mut checker = Checker::default();
-        checker.enter(membership.charter());
+        checker.enter(membership.record());
         let mut random = Random::new(seed);
         let disorder = random.between(10, 300);
         Self { random, nodes, network: VecDeque::new(), disorder, checker, next_id: 1 }
@@ -167,7 +167,7 @@ impl Rivals {
                         self.checker.apply(id, slot, &batch);
                     }
                     NodeEffect::Notify(Notice::InForce(membership)) => {
-                        self.checker.enter(membership.charter());
+                        self.checker.enter(membership.record());
                     }
                     NodeEffect::Notify(Notice::Failed { ticket, fate }) => {
                         self.checker.fail(ticket, fate);

@@ -103,7 +103,7 @@ impl Founder {
         }
         if let Some((key, first)) = self.founding.due() {
             let membership =
-                Membership::from_charter(first.clone()).map_err(|error| error.to_string())?;
+                Membership::from_record(first.clone()).map_err(|error| error.to_string())?;
             // Nothing else waits for the disk before there is a cluster.
             let recorded = self.identity.lock().record_founding(key.clone(), first);
             recorded.map_err(|error| error.to_string())?;
@@ -113,8 +113,8 @@ impl Founder {
         }
         if let Some(first) = self.founding.enter() {
             tracing::info!(membership = %first, "the cluster is founded");
-            let charter = first.charter().clone();
-            self.router.receive(self.local.node, Message::InForce(InForce { charter }));
+            let record = first.record().clone();
+            self.router.receive(self.local.node, Message::InForce(InForce { record }));
         }
         let obstacle = self.founding.obstacle();
         if obstacle != self.obstacle {

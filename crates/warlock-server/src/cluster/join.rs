@@ -356,8 +356,8 @@ impl Newcomer {
             router.fail(Fatal::Renamed);
             return std::future::pending().await;
         }
-        let charter = membership.charter().clone();
-        router.receive(node, Message::InForce(InForce { charter }));
+        let record = membership.record().clone();
+        router.receive(node, Message::InForce(InForce { record }));
         Ok(())
     }
 }

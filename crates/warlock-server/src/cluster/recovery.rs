@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_node::{Recovery, RecoveryOptions, Shared};
-use warlock_paxos::Rules;
+use warlock_paxos::FeatureVersion;
 use warlock_store::Backend;
 use warlock_store::limits::SHARDS;
 use warlock_wal::{FsDisk, Secret};
@@ -134,7 +134,7 @@ pub(crate) fn recovery_options(settings: &Settings) -> Result<RecoveryOptions<'_
         seed: Secret::new(random_bytes()?),
         entropy: u64::from_le_bytes(random_bytes()?),
         grant: timing(settings).grant(),
-        rules: Rules::new(warlock_store::RULES),
+        feature_version: FeatureVersion::new(warlock_store::RULES),
         boot: boot(),
         syncs: settings.durability == Durability::Fsync,
         crew,

@@ -224,7 +224,7 @@ impl<'a> Rescue<'a> {
             if let Some(known) = self.others.iter_mut().find(|it| it.member.node == node) {
                 known.calls = Some(from);
             }
-            let told = original.and_then(|it| Membership::from_charter(it.charter).ok());
+            let told = original.and_then(|it| Membership::from_record(it.record).ok());
             let newer = told.filter(|it| it.view() > membership.view());
             self.newer = newer.map(|it| (node, it)).or(self.newer.take());
         }
@@ -598,7 +598,7 @@ async fn look_for_rivals(
 type Originals = BTreeMap<NodeId, (String, (Membership, Original))>;
 
 fn known(original: Original) -> Option<(Membership, Original)> {
-    let membership = Membership::from_charter(original.charter.clone()).ok()?;
+    let membership = Membership::from_record(original.record.clone()).ok()?;
     Some((membership, original))
 }
 
@@ -693,7 +693,7 @@ pub(crate) fn watch_former(
             let is_in_place = lineage.addresses().next().is_some();
             let ends = |original: &Original| {
                 // One that had removed this node has a better claim, until others have joined.
-                let knows = Membership::from_charter(original.charter.clone())
+                let knows = Membership::from_record(original.record.clone())
                     .is_ok_and(|it| it.is_member(local.node));
                 let is_over = is_in_place && (knows || !is_alone) && !original.went_on_after(since);
                 is_over.then(|| Rejection { misfit: Misfit::Ended(own.clone()), is_final: true })

@@ -13,7 +13,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use warlock_node::{Answer, JoinReply, JoinWish, Misfit, Rejection, WRONG_CLUSTER};
-use warlock_paxos::{Charter, Incarnation, Message, NodeId, Start};
+use warlock_paxos::{Boot, Incarnation, MembershipRecord, Message, NodeId};
 use warlock_wal::ClusterKey;
 
 use super::dial;
@@ -60,7 +60,7 @@ struct Guest {
     /// Number of this connection among the peer's on this lane.
     number: u64,
     /// Which start of its directory it is.
-    start: Start,
+    start: Boot,
 }
 
 /// Why a peer is not let in.
@@ -69,12 +69,12 @@ struct Refusal {
     /// Its directory was set back, or runs twice.
     rejection: Option<Rejection>,
     /// The membership in force, if the peer is not part of it.
-    charter: Option<Box<Charter>>,
+    record: Option<Box<MembershipRecord>>,
 }
 
 impl From<String> for Refusal {
     fn from(reason: String) -> Self {
-        Self { reason, rejection: None, charter: None }
+        Self { reason, rejection: None, record: None }
     }
 }
 
@@ -169,9 +169,9 @@ impl Door {
         };
         let (link, start) = match self.judge(&hello) {
             Ok(judged) => judged,
-            Err(Refusal { reason, rejection, charter }) => {
-                let charter = charter.map(|charter| *charter);
-                let reply = Reply::Refuse { reason: reason.clone(), rejection, charter };
+            Err(Refusal { reason, rejection, record }) => {
+                let record = record.map(|record| *record);
+                let reply = Reply::Refuse { reason: reason.clone(), rejection, record };
                 // The reason is what matters; whether it arrives is up to the peer.
                 let _ = talk.write(stream, reply.encode()).await;
                 return Err(format!("refused {node}: {reason}"));
@@ -230,7 +230,7 @@ impl Door {
                     return Err(self.tell_end(stream, &former, (&knock, &body), reason).await);
                 }
                 let refusal =
-                    Reply::Refuse { reason: reason.clone(), rejection: None, charter: None };
+                    Reply::Refuse { reason: reason.clone(), rejection: None, record: None };
                 let _ = handshake::write(stream, &refusal.encode()).await;
                 return Err(format!("refused a stranger: {reason}"));
             }
@@ -261,11 +261,9 @@ impl Door {
         let reason =
             format!("{} has what this cluster had, and begins another", hello.identity.node);
         let starts = &self.context.starts;
-        let reply = match self.context.charter().filter(|_| !starts.is_barred()) {
-            Some(charter) => {
-                Reply::GoesOn(Original { worked_until: starts.worked_until(), charter })
-            }
-            None => Reply::Refuse { reason: reason.clone(), rejection: None, charter: None },
+        let reply = match self.context.membership_record().filter(|_| !starts.is_barred()) {
+            Some(record) => Reply::GoesOn(Original { worked_until: starts.worked_until(), record }),
+            None => Reply::Refuse { reason: reason.clone(), rejection: None, record: None },
         };
         if let Err(error) = talk.write(stream, reply.encode()).await {
             return error.to_string();
@@ -305,7 +303,7 @@ impl Door {
             let misfit = Misfit::Ended(self.context.address());
             let rejection = Some(Rejection { misfit, is_final: true }).filter(|_| ends);
             let reason = if ends { reason } else { GIVES_WAY.to_owned() };
-            let refusal = Reply::Refuse { reason, rejection, charter: None };
+            let refusal = Reply::Refuse { reason, rejection, record: None };
             talk.write(stream, refusal.encode()).await.map_err(text)?;
             let node = hello.identity.node;
             Ok(match ends {
@@ -317,16 +315,20 @@ impl Door {
     }
 
     /// Judges who has proven that it belongs to the cluster.
-    fn judge(&self, hello: &Hello) -> Result<(Arc<Link>, Start), Refusal> {
+    fn judge(&self, hello: &Hello) -> Result<(Arc<Link>, Boot), Refusal> {
         let local = &self.context.local;
         hello.judge(local)?;
         let node = hello.identity.node;
-        self.context.learn(node, hello.charter.clone());
+        self.context.learn(node, hello.record.clone());
         let Some(link) = self.context.link(node) else {
             return Err(Refusal {
                 reason: format!("unknown member: {node} is not a peer of {}", local.node),
                 rejection: None,
-                charter: self.context.charter().filter(|_| node != local.node).map(Box::new),
+                record: self
+                    .context
+                    .membership_record()
+                    .filter(|_| node != local.node)
+                    .map(Box::new),
             });
         };
         let refuse = |reason| self.context.refuse(node, reason);
@@ -339,7 +341,7 @@ impl Door {
         starts.judge(node, &hello.life).map_err(|rejection| {
             refuse(rejection.misfit.told_by_others());
             let reason = rejection.misfit.to_string();
-            Refusal { reason, rejection: Some(rejection), charter: None }
+            Refusal { reason, rejection: Some(rejection), record: None }
         })?;
         let start = hello.life.starts.newest().ok_or("a node that was never started".to_owned())?;
         Ok((link, start))
@@ -348,7 +350,7 @@ impl Door {
     /// Has the core answer a node that belongs to no cluster.
     async fn answer(&self, hello: Hello) -> Result<Reply, String> {
         if let Err(reason) = hello.judge(&self.context.local) {
-            return Ok(Reply::Refuse { reason, rejection: None, charter: None });
+            return Ok(Reply::Refuse { reason, rejection: None, record: None });
         }
         if let (Purpose::Join { .. }, Err(reason)) =
             (&hello.purpose, self.context.check_program(&hello))

@@ -66,10 +66,10 @@ impl Callers {
         let nonce = handshake::nonce().map_err(io::Error::other)?;
         talk.write(stream, Welcome { version, nonce }.encode()).await?;
         let hello = Hello::decode(&talk.read(stream).await?).ok_or(HandshakeError::Malformed)?;
-        let is_heir = since_micros.is_some() && hello.charter.is_none();
+        let is_heir = since_micros.is_some() && hello.record.is_none();
         if key.is_some() && !is_heir {
             let (node, worked_until) = (hello.identity.node, hello.worked_until);
-            let original = hello.charter.map(|charter| Original { worked_until, charter });
+            let original = hello.record.map(|record| Original { worked_until, record });
             self.members.insert(node, (from, original));
         }
         let reply = match (since_micros, key, hello.purpose) {
@@ -90,5 +90,5 @@ impl Callers {
 }
 
 fn refusal(reason: &str) -> Reply {
-    Reply::Refuse { reason: reason.to_owned(), rejection: None, charter: None }
+    Reply::Refuse { reason: reason.to_owned(), rejection: None, record: None }
 }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use warlock_node::{
     Answer, JoinReply, JoinWish, Misfit, NO_CLUSTER, PeerFacts, Rejection, Statement,
 };
-use warlock_paxos::{Incarnation, Life};
+use warlock_paxos::{BootReport, Incarnation};
 use warlock_wal::{ClusterKey, Secret};
 
 use super::handshake::{
@@ -178,7 +178,7 @@ impl Dialler {
         let (peer, starts) = (self.link.node, &self.context.starts);
         let before = starts.memory(peer);
         let hello = || Hello {
-            charter: self.context.charter().filter(|_| !starts.is_barred()),
+            record: self.context.membership_record().filter(|_| !starts.is_barred()),
             worked_until: starts.worked_until(),
             ..Hello::new(&self.context.local, peer, lane, starts.life())
         };
@@ -197,7 +197,7 @@ impl Dialler {
                 let version = u8::try_from(version).expect("it is one that this node offered");
                 Ok((Connection { socket: Arc::new(stream), version }, accept))
             }
-            Reply::Refuse { reason, rejection, charter } => {
+            Reply::Refuse { reason, rejection, record } => {
                 let own = self.context.local.node;
                 let told = match &rejection {
                     Some(Rejection { misfit, .. }) => {
@@ -207,7 +207,7 @@ impl Dialler {
                 };
                 starts.note_rejection(peer, rejection).await;
                 // Whoever is not part of it must know.
-                self.context.learn(self.link.node, charter);
+                self.context.learn(self.link.node, record);
                 self.context.tell_refusal(peer, &told);
                 Err(format!("the peer refuses: {reason}"))
             }
@@ -260,7 +260,7 @@ async fn converse(
     // Who knows the end of the cluster may say that, and nothing else.
     let Reply::Refuse { reason, rejection, .. } = reply else { return Err(MALFORMED.to_owned()) };
     let rejection = rejection.filter(|it| matches!(it.misfit, Misfit::Ended(_)));
-    Ok((Reply::Refuse { reason, rejection, charter: None }, version))
+    Ok((Reply::Refuse { reason, rejection, record: None }, version))
 }
 
 /// Asks the node that listens for peers at `address`; without a `key` there is no proof.
@@ -300,7 +300,7 @@ pub(crate) async fn call(address: &str, local: &LocalIdentity) -> Result<Answer,
 pub(crate) struct Member {
     /// Its data directory.
     pub(crate) incarnation: Incarnation,
-    pub(crate) life: Life,
+    pub(crate) life: BootReport,
 }
 
 /// Asks the member at `address` what it is, for a node that belongs to its cluster and does not
@@ -353,7 +353,7 @@ pub(crate) async fn ask_former(
             Some(Reply::GoesOn(original)) => {
                 let Some(rejection) = ends(&original) else { return Ok(Kin::Original(original)) };
                 let reason = "another cluster has begun with what this one had".to_owned();
-                let word = Reply::Refuse { reason, rejection: Some(rejection), charter: None };
+                let word = Reply::Refuse { reason, rejection: Some(rejection), record: None };
                 talk.write(&mut stream, word.encode()).await.map_err(text)?;
                 Err("it was told that its cluster has ended".to_owned())
             }

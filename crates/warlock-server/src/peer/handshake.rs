@@ -47,8 +47,8 @@ use warlock_node::{
     Answer, JoinReply, Rejection, Statement, Transcript, compare_clusters, incarnation_of,
 };
 use warlock_paxos::{
-    Charter, Durable, Incarnation, Life, Membership, NodeId, Span, Starts, decode_charter,
-    encode_charter,
+    BootReport, Boots, Durable, Incarnation, Membership, MembershipRecord, NodeId, Span,
+    decode_membership, encode_membership,
 };
 use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
 
@@ -135,10 +135,10 @@ pub(super) struct Hello {
     pub(super) to: NodeId,
     pub(super) purpose: Purpose,
     /// The starts of its directory; only members compare them.
-    pub(super) life: Life,
+    pub(super) life: BootReport,
     /// The membership in force where the dialler is: whoever is called may have missed it, and
     /// know nobody any more who could tell.
-    pub(super) charter: Option<Charter>,
+    pub(super) record: Option<MembershipRecord>,
     /// Until when the cluster of the dialler worked, as far as that knows, or the one did with
     /// whose state its own began: a date, in microseconds.
     pub(super) worked_until: u64,
@@ -176,7 +176,7 @@ pub(super) enum Reply {
         /// What is wrong with the start of the dialler's directory.
         rejection: Option<Rejection>,
         /// The membership in force, for who is not part of it.
-        charter: Option<Charter>,
+        record: Option<MembershipRecord>,
     },
     /// To [`Purpose::Join`], with the key of the cluster once the dialler is part of it.
     Join(JoinReply, Option<Admission>),
@@ -202,7 +202,7 @@ pub(crate) struct Original {
     /// Until when that cluster worked, as far as the member knows: a date, in microseconds.
     pub(crate) worked_until: u64,
     /// The membership that is in force where it is.
-    pub(crate) charter: Charter,
+    pub(crate) record: MembershipRecord,
 }
 
 /// What somebody is to a node that has begun a cluster with the state of another one.
@@ -237,7 +237,7 @@ pub(super) struct Accept {
     /// How many lanes it accepts.
     pub(super) lanes: u8,
     /// The starts of its directory.
-    pub(super) life: Life,
+    pub(super) life: BootReport,
 }
 
 /// Why a handshake failed.
@@ -405,16 +405,16 @@ impl Talk {
 }
 
 impl Hello {
-    pub(super) fn new(identity: &LocalIdentity, to: NodeId, lane: Lane, life: Life) -> Self {
+    pub(super) fn new(identity: &LocalIdentity, to: NodeId, lane: Lane, life: BootReport) -> Self {
         let purpose = Purpose::Messages(lane);
         let identity = identity.clone();
         let feature_version = warlock_store::RULES;
-        Self { identity, to, purpose, life, charter: None, worked_until: 0, feature_version }
+        Self { identity, to, purpose, life, record: None, worked_until: 0, feature_version }
     }
 
     /// The question of a node that belongs to no cluster yet.
     pub(super) fn ask(identity: &LocalIdentity, purpose: Purpose) -> Self {
-        let life = Life { starts: Starts::NONE, memory: Durable::NONE, amnesia: false };
+        let life = BootReport { starts: Boots::NONE, memory: Durable::NONE, state_lost: false };
         Self { purpose, ..Self::new(identity, NodeId::new(0), Lane::Main, life) }
     }
 
@@ -445,8 +445,8 @@ impl Hello {
         }
         put_life(&mut body, &self.life);
         body.put_u64_le(self.worked_until);
-        match &self.charter {
-            Some(charter) => put_charter(&mut body, charter),
+        match &self.record {
+            Some(record) => put_record(&mut body, record),
             None => body.put_u16_le(0),
         }
         body.put_u32_le(self.feature_version);
@@ -474,7 +474,7 @@ impl Hello {
         };
         let life = take_life(body)?;
         let worked_until = body.try_get_u64_le().ok()?;
-        let charter = take_charter(body);
+        let record = take_record(body);
         let feature_version = body.try_get_u32_le().unwrap_or(1);
         let identity = LocalIdentity {
             cluster,
@@ -486,7 +486,7 @@ impl Hello {
             client_address,
             backend,
         };
-        Some(Self { identity, to, purpose, life, charter, worked_until, feature_version })
+        Some(Self { identity, to, purpose, life, record, worked_until, feature_version })
     }
 
     /// Why `local` does not talk to the sender, if it does not.
@@ -553,12 +553,12 @@ impl Reply {
                 put_life(&mut body, &accept.life);
                 put_string(&mut body, &accept.backend);
             }
-            Self::Refuse { reason, rejection, charter } => {
+            Self::Refuse { reason, rejection, record } => {
                 body.put_u8(1);
                 put_string(&mut body, reason);
                 put_rejection(&mut body, rejection.as_ref());
-                if let Some(charter) = charter {
-                    put_charter(&mut body, charter);
+                if let Some(record) = record {
+                    put_record(&mut body, record);
                 }
             }
             Self::Join(reply, key) => {
@@ -569,10 +569,10 @@ impl Reply {
                 body.put_u8(3);
                 put_answer(&mut body, answer);
             }
-            Self::GoesOn(Original { worked_until, charter }) => {
+            Self::GoesOn(Original { worked_until, record }) => {
                 body.put_u8(4);
                 body.put_u64_le(*worked_until);
-                put_charter(&mut body, charter);
+                put_record(&mut body, record);
             }
         }
         body
@@ -592,13 +592,13 @@ impl Reply {
             1 => {
                 let reason = take_string(body)?;
                 let rejection = take_rejection(body)?;
-                Some(Self::Refuse { reason, rejection, charter: take_charter(body) })
+                Some(Self::Refuse { reason, rejection, record: take_record(body) })
             }
             2 => take_join_reply(body).map(|(reply, key)| Self::Join(reply, key)),
             3 => take_answer(body).map(Self::Found),
             4 => {
                 let worked_until = body.try_get_u64_le().ok()?;
-                Some(Self::GoesOn(Original { worked_until, charter: take_charter(body)? }))
+                Some(Self::GoesOn(Original { worked_until, record: take_record(body)? }))
             }
             _ => None,
         }
@@ -609,17 +609,17 @@ impl Reply {
     }
 }
 
-fn put_charter(body: &mut Vec<u8>, charter: &Charter) {
-    let bytes = encode_charter(charter);
+fn put_record(body: &mut Vec<u8>, record: &MembershipRecord) {
+    let bytes = encode_membership(record);
     body.put_u16_le(u16::try_from(bytes.len()).expect("members and addresses are limited"));
     body.put_slice(&bytes);
 }
 
-fn take_charter(body: &mut &[u8]) -> Option<Charter> {
+fn take_record(body: &mut &[u8]) -> Option<MembershipRecord> {
     let length = usize::from(body.try_get_u16_le().ok()?);
     let (bytes, rest) = body.split_at_checked(length)?;
     *body = rest;
-    decode_charter(bytes).ok()
+    decode_membership(bytes).ok()
 }
 
 fn put_join_reply(body: &mut Vec<u8>, reply: &JoinReply, key: Option<&Admission>) {
@@ -634,7 +634,7 @@ fn put_join_reply(body: &mut Vec<u8>, reply: &JoinReply, key: Option<&Admission>
     if let Some((membership, Admission { key, lineage })) = membership.zip(key) {
         key.encode(body);
         lineage.encode(body);
-        put_charter(body, membership.charter());
+        put_record(body, membership.record());
     }
 }
 
@@ -644,7 +644,7 @@ fn take_join_reply(body: &mut &[u8]) -> Option<(JoinReply, Option<Admission>)> {
         true => None,
         false => {
             let (key, lineage) = (ClusterKey::decode(body)?, Lineage::decode(body)?);
-            Some((Admission { key, lineage }, Membership::from_charter(take_charter(body)?).ok()?))
+            Some((Admission { key, lineage }, Membership::from_record(take_record(body)?).ok()?))
         }
     };
     let (key, membership) = admitted.unzip();
@@ -787,11 +787,11 @@ mod tests {
 
     use super::*;
 
-    fn life() -> Life {
-        Life {
-            starts: Starts::new(9, vec![11, 12]).unwrap(),
+    fn life() -> BootReport {
+        BootReport {
+            starts: Boots::new(9, vec![11, 12]).unwrap(),
             memory: Durable::NONE,
-            amnesia: false,
+            state_lost: false,
         }
     }
 
@@ -829,7 +829,7 @@ mod tests {
         let seed = Secret::new([7; 32]);
         let join = Purpose::Join { address: "a:1".into(), observer: true, seed };
         let membership = Membership::new(warlock_paxos::View::new(4), [NodeId::new(1)]);
-        let told = Hello { charter: Some(membership.charter().clone()), ..hello() };
+        let told = Hello { record: Some(membership.record().clone()), ..hello() };
         let asks =
             [join, Purpose::Found(statement), Purpose::Call].map(|it| Hello::ask(&identity(1), it));
         asks.into_iter().chain([hello(), told]).collect()
@@ -846,12 +846,12 @@ mod tests {
             lanes: 2,
             life: life(),
         };
-        let charter = Some(membership.charter().clone());
+        let record = Some(membership.record().clone());
         let later = |membership| JoinReply::Later("why".into(), membership);
         vec![
             Reply::Accept(accept),
-            Reply::Refuse { reason: "because".into(), rejection: None, charter: None },
-            Reply::Refuse { reason: "because".into(), rejection: None, charter },
+            Reply::Refuse { reason: "because".into(), rejection: None, record: None },
+            Reply::Refuse { reason: "because".into(), rejection: None, record },
             Reply::Join(
                 JoinReply::Member(membership.clone()),
                 Some(Admission { key: key.clone(), lineage: Lineage::NONE }),
@@ -917,7 +917,7 @@ mod tests {
     #[test]
     fn strings_are_cut_at_a_character() {
         let text = format!("{}\u{e4}", "x".repeat(STRING_LENGTH_MAX - 1));
-        let refusal = Reply::Refuse { reason: text, rejection: None, charter: None };
+        let refusal = Reply::Refuse { reason: text, rejection: None, record: None };
         let cut = Reply::decode(&refusal.encode()).and_then(Reply::reason);
         assert_eq!(cut.map(|cut| cut.len()), Some(STRING_LENGTH_MAX - 1));
     }

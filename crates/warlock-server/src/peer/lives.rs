@@ -2,11 +2,11 @@
 
 use bytes::{Buf, BufMut};
 use warlock_node::{Misfit, Rejection};
-use warlock_paxos::{Ballot, Durable, Life, NodeId, Slot, Starts, View};
+use warlock_paxos::{Ballot, BootReport, Boots, Durable, NodeId, Slot, View};
 
 use super::handshake::{put_string, take_string};
 
-pub(super) fn put_life(body: &mut Vec<u8>, life: &Life) {
+pub(super) fn put_life(body: &mut Vec<u8>, life: &BootReport) {
     let (numbers, memory) = (life.starts.numbers(), life.memory);
     body.put_u64_le(life.starts.dropped());
     body.put_u16_le(u16::try_from(numbers.len()).expect("the list of starts is limited"));
@@ -15,19 +15,19 @@ pub(super) fn put_life(body: &mut Vec<u8>, life: &Life) {
     body.put_u64_le(memory.ballot.round);
     body.put_u16_le(memory.ballot.node.number());
     body.put_u64_le(memory.slot.position());
-    body.put_u8(life.amnesia.into());
+    body.put_u8(life.state_lost.into());
 }
 
-pub(super) fn take_life(body: &mut &[u8]) -> Option<Life> {
+pub(super) fn take_life(body: &mut &[u8]) -> Option<BootReport> {
     let dropped = body.try_get_u64_le().ok()?;
     let count = body.try_get_u16_le().ok()?;
     let numbers = (0..count).map(|_| body.try_get_u64_le().ok()).collect::<Option<_>>()?;
-    let starts = Starts::new(dropped, numbers)?;
+    let starts = Boots::new(dropped, numbers)?;
     let (view, round) = (View::new(body.try_get_u64_le().ok()?), body.try_get_u64_le().ok()?);
     let ballot = Ballot { view, round, node: NodeId::new(body.try_get_u16_le().ok()?) };
     let slot = Slot::new(body.try_get_u64_le().ok()?);
-    let amnesia = body.try_get_u8().ok()? != 0;
-    Some(Life { starts, memory: Durable { ballot, slot }, amnesia })
+    let state_lost = body.try_get_u8().ok()? != 0;
+    Some(BootReport { starts, memory: Durable { ballot, slot }, state_lost })
 }
 
 pub(super) fn put_rejection(body: &mut Vec<u8>, rejection: Option<&Rejection>) {
@@ -66,8 +66,12 @@ mod tests {
     #[test]
     fn what_is_said_of_starts_is_read_back() {
         let ballot = Ballot { view: View::new(3), round: 5, node: NodeId::new(7) };
-        let starts = Starts::new(9, vec![11, 12]).unwrap();
-        let life = Life { starts, memory: Durable { ballot, slot: Slot::new(13) }, amnesia: true };
+        let starts = Boots::new(9, vec![11, 12]).unwrap();
+        let life = BootReport {
+            starts,
+            memory: Durable { ballot, slot: Slot::new(13) },
+            state_lost: true,
+        };
         let mut body = Vec::new();
         put_life(&mut body, &life);
         assert_eq!(take_life(&mut &body[..]), Some(life));

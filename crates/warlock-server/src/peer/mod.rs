@@ -44,7 +44,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 use warlock_node::{Answer, JoinReply, JoinWish, PeerFacts, Statement};
 use warlock_paxos::{
-    Charter, Durable, InForce, Incarnation, MESSAGE_VERSION, Membership, Message, NodeId, Start,
+    Boot, Durable, InForce, Incarnation, MESSAGE_VERSION, Membership, MembershipRecord, Message,
+    NodeId,
 };
 use warlock_store::Reader;
 use warlock_wal::ClusterKey;
@@ -74,7 +75,7 @@ pub(crate) enum PeerEvent {
         /// The sender.
         from: NodeId,
         /// Which start of its directory it is.
-        start: Start,
+        start: Boot,
         /// At least one.
         messages: Vec<Message>,
     },
@@ -120,7 +121,7 @@ pub(crate) enum PeerEvent {
         /// The node.
         node: NodeId,
         /// Which start of its directory it was.
-        start: Start,
+        start: Boot,
     },
     /// Messages cannot be sent to the node for now; those that waited are lost.
     Down {
@@ -171,19 +172,19 @@ impl Context {
     }
 
     /// The membership in force, if there is one.
-    fn charter(&self) -> Option<Charter> {
+    fn membership_record(&self) -> Option<MembershipRecord> {
         let membership = self.membership.lock();
-        let charter = membership.charter();
-        (!charter.members.is_empty()).then(|| charter.clone())
+        let record = membership.record();
+        (!record.members.is_empty()).then(|| record.clone())
     }
 
     /// Takes what a peer said of the membership in force: that it knows the view is news to a node
     /// that is no part of it, too.
-    fn learn(&self, from: NodeId, charter: Option<Charter>) {
+    fn learn(&self, from: NodeId, record: Option<MembershipRecord>) {
         let known = self.membership.lock().view();
-        if let Some(charter) = charter.filter(|charter| charter.view >= known) {
+        if let Some(record) = record.filter(|record| record.view >= known) {
             // Nobody takes events any more if the node is stopping.
-            let _ = self.inbox.send(PeerEvent::InForce { from, told: InForce { charter } });
+            let _ = self.inbox.send(PeerEvent::InForce { from, told: InForce { record } });
         }
     }
 

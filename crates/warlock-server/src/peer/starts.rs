@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, mpsc, oneshot};
 use warlock_node::{Rejection, StartRegister};
 use warlock_paxos::{
-    Ballot, Durable, Instant, Life, LogTime, Membership, Message, Met, NodeId, Slot, Span, Start,
+    Ballot, Boot, BootReport, Durable, Instant, LogTime, Membership, Message, Met, NodeId, Slot,
+    Span,
 };
 use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Lineage};
 
@@ -84,7 +85,7 @@ impl StartBook {
 
     /// Whether somebody who asks about a former cluster has the very same claim as this node.
     pub(super) fn is_sibling(&self, hello: &Hello) -> bool {
-        hello.charter.is_none() && hello.worked_until == self.lineage.lock().claim.since_micros
+        hello.record.is_none() && hello.worked_until == self.lineage.lock().claim.since_micros
     }
 
     /// Hears a member of a former cluster; says whether it is to end. Not if it went on after
@@ -95,11 +96,11 @@ impl StartBook {
             return true;
         }
         let since_micros = self.lineage.lock().claim.since_micros;
-        let Some(charter) = hello.charter.clone() else {
+        let Some(record) = hello.record.clone() else {
             // It has begun another one with the same state: the last to do so was meant.
             return since_micros >= hello.worked_until;
         };
-        let original = Original { worked_until: hello.worked_until, charter };
+        let original = Original { worked_until: hello.worked_until, record };
         if !original.went_on_after(since_micros) {
             return true;
         }
@@ -129,7 +130,7 @@ impl StartBook {
     }
 
     /// What this node says of itself.
-    pub(super) fn life(&self) -> Life {
+    pub(super) fn life(&self) -> BootReport {
         self.register.lock().life()
     }
 
@@ -152,7 +153,7 @@ impl StartBook {
     }
 
     /// Judges who introduces itself.
-    pub(super) fn judge(&self, node: NodeId, life: &Life) -> Result<(), Rejection> {
+    pub(super) fn judge(&self, node: NodeId, life: &BootReport) -> Result<(), Rejection> {
         self.register.lock().judge(clock::now(), node, life)
     }
 
@@ -160,7 +161,7 @@ impl StartBook {
     pub(super) async fn meet(
         self: &Arc<Self>,
         node: NodeId,
-        life: &Life,
+        life: &BootReport,
         address: &str,
         before: &Durable,
     ) -> Result<(), String> {
@@ -235,7 +236,7 @@ impl StartBook {
     pub(crate) fn admit(
         &self,
         from: NodeId,
-        start: Start,
+        start: Boot,
         messages: &mut Vec<Message>,
     ) -> Option<Met> {
         let mut register = self.register.lock();
@@ -256,12 +257,12 @@ impl StartBook {
     }
 
     /// Handles what a start of a peer said of others; then [`write`](Self::write) is due.
-    pub(crate) fn handle_met(&self, from: NodeId, start: Start, met: &Met) {
+    pub(crate) fn handle_met(&self, from: NodeId, start: Boot, met: &Met) {
         self.register.lock().handle_met(clock::now(), from, start, met);
     }
 
     /// Gives the ballot of the lease that ends with a start.
-    pub(crate) fn handle_death(&self, node: NodeId, start: Start) -> Option<Ballot> {
+    pub(crate) fn handle_death(&self, node: NodeId, start: Boot) -> Option<Ballot> {
         self.register.lock().handle_death(node, start)
     }
 

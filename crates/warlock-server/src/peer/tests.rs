@@ -7,7 +7,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use warlock_node::StartRegister;
 use warlock_paxos::{
-    Durable, Learn, Life, MESSAGE_LENGTH_MAX, Membership, Slot, SnapshotChunk, Span, Starts, View,
+    BootReport, Boots, Durable, Learn, MESSAGE_LENGTH_MAX, Membership, Slot, SnapshotChunk, Span,
+    View,
 };
 use warlock_wal::{ClusterId, FsDisk, Identity, Secret};
 
@@ -55,9 +56,9 @@ fn membership(view: u64, members: &BTreeMap<NodeId, String>) -> Membership {
 }
 
 /// The only start of that node's directory.
-fn life(number: u16) -> Life {
-    let starts = Starts::new(0, vec![number.into()]).unwrap();
-    Life { starts, memory: Durable::NONE, amnesia: false }
+fn life(number: u16) -> BootReport {
+    let starts = Boots::new(0, vec![number.into()]).unwrap();
+    BootReport { starts, memory: Durable::NONE, state_lost: false }
 }
 
 fn start_book(
@@ -115,7 +116,7 @@ impl Node {
             let event = soon("an event", self.events.recv()).await.expect("the transport runs");
             // Each handshake tells the membership, which is the one that everybody has.
             let is_known = matches!(&event, PeerEvent::InForce { told, .. }
-                if told.charter.view == View::new(1));
+                if told.record.view == View::new(1));
             if !is_known && !matches!(event, PeerEvent::Met) {
                 return event;
             }
@@ -350,7 +351,7 @@ async fn a_stranger_tells_nothing_and_is_told_nothing() {
     let (mut one, address) = node_and_address().await;
     let newer = membership(9, &BTreeMap::from([(node(2), "elsewhere:1".to_owned())]));
     let hello = Hello {
-        charter: Some(newer.charter().clone()),
+        record: Some(newer.record().clone()),
         ..Hello::new(&identity(2), node(1), Lane::Main, life(2))
     };
     let other = ClusterKey { id: ClusterId::new(6), secret: Secret::new([5; 32]) };
@@ -371,13 +372,13 @@ async fn a_member_in_a_later_view_is_believed() {
     let (mut one, address) = node_and_address().await;
     let newer = membership(9, &BTreeMap::from([(node(2), "elsewhere:1".to_owned())]));
     let hello = Hello {
-        charter: Some(newer.charter().clone()),
+        record: Some(newer.record().clone()),
         ..Hello::new(&identity(2), node(1), Lane::Main, life(2))
     };
     introduce(&address, Some(&key()), &hello).await.unwrap();
     let event = one.event().await;
     let PeerEvent::InForce { told, .. } = event else { panic!("not told: {event:?}") };
-    assert_eq!(told, InForce { charter: newer.charter().clone() });
+    assert_eq!(told, InForce { record: newer.record().clone() });
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -386,7 +387,7 @@ async fn whoever_repeats_a_public_id_gets_no_key() {
     let seed = Secret::new([1; 32]);
     let purpose = Purpose::Join { address: "b:1".into(), observer: false, seed };
     let (_, reply) = introduce(&address, None, &Hello::ask(&identity(2), purpose)).await.unwrap();
-    let Reply::Refuse { reason, charter: None, .. } = reply else {
+    let Reply::Refuse { reason, record: None, .. } = reply else {
         panic!("not refused: {reply:?}")
     };
     assert!(reason.contains("not the one that it says to be"), "{reason}");

@@ -34,8 +34,8 @@ use warlock_node::{
     RoleStates, Shared, StartRegister, TICK,
 };
 use warlock_paxos::{
-    Acceptor, Incarnation, Instant, Leader, Life, Membership, Message, NodeId, Replica, Rules,
-    Slot, Span, Support, Timing,
+    Acceptor, BootReport, FeatureVersion, Incarnation, Instant, Leader, Membership, Message,
+    NodeId, Replica, Slot, Span, Support, Timing,
 };
 use warlock_store::SideFault;
 use warlock_wal::FsDisk;
@@ -489,7 +489,7 @@ fn enter(router: &Router, shared: &Shared, membership: &Membership, removed: Opt
 /// The identity of this node's directory, and what it knows of the starts of all.
 fn start_book(
     settings: &Settings,
-    life: Life,
+    life: BootReport,
     identity: warlock_wal::Identity<FsDisk>,
     worked_until_micros: u64,
     inbox: UnboundedSender<PeerEvent>,
@@ -520,7 +520,7 @@ fn host_options(
     HostOptions {
         node: settings.node_id,
         support: Support {
-            newest: Rules::new(warlock_store::RULES),
+            newest: FeatureVersion::new(warlock_store::RULES),
             is_manual: settings.cluster.is_upgrade_manual,
         },
         request_timeout: span(settings.client.request_timeout),
@@ -687,19 +687,19 @@ async fn run_peers(
                         router.with_host(|host, now, _| host.note_heartbeat(now, from, heartbeat));
                     }
                     if let Message::Remind(_) = &message {
-                        router.with_host(|host, now, _| host.note_amnesia(now, from));
+                        router.with_host(|host, now, _| host.note_state_lost(now, from));
                     }
                     if let Message::Ack(ack) = &message {
                         router.with_host(|host, _, _| host.note_ack(from, ack));
                     }
                     if let Message::InForce(told) = &message {
-                        router.note_view(from, told.charter.view);
+                        router.note_view(from, told.record.view);
                     }
                     router.receive(from, message);
                 }
             }
             PeerEvent::InForce { from, told } => {
-                router.note_view(from, told.charter.view);
+                router.note_view(from, told.record.view);
                 router.receive(from, Message::InForce(told));
             }
             PeerEvent::Met => router.transport.tell_met(),

@@ -14,9 +14,9 @@ use tokio::sync::oneshot;
 use warlock_node::backlog::{takes_in, vote_delay};
 use warlock_node::{Effect, Fatal, Host, JoinReply, JoinWish, Reminder, Work, outdated};
 use warlock_paxos::{
-    Ballot, Batch, Change, ChangeRequest, Commander, Durable, Fault, Input, Instant, LogTime,
-    Membership, Message, NodeId, Notice, Output, P1b, P2b, PValue, Record, Refusal, RoleName,
-    Rules, Scout, Shortage, Slot, Tell, View, addressee, route_message,
+    Ballot, Batch, Change, ChangeRequest, Commander, Durable, Fault, FeatureVersion, Input,
+    Instant, LogTime, Membership, Message, NodeId, Notice, Output, P1b, P2b, PValue, Record,
+    Refusal, RoleName, Scout, Shortage, Slot, Tell, View, addressee, route_message,
 };
 
 use super::disk::{LogHandle, SnapshotHandle};
@@ -26,7 +26,7 @@ use crate::peer::{StartBook, Transport, Votes};
 use crate::process::clock;
 use crate::resp::AnswerQueue;
 
-const RULES: Rules = Rules::new(warlock_store::RULES);
+const RULES: FeatureVersion = FeatureVersion::new(warlock_store::RULES);
 
 /// To apply a batch of so many bytes takes longer than to begin a sync.
 const YIELDING_BYTES: usize = 1024;
@@ -306,10 +306,10 @@ impl Router {
         if self.is_contested.get() || (from != self.node && !takes_in(&message, waiting)) {
             return;
         }
-        if message.rules() > RULES {
+        if message.feature_version() > RULES {
             // No master proposes what a member does not know: it lies, or this node is too old.
             if self.unknown.borrow_mut().lasts(clock::now()) {
-                let reason = outdated(message.rules(), RULES);
+                let reason = outdated(message.feature_version(), RULES);
                 tracing::error!(%from, "nothing of it is taken: {reason}");
             }
             return;

@@ -63,7 +63,9 @@ impl Accepts {
 
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Batch, Incarnation, LogTime, PValue, Rules, SlotRange, Stamp, View};
+    use warlock_paxos::{
+        Batch, FeatureVersion, Incarnation, LogTime, PValue, SlotRange, Stamp, View,
+    };
 
     use super::*;
 
@@ -74,7 +76,11 @@ mod tests {
     }
 
     fn found(decided: u64, pvalues: &[(u64, u64)], unknown: &[(u64, u64)]) -> AcceptorState {
-        let batch = Batch::no_op(Stamp { rules: Rules::FIRST, log_time: LogTime::ZERO, seed: 0 });
+        let batch = Batch::no_op(Stamp {
+            feature_version: FeatureVersion::FIRST,
+            log_time: LogTime::ZERO,
+            seed: 0,
+        });
         let pvalues = pvalues.iter().map(|&(slot, round)| PValue {
             ballot: ballot(round),
             slot: Slot::new(slot),
@@ -92,7 +98,7 @@ mod tests {
             earlier_grant: Some(warlock_paxos::Span::from_millis(0)),
             incarnation: Incarnation::new(1),
             reconfiguration: None,
-            amnesia: false,
+            state_lost: false,
         }
     }
 

@@ -190,7 +190,7 @@ impl Held {
 
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Batch, Change, Incarnation, LogTime, Rules, Stamp, View};
+    use warlock_paxos::{Batch, Change, FeatureVersion, Incarnation, LogTime, Stamp, View};
 
     use super::*;
 
@@ -207,7 +207,11 @@ mod tests {
     }
 
     fn accept(slot: u64, round: u64) -> Record {
-        let batch = Batch::no_op(Stamp { rules: Rules::FIRST, log_time: LogTime::ZERO, seed: 0 });
+        let batch = Batch::no_op(Stamp {
+            feature_version: FeatureVersion::FIRST,
+            log_time: LogTime::ZERO,
+            seed: 0,
+        });
         Record::Accept(PValue { ballot: ballot(round), slot: Slot::new(slot), batch })
     }
 

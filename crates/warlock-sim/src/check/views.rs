@@ -4,7 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use warlock_paxos::{Ballot, Charter, Incarnation, Membership, NodeId, Reconfiguration, View};
+use warlock_paxos::{
+    Ballot, Incarnation, Membership, MembershipRecord, NodeId, Reconfiguration, View,
+};
 
 use super::Violation;
 use super::majority::is_majority;
@@ -17,7 +19,7 @@ const IDENTITY: &str = "node identities";
 pub struct Views {
     in_force: BTreeMap<View, Membership>,
     newest: Membership,
-    proposed: BTreeMap<Ballot, Charter>,
+    proposed: BTreeMap<Ballot, MembershipRecord>,
     /// On whose disks what a ballot proposed is.
     accepted: BTreeMap<Ballot, BTreeSet<NodeId>>,
     gone: BTreeSet<NodeId>,
@@ -42,14 +44,18 @@ impl Views {
     ///
     /// # Errors
     /// When it does not follow the one of that view, or is the second under this ballot.
-    pub fn observe_proposed(&mut self, ballot: Ballot, charter: &Charter) -> Result<(), Violation> {
-        let known = self.proposed.entry(ballot).or_insert_with(|| charter.clone());
-        if known != charter {
-            let sentence = format!("{ballot} proposes {charter} after it proposed {known}");
+    pub fn observe_proposed(
+        &mut self,
+        ballot: Ballot,
+        record: &MembershipRecord,
+    ) -> Result<(), Violation> {
+        let known = self.proposed.entry(ballot).or_insert_with(|| record.clone());
+        if known != record {
+            let sentence = format!("{ballot} proposes {record} after it proposed {known}");
             return Err(Violation::safety(PROPERTY, &[ballot.node], sentence));
         }
         let before = self.in_force.get(&ballot.view);
-        let next = Membership::from_charter(charter.clone()).ok();
+        let next = Membership::from_record(record.clone()).ok();
         let follows =
             before.zip(next.as_ref()).is_some_and(|(before, next)| before.may_be_followed_by(next));
         if follows {
@@ -57,7 +63,7 @@ impl Views {
         }
         let before =
             before.map_or_else(|| String::from("a view nobody knows"), ToString::to_string);
-        let sentence = format!("{ballot} proposes {charter}, which cannot follow {before}");
+        let sentence = format!("{ballot} proposes {record}, which cannot follow {before}");
         Err(Violation::safety(PROPERTY, &[ballot.node], sentence))
     }
 
@@ -71,7 +77,7 @@ impl Views {
         accepted: &Reconfiguration,
     ) -> Result<(), Violation> {
         self.accepted.entry(accepted.ballot).or_default().insert(node);
-        self.observe_proposed(accepted.ballot, &accepted.charter)
+        self.observe_proposed(accepted.ballot, &accepted.record)
     }
 
     /// `node` is in the view of `membership`. Says whether it is the first.
@@ -104,7 +110,7 @@ impl Views {
                 format!("{node} is in {membership}, which cannot follow {}", self.newest);
             return Err(Violation::safety(PROPERTY, &[node], sentence));
         }
-        if !self.is_chosen(membership.charter()) {
+        if !self.is_chosen(membership.record()) {
             let sentence =
                 format!("{node} is in {membership}, which no majority of {} accepted", self.newest);
             return Err(Violation::safety(PROPERTY, &[node], sentence));
@@ -117,8 +123,8 @@ impl Views {
         Ok(true)
     }
 
-    fn is_chosen(&self, charter: &Charter) -> bool {
-        let asked = self.proposed.iter().filter(|(_, proposed)| *proposed == charter);
+    fn is_chosen(&self, record: &MembershipRecord) -> bool {
+        let asked = self.proposed.iter().filter(|(_, proposed)| *proposed == record);
         asked
             .filter_map(|(ballot, _)| self.accepted.get(ballot))
             .any(|acceptors| is_majority(self.newest.voters(), |node| acceptors.contains(&node)))
@@ -160,9 +166,9 @@ impl Views {
     }
 
     /// What may still come into force after the newest membership.
-    pub fn open(&self) -> impl Iterator<Item = &Charter> {
+    pub fn open(&self) -> impl Iterator<Item = &MembershipRecord> {
         let view = self.newest.view().next();
-        self.proposed.values().filter(move |charter| charter.view == view)
+        self.proposed.values().filter(move |record| record.view == view)
     }
 
     /// Whether this node was a member once and is none any more.
@@ -198,7 +204,7 @@ mod tests {
 
     fn accept(checker: &mut Views, nodes: &[NodeId], ballot: Ballot, next: &Membership) {
         for &node in nodes {
-            let accepted = Reconfiguration { ballot, charter: next.charter().clone() };
+            let accepted = Reconfiguration { ballot, record: next.record().clone() };
             checker.observe_accepted(node, &accepted).expect("a lawful proposal");
         }
     }
@@ -236,10 +242,10 @@ mod tests {
     fn a_second_proposal_of_a_ballot_is_found() {
         let mut checker = Views::new(three());
         let (one, other) = (three().changed(&add(N4, 4)), three().changed(&add(N4, 5)));
-        checker.observe_proposed(ballot(1, 1), one.unwrap().charter()).unwrap();
+        checker.observe_proposed(ballot(1, 1), one.unwrap().record()).unwrap();
         let other = other.unwrap();
-        checker.observe_proposed(ballot(1, 2), other.charter()).expect("another ballot may");
-        let found = checker.observe_proposed(ballot(1, 1), other.charter()).unwrap_err();
+        checker.observe_proposed(ballot(1, 2), other.record()).expect("another ballot may");
+        let found = checker.observe_proposed(ballot(1, 1), other.record()).unwrap_err();
         assert_eq!(
             found.to_string(),
             "one membership a view: v1.b1.n1 proposes v2[n1 n2 n3, n4 observes] \
@@ -253,11 +259,11 @@ mod tests {
         let mut checker = Views::new(three());
         let four = three().changed(&add(N4, 4)).unwrap();
         let later = four.changed(&Change::Remove { node: N1 }).unwrap();
-        assert!(checker.observe_proposed(ballot(1, 1), later.charter()).is_err());
-        assert!(checker.observe_proposed(ballot(2, 1), later.charter()).is_err());
+        assert!(checker.observe_proposed(ballot(1, 1), later.record()).is_err());
+        assert!(checker.observe_proposed(ballot(2, 1), later.record()).is_err());
         assert!(checker.observe_in_force(N1, &later).is_err());
         let abrupt = Membership::new(View::new(2), [N1, N2]);
-        assert!(checker.observe_proposed(ballot(1, 3), abrupt.charter()).is_err());
+        assert!(checker.observe_proposed(ballot(1, 3), abrupt.record()).is_err());
     }
 
     #[test]
@@ -282,10 +288,10 @@ mod tests {
         let without = four.changed(&Change::Remove { node: N4 }).unwrap();
         enter(&mut checker, &without).unwrap();
         assert!(checker.is_gone(N4));
-        let mut charter = without.charter().clone();
-        charter.view = charter.view.next();
-        charter.members.push(four.member(N4).unwrap().clone());
-        let again = Membership::from_charter(charter).unwrap();
+        let mut record = without.record().clone();
+        record.view = record.view.next();
+        record.members.push(four.member(N4).unwrap().clone());
+        let again = Membership::from_record(record).unwrap();
         let found = enter(&mut checker, &again).unwrap_err();
         assert_eq!(found.property, "node identities");
     }
@@ -295,10 +301,10 @@ mod tests {
         let mut checker = Views::new(three());
         let four = three().changed(&add(N4, 4)).unwrap();
         enter(&mut checker, &four).unwrap();
-        let mut charter = four.charter().clone();
-        charter.view = charter.view.next();
-        charter.members[3].incarnation = Incarnation::new(5);
-        let other = Membership::from_charter(charter).unwrap();
+        let mut record = four.record().clone();
+        record.view = record.view.next();
+        record.members[3].incarnation = Incarnation::new(5);
+        let other = Membership::from_record(record).unwrap();
         assert_eq!(enter(&mut checker, &other).unwrap_err().nodes, [N4]);
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use warlock_paxos::{
-    AcceptorState, Ballot, Batch, Charter, Incarnation, LeaderState, LogTime, NodeId, Output,
-    PValue, Reconfiguration, Record, ReplicaState, Rules, Slot, Span,
+    AcceptorState, Ballot, Batch, FeatureVersion, Incarnation, LeaderState, LogTime,
+    MembershipRecord, NodeId, Output, PValue, Reconfiguration, Record, ReplicaState, Slot, Span,
 };
 
 use super::fingerprint::fingerprint;
@@ -20,7 +20,7 @@ pub(super) struct Disk {
     contents: BTreeMap<Slot, Batch>,
     learned: BTreeSet<Slot>,
     decided: Option<Slot>,
-    in_force: Option<Charter>,
+    in_force: Option<MembershipRecord>,
     reconfiguration: Option<Reconfiguration>,
     waiting: Vec<(Option<Record>, Vec<Output>)>,
     starts: u64,
@@ -87,7 +87,7 @@ impl Disk {
     }
 
     /// The newest membership that is durable, if it is not the first.
-    pub(super) const fn in_force(&self) -> Option<&Charter> {
+    pub(super) const fn in_force(&self) -> Option<&MembershipRecord> {
         self.in_force.as_ref()
     }
 
@@ -114,7 +114,7 @@ impl Disk {
             earlier_grant: (self.starts > 1).then_some(Span::from_millis(0)),
             incarnation: Incarnation::new(u128::from(node.number())),
             reconfiguration: self.reconfiguration.clone(),
-            amnesia: false,
+            state_lost: false,
         };
         let seed = u64::from(node.number()) * 1000 + self.starts;
         let leader = LeaderState {
@@ -123,8 +123,8 @@ impl Disk {
             log_time: LogTime::ZERO,
             noted: None,
             seed,
-            rules: Rules::FIRST,
-            amnesia: false,
+            feature_version: FeatureVersion::FIRST,
+            state_lost: false,
         };
         let replica = ReplicaState {
             incarnation: Incarnation::new(u128::from(node.number())),
@@ -157,8 +157,8 @@ impl Disk {
                 self.promised = self.promised.max(Some(accepted.ballot));
                 self.reconfiguration = Some(accepted);
             }
-            Record::InForce(charter) => {
-                self.in_force = Some(charter);
+            Record::InForce(record) => {
+                self.in_force = Some(record);
                 self.reconfiguration = None;
             }
             Record::Probe => {}

@@ -78,7 +78,7 @@ pub(super) enum Event {
 fn start(id: NodeId, first: &Membership, disk: &mut Disk, now: Instant) -> Node {
     let timing = Timing::DEFAULT;
     let recovered = disk.recover(id);
-    let known = disk.in_force().cloned().map(Membership::from_charter);
+    let known = disk.in_force().cloned().map(Membership::from_record);
     let membership = known.map_or_else(|| first.clone(), |known| known.expect("it was one"));
     let state = NodeState {
         acceptor: Acceptor::new(id, membership.clone(), timing, recovered.acceptor, now),

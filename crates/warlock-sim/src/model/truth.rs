@@ -126,7 +126,9 @@ impl Truth {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use warlock_paxos::{Change, Incarnation, LogTime, Origin, Proposal, Rules, Stamp, View};
+    use warlock_paxos::{
+        Change, FeatureVersion, Incarnation, LogTime, Origin, Proposal, Stamp, View,
+    };
 
     use super::*;
 
@@ -138,7 +140,10 @@ mod tests {
             .iter()
             .map(|id| Proposal { origin, commands: Bytes::copy_from_slice(&id.to_le_bytes()) })
             .collect();
-        Batch::new(Stamp { rules: Rules::FIRST, log_time: LogTime::ZERO, seed }, &proposals)
+        Batch::new(
+            Stamp { feature_version: FeatureVersion::FIRST, log_time: LogTime::ZERO, seed },
+            &proposals,
+        )
     }
 
     #[test]

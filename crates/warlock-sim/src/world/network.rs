@@ -7,7 +7,7 @@
 //! and reordered").
 
 use bytes::Bytes;
-use warlock_paxos::Start;
+use warlock_paxos::Boot;
 
 use super::queue::NodeIndex;
 use super::weather::MILLISECOND;
@@ -47,7 +47,7 @@ pub(super) struct Link {
     /// The dialler believes that the connection stands.
     pub(super) is_open: bool,
     /// Which start of its directory the dialler introduced itself with.
-    pub(super) speaker: Option<Start>,
+    pub(super) speaker: Option<Boot>,
     /// The start of the addressee's process that accepted the connection.
     pub(super) accepted_by: u32,
     /// When the latest frame that keeps its order arrives, on the lane of content and the other.

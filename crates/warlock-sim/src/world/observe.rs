@@ -194,7 +194,7 @@ impl World {
         // A node whose state is wrong gives none to those that need one.
         let is_wrong = self.sites.iter().any(|site| site.wrong.is_some());
         // One that forgot its promises gets everything from peers, which may have only snapshots.
-        let is_fed = process.node.acceptor.has_amnesia();
+        let is_fed = process.node.acceptor.has_lost_state();
         let counts = !site.is_replaced && self.is_member(index) && !is_wrong && !is_fed;
         if self.is_calm
             && counts
@@ -318,8 +318,8 @@ impl World {
                 self.observe_acts(index, ack.view, "grants a lease");
                 Ok(())
             }
-            Message::P2aView(P2aView { ballot, charter }) => {
-                self.checks.views.observe_proposed(*ballot, charter)
+            Message::P2aView(P2aView { ballot, record }) => {
+                self.checks.views.observe_proposed(*ballot, record)
             }
             Message::P2a(p2a) => self.observe_proposed(p2a),
             Message::Propose(propose) => {
@@ -399,7 +399,7 @@ impl World {
             // What a damaged disk forgot is not held against the node: it abstains (P6).
             self.checks.immutability.observe_wiped(id);
         }
-        if roles.acceptor.amnesia {
+        if roles.acceptor.state_lost {
             // It says so, and is held to what others tell it.
             self.counters.amnesia += 1;
             self.checks.ballots.observe_wiped(id);

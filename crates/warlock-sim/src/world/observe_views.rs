@@ -57,9 +57,8 @@ impl World {
         let present = node.leader.membership().clone();
         // It may be in force already where another master ended.
         let is_known = self.checks.views.of(next.view()).is_some();
-        let is_first =
-            !is_known && self.checks.views.open().all(|charter| charter != next.charter());
-        let lawful = self.checks.views.observe_proposed(ballot, next.charter());
+        let is_first = !is_known && self.checks.views.open().all(|record| record != next.record());
+        let lawful = self.checks.views.observe_proposed(ballot, next.record());
         self.note(lawful);
         let secured = self.checks.held.observe_change(ballot, &present);
         self.note(secured);

@@ -8,8 +8,8 @@ use warlock_node::Effect;
 use warlock_node::operations::Operation;
 use warlock_node::seam::ConnectionId;
 use warlock_paxos::{
-    Change, ChangeRequest, Charter, Incarnation, Membership, NodeId, Refusal, Seat, Slot, Verdict,
-    View,
+    Change, ChangeRequest, Incarnation, Membership, MembershipRecord, NodeId, Refusal, Seat, Slot,
+    Verdict, View,
 };
 
 use super::World;
@@ -437,7 +437,7 @@ impl World {
     fn ask_change(&mut self, index: NodeIndex, view: View, change: Change, is_rival: bool) {
         let Some(process) = &self.sites[index].process else { return };
         let present = process.node.leader.membership().clone();
-        if present.changed(&change).is_ok_and(|next| !self.is_tolerable(next.charter(), None)) {
+        if present.changed(&change).is_ok_and(|next| !self.is_tolerable(next.record(), None)) {
             return;
         }
         self.counters.changes_asked += 1;
@@ -537,10 +537,10 @@ impl World {
     pub(super) fn may_be_lost(&self, node: NodeId) -> bool {
         let views = &self.checks.views;
         let Some(since) = self.view_known_without(node) else { return false };
-        let ahead = views.since(since).map(Membership::charter).chain(views.open());
+        let ahead = views.since(since).map(Membership::record).chain(views.open());
         !self.is_lost_for_ever(node)
             && self.sites.iter().all(|site| site.wrong.is_none())
-            && ahead.into_iter().all(|charter| self.is_tolerable(charter, Some(node)))
+            && ahead.into_iter().all(|record| self.is_tolerable(record, Some(node)))
     }
 
     /// The newest view that a node knows which is part of it and comes back, other than this one.
@@ -554,7 +554,7 @@ impl World {
         known.max()
     }
 
-    fn is_tolerable(&self, charter: &Charter, besides: Option<NodeId>) -> bool {
+    fn is_tolerable(&self, record: &MembershipRecord, besides: Option<NodeId>) -> bool {
         let tolerates = |nodes: Vec<NodeId>| {
             // A disk that may have lost something must find the others there.
             let is_unreliable = |node: NodeId| self.sites[Self::index_of(node)].is_unreliable;
@@ -563,7 +563,7 @@ impl World {
             };
             2 * nodes.iter().filter(|node| lost(node)).count() < nodes.len()
         };
-        let members = charter.members.iter();
+        let members = record.members.iter();
         let voters = members.clone().filter(|it| it.seat == Seat::Voter).map(|it| it.node);
         let before: Vec<NodeId> = members.filter(|it| it.voted).map(|it| it.node).collect();
         tolerates(voters.collect()) && (before.is_empty() || tolerates(before))

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 use bytes::Bytes;
-use warlock_paxos::{Message, NodeId, Start};
+use warlock_paxos::{Boot, Message, NodeId};
 
 /// Index of a node in the world, from 0.
 pub(super) type NodeIndex = usize;
@@ -19,7 +19,7 @@ pub(super) enum Event {
     /// A node notices that its connection with a peer is gone.
     Broken { link: usize, epoch: u32, start: u32 },
     /// The watcher of a node tells another one that a start has ended.
-    Obituary { node: NodeIndex, dead: NodeId, start: Start },
+    Obituary { node: NodeIndex, dead: NodeId, start: Boot },
     /// A clogged link has nothing been acknowledged on for too long.
     Unacknowledged { link: usize, epoch: u32 },
     /// Something that a node asked to be woken for may be due.

@@ -12,7 +12,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use warlock_node::{Founding, Host, Shared, SnapshotDesk, StartRegister, Work};
-use warlock_paxos::{Ballot, Incarnation, Instant, LogTime, Node, NodeId, Rules, Run, Slot};
+use warlock_paxos::{
+    Ballot, FeatureVersion, Incarnation, Instant, LogTime, Node, NodeId, Run, Slot,
+};
 use warlock_wal::{DiskImage, FaultyDisk, Identity, Wal};
 
 use super::World;
@@ -63,7 +65,7 @@ pub(super) struct Site {
     /// The next process forgets what was decided below.
     pub(super) forgets: Option<Slot>,
     /// The newest that its program knows.
-    pub(super) rules: Rules,
+    pub(super) feature_version: FeatureVersion,
     /// When a freeze ended that its clock did not see.
     pub(super) frozen_at: Option<u64>,
     /// What became of the promises of the disk.

@@ -6,7 +6,7 @@
 //! refused.
 
 use warlock_node::{Transcript, compare_clusters};
-use warlock_paxos::{Charter, InForce, Membership, Message, View, encode_charter};
+use warlock_paxos::{InForce, Membership, MembershipRecord, Message, View, encode_membership};
 use warlock_wal::{ClusterId, ClusterKey};
 
 use super::World;
@@ -25,11 +25,11 @@ impl World {
             ClusterKey { id: ClusterId::new(self.random.bits().into()), secret: self.new_seed() };
         let repeats = self.random.chance(500);
         let founders = self.founders().into_keys();
-        let charter = Membership::new(VIEW, founders).charter().clone();
+        let record = Membership::new(VIEW, founders).record().clone();
         self.trace_site(index, || String::from("has lost its address to another cluster"));
         for other in (0..self.sites.len()).filter(|other| *other != index) {
             if self.sites[other].is_awake(self.time) {
-                self.meet_stranger(index, &stranger, repeats, &charter, other);
+                self.meet_stranger(index, &stranger, repeats, &record, other);
             }
         }
     }
@@ -40,7 +40,7 @@ impl World {
         index: NodeIndex,
         stranger: &ClusterKey,
         repeats: bool,
-        charter: &Charter,
+        record: &MembershipRecord,
         other: NodeIndex,
     ) {
         let name = self.sites[index].id;
@@ -50,14 +50,14 @@ impl World {
         let knock = id.bits().to_le_bytes();
         let [mut said, mut heard] =
             [&stranger.secret, &own.secret].map(|secret| Transcript::new(secret, &knock));
-        let mut hello = encode_charter(charter);
+        let mut hello = encode_membership(record);
         said.seal(&mut hello);
         let is_own = compare_clusters(Some(id), Some(own.id)).is_ok();
         if !is_own || heard.open(&hello).is_none() {
             self.counters.stranger_refused += 1;
             return;
         }
-        process.node.receive(name, Message::InForce(InForce { charter: charter.clone() }));
+        process.node.receive(name, Message::InForce(InForce { record: record.clone() }));
         self.settle(other);
     }
 }

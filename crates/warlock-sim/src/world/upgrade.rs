@@ -4,7 +4,7 @@
 //! An old program is today's, limited to feature version 1 and message version 1. The version in
 //! force is part of the state, so nodes that disagree about it have different digests.
 
-use warlock_paxos::{MESSAGE_VERSION, MESSAGE_VERSION_MIN, Rules, Slot, Support};
+use warlock_paxos::{FeatureVersion, MESSAGE_VERSION, MESSAGE_VERSION_MIN, Slot, Support};
 
 use super::World;
 use super::queue::NodeIndex;
@@ -12,7 +12,7 @@ use super::site::Site;
 use super::weather::MILLISECOND;
 
 /// The feature version of today's program.
-pub(super) const NEWEST: Rules = Rules::new(warlock_store::RULES);
+pub(super) const NEWEST: FeatureVersion = FeatureVersion::new(warlock_store::RULES);
 
 impl World {
     /// Takes the next step of an upgrade on a machine.
@@ -22,26 +22,28 @@ impl World {
         if is_open && !self.sites.iter().any(has_applied) {
             return;
         }
-        if self.sites[index].rules < NEWEST {
+        if self.sites[index].feature_version < NEWEST {
             self.counters.upgraded += 1;
             self.install(index, NEWEST);
         } else if is_open && self.random.chance(200) {
             self.counters.rolled_back += 1;
-            self.install(index, Rules::FIRST);
-        } else if self.weather.is_upgrade_manual && self.sites.iter().all(|it| it.rules == NEWEST) {
+            self.install(index, FeatureVersion::FIRST);
+        } else if self.weather.is_upgrade_manual
+            && self.sites.iter().all(|it| it.feature_version == NEWEST)
+        {
             self.finish_upgrade();
         }
     }
 
     /// What the program on a machine says about feature versions.
     pub(super) fn support(&self, index: NodeIndex) -> Support {
-        let newest = self.sites[index].rules;
+        let newest = self.sites[index].feature_version;
         Support { newest, is_manual: self.weather.is_upgrade_manual && newest == NEWEST }
     }
 
     /// The message version that two machines negotiate.
     pub(super) fn message_version(&self, ends: [NodeIndex; 2]) -> u8 {
-        match ends.iter().all(|end| self.sites[*end].rules == NEWEST) {
+        match ends.iter().all(|end| self.sites[*end].feature_version == NEWEST) {
             true => MESSAGE_VERSION,
             false => MESSAGE_VERSION_MIN,
         }
@@ -58,10 +60,10 @@ impl World {
         self.violate("common rules", &[id], format!("{id} cannot go on: {reason}"));
     }
 
-    fn install(&mut self, index: NodeIndex, rules: Rules) {
-        self.trace_site(index, || format!("gets the program of {rules}"));
+    fn install(&mut self, index: NodeIndex, feature_version: FeatureVersion) {
+        self.trace_site(index, || format!("gets the program of {feature_version}"));
         self.kill(index, false);
-        self.sites[index].rules = rules;
+        self.sites[index].feature_version = feature_version;
         self.start_later(index, 400 * MILLISECOND);
     }
 

@@ -1,7 +1,7 @@
 //! Bytes of the parts of a snapshot file.
 
 use bytes::{Buf, BufMut};
-use warlock_paxos::{Ballot, LogTime, NodeId, Rules, Slot, View};
+use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, View};
 
 use super::SnapshotMeta;
 use crate::key::ClusterKey;
@@ -80,7 +80,7 @@ pub(super) fn encode_header(
     ended: &ClusterKey,
     lineage: &Lineage,
 ) -> (Vec<u8>, Tally) {
-    let SnapshotMeta { cluster, node, slot, ballot, log_time, rules, membership } = meta;
+    let SnapshotMeta { cluster, node, slot, ballot, log_time, feature_version, membership } = meta;
     assert!(
         membership.len() <= MEMBERSHIP_BYTES_MAX,
         "an encoded membership has at most {MEMBERSHIP_BYTES_MAX} bytes"
@@ -98,7 +98,7 @@ pub(super) fn encode_header(
     header.put_u64_le(ballot.round);
     header.put_u16_le(ballot.node.number());
     header.put_u16_le(node.number());
-    header.put_u32_le(rules.number());
+    header.put_u32_le(feature_version.number());
     log_time.encode(&mut header);
     ended.encode(&mut header);
     header.put_u32_le(u32::try_from(membership.len()).expect("a membership is limited"));
@@ -154,7 +154,7 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
         node: NodeId::new(from.get_u16_le()),
     };
     let node = NodeId::new(from.get_u16_le());
-    let rules = Rules::new(from.get_u32_le());
+    let feature_version = FeatureVersion::new(from.get_u32_le());
     let log_time = LogTime::decode(&mut from);
     let Some(ended) = ClusterKey::decode(&mut from) else { return Header::Damaged };
     let lengths = [(); 3].map(|()| from.get_u32_le() as usize);
@@ -165,7 +165,7 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
     let Ok(cluster) = String::from_utf8(cluster.to_vec()) else { return Header::Damaged };
     let Some(lineage) = Lineage::decode(&mut past) else { return Header::Damaged };
     let membership = membership.to_vec();
-    let meta = SnapshotMeta { cluster, node, slot, ballot, log_time, rules, membership };
+    let meta = SnapshotMeta { cluster, node, slot, ballot, log_time, feature_version, membership };
     Header::Good(Box::new(meta), (ended, lineage), Tally::new(header.len() as u64, checksum))
 }
 

@@ -9,7 +9,7 @@ use std::error::Error;
 use std::fmt;
 use std::io;
 
-use warlock_paxos::{Ballot, LogTime, NodeId, Rules, Slot, mutant};
+use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, mutant};
 
 use crate::disk::Disk;
 use crate::error::{Doing, IoError};
@@ -35,7 +35,7 @@ pub struct SnapshotMeta {
     /// Log time of the newest batch in it.
     pub log_time: LogTime,
     /// The rules in force after it.
-    pub rules: Rules,
+    pub feature_version: FeatureVersion,
     /// The membership in force, encoded by the host, or nothing in the state that a cluster is
     /// founded with; at most
     /// [`MEMBERSHIP_BYTES_MAX`](crate::limits::MEMBERSHIP_BYTES_MAX) long.

@@ -111,7 +111,7 @@ fn every_cut_is_found() {
         disk.cut(FIRST_SEGMENT, length);
         let (_, recovered) = open(&disk).unwrap();
         let story = format!("cut at {length}");
-        assert!(recovered.amnesia, "{story}");
+        assert!(recovered.state_lost, "{story}");
         let mut run = run.clone();
         run.acknowledged.ballot = run.acknowledged.ballot.min(recovered.ballot);
         run.check_damaged(&recovered, &story);
@@ -227,7 +227,7 @@ fn an_unreadable_end_is_lost_for_ever() {
     assert_eq!(range, [unknown(2, u64::MAX)], "what is decided is on record");
     for _ in 0..3 {
         let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
-        assert!(recovered.amnesia);
+        assert!(recovered.state_lost);
         assert_eq!(recovered.unknown, range, "a restart repairs nothing");
     }
 }

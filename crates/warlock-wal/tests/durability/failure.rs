@@ -4,7 +4,8 @@ use warlock_paxos::Slot;
 use warlock_wal::{Disk, Failure, FaultyDisk, Outcome, WalError};
 
 use crate::model::{
-    Op, Run, accept, ballot, charter, in_force, load_or_create, open, promise, start, workload,
+    Op, Run, accept, ballot, in_force, load_or_create, membership_record, open, promise, start,
+    workload,
 };
 
 #[test]
@@ -137,7 +138,7 @@ fn a_membership_waits_for_room_like_the_log() {
     disk.set_full(false);
     wal.sync().unwrap();
     let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
-    assert_eq!((recovered.membership, recovered.ballot), (Some(charter(2)), ballot(2)));
+    assert_eq!((recovered.membership, recovered.ballot), (Some(membership_record(2)), ballot(2)));
 }
 
 #[test]

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Buf;
-use warlock_paxos::encode_charter;
+use warlock_paxos::encode_membership;
 use warlock_wal::FaultyDisk;
 
 use crate::model::{
-    FIRST_SEGMENT, OPTIONS, Op, Run, accept, accept_view, ballot, batch, charter, decided,
-    in_force, meta, promise,
+    FIRST_SEGMENT, OPTIONS, Op, Run, accept, accept_view, ballot, batch, decided, in_force,
+    membership_record, meta, promise,
 };
 
 const FORMAT: &str = concat!(
@@ -256,7 +256,8 @@ fn membership_is_as_described() {
         assert_eq!(views.number("ballot view"), 1);
         assert_eq!(views.number("ballot round"), 5);
         assert_eq!(views.number("ballot node"), 2);
-        let (in_force, accepted) = (encode_charter(&charter(3)), encode_charter(&charter(4)));
+        let (in_force, accepted) =
+            (encode_membership(&membership_record(3)), encode_membership(&membership_record(4)));
         assert_eq!(views.number("in force length"), in_force.len() as u64);
         assert_eq!(views.number("accepted length"), accepted.len() as u64);
         let contents = [in_force, accepted].concat();

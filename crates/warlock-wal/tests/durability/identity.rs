@@ -3,7 +3,7 @@
 use std::io::IoSlice;
 
 use warlock_paxos::{
-    Ballot, Durable, Incarnation, LogTime, Membership, NodeId, Slot, Span, Start, View,
+    Ballot, Boot, Durable, Incarnation, LogTime, Membership, NodeId, Slot, Span, View,
 };
 use warlock_wal::{
     ClusterId, ClusterKey, Disk, DiskFile, Encounters, Failure, FaultyDisk, Identity,
@@ -40,7 +40,7 @@ fn an_identity_survives_with_everything_in_it() {
     identity.begin_start(1111, Span::from_millis(500)).unwrap();
     identity.begin_start(2222, Span::from_millis(500)).unwrap();
     identity.record_admission(node(3), key(), Lineage::NONE).unwrap();
-    let met = Encounters::from([(node(2), (Start { count: 9, number: 99 }, memory(5)))]);
+    let met = Encounters::from([(node(2), (Boot { count: 9, number: 99 }, memory(5)))]);
     let clocks = Some(LogTime::from_micros(99).dated(77));
     let notes = Notes { met, is_barred: false, clocks };
     identity.remember(notes.clone()).unwrap();
@@ -73,7 +73,7 @@ fn a_directory_that_starts_often_drops_its_oldest_starts() {
 fn a_start_is_met_only_once_that_is_durable() {
     let disk = FaultyDisk::new(1);
     let mut identity = load_or_create(&disk).unwrap();
-    let met = Encounters::from([(node(2), (Start { count: 1, number: 1 }, memory(1)))]);
+    let met = Encounters::from([(node(2), (Boot { count: 1, number: 1 }, memory(1)))]);
     disk.fail_at(disk.steps() + 1, Failure::Io);
     let notes = Notes { met, ..Notes::default() };
     assert!(matches!(identity.remember(notes.clone()), Err(IdentityError::Io(_))));
@@ -83,7 +83,7 @@ fn a_start_is_met_only_once_that_is_durable() {
     identity.remember(notes).unwrap();
     assert_eq!(disk.steps(), steps, "what is known is not written again");
     let most = u16::try_from(warlock_wal::limits::MET_MAX).unwrap();
-    let met = (0..most).map(|id| (node(id), (Start { count: 1, number: 1 }, memory(1))));
+    let met = (0..most).map(|id| (node(id), (Boot { count: 1, number: 1 }, memory(1))));
     identity.remember(Notes { met: met.collect(), ..Notes::default() }).unwrap();
     let identity = Identity::load(disk).unwrap().unwrap();
     assert_eq!(identity.notes().met.len(), usize::from(most));
@@ -110,7 +110,7 @@ fn key() -> ClusterKey {
 
 #[test]
 fn a_founding_is_on_record_or_is_not_whatever_the_disk_does() {
-    let first = Membership::new(View::new(1), [node(1), node(2)]).charter().clone();
+    let first = Membership::new(View::new(1), [node(1), node(2)]).record().clone();
     for step in 1..9 {
         let disk = FaultyDisk::new(1);
         let mut identity =

@@ -59,7 +59,7 @@ const LOSSES: [Loss; 7] = [
 /// A vote that was given counts: it is there, or the node knows that it may not be.
 fn check(run: &Run, recovered: &Recovered, story: &str) {
     let mut run = run.clone();
-    if recovered.amnesia {
+    if recovered.state_lost {
         run.acknowledged.ballot = run.acknowledged.ballot.min(recovered.ballot);
     }
     run.check_damaged(recovered, story);
@@ -78,18 +78,18 @@ fn a_lost_segment_is_never_taken_for_an_empty_one() {
             let (wal, recovered) = open(&disk).unwrap();
             check(&run, &recovered, &story);
             let is_newest = index + 1 == names.len();
-            assert_eq!(recovered.amnesia, is_newest, "{story}: the newest has the last promise");
+            assert_eq!(recovered.state_lost, is_newest, "{story}: the newest has the last promise");
             drop(wal);
             let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
             check(&run, &recovered, &format!("{story}, second start"));
-            assert_eq!(recovered.amnesia, is_newest, "{story}: no start makes up for it");
+            assert_eq!(recovered.state_lost, is_newest, "{story}: no start makes up for it");
         }
         let disk = FaultyDisk::from_image(&image, 1);
         let last = names.iter().skip(usize::from(what == "another one of them"));
         last.for_each(|name| lose(&disk, name));
         let (_, recovered) = open(&disk).unwrap();
         check(&run, &recovered, &format!("all are {what}"));
-        assert!(recovered.amnesia, "all are {what}");
+        assert!(recovered.state_lost, "all are {what}");
     }
 }
 
@@ -105,7 +105,7 @@ fn an_oldest_segment_that_no_snapshot_covers_is_missed() {
     let disk = FaultyDisk::from_image(&disk.image(), 1);
     disk.remove(&segments(&disk)[0]).unwrap();
     let (_, recovered) = open(&disk).unwrap();
-    assert!(!recovered.unknown.is_empty() && !recovered.amnesia);
+    assert!(!recovered.unknown.is_empty() && !recovered.state_lost);
     assert!(recovered.notes[0].to_string().contains("the log before is gone"));
     let mut run = run;
     run.acknowledged.snapshot = Slot::new(10);
@@ -126,7 +126,7 @@ fn an_older_copy_from_before_the_last_start_is_recognised() {
     drop(open(&disk).unwrap());
     replace(&disk, &name, &older);
     let (_, recovered) = open(&disk).unwrap();
-    assert!(recovered.amnesia);
+    assert!(recovered.state_lost);
 }
 
 #[test]
@@ -137,23 +137,23 @@ fn the_record_of_the_end_may_lose_a_page_but_not_be_gone() {
         disk.zero("log-end", page * 4096, 4096);
         let name = segments(&disk).pop().unwrap();
         let (_, recovered) = open(&disk).unwrap();
-        assert!(!recovered.amnesia);
+        assert!(!recovered.state_lost);
         check(&run, &recovered, "one page is gone");
         let disk = FaultyDisk::from_image(&image, 1);
         disk.zero("log-end", page * 4096, 4096);
         disk.remove(&name).unwrap();
-        assert!(open(&disk).unwrap().1.amnesia, "page {page} is gone, and the newest segment");
+        assert!(open(&disk).unwrap().1.state_lost, "page {page} is gone, and the newest segment");
     }
     let disk = FaultyDisk::from_image(&image, 1);
     disk.remove("log-end").unwrap();
-    assert!(open(&disk).unwrap().1.amnesia, "nobody knows where the log ended");
+    assert!(open(&disk).unwrap().1.state_lost, "nobody knows where the log ended");
 }
 
 #[test]
 fn a_log_that_is_gone_is_not_a_new_one() {
     let options = WalOptions { may_create: false, ..OPTIONS };
     let (_, recovered) = Wal::open(FaultyDisk::new(1), options).unwrap();
-    assert!(recovered.amnesia);
+    assert!(recovered.state_lost);
 }
 
 fn reminded(round: u64, end: u64) -> Record {
@@ -189,9 +189,9 @@ fn what_others_told_of_lost_promises_holds_once_it_is_synced() {
             let story = format!("step {step} {outcome:?}");
             let (mut wal, recovered) = open(&disk).unwrap();
             check(&run, &recovered, &story);
-            assert!(recovered.amnesia || recovered.ballot == ballot(9), "{story}");
-            assert!(!(told && recovered.amnesia), "{story}");
-            if recovered.amnesia {
+            assert!(recovered.state_lost || recovered.ballot == ballot(9), "{story}");
+            assert!(!(told && recovered.state_lost), "{story}");
+            if recovered.state_lost {
                 wal.append(&reminded(9, 33));
                 wal.sync().unwrap();
             }
@@ -199,7 +199,7 @@ fn what_others_told_of_lost_promises_holds_once_it_is_synced() {
             wal.append(&accept(31, 9, 50));
             wal.sync().unwrap();
             let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
-            assert!(!recovered.amnesia, "{story}");
+            assert!(!recovered.state_lost, "{story}");
             let last = SlotRange { first: Slot::new(32), last: Slot::new(32) };
             assert_eq!(recovered.unknown.last(), Some(&last), "{story}");
             assert_eq!(recovered.pvalues.last().unwrap().slot, Slot::new(31), "{story}");
@@ -219,7 +219,7 @@ fn a_segment_that_comes_back_later_is_not_taken_for_what_was_written_since() {
     wal.sync().unwrap();
     replace(&disk, &name, &content);
     let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
-    assert_eq!((recovered.amnesia, recovered.ballot), (false, ballot(9)));
+    assert_eq!((recovered.state_lost, recovered.ballot), (false, ballot(9)));
     let mut run = run;
     run.acknowledged.record(&accept(31, 9, 50));
     check(&run, &recovered, "the lost segment is back");
@@ -229,14 +229,14 @@ fn a_segment_that_comes_back_later_is_not_taken_for_what_was_written_since() {
 fn a_log_that_was_not_synced_is_lost_with_the_power() {
     let weak = WalOptions { syncs: false, ..OPTIONS };
     let disk = FaultyDisk::new(1);
-    let amnesia = |options| Wal::open(disk.clone(), options).unwrap().1.amnesia;
-    assert!(!amnesia(weak), "it is new");
-    assert!(!amnesia(weak), "only the process was started anew");
-    assert!(!amnesia(OPTIONS), "from now on everything is synced");
-    assert!(!amnesia(WalOptions { boot: 2, ..OPTIONS }));
-    assert!(!amnesia(WalOptions { boot: 2, ..weak }));
-    assert!(amnesia(WalOptions { boot: 3, ..weak }), "the machine was started anew");
-    assert!(amnesia(OPTIONS), "and nobody told since what was lost");
+    let state_lost = |options| Wal::open(disk.clone(), options).unwrap().1.state_lost;
+    assert!(!state_lost(weak), "it is new");
+    assert!(!state_lost(weak), "only the process was started anew");
+    assert!(!state_lost(OPTIONS), "from now on everything is synced");
+    assert!(!state_lost(WalOptions { boot: 2, ..OPTIONS }));
+    assert!(!state_lost(WalOptions { boot: 2, ..weak }));
+    assert!(state_lost(WalOptions { boot: 3, ..weak }), "the machine was started anew");
+    assert!(state_lost(OPTIONS), "and nobody told since what was lost");
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn an_older_copy_of_the_newest_segment_is_a_lost_one() {
     wal.close().unwrap();
     replace(&disk, &name, &content);
     let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
-    assert!(recovered.amnesia, "the promise of the last frame is gone");
+    assert!(recovered.state_lost, "the promise of the last frame is gone");
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn zeros_in_the_place_of_the_last_frames_are_a_lost_end() {
     // Everything behind the frame of the first slot, but for the copy of the header.
     disk.zero(&name, 2 * 4096, length - 3 * 4096);
     let (_, recovered) = open(&disk.restart(Outcome::Kept)).unwrap();
-    assert!(recovered.amnesia, "the promises of two frames are gone");
+    assert!(recovered.state_lost, "the promises of two frames are gone");
 }
 
 #[test]
@@ -283,10 +283,10 @@ fn a_log_that_was_closed_outlives_a_planned_restart() {
     disk.set_lying(true);
     let next = WalOptions { boot: 2, ..weak };
     let (mut wal, recovered) = Wal::open(disk.clone(), next).unwrap();
-    assert_eq!((recovered.amnesia, recovered.pvalues.len()), (false, 1));
+    assert_eq!((recovered.state_lost, recovered.pvalues.len()), (false, 1));
     wal.append(&accept(2, 1, 50));
     wal.sync().unwrap();
     let disk = disk.restart(Outcome::Lost);
     let (_, recovered) = Wal::open(disk, WalOptions { boot: 3, ..weak }).unwrap();
-    assert!(recovered.amnesia, "it was closed, and then written again");
+    assert!(recovered.state_lost, "it was closed, and then written again");
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Ballot, Batch, Charter, Incarnation, LogTime, Membership, NodeId, Origin, PValue, Proposal,
-    Reconfiguration, Record, Rules, Slot, Span, Stamp, View, encode_charter,
+    Ballot, Batch, FeatureVersion, Incarnation, LogTime, Membership, MembershipRecord, NodeId,
+    Origin, PValue, Proposal, Reconfiguration, Record, Slot, Span, Stamp, View, encode_membership,
 };
 use warlock_wal::{
     Disk, FaultyDisk, Identity, Note, Recovered, Secret, SnapshotMeta, Snapshots, Wal, WalError,
@@ -31,8 +31,11 @@ pub(crate) fn ballot(round: u64) -> Ballot {
 
 /// A batch that is unlike that of any other slot and round, with `length` bytes of commands.
 pub(crate) fn batch(slot: u64, round: u64, length: usize) -> Batch {
-    let stamp =
-        Stamp { rules: Rules::FIRST, log_time: LogTime::from_micros(slot * 1000), seed: round };
+    let stamp = Stamp {
+        feature_version: FeatureVersion::FIRST,
+        log_time: LogTime::from_micros(slot * 1000),
+        seed: round,
+    };
     let proposal = Proposal {
         origin: Origin { node: NodeId::new(2), incarnation: Incarnation::new(77), sequence: slot },
         // Long values are zeros in the middle: whole sectors of them are content like any other.
@@ -70,19 +73,19 @@ pub(crate) fn decided(slot: u64) -> Record {
 }
 
 /// The membership of a view, with long addresses now and then.
-pub(crate) fn charter(view: u64) -> Charter {
+pub(crate) fn membership_record(view: u64) -> MembershipRecord {
     let address = "n".repeat(if view.is_multiple_of(3) { 250 } else { 9 });
     let voters = (1..=7)
         .map(|node: u16| (NodeId::new(node), address.clone(), Incarnation::new(node.into())));
-    Membership::founded(View::new(view), voters).expect("few voters").charter().clone()
+    Membership::founded(View::new(view), voters).expect("few voters").record().clone()
 }
 
 pub(crate) fn accept_view(view: u64, round: u64) -> Record {
-    Record::AcceptView(Reconfiguration { ballot: ballot(round), charter: charter(view) })
+    Record::AcceptView(Reconfiguration { ballot: ballot(round), record: membership_record(view) })
 }
 
 pub(crate) fn in_force(view: u64) -> Record {
-    Record::InForce(charter(view))
+    Record::InForce(membership_record(view))
 }
 
 pub(crate) fn meta(slot: u64, round: u64) -> SnapshotMeta {
@@ -92,9 +95,9 @@ pub(crate) fn meta(slot: u64, round: u64) -> SnapshotMeta {
         slot: Slot::new(slot),
         ballot: ballot(round),
         log_time: LogTime::from_micros(slot * 1000),
-        rules: Rules::new(3),
+        feature_version: FeatureVersion::new(3),
         // Older than what the log has.
-        membership: encode_charter(&charter(1)),
+        membership: encode_membership(&membership_record(1)),
     }
 }
 
@@ -158,7 +161,7 @@ pub(crate) struct Facts {
     pub(crate) decided: Slot,
     pub(crate) accepted: BTreeMap<Slot, (Ballot, Batch)>,
     pub(crate) learned: BTreeMap<Slot, Batch>,
-    pub(crate) in_force: Option<Charter>,
+    pub(crate) in_force: Option<MembershipRecord>,
     pub(crate) reconfiguration: Option<Reconfiguration>,
     pub(crate) snapshot: Slot,
     pub(crate) starts: u64,
@@ -194,8 +197,8 @@ impl Facts {
                 self.ballot = accepted.ballot;
                 self.reconfiguration = Some(accepted.clone());
             }
-            Record::InForce(charter) => {
-                self.in_force = Some(charter.clone());
+            Record::InForce(record) => {
+                self.in_force = Some(record.clone());
                 self.reconfiguration = None;
             }
             Record::Probe => {}
@@ -220,8 +223,8 @@ impl Facts {
     }
 
     /// What is known of memberships: the snapshot has one too.
-    fn views(&self) -> (Option<Charter>, Option<Reconfiguration>) {
-        let of_snapshot = (self.snapshot > Slot::FIRST).then(|| charter(1));
+    fn views(&self) -> (Option<MembershipRecord>, Option<Reconfiguration>) {
+        let of_snapshot = (self.snapshot > Slot::FIRST).then(|| membership_record(1));
         (self.in_force.clone().or(of_snapshot), self.reconfiguration.clone())
     }
 
@@ -362,7 +365,7 @@ impl Run {
             let is_harmless = matches!(note, Note::TornTail { .. } | Note::RepairedFrame { .. });
             assert!(is_harmless, "{story}: {note}");
         }
-        assert!(!recovered.amnesia, "{story}: nothing is lost");
+        assert!(!recovered.state_lost, "{story}: nothing is lost");
         // Nothing is damaged, so only decided slots that nobody ever wrote can be unknown.
         for range in &recovered.unknown {
             assert!(range.last < found.decided, "{story}: {range} is unknown");

@@ -31,7 +31,7 @@ fn run(disk: &FaultyDisk, number: u64, salt: u64) -> (bool, Vec<Note>) {
     wal.append(&promise(number));
     wal.append(&accept(number, number, 100));
     wal.close().unwrap();
-    (recovered.amnesia, recovered.notes)
+    (recovered.state_lost, recovered.notes)
 }
 
 /// Puts the files whose names begin so in the place of those that are there.
@@ -59,8 +59,8 @@ fn the_log_of_an_earlier_start_is_not_taken_for_the_newest() {
         run(&disk, number + 10, 7);
         let later = FaultyDisk::from_image(&disk.image(), 1);
         put(&copy, &later, &["wal-", "log-end"]);
-        let (amnesia, notes) = run(&later, 30, 7);
-        assert!(amnesia && notes.contains(&Note::OtherLog), "{notes:?}");
+        let (state_lost, notes) = run(&later, 30, 7);
+        assert!(state_lost && notes.contains(&Note::OtherLog), "{notes:?}");
         put(&copy, &disk, &[""]);
     }
 }
@@ -74,7 +74,7 @@ fn the_log_of_another_directory_is_not_taken_for_that_of_this_one() {
         put(&other, &disk, beginnings);
         let (mut wal, recovered) =
             Wal::open(disk, WalOptions { may_create: false, salt: 7, ..OPTIONS }).unwrap();
-        assert!(recovered.amnesia && recovered.pvalues.is_empty(), "{:?}", recovered.notes);
+        assert!(recovered.state_lost && recovered.pvalues.is_empty(), "{:?}", recovered.notes);
         wal.append(&promise(1));
         wal.sync().unwrap();
     }

@@ -3,7 +3,7 @@
 use warlock_wal::{FaultyDisk, Outcome, Snapshots, WalError};
 
 use crate::model::{
-    Op, Run, accept_view, charter, in_force, load_or_create, open, promise, workload,
+    Op, Run, accept_view, in_force, load_or_create, membership_record, open, promise, workload,
 };
 
 fn written(ops: &[Op]) -> FaultyDisk {
@@ -28,8 +28,8 @@ fn one_damaged_copy_costs_nothing_and_is_repaired() {
         let disk = changed();
         disk.zero("membership", copy, 512);
         let (_, recovered) = open(&disk).unwrap();
-        assert_eq!(recovered.membership, Some(charter(2)));
-        assert_eq!(recovered.reconfiguration.unwrap().charter, charter(3));
+        assert_eq!(recovered.membership, Some(membership_record(2)));
+        assert_eq!(recovered.reconfiguration.unwrap().record, membership_record(3));
         disk.zero("membership", 4096 - copy, 512);
         assert!(open(&disk).is_ok(), "the first start wrote both copies again");
     }
@@ -81,7 +81,7 @@ fn a_lost_membership_is_noticed_also_if_no_frame_followed_it() {
     assert!(wal.sync().is_err());
     let disk = disk.restart(Outcome::Kept);
     let (wal, recovered) = open(&disk).unwrap();
-    assert_eq!(recovered.membership, Some(charter(2)), "the node acts on it");
+    assert_eq!(recovered.membership, Some(membership_record(2)), "the node acts on it");
     drop(wal);
     warlock_wal::Disk::remove(&disk, "membership").unwrap();
     assert!(matches!(open(&disk), Err(WalError::MembershipLost)));
@@ -91,17 +91,17 @@ fn a_lost_membership_is_noticed_also_if_no_frame_followed_it() {
 fn a_newer_membership_of_a_snapshot_counts() {
     let disk = changed();
     let mut meta = crate::model::meta(5, 4);
-    meta.membership = warlock_paxos::encode_charter(&charter(6));
+    meta.membership = warlock_paxos::encode_membership(&membership_record(6));
     Snapshots::new(disk.clone()).begin(&meta).unwrap().finish().unwrap();
     let (_, recovered) = open(&disk).unwrap();
-    assert_eq!(recovered.membership, Some(charter(6)));
+    assert_eq!(recovered.membership, Some(membership_record(6)));
 }
 
 #[test]
 fn memberships_survive_truncation_and_restarts() {
     let disk = written(&workload(6)).restart(Outcome::Lost);
     let (_, recovered) = open(&disk).unwrap();
-    assert_eq!(recovered.membership, Some(charter(6)));
-    assert_eq!(recovered.reconfiguration.unwrap().charter, charter(7));
+    assert_eq!(recovered.membership, Some(membership_record(6)));
+    assert_eq!(recovered.reconfiguration.unwrap().record, membership_record(7));
     assert!(recovered.snapshot.is_some());
 }

@@ -51,7 +51,7 @@ pub struct Turn {
     /// The node recovers: commands on data are refused.
     pub(crate) loading: bool,
     /// The feature version in force.
-    rules: u32,
+    feature_version: u32,
     /// There is no room for what commands may add.
     lacks_room: bool,
     /// Clients that do not read hold much memory: be strict.
@@ -147,7 +147,7 @@ impl Turn {
             front,
             shared,
             loading: true,
-            rules: 1,
+            feature_version: 1,
             lacks_room: false,
             crowded: false,
             reply_room: usize::MAX,
@@ -197,7 +197,7 @@ impl Turn {
         self.times_all = self.front.slow_log.wants_all();
         self.ended.set(None);
         self.loading = !self.shared.recovered.load(Ordering::Acquire);
-        self.rules = self.shared.store.feature_version();
+        self.feature_version = self.shared.store.feature_version();
         self.lacks_room = self.shared.lacks_room.load(Ordering::Relaxed);
     }
 
@@ -308,7 +308,7 @@ impl Turn {
 
     /// Why a command that is right in itself is not executed now.
     pub(crate) fn refusal(&self, spec: &CommandSpec, request: &Request<'_>) -> Option<String> {
-        if self.rules < warlock_store::RULES
+        if self.feature_version < warlock_store::RULES
             && let Some(refusal) = self.too_new(spec, request)
         {
             return Some(refusal);
@@ -340,11 +340,11 @@ impl Turn {
         let is_for_log = !matches!(spec.class_of(request), Class::Connection(_));
         // The first batch of a new cluster brings the newest version.
         let is_new = self.shared.store.next_slot() == Slot::FIRST.position();
-        (needed > self.rules && is_for_log && !is_new).then(|| {
+        (needed > self.feature_version && is_for_log && !is_new).then(|| {
             format!(
                 "ERR '{}' needs feature version {needed}, and the cluster is at {}: see \
                  `warlock-admin upgrade status`",
-                spec.name, self.rules
+                spec.name, self.feature_version
             )
         })
     }

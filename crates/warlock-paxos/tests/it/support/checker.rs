@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use warlock_paxos::{
-    Ballot, Batch, Charter, Fate, Incarnation, Membership, NodeId, Slot, Verdict, View,
+    Ballot, Batch, Fate, Incarnation, Membership, MembershipRecord, NodeId, Slot, Verdict, View,
 };
 
 /// The truth about one run.
@@ -26,7 +26,7 @@ pub(crate) struct Checker {
     acknowledged: u64,
     ballots: BTreeMap<NodeId, Ballot>,
     pub(crate) acknowledgements: usize,
-    views: BTreeMap<View, Charter>,
+    views: BTreeMap<View, MembershipRecord>,
     directories: BTreeMap<NodeId, Incarnation>,
     gone: BTreeSet<NodeId>,
     /// Changes that were decided.
@@ -71,34 +71,34 @@ impl Checker {
     }
 
     /// A node enters a membership.
-    pub(crate) fn enter(&mut self, charter: &Charter) {
-        let view = charter.view;
+    pub(crate) fn enter(&mut self, record: &MembershipRecord) {
+        let view = record.view;
         if let Some(known) = self.views.get(&view) {
-            assert!(known == charter, "M1: two memberships for {view}: {known} and {charter}");
+            assert!(known == record, "M1: two memberships for {view}: {known} and {record}");
             return;
         }
         if let Some((last, _)) = self.views.last_key_value() {
             assert!(view == last.next(), "M1: {view} comes after {last}");
         }
         if let Some((_, before)) = self.views.last_key_value() {
-            let of = |charter: &Charter| Membership::from_charter(charter.clone());
-            let (before, next) = (of(before).expect("sound"), of(charter).expect("sound"));
+            let of = |record: &MembershipRecord| Membership::from_record(record.clone());
+            let (before, next) = (of(before).expect("sound"), of(record).expect("sound"));
             assert!(before.may_be_followed_by(&next), "M1: {next} after {before}");
             let gone = before.members().iter().filter(|member| !next.is_member(member.node));
             self.gone.extend(gone.map(|member| member.node));
         }
-        for member in &charter.members {
+        for member in &record.members {
             let node = member.node;
-            assert!(!self.gone.contains(&node), "P7: {node} comes back in {charter}");
+            assert!(!self.gone.contains(&node), "P7: {node} comes back in {record}");
             let known = *self.directories.entry(node).or_insert(member.incarnation);
             let same = known == member.incarnation;
-            assert!(same, "P7: {node} has another data directory in {charter}");
+            assert!(same, "P7: {node} has another data directory in {record}");
         }
-        self.views.insert(view, charter.clone());
+        self.views.insert(view, record.clone());
     }
 
     /// The newest membership that any node entered.
-    pub(crate) fn newest(&self) -> &Charter {
+    pub(crate) fn newest(&self) -> &MembershipRecord {
         self.views.last_key_value().expect("there is a first").1
     }
 

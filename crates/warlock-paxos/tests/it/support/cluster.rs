@@ -153,7 +153,7 @@ impl Cluster {
             .map(|number| Host::new(node(number), &weather, &mut random, 0))
             .collect();
         let mut checker = Checker::default();
-        checker.enter(membership.charter());
+        checker.enter(membership.record());
         let mut cluster = Self {
             checker,
             hosts,

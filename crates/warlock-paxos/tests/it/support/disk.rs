@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use warlock_paxos::{
-    AcceptorState, Ballot, Batch, Charter, Incarnation, LeaderState, LogTime, Membership, NodeId,
-    Output, PValue, Reconfiguration, Record, ReplicaState, Rules, Slot, SlotRange, Span,
+    AcceptorState, Ballot, Batch, FeatureVersion, Incarnation, LeaderState, LogTime, Membership,
+    MembershipRecord, NodeId, Output, PValue, Reconfiguration, Record, ReplicaState, Slot,
+    SlotRange, Span,
 };
 
 use super::random::Random;
@@ -29,10 +30,10 @@ pub(crate) struct Disk {
     /// decided, but not what was accepted, so that it does not end this.
     unreadable: BTreeSet<Slot>,
     waiting: VecDeque<(Option<Record>, Vec<Output>)>,
-    in_force: Option<Charter>,
+    in_force: Option<MembershipRecord>,
     accepted_view: Option<Reconfiguration>,
     /// The end of the log is lost, and nobody has told since what promises were in it.
-    amnesia: bool,
+    state_lost: bool,
     starts: u64,
 }
 
@@ -46,7 +47,7 @@ impl Default for Disk {
             waiting: VecDeque::new(),
             in_force: None,
             accepted_view: None,
-            amnesia: false,
+            state_lost: false,
             starts: 0,
         }
     }
@@ -111,7 +112,7 @@ impl Disk {
     }
 
     /// The newest membership that is durable here.
-    pub(crate) const fn in_force(&self) -> Option<&Charter> {
+    pub(crate) const fn in_force(&self) -> Option<&MembershipRecord> {
         self.in_force.as_ref()
     }
 
@@ -144,7 +145,7 @@ impl Disk {
         for record in std::mem::take(&mut self.records) {
             self.keep(record);
         }
-        self.amnesia = true;
+        self.state_lost = true;
     }
 
     /// The newest durable content of a slot.
@@ -172,7 +173,7 @@ impl Disk {
         let mut unknown: Vec<SlotRange> =
             unreadable.map(|slot| SlotRange { first: slot, last: slot }).collect();
         let mut pvalues: Vec<PValue> = self.accepted().into_values().collect();
-        if self.amnesia {
+        if self.state_lost {
             unknown = vec![SlotRange { first: readable, last: Slot::new(u64::MAX) }];
             pvalues.clear();
         }
@@ -185,7 +186,7 @@ impl Disk {
             earlier_grant: (self.starts > 1).then_some(Span::from_millis(0)),
             incarnation: incarnation(node),
             reconfiguration: self.accepted_view.clone(),
-            amnesia: self.amnesia,
+            state_lost: self.state_lost,
         };
         let log_times = self.image.batches.iter().map(|batch| batch.stamp().log_time);
         let log_time = log_times.fold(LogTime::ZERO, LogTime::max);
@@ -195,8 +196,8 @@ impl Disk {
             log_time,
             noted: None,
             seed,
-            rules: Rules::FIRST,
-            amnesia: self.amnesia,
+            feature_version: FeatureVersion::FIRST,
+            state_lost: self.state_lost,
         };
         let replica = ReplicaState {
             incarnation: incarnation(node),
@@ -205,7 +206,7 @@ impl Disk {
             log_time,
             decided,
         };
-        let membership = self.in_force.clone().map(Membership::from_charter);
+        let membership = self.in_force.clone().map(Membership::from_record);
         let membership = membership.transpose().expect("a membership");
         Recovered { acceptor, leader, replica, image: self.image.clone(), membership }
     }
@@ -234,14 +235,14 @@ impl Disk {
                 self.ballot_floor = self.ballot_floor.max(accepted.ballot);
                 self.accepted_view = Some(accepted.clone());
             }
-            Record::InForce(charter) => {
-                self.in_force = Some(charter.clone());
+            Record::InForce(record) => {
+                self.in_force = Some(record.clone());
                 self.accepted_view = None;
             }
             Record::Reminded(memory) => {
                 self.ballot_floor = self.ballot_floor.max(memory.ballot);
                 self.accepted_view.clone_from(&memory.reconfiguration);
-                self.amnesia = false;
+                self.state_lost = false;
                 self.lose_undecided(memory.end);
             }
             Record::Learn { .. } | Record::Decided { .. } | Record::Probe => {}

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ack, Ballot, Batch, Charter, Decision, Declined, Fault, HandOver,
-    Heartbeat, InForce, Incarnation, Instant, Leader, LeaderState, Learn, Learned, LogTime,
-    Membership, Memory, Message, Node, NodeEffect, NodeId, NodeState, Notice, Origin, P1a, P1b,
-    P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex, ReadIndexed, Reconfiguration,
-    Release, Remind, Reminded, Replica, ReplicaState, Rules, Shortage, Slot, SlotRange,
-    SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Timing, View, decode, encode,
+    Acceptor, AcceptorState, Ack, Ballot, Batch, Decision, Declined, Fault, FeatureVersion,
+    HandOver, Heartbeat, InForce, Incarnation, Instant, Leader, LeaderState, Learn, Learned,
+    LogTime, Membership, MembershipRecord, Memory, Message, Node, NodeEffect, NodeId, NodeState,
+    Notice, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex,
+    ReadIndexed, Reconfiguration, Release, Remind, Reminded, Replica, ReplicaState, Shortage, Slot,
+    SlotRange, SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Timing, View, decode, encode,
 };
 
 use super::random::Random;
@@ -70,7 +70,7 @@ impl Liar<'_> {
             log_time: self.log_time(),
             wall: Some(LogTime::from_micros(self.number()).dated(self.number())),
             digest: None,
-            rules: Rules::new(self.node().number().into()),
+            feature_version: FeatureVersion::new(self.node().number().into()),
             shortage: self.flag().then_some(Shortage::Disk),
             is_upgrade_manual: false,
         }
@@ -78,7 +78,7 @@ impl Liar<'_> {
 
     fn batch(&mut self) -> Batch {
         let log_time = LogTime::from_micros(self.number());
-        let stamp = Stamp { log_time, seed: 0, rules: Rules::FIRST };
+        let stamp = Stamp { log_time, seed: 0, feature_version: FeatureVersion::FIRST };
         let proposals: Vec<_> = (0..self.random.index(3))
             .map(|_| Proposal { origin: self.origin(), commands: Bytes::from_static(b"x") })
             .collect();
@@ -90,16 +90,16 @@ impl Liar<'_> {
         Origin { node: self.node(), incarnation, sequence: self.number() }
     }
 
-    fn charter(&mut self) -> Charter {
+    fn record(&mut self) -> MembershipRecord {
         let voters: Vec<_> = (1..=3).filter(|_| self.random.chance(800)).map(node).collect();
         let voters = if voters.is_empty() { vec![node(2)] } else { voters };
         let view = View::new(self.number().max(1));
-        let mut charter = Membership::new(view, voters).charter().clone();
-        charter.transitional = self.random.chance(200);
-        for member in &mut charter.members {
-            member.voted = charter.transitional && self.random.chance(600);
+        let mut record = Membership::new(view, voters).record().clone();
+        record.transitional = self.random.chance(200);
+        for member in &mut record.members {
+            member.voted = record.transitional && self.random.chance(600);
         }
-        charter
+        record
     }
 
     fn standing(&mut self) -> Standing {
@@ -109,7 +109,7 @@ impl Liar<'_> {
                 let barrier = self.flag().then(|| self.slot());
                 Standing::Follower { ballot: self.ballot(), barrier }
             }
-            _ => Standing::Unhappy,
+            _ => Standing::NoMaster,
         }
     }
 
@@ -150,7 +150,7 @@ impl Liar<'_> {
                 known: self.slot(),
                 reconfiguration: self
                     .flag()
-                    .then(|| Reconfiguration { ballot: self.ballot(), charter: self.charter() }),
+                    .then(|| Reconfiguration { ballot: self.ballot(), record: self.record() }),
             }),
             3 => Message::P2a(P2a {
                 ballot: self.ballot(),
@@ -164,13 +164,13 @@ impl Liar<'_> {
                 slot: self.slot(),
                 held: self.slot(),
             }),
-            6 => Message::P2aView(P2aView { ballot: self.ballot(), charter: self.charter() }),
+            6 => Message::P2aView(P2aView { ballot: self.ballot(), record: self.record() }),
             7 => Message::P2bView(P2bView {
                 asked: self.heard,
                 promised: self.ballot(),
                 view: self.view(),
             }),
-            8 if self.random.chance(100) => Message::InForce(InForce { charter: self.charter() }),
+            8 if self.random.chance(100) => Message::InForce(InForce { record: self.record() }),
             8 | 9 => Message::Decision(Decision { ballot: self.ballot(), decided: self.slot() }),
             10 => Message::Propose(Propose {
                 ballot: self.heard,
@@ -221,8 +221,8 @@ impl Liar<'_> {
             19 => {
                 let (ballot, end) = (self.ballot(), self.slot());
                 let memory = Memory { ballot, end, reconfiguration: None };
-                let (view, question, amnesia) = (self.view(), self.number(), self.flag());
-                Message::Reminded(Reminded { view, question, memory, amnesia })
+                let (view, question, state_lost) = (self.view(), self.number(), self.flag());
+                Message::Reminded(Reminded { view, question, memory, state_lost })
             }
             _ if self.flag() => Message::SnapshotFetch(SnapshotFetch {
                 slot: self.flag().then(|| self.slot()),
@@ -259,7 +259,7 @@ impl Victim {
             earlier_grant: None,
             incarnation,
             reconfiguration: None,
-            amnesia: false,
+            state_lost: false,
         };
         let leader = LeaderState {
             ballot: Ballot::ZERO,
@@ -267,8 +267,8 @@ impl Victim {
             log_time: LogTime::ZERO,
             noted: None,
             seed: 1,
-            rules: Rules::FIRST,
-            amnesia: false,
+            feature_version: FeatureVersion::FIRST,
+            state_lost: false,
         };
         let replica = ReplicaState {
             incarnation,

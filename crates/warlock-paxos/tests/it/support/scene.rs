@@ -357,7 +357,7 @@ impl Scene {
             let serves = node.leader.serves_until().is_some_and(|end| now < end);
             let serves = if serves { ", serves" } else { "" };
             let mut unknown = String::new();
-            if node.acceptor.has_amnesia() {
+            if node.acceptor.has_lost_state() {
                 unknown.push_str(", lost promises");
             }
             for range in node.acceptor.unknown() {

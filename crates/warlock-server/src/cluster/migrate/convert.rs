@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use warlock_node::{Founding, RecoveryOptions, incarnation_of};
-use warlock_paxos::{Ballot, LogTime, Rules, Slot};
+use warlock_paxos::{Ballot, FeatureVersion, LogTime, Slot};
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::entry::Head;
 use warlock_store::limits::STRING_LENGTH_MAX;
@@ -35,7 +35,7 @@ pub(super) fn found(
     let backend = redis::open_for_migration(settings)?.map_or(Backend::Memory, Backend::Redis);
     let mut applier = warlock_store::with_backend(shards, backend).0;
     // The new cluster raises its feature version as any other does.
-    applier.request_feature_version(Rules::FIRST.number());
+    applier.request_feature_version(FeatureVersion::FIRST.number());
     let (time_ms, keys) = (state.time_us / 1000, state.keys());
     let slot = load(&mut applier, state, time_ms, entropy, progress)?;
     let log_time = LogTime::from_micros(time_ms * 1000);
@@ -45,7 +45,7 @@ pub(super) fn found(
         slot,
         ballot: Ballot::ZERO,
         log_time,
-        rules: Rules::FIRST,
+        feature_version: FeatureVersion::FIRST,
         membership: Vec::new(),
     };
     let mut founding = Founding::new(node, [(node, settings.peer.advertise.clone())].into(), &seed);

@@ -2,7 +2,7 @@
 
 use warlock_node::{Effect, Fatal, SnapshotJob, Work};
 use warlock_paxos::{
-    Event as RoleEvent, LogTime, Node, NodeEffect, NodeId, Notice, PValue, Record, Slot, Start,
+    Boot, Event as RoleEvent, LogTime, Node, NodeEffect, NodeId, Notice, PValue, Record, Slot,
 };
 
 use super::super::World;
@@ -290,7 +290,7 @@ impl World {
         }
     }
 
-    pub(in super::super) fn hear_obituary(&mut self, index: NodeIndex, dead: NodeId, start: Start) {
+    pub(in super::super) fn hear_obituary(&mut self, index: NodeIndex, dead: NodeId, start: Boot) {
         let Some(process) = &mut self.sites[index].process else { return };
         let Some(ballot) = process.starts.handle_death(dead, start) else { return };
         self.counters.proven_deaths += 1;

@@ -151,12 +151,12 @@ impl World {
             if process.identity.record_founding(key.clone(), first.clone()).is_err() {
                 return self.stop_by_disk(index);
             }
-            let first = Membership::from_charter(first).expect("founders agree on a membership");
+            let first = Membership::from_record(first).expect("founders agree on a membership");
             process.founding.recorded(key, first);
         }
         if let Some(first) = process.founding.enter() {
-            let charter = first.charter().clone();
-            process.node.receive(id, Message::InForce(InForce { charter }));
+            let record = first.record().clone();
+            process.node.receive(id, Message::InForce(InForce { record }));
             self.trace_site(index, || format!("has founded {first}"));
             self.settle(index);
         }
@@ -191,8 +191,8 @@ impl World {
             return false;
         }
         process.founding = Founding::over(cluster);
-        let charter = membership.charter().clone();
-        process.node.receive(id, Message::InForce(InForce { charter }));
+        let record = membership.record().clone();
+        process.node.receive(id, Message::InForce(InForce { record }));
         self.settle(newcomer);
         true
     }

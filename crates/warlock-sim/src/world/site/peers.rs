@@ -171,7 +171,7 @@ impl World {
         let message = decode(frame).expect("frames arrive as they were sent");
         let speaker = state.speaker;
         let from = self.sites[dialler].id;
-        let (now, rules) = (self.now(to), self.sites[to].rules);
+        let (now, feature_version) = (self.now(to), self.sites[to].feature_version);
         let Some(process) = &mut self.sites[to].process else { return };
         let Some(speaker) = speaker else { return };
         if let Message::Met(met) = &message {
@@ -194,13 +194,13 @@ impl World {
             process.host.note_heartbeat(now.boot, from, heartbeat);
         }
         if let Message::Remind(_) = &message {
-            process.host.note_amnesia(now.boot, from);
+            process.host.note_state_lost(now.boot, from);
         }
         if let Message::Ack(ack) = &message {
             process.host.note_ack(from, ack);
         }
-        if message.rules() > rules {
-            let reason = outdated(message.rules(), rules);
+        if message.feature_version() > feature_version {
+            let reason = outdated(message.feature_version(), feature_version);
             return self.left_behind(to, &reason);
         }
         let waiting = || process.unwritten() + process.node.unapplied_bytes();

@@ -96,7 +96,7 @@ impl World {
             seed,
             entropy,
             grant: Self::TIMING.grant(),
-            rules: self.sites[index].rules,
+            feature_version: self.sites[index].feature_version,
             boot: 0,
             syncs: true,
             crew: |work| work(),
@@ -313,9 +313,9 @@ impl World {
         };
         let site = &mut self.sites[index];
         let has_lied = site.trust.is_lying || site.trust.lied;
-        let amnesia = power && has_lied && site.is_unreliable;
+        let state_lost = power && has_lied && site.is_unreliable;
         // One that may not fail any more, as another node does in its place, has written it back.
-        let is_kept = site.is_hurt_at_the_end() || (has_lied && !amnesia);
+        let is_kept = site.is_hurt_at_the_end() || (has_lied && !state_lost);
         let outcome = if is_kept && power { Outcome::Kept } else { outcome };
         match outcome {
             Outcome::Kept => {}
@@ -328,7 +328,7 @@ impl World {
         if power {
             site.clock.reboot(self.time, &mut self.random);
         }
-        if amnesia {
+        if state_lost {
             // The disk said "synced" and forgot: no reader can tell (the log ends cleanly, only
             // earlier), and a promise may be gone. The rule for such a node is P7, a new member
             // in its place; here it stays down.

@@ -78,7 +78,7 @@ impl Cluster {
             Notice::SnapshotWanted => self.image(index),
             Notice::ChangeAnswered { verdict, .. } => self.checker.answered(&verdict),
             Notice::InForce(membership) => {
-                self.checker.enter(membership.charter());
+                self.checker.enter(membership.record());
                 self.check_lease_of_those_that_go(&membership);
             }
             Notice::Retired => self.hosts[index].retired = true,

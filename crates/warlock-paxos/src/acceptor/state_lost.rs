@@ -17,7 +17,7 @@ use crate::time::Instant;
 
 /// What an acceptor that lost promises was told so far.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Amnesia {
+pub(super) struct StateLost {
     /// Answers to this question count; `None` before the first.
     question: Option<u64>,
     /// Everybody has answered once.
@@ -52,7 +52,7 @@ impl Memory {
     }
 }
 
-impl Amnesia {
+impl StateLost {
     /// Those whose answer is needed and has not come.
     fn missing(&self, node: NodeId, membership: &Membership) -> BTreeSet<NodeId> {
         let others = membership.electors().iter().copied().filter(|other| *other != node);
@@ -70,19 +70,19 @@ impl Amnesia {
 impl Acceptor {
     /// Whether it lost promises and takes part in no vote.
     #[must_use]
-    pub const fn has_amnesia(&self) -> bool {
-        self.amnesia.is_some()
+    pub const fn has_lost_state(&self) -> bool {
+        self.state_lost.is_some()
     }
 
     /// Asks all others, who know by that why it does not vote; to be called with every heartbeat of
     /// this node.
     pub(super) fn ask_to_be_reminded(&mut self, round: u64, out: &mut Vec<Output>) {
         let admitted = self.is_admitted();
-        let Some(amnesia) = self.amnesia.as_mut().filter(|it| admitted && !it.is_over) else {
+        let Some(state_lost) = self.state_lost.as_mut().filter(|it| admitted && !it.is_over) else {
             return;
         };
-        let question = *amnesia.question.get_or_insert(round);
-        let missing = amnesia.missing(self.node, &self.membership);
+        let question = *state_lost.question.get_or_insert(round);
+        let missing = state_lost.missing(self.node, &self.membership);
         let remind = Remind { view: self.membership.view(), question };
         let others = self.membership.electors().iter().filter(|other| **other != self.node);
         for &to in others {
@@ -90,11 +90,11 @@ impl Acceptor {
         }
         // Not at once: usually all of them answer before the next heartbeat. That they cannot help
         // stays the reason.
-        let is_late = round > question.saturating_add(1) && !amnesia.hopeless_told;
-        if is_late && amnesia.missing_told != missing {
+        let is_late = round > question.saturating_add(1) && !state_lost.hopeless_told;
+        if is_late && state_lost.missing_told != missing {
             let waiting = missing.iter().copied().collect();
-            amnesia.missing_told = missing;
-            out.push(Output::Notify(Notice::Log(Event::Amnesia { waiting })));
+            state_lost.missing_told = missing;
+            out.push(Output::Notify(Notice::Log(Event::StateLost { waiting })));
         }
     }
 
@@ -104,14 +104,14 @@ impl Acceptor {
             return;
         }
         let accepted = self.pvalues.last_key_value().map(|(slot, _)| slot.next());
-        let unknown = self.unknown.last().filter(|_| self.amnesia.is_none());
+        let unknown = self.unknown.last().filter(|_| self.state_lost.is_none());
         let unknown = unknown.map(|range| range.last.next());
         let end = accepted.max(unknown).unwrap_or(Slot::FIRST).max(self.decided).max(self.known);
         let reconfiguration = self.reconfiguration.clone();
         let mut memory = Memory { ballot: self.ballot, end, reconfiguration };
         memory.merge(own);
-        let amnesia = self.amnesia.is_some();
-        let reminded = Reminded { view: ask.view, question: ask.question, memory, amnesia };
+        let state_lost = self.state_lost.is_some();
+        let reminded = Reminded { view: ask.view, question: ask.question, memory, state_lost };
         out.push(Output::Send { to, message: Message::Reminded(reminded) });
     }
 
@@ -124,38 +124,39 @@ impl Acceptor {
         out: &mut Vec<Output>,
     ) {
         let view = self.membership.view();
-        let Some(amnesia) = self.amnesia.as_mut().filter(|amnesia| !amnesia.is_over) else {
+        let Some(state_lost) = self.state_lost.as_mut().filter(|state_lost| !state_lost.is_over)
+        else {
             return;
         };
-        let counts = amnesia.question == Some(told.question) && told.view == view;
+        let counts = state_lost.question == Some(told.question) && told.view == view;
         if !counts || !self.membership.is_elector(from) {
             return;
         }
-        amnesia.memory.merge(told.memory);
-        amnesia.answers.insert(from, told.amnesia);
-        if !amnesia.missing(self.node, &self.membership).is_empty() {
+        state_lost.memory.merge(told.memory);
+        state_lost.answers.insert(from, told.state_lost);
+        if !state_lost.missing(self.node, &self.membership).is_empty() {
             return;
         }
-        if !amnesia.repeated && !mutant!(RemindedOnce) {
+        if !state_lost.repeated && !mutant!(RemindedOnce) {
             // What was chosen with a vote of this node may have reached others after they answered,
             // but before the leader that counted the vote did.
-            amnesia.repeated = true;
-            amnesia.question = Some(told.question.wrapping_add(1));
-            amnesia.answers.clear();
+            state_lost.repeated = true;
+            state_lost.question = Some(told.question.wrapping_add(1));
+            state_lost.answers.clear();
             self.ask_to_be_reminded(told.question, out);
             return;
         }
-        if amnesia.is_hopeless(self.node, &self.membership) {
+        if state_lost.is_hopeless(self.node, &self.membership) {
             // One of them may have been reminded since, or replaced.
-            amnesia.answers.clear();
-            if !core::mem::replace(&mut amnesia.hopeless_told, true) {
-                out.push(Output::Notify(Notice::Log(Event::Amnesia { waiting: Vec::new() })));
+            state_lost.answers.clear();
+            if !core::mem::replace(&mut state_lost.hopeless_told, true) {
+                out.push(Output::Notify(Notice::Log(Event::StateLost { waiting: Vec::new() })));
             }
             return;
         }
-        amnesia.is_over = true;
-        let mut memory = amnesia.memory.clone();
-        memory.reconfiguration.take_if(|accepted| accepted.charter.view != view.next());
+        state_lost.is_over = true;
+        let mut memory = state_lost.memory.clone();
+        memory.reconfiguration.take_if(|accepted| accepted.record.view != view.next());
         let (ballot, reconfiguration) = (self.ballot, self.reconfiguration.clone());
         memory.merge(Memory { ballot, reconfiguration, ..Memory::default() });
         self.persist_decided(now, out);
@@ -165,14 +166,15 @@ impl Acceptor {
 
     /// Begins anew in another view, where others are asked.
     pub(super) fn ask_anew(&mut self) {
-        if let Some(amnesia) = self.amnesia.as_mut().filter(|amnesia| !amnesia.is_over) {
-            *amnesia = Amnesia { memory: amnesia.memory.clone(), ..Amnesia::default() };
+        if let Some(state_lost) = self.state_lost.as_mut().filter(|state_lost| !state_lost.is_over)
+        {
+            *state_lost = StateLost { memory: state_lost.memory.clone(), ..StateLost::default() };
         }
     }
 
     /// Votes again, now that a restart would remember what the others told.
     pub(super) fn end_amnesia(&mut self, memory: Memory, out: &mut Vec<Output>) {
-        if self.amnesia.take().is_none() {
+        if self.state_lost.take().is_none() {
             return;
         }
         let Memory { ballot, end, reconfiguration } = memory;
@@ -180,7 +182,7 @@ impl Acceptor {
             self.raise_ballot(ballot);
         }
         let next = self.membership.view().next();
-        let present = reconfiguration.filter(|accepted| accepted.charter.view == next);
+        let present = reconfiguration.filter(|accepted| accepted.record.view == next);
         self.reconfiguration = present;
         // What it accepted below the end may be lost; beyond it nobody ever proposed anything.
         let (first, last) = (self.decided, Slot::new(end.position().saturating_sub(1)));
