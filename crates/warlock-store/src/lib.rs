@@ -9,7 +9,7 @@
 //!
 //! *Expiry.* A key with a deadline is absent, for everybody, from the moment that log time
 //! reaches the deadline. Nothing else makes it expire: a reader whose own clock is past the
-//! deadline gets [`ReadOutcome::Limbo`] and asks through the log.
+//! deadline gets [`ReadOutcome::NeedsLog`] and asks through the log.
 //!
 //! *Atomicity.* What a command looks at or changes stays locked to its end, and the counters are
 //! changed before that. So each command is one point in time for every other.
@@ -17,65 +17,46 @@
 //! *Outcome and events.* A step replies, or parks its client and writes nothing. What it means for
 //! other clients of this node, who wait or listen, is told by [`Event`]s.
 
-mod accounts;
-mod applier;
-mod clients;
-mod command;
+mod apply;
+mod base;
 mod commands;
 pub mod conformance;
-mod core;
-mod deadline;
-mod directive;
-pub mod entry;
-mod events;
-mod eviction;
-mod image;
-mod item;
-mod legacy;
-pub mod limits;
-mod locks;
+mod features;
+mod keyspace;
+mod log;
 mod lua;
-mod number;
-mod parts;
-mod pattern;
-mod placement;
-mod prefetch;
 mod rdb;
-mod reader;
-mod restore;
-mod scope;
-mod scripts;
-mod settings;
-mod shared;
-mod side;
 mod snapshot;
-mod state_kinds;
 mod storage;
-mod transaction;
 mod value;
 
-pub use self::core::Replaced;
-pub use applier::{Applier, new, with_backend};
-pub use clients::{Audience, Presence, Process};
-pub use command::{
+pub use apply::applier::{Applier, new, with_backend};
+pub use apply::reader::{ReadOutcome, Reader, ShortReads};
+pub use apply::transaction::{Transaction, parse_database};
+pub use base::limits;
+pub use commands::legacy::FEATURE_VERSION;
+pub use commands::table::{
     Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, check, command_reply,
     help_reply, is_heavy, key_slot, lookup, usage,
 };
-pub use directive::Directive;
-pub use events::{Event, LOST_REPLY};
-pub use legacy::RULES;
-pub use reader::{ReadOutcome, Reader, ShortReads};
-pub use restore::{Audit, Contents, Restore, RestoreError, Restored};
-pub use settings::Settings;
-pub use shared::Checkpoint;
-pub use side::{Side, SideFault, SideServer};
-pub use snapshot::{SNAPSHOT_VERSION, SnapshotStep, SnapshotStream};
+pub use features::clients::{ClientCounts, Presence, Process};
+pub use features::settings::Settings;
+pub use keyspace::events::{Event, LOST_REPLY};
+pub use keyspace::shared::Checkpoint;
+pub use keyspace::state::Replaced;
+pub use log::directive::Directive;
+pub use log::entry;
+pub use snapshot::restore::{Audit, Contents, Restore, RestoreError, Restored};
+pub use snapshot::write::{SNAPSHOT_VERSION, SnapshotStep, SnapshotStream};
 pub use storage::Backend;
 pub use storage::disk::{DiskOptions, Fetch, Pressure, WriteBack};
 pub use storage::engine::{Change, Edition, Engine};
-pub use transaction::{Transaction, parse_database};
+pub use storage::redis::{RedisBackend, RedisConnection, RedisFault};
 
-/// Has the example of the contract compiled.
+/// The name of [`RedisBackend`] in the released backend contract.
+pub type Side = RedisBackend;
+
+/// Compiles the example of the backend contract.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/internals/engines.md")]
 struct Contract;

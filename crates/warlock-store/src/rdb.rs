@@ -13,11 +13,11 @@ use crc::{CRC_64_REDIS, Crc};
 use warlock_resp::mutant;
 
 use self::packed::{decompress, intset, listpack, ziplist};
-use crate::deadline::{Clock, Deadline};
-use crate::item::Item;
-use crate::limits::STRING_LENGTH_MAX;
-use crate::placement::Hasher;
+use crate::base::deadline::{Clock, Deadline};
+use crate::base::limits::STRING_LENGTH_MAX;
+use crate::base::placement::Hasher;
 use crate::value::hash::Hash;
+use crate::value::item::Item;
 use crate::value::list::{End, List};
 use crate::value::set::Set;
 use crate::value::sorted::{SortedSet, collected};

@@ -5,10 +5,10 @@ use std::ops::Range;
 use super::args::Args;
 use super::strings::{checked_length, clamped_part, part};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
-use crate::command::{CommandSpec, read, write};
-use crate::events::Notification;
-use crate::limits::BIT_OFFSET_MAX;
-use crate::placement::Key;
+use crate::base::limits::BIT_OFFSET_MAX;
+use crate::base::placement::Key;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::keyspace::events::Notification;
 use crate::value::Encoding;
 use crate::value::string::{Text, value_of};
 

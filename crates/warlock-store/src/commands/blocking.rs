@@ -3,9 +3,9 @@
 use warlock_resp::mutant;
 
 use super::{CommandError, Outcome, Step};
-use crate::clients::{Patience, Wait, Wanted};
-use crate::number::parse_double;
-use crate::placement::Key;
+use crate::base::number::parse_double;
+use crate::base::placement::Key;
+use crate::features::clients::{BlockMode, Wait, Wanted};
 use crate::value::Kind;
 
 impl<'s> Step<'s, '_, '_> {
@@ -17,7 +17,7 @@ impl<'s> Step<'s, '_, '_> {
     ) -> Result<Option<Key<'s>>, CommandError> {
         let kind = if wanted == Wanted::Element { Kind::List } else { Kind::SortedSet };
         for name in names {
-            if matches!(self.patience, Patience::Turn(key) if key != *name) {
+            if matches!(self.block_mode, BlockMode::Retry(key) if key != *name) {
                 continue;
             }
             let key = self.scope.key(name);
@@ -30,15 +30,15 @@ impl<'s> Step<'s, '_, '_> {
 
     /// Whether others came first, whose node is in doubt.
     pub(super) fn is_reserved(&self, key: Key<'_>, wanted: Wanted) -> bool {
-        matches!(self.patience, Patience::Newcomer)
-            && self.scope.core().clients.parked.has_queue(self.scope.db, key, wanted)
+        matches!(self.block_mode, BlockMode::Allowed)
+            && self.scope.state().clients.blocked.has_queue(self.scope.db, key, wanted)
             && !mutant!(QueueJumped)
     }
 
     /// Has the client wait for an element or a member at any of these keys.
     pub(super) fn wait_at(&mut self, names: &[&[u8]], wanted: Wanted, timeout_ms: u64) -> Outcome {
         let keys = names.iter().map(|name| name.to_vec()).collect();
-        self.park(Wait {
+        self.block(Wait {
             wanted,
             keys,
             timeout_ms,
@@ -49,10 +49,10 @@ impl<'s> Step<'s, '_, '_> {
     }
 
     /// Has the client wait. One that may not is told that there is nothing.
-    pub(super) fn park(&mut self, wait: Wait) -> Outcome {
-        match self.patience {
-            Patience::None => self.reply.null_array(),
-            Patience::Newcomer | Patience::Turn(_) => self.wait = Some(Box::new(wait)),
+    pub(super) fn block(&mut self, wait: Wait) -> Outcome {
+        match self.block_mode {
+            BlockMode::Never => self.reply.null_array(),
+            BlockMode::Allowed | BlockMode::Retry(_) => self.wait = Some(Box::new(wait)),
         }
         Ok(())
     }

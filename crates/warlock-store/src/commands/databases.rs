@@ -3,8 +3,8 @@
 use warlock_resp::decimal;
 
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
-use crate::command::{CommandSpec, read, write};
-use crate::limits::DATABASES;
+use crate::base::limits::DATABASES;
+use crate::commands::table::{CommandSpec, read, write};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dbsize", 1, dbsize, "fast", "server")

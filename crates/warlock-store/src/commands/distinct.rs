@@ -3,7 +3,7 @@
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
 
 /// Different members in the order in which they came, which is the same on all replicas.
 #[derive(Debug)]

@@ -1,11 +1,11 @@
 //! Values on their way out of Redis and in.
 
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH};
-use crate::command::{CommandSpec, read, write};
-use crate::deadline::Deadline;
-use crate::item::Item;
+use crate::base::deadline::Deadline;
+use crate::commands::table::{CommandSpec, read, write};
 use crate::rdb::{self, Malformed, Room};
-use crate::side::Catalog;
+use crate::storage::redis::Catalog;
+use crate::value::item::Item;
 use crate::value::{Encoding, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -78,7 +78,7 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.ok()
 }
 
-/// The value that `RESTORE` was given, checked and in its plainest form. A side server would
+/// The value that `RESTORE` was given, checked and in its plainest form. A backing Redis would
 /// believe what makes it crash later, and at each start again.
 pub(super) fn rewritten(
     step: &mut Step<'_, '_, '_>,

@@ -2,10 +2,10 @@
 
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
-use crate::command::{CommandSpec, read, write};
-use crate::deadline::{Clock, Deadline};
-use crate::locks::Session;
-use crate::scope::Scope;
+use crate::base::deadline::{Clock, Deadline};
+use crate::commands::table::{CommandSpec, read, write};
+use crate::features::locks::Session;
+use crate::keyspace::scope::Scope;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("expire", -3, expire, "fast", "generic")

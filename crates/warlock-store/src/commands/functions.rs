@@ -11,13 +11,13 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS, refused};
 use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, reply_bytes};
-use crate::command::{CommandSpec, write};
-use crate::limits::{PARTS, SCRIPT_LENGTH_MAX};
+use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
+use crate::base::pattern::Pattern;
+use crate::commands::script_host::{Call, Sha};
+use crate::commands::table::{CommandSpec, write};
+use crate::keyspace::scope::Scope;
 use crate::lua::{Chunk, Flags, Invocation, is_name};
-use crate::pattern::Pattern;
 use crate::rdb::{self, Room};
-use crate::scope::Scope;
-use crate::scripts::{Call, Sha};
 use crate::value::hash::Hash;
 
 const EVERYWHERE: &str = "request_policy:all_shards response_policy:all_succeeded";

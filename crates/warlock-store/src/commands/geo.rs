@@ -11,9 +11,9 @@ use super::args::Args;
 use super::sorted::{Rules, put_all};
 use super::sorted_ranges::STORED;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step};
-use crate::command::{CommandSpec, read, write};
-use crate::number::{LongDouble, parse_double};
-use crate::scope::Scope;
+use crate::base::number::{LongDouble, parse_double};
+use crate::commands::table::{CommandSpec, read, write};
+use crate::keyspace::scope::Scope;
 use crate::value::sorted::{SortedSet, collected};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -6,10 +6,10 @@
 use super::args::Args;
 use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
 use super::{CommandError, Outcome, Step, parse_integer, reply_bytes};
-use crate::command::{CommandSpec, read, write};
-use crate::deadline::{Clock, Deadline};
-use crate::events::Notification;
-use crate::scope::Scope;
+use crate::base::deadline::{Clock, Deadline};
+use crate::commands::table::{CommandSpec, read, write};
+use crate::keyspace::events::Notification;
+use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -6,9 +6,9 @@ use super::numbers::parse_float;
 use super::random::Sample;
 use super::scan::{self, reply_cursor};
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, SYNTAX, Step, reply_bytes};
-use crate::command::{CommandSpec, read, write};
-use crate::number::LongDouble;
-use crate::placement::Key;
+use crate::base::number::LongDouble;
+use crate::base::placement::Key;
+use crate::commands::table::{CommandSpec, read, write};
 use crate::value::hash::Hash;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

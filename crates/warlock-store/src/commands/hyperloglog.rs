@@ -5,8 +5,8 @@
 //! others began with.
 
 use super::{CommandError, Outcome, Step};
-use crate::command::{CommandSpec, read, write};
-use crate::placement::Key;
+use crate::base::placement::Key;
+use crate::commands::table::{CommandSpec, read, write};
 use crate::value::Encoding;
 use crate::value::string::value_of;
 

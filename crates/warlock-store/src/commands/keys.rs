@@ -3,9 +3,9 @@
 use warlock_resp::decimal;
 
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases};
-use crate::command::{CommandSpec, read, write};
-use crate::item::Item;
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::value::item::Item;
 use crate::value::list::List;
 use crate::value::string::Text;
 use crate::value::{Encoding, View};

@@ -5,9 +5,9 @@ use super::blocking::parse_seconds;
 use super::{
     CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_count, positions, reply_bytes,
 };
-use crate::clients::{Patience, Wanted};
-use crate::command::{CommandSpec, read, write};
-use crate::placement::Key;
+use crate::base::placement::Key;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::features::clients::{BlockMode, Wanted};
 use crate::value::list::{End, List};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -468,7 +468,7 @@ fn brpoplpush(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn move_or_wait(step: &mut Step<'_, '_, '_>, from: End, to: End, timeout_ms: u64) -> Outcome {
     let source = [step.arg(1)];
-    let may_wait = !matches!(step.patience, Patience::None);
+    let may_wait = !matches!(step.block_mode, BlockMode::Never);
     match step.first_filled(&source, Wanted::Element)? {
         None if may_wait => step.wait_at(&source, Wanted::Element, timeout_ms),
         None | Some(_) => move_element(step, from, to),

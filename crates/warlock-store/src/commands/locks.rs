@@ -6,12 +6,14 @@ use warlock_resp::{ReplyWriter, mutant};
 use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
-use crate::clients::{Client, Patience, Wait};
-use crate::command::{Class, CommandSpec, read, write};
-use crate::events::Event;
-use crate::limits::{LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX};
-use crate::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED, Word};
-use crate::pattern::Pattern;
+use crate::base::limits::{
+    LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
+};
+use crate::base::pattern::Pattern;
+use crate::commands::table::{Class, CommandSpec, read, write};
+use crate::features::clients::{BlockMode, Client, Wait};
+use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED, Word};
+use crate::keyspace::events::Event;
 
 pub(super) const SINCE: &str = "0.1.0";
 pub(super) const LOGARITHMIC: &str = "O(log(N)) for N locks and sessions";
@@ -63,7 +65,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 #[derive(Clone, Copy, Debug)]
 enum Waiting {
     None,
-    /// Its client is parked.
+    /// Its client is blocked.
     Block(u64),
     /// It stands in line without a client.
     Queue(u64),
@@ -90,7 +92,7 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     match (step.scope.locks(|locks| make(locks, claim, may_wait))?, waiting) {
         (Acquired::Token(token), _) => step.reply.integer(token.cast_signed()),
         (Acquired::Waits(number), Waiting::Block(ms)) => {
-            return step.park(Wait::for_grant(number, session, ms));
+            return step.block(Wait::for_grant(number, session, ms));
         }
         (Acquired::Waits(_), _) => step.reply.simple("QUEUED"),
         (Acquired::Nothing, _) => step.reply.null(),
@@ -270,7 +272,7 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         };
         let line =
             format!("lock \"{name}\" was taken from {owner} (token {token}){others}: {reason}");
-        step.scope.core_mut().events.push(Event::Logged(line));
+        step.scope.state_mut().events.push(Event::Logged(line));
     }
     step.count(holders.len())
 }
@@ -289,7 +291,7 @@ fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
     if !mutant!(GuardAsksNothing) {
         held(step)?;
     }
-    (step.request, step.patience) = (request, Patience::None);
+    (step.request, step.block_mode) = (request, BlockMode::Never);
     step.run(spec);
     Ok(())
 }

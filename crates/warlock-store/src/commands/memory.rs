@@ -1,8 +1,8 @@
 //! `MEMORY USAGE`. What else `MEMORY` tells is about a node, and its front end knows it.
 
 use super::{CommandError, Outcome, SYNTAX, Step};
-use crate::command::ConnectionCommand::Memory;
-use crate::command::{CommandSpec, connection, read};
+use crate::commands::table::ConnectionCommand::Memory;
+use crate::commands::table::{CommandSpec, connection, read};
 
 const NONDETERMINISTIC: &str =
     "nondeterministic_output request_policy:all_shards response_policy:special";

@@ -16,15 +16,17 @@ pub(crate) mod hash_expiry;
 pub(crate) mod hashes;
 pub(crate) mod hyperloglog;
 pub(crate) mod keys;
+pub(crate) mod legacy;
 pub(crate) mod lists;
 pub(crate) mod locks;
 pub(crate) mod memory;
 pub(crate) mod numbers;
-pub(crate) mod passed;
+pub(crate) mod proxy;
 pub(crate) mod pubsub;
 mod random;
 pub(crate) mod ranges;
 pub(crate) mod scan;
+pub(crate) mod script_host;
 pub(crate) mod scripting;
 pub(crate) mod sessions;
 pub(crate) mod set;
@@ -37,6 +39,7 @@ pub(crate) mod sorted_ranges;
 pub(crate) mod stream_groups;
 pub(crate) mod streams;
 pub(crate) mod strings;
+pub(crate) mod table;
 
 use std::borrow::Cow;
 use std::mem;
@@ -44,11 +47,11 @@ use std::mem;
 use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
 use self::args::Args;
-use crate::clients::{Patience, Wait};
-use crate::command::{Class, CommandSpec, help_in, lookup};
-use crate::entry::Caller;
-use crate::placement::Key;
-use crate::scope::{Budget, Scope};
+use crate::base::placement::Key;
+use crate::commands::table::{Class, CommandSpec, help_in, lookup};
+use crate::features::clients::{BlockMode, Wait};
+use crate::keyspace::scope::{Budget, Scope};
+use crate::log::entry::Caller;
 use crate::value::string::Text;
 
 /// What executes a command.
@@ -70,7 +73,7 @@ pub(crate) struct Step<'s, 'a, 'r> {
     /// The command being executed cannot change the state.
     is_read: bool,
     /// Whether the command may wait.
-    pub(crate) patience: Patience<'s>,
+    pub(crate) block_mode: BlockMode<'s>,
     /// What it waits for, if it has not replied.
     pub(crate) wait: Option<Box<Wait>>,
 }
@@ -82,14 +85,14 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         reply: &'s mut ReplyWriter<'r>,
     ) -> Self {
         let (reply_max, reads) = (scope.shared.reply_max(), Budget::of(scope.shared.work_max()));
-        let (is_read, patience) = (false, Patience::None);
-        Self { scope, request, reply, reply_max, reads, is_read, patience, wait: None }
+        let (is_read, block_mode) = (false, BlockMode::Never);
+        Self { scope, request, reply, reply_max, reads, is_read, block_mode, wait: None }
     }
 
     /// Executes its request, which is in the log.
     pub(crate) fn run(&mut self, spec: &CommandSpec) {
-        if self.scope.shared.passes(spec) {
-            return self.pass(spec);
+        if self.scope.shared.proxies(spec) {
+            return self.proxy(spec);
         }
         let is_read = spec.class == Class::Read;
         self.is_read = is_read;
@@ -143,7 +146,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     fn skips(&self, spec: &CommandSpec) -> bool {
         spec.class == Class::Read
             && self.reply.is_for_nobody()
-            && matches!(self.patience, Patience::None)
+            && matches!(self.block_mode, BlockMode::Never)
     }
 
     /// Whether a read may stop, because its reply is too long for this node. A command that writes
@@ -166,7 +169,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
 
     /// The client that sent the command, unless that is part of a transaction.
     fn caller(&self) -> Option<Caller> {
-        self.scope.core().caller.filter(|_| matches!(self.patience, Patience::Newcomer))
+        self.scope.state().caller.filter(|_| matches!(self.block_mode, BlockMode::Allowed))
     }
 
     /// The word at `index`, which is there; the name is at 0.
@@ -279,7 +282,7 @@ impl CommandError {
             Self::Undecided | Self::Contended(_) | Self::Long => {
                 "TRYAGAIN the log has to answer this".to_owned()
             }
-            Self::Arity => crate::command::wrong_arity(spec),
+            Self::Arity => table::wrong_arity(spec),
             Self::ExpireTime => format!("ERR invalid expire time in '{}' command", spec.name),
             Self::WrongType => {
                 "WRONGTYPE Operation against a key holding the wrong kind of value".to_owned()

@@ -1,9 +1,9 @@
 //! Commands that count.
 
 use super::{CommandError, NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, Step, parse_integer};
-use crate::command::{CommandSpec, write};
-use crate::item::Item;
-use crate::number::LongDouble;
+use crate::base::number::LongDouble;
+use crate::commands::table::{CommandSpec, write};
+use crate::value::item::Item;
 use crate::value::{Kind, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::{CommandError, Outcome, SYNTAX, Step};
-use crate::clients::Topic;
-use crate::command::{CommandSpec, read, write};
-use crate::entry::Caller;
-use crate::pattern::Pattern;
+use crate::base::pattern::Pattern;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::features::clients::Topic;
+use crate::log::entry::Caller;
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";
 const PUBLISHING: &str = "pubsub loading stale may_replicate fast";
@@ -169,7 +169,7 @@ fn pubsub(step: &mut Step<'_, '_, '_>) -> Outcome {
     // Only the applier has an index of the subscriptions.
     step.scope.decided_clock().ok_or(CommandError::Undecided)?;
     let topic = if word.starts_with(b"shard") { Topic::ShardChannel } else { Topic::Channel };
-    let (topics, args) = (&step.scope.core().clients.topics, step.args(2));
+    let (topics, args) = (&step.scope.state().clients.topics, step.args(2));
     if word == b"numpat" {
         step.reply.integer(topics.different()[Topic::Pattern as usize].cast_signed());
     } else if word.ends_with(b"numsub") {
@@ -190,7 +190,7 @@ fn list(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
     let pattern = pattern.ok_or(SYNTAX)?;
     args.end()?;
     let mut names: Vec<Arc<[u8]>> =
-        step.scope.core().clients.topics.names(topic).cloned().collect();
+        step.scope.state().clients.topics.names(topic).cloned().collect();
     step.scope.work(names.iter().map(|name| 1 + pattern.cost(name)).sum())?;
     names.retain(|name| pattern.matches(name));
     step.reply.array(names.len());

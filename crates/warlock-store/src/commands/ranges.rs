@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, reply_string};
-use crate::command::{CommandSpec, read};
-use crate::placement::Key;
-use crate::scope::Scope;
+use crate::base::placement::Key;
+use crate::commands::table::{CommandSpec, read};
+use crate::keyspace::scope::Scope;
 use crate::value::tree::Tree;
 
 const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered, else O(N)";

@@ -10,13 +10,13 @@ use warlock_resp::{ReplyWriter, decimal};
 use super::args::Args;
 use super::ranges::{Span, present};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
-use crate::command::{CommandSpec, read};
-use crate::item::Item;
-use crate::limits::{MOVED_BYTES, SHORT_READ, TRANSACTION_WORK_MAX};
-use crate::pattern::Pattern;
-use crate::scope::Scope;
+use crate::base::limits::{MOVED_BYTES, SHORT_READ, TRANSACTION_WORK_MAX};
+use crate::base::pattern::Pattern;
+use crate::commands::table::{CommandSpec, read};
+use crate::keyspace::scope::Scope;
 use crate::value::View;
 use crate::value::fields::Fields;
+use crate::value::item::Item;
 use crate::value::tree::Tree;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS};
-use crate::command::{CommandSpec, write};
-use crate::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
+use crate::base::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
+use crate::commands::script_host::{Call, Known, Sha};
+use crate::commands::table::{CommandSpec, write};
+use crate::keyspace::scope::Scope;
 use crate::lua::{Chunk, Flags, Invocation, sha1_hex};
-use crate::scope::Scope;
-use crate::scripts::{Call, Known, Sha};
 use crate::value::hash::Hash;
 use crate::value::sorted::SortedSet;
 
@@ -95,13 +95,13 @@ fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
 }
 
 fn look_up(scope: &mut Scope<'_>, sha: Sha) -> Result<Known, CommandError> {
-    let (last, digest) = (scope.core().scripts.last, scope.core().accounts.databases[PARTS].digest);
+    let (last, digest) = (scope.state().scripts.last, scope.state().stats.databases[PARTS].digest);
     if let Some(known) = last.filter(|last| last.sha == sha && last.digest == digest) {
         return Ok(known);
     }
     let found = with_source(scope, sha, |source| (source.len(), parse_flags(source)))?;
     let (length, flags) = found.ok_or(UNKNOWN)?;
-    Ok(*scope.core_mut().scripts.last.insert(Known { sha, digest, length, flags: flags? }))
+    Ok(*scope.state_mut().scripts.last.insert(Known { sha, digest, length, flags: flags? }))
 }
 
 fn run(

@@ -2,9 +2,9 @@
 
 use super::locks::{LOGARITHMIC, SINCE, age_ms, describe, lasting, parse_number, parse_ttl};
 use super::{CommandError, Outcome, Step};
-use crate::command::{CommandSpec, read, write};
-use crate::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
-use crate::locks::{NO_SESSION, Session};
+use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
+use crate::commands::table::{CommandSpec, read, write};
+use crate::features::locks::{NO_SESSION, Session};
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 

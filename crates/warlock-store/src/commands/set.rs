@@ -5,9 +5,9 @@ use warlock_resp::Request;
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
 use super::{CommandError, Outcome, SYNTAX, Step, reply_string, sessions};
-use crate::command::{CommandSpec, write};
-use crate::events::Notification;
-use crate::locks::Session;
+use crate::commands::table::{CommandSpec, write};
+use crate::features::locks::Session;
+use crate::keyspace::events::Notification;
 use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -2,8 +2,8 @@
 
 use super::distinct::Distinct;
 use super::{CommandError, Outcome, SYNTAX, Step};
-use crate::command::{CommandSpec, read, write};
-use crate::placement::{Hasher, Key};
+use crate::base::placement::{Hasher, Key};
+use crate::commands::table::{CommandSpec, read, write};
 use crate::value::set::Set;
 use crate::value::{Value, View};
 

@@ -3,7 +3,7 @@
 use super::random::Sample;
 use super::scan::{self, reply_cursor};
 use super::{CommandError, Outcome, Step, parse_count, reply_bytes};
-use crate::command::{CommandSpec, read, write};
+use crate::commands::table::{CommandSpec, read, write};
 use crate::value::set::Set;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

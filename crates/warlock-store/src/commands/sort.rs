@@ -5,9 +5,9 @@ use std::cmp::Ordering;
 
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, positions};
-use crate::command::{CommandSpec, read, write};
-use crate::number::parse_double;
-use crate::scope::Scope;
+use crate::base::number::parse_double;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
 use crate::value::list::{End, List};
 use crate::value::set::Set;

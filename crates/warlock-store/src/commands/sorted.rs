@@ -9,10 +9,10 @@ use super::random::Sample;
 use super::scan::{self, CURSOR_END, reply_cursor};
 use super::sets::REMOVED;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, parse_count};
-use crate::clients::Wanted;
-use crate::command::{CommandSpec, read, write};
-use crate::number::parse_double;
-use crate::placement::Key;
+use crate::base::number::parse_double;
+use crate::base::placement::Key;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::features::clients::Wanted;
 use crate::value::sorted::{SortedSet, score_of};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -5,8 +5,8 @@ use std::ops::Range;
 use super::args::Args;
 use super::sorted::reply_members;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, positions};
-use crate::command::{CommandSpec, read, write};
-use crate::number::parse_double;
+use crate::base::number::parse_double;
+use crate::commands::table::{CommandSpec, read, write};
 use crate::value::sorted::{SortedSet, collected};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

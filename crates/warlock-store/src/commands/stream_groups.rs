@@ -7,10 +7,10 @@ use super::streams::{
     Reading, parse_end, parse_id, reply_entry, reply_id, reply_stream, reply_streams,
 };
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
-use crate::command::{CommandSpec, read, write};
-use crate::events::Notification;
-use crate::limits::CONSUMER_NAME_MAX;
-use crate::placement::Key;
+use crate::base::limits::CONSUMER_NAME_MAX;
+use crate::base::placement::Key;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::keyspace::events::Notification;
 use crate::value::stream::{Consumer, Group, Id, Pending, Stream};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -325,7 +325,7 @@ fn give(
     if found.is_empty()
         && let Some(wait) = reading.wait()
     {
-        return step.park(wait);
+        return step.block(wait);
     }
     reply_streams(found.len(), step.reply);
     for (key, entries) in found {

@@ -5,10 +5,10 @@ use warlock_resp::{Protocol, ReplyWriter};
 use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer};
-use crate::clients::{Wait, Wanted};
-use crate::command::{CommandSpec, read, write};
-use crate::deadline::MICROSECONDS;
-use crate::events::Notification;
+use crate::base::deadline::MICROSECONDS;
+use crate::commands::table::{CommandSpec, read, write};
+use crate::features::clients::{Wait, Wanted};
+use crate::keyspace::events::Notification;
 use crate::value::stream::{Head, Id, Stream, Words};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -468,7 +468,7 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
         // What `$` means is decided now.
         let before = step.request.args().take(step.request.len() - ids.len()).map(<[u8]>::to_vec);
         let words = before.chain(ids.iter().map(|id| id.to_string().into_bytes()));
-        return step.park(Wait { words: Some(words.collect()), seen: ids, ..wait });
+        return step.block(Wait { words: Some(words.collect()), seen: ids, ..wait });
     }
     reply_streams(found.len(), step.reply);
     for (name, stream, id) in &found {

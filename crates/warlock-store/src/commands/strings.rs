@@ -5,9 +5,9 @@ use std::ops::Range;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, reply_string};
-use crate::command::{CommandSpec, read, write};
-use crate::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
-use crate::prefetch;
+use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
+use crate::commands::table::{CommandSpec, read, write};
+use crate::keyspace::prefetch;
 use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

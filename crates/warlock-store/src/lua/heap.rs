@@ -11,7 +11,7 @@ use super::table::Table;
 use super::value::{Bytes, Id, Text, Value};
 use super::vm::{Coroutine, Function};
 use super::{Allowance, Exhausted, number};
-use crate::placement::ODD;
+use crate::base::placement::ODD;
 
 /// All objects.
 #[derive(Default, Debug)]

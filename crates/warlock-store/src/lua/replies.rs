@@ -8,7 +8,7 @@ use super::number;
 use super::value::{Id, Value};
 use super::vm::{Fault, Vm};
 
-/// Takes a reply that a command of this store has written, or a side server.
+/// Takes a reply that a command of this store has written, or a backing Redis.
 pub(super) fn read(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Value, Fault> {
     vm.heap.spend(8)?;
     let end = rest.windows(2).position(|pair| pair == b"\r\n");

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::packed::{Listpack, listpack};
 use super::{Input, Room, kind, write_length, write_string};
-use crate::limits::CONSUMER_NAME_MAX;
-use crate::placement::Hasher;
+use crate::base::limits::CONSUMER_NAME_MAX;
+use crate::base::placement::Hasher;
 use crate::value::stream::{Consumer, Group, Head, Id, Pending, Stream};
 use crate::value::{Encoding, Value, View};
 

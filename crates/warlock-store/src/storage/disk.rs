@@ -33,8 +33,8 @@ pub(crate) use self::write_back::{Frozen, NodeWriter};
 pub use self::write_back::{Pressure, WriteBack};
 use super::engine::{Change, Edition, Engine};
 use super::{Holder, Page, Storage, Table, Test};
-use crate::item::{Item, Stub};
-use crate::placement::{Hasher, Key};
+use crate::base::placement::{Hasher, Key};
+use crate::value::item::{Item, Stub};
 use crate::value::tree::Source;
 
 /// Where a back end on disk keeps its data, and how much of it in memory.

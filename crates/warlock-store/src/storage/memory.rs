@@ -9,11 +9,11 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use smallvec::SmallVec;
 
-use crate::item::Item;
-use crate::limits::SEGMENT_KEYS;
-use crate::placement::{Hasher, Key, spread};
-use crate::prefetch;
+use crate::base::limits::SEGMENT_KEYS;
+use crate::base::placement::{Hasher, Key, spread};
+use crate::keyspace::prefetch;
 use crate::storage::{Holder, Page, Storage, Table, Test};
+use crate::value::item::Item;
 
 /// Keeps everything in memory.
 #[derive(Debug)]

@@ -7,9 +7,9 @@ use std::borrow::Cow;
 
 use super::memory::Segments;
 use super::{Holder, Page, Storage, Table, Test};
-use crate::item::Item;
-use crate::limits::DATABASES;
-use crate::placement::{Hasher, Key};
+use crate::base::limits::DATABASES;
+use crate::base::placement::{Hasher, Key};
+use crate::value::item::Item;
 use crate::value::tree::Tree;
 
 /// Keeps everything in memory, and the keys of clients in their order too.

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::tree::{Iter, Leaves, Sequence, Tree, backwards};
 use super::{Value, packed};
-use crate::limits::ELEMENT_BYTES;
+use crate::base::limits::ELEMENT_BYTES;
 
 /// Elements in their order.
 #[derive(Clone, Debug)]

@@ -14,7 +14,7 @@ use super::Value;
 use super::elements::{Elements, PACKED_MAX};
 use super::packed::{self, SHORT, zeros};
 use super::tree::{Leaves, Sequence, Tree};
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
 
 /// Bytes of the hash in front of a field.
 const HASH: usize = 4;

@@ -10,8 +10,8 @@ use super::elements::Elements;
 use super::fields::Fields;
 use super::tree::Tree;
 use super::{Encoding, Value, View};
-use crate::deadline::{Clock, Deadline, MICROSECONDS};
-use crate::placement::Hasher;
+use crate::base::deadline::{Clock, Deadline, MICROSECONDS};
+use crate::base::placement::Hasher;
 
 /// What a hash holds.
 #[derive(Clone, Debug)]

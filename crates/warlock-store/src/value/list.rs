@@ -6,7 +6,7 @@ use super::elements::Elements;
 use super::packed::LENGTH_MAX;
 use super::tree::Sequence;
 use super::{Encoding, Value, View};
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
 
 /// What a list holds.
 #[derive(Clone, Debug)]

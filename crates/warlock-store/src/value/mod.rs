@@ -7,6 +7,7 @@
 pub(crate) mod elements;
 pub(crate) mod fields;
 pub(crate) mod hash;
+pub(crate) mod item;
 pub(crate) mod list;
 pub(crate) mod packed;
 pub(crate) mod set;
@@ -20,8 +21,8 @@ use std::borrow::Cow;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use self::tree::{Sequence, Tree};
-use crate::deadline::Clock;
-use crate::placement::Hasher;
+use crate::base::deadline::Clock;
+use crate::base::placement::Hasher;
 
 /// The type of a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,7 +4,7 @@ use warlock_resp::decimal;
 
 use super::fields::Fields;
 use super::{Encoding, Value, View};
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
 
 /// What a set holds.
 #[derive(Clone, Debug)]

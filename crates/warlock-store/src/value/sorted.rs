@@ -13,7 +13,7 @@ use super::fields::Fields;
 use super::packed::{SHORT, zeros};
 use super::tree::{Leaves, Sequence, Tree};
 use super::{Encoding, Value, View};
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
 
 /// What a sorted set holds.
 #[derive(Clone, Debug)]

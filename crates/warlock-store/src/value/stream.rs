@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use super::packed::{self, element};
 use super::tree::Tree;
 use super::{Encoding, Value, View};
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
 
 /// When an entry was added, and how many were before it in that millisecond.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::tree::{Leaves, Sequence, Tree};
 use super::{Encoding, Value, View};
-use crate::placement::Hasher;
+use crate::base::placement::Hasher;
 
 /// Bytes of the longest string that is kept in one piece.
 const PACKED_MAX: usize = 16 * 1024;

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(clippy::wildcard_enum_match_arm, reason = "a test names what it expects")]
 
+mod blocked;
 mod compatibility;
 mod differential;
 mod dumps;
@@ -12,7 +13,6 @@ mod lua;
 mod messages;
 mod model;
 mod oracle;
-mod parked;
 mod readers;
 mod replay;
 mod scans;

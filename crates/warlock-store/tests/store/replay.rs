@@ -10,7 +10,7 @@ use std::{env, fs};
 
 use warlock_store::conformance::{Draw, Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
-use warlock_store::{COMMANDS, Class, CommandSpec, Directive, RULES, Transaction};
+use warlock_store::{COMMANDS, Class, CommandSpec, Directive, FEATURE_VERSION, Transaction};
 use xxhash_rust::xxh3::xxh3_64;
 
 const ADVICE: &str = "keep the released behaviour in src/legacy.rs; see docs/internals/versions.md";
@@ -27,7 +27,9 @@ fn released_feature_versions_replay_unchanged() {
         fs::write(path(version), record(version)).unwrap();
     }
     // The newest version has a recording once it is released.
-    for version in (1..=RULES).filter(|version| *version < RULES || path(*version).exists()) {
+    for version in (1..=FEATURE_VERSION)
+        .filter(|version| *version < FEATURE_VERSION || path(*version).exists())
+    {
         let recording = fs::read_to_string(path(version)).unwrap();
         for backend in 0..3 {
             replay(version, backend, &recording);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Arguments, Native, RESULTS_MAX, bind, integer, position};
-use crate::limits::{COMPILING_FUEL, SCRIPT_LENGTH_MAX};
+use crate::base::limits::{COMPILING_FUEL, SCRIPT_LENGTH_MAX};
 use crate::lua::compile;
 use crate::lua::value::Value;
 use crate::lua::vm::{Fault, Vm};

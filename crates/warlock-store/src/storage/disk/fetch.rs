@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use warlock_resp::Request;
 
 use super::{Disk, Kind};
-use crate::command::{Class, lookup};
-use crate::limits::DATABASES;
-use crate::reader::Reader;
+use crate::apply::reader::Reader;
+use crate::base::limits::DATABASES;
+use crate::commands::table::{Class, lookup};
 use crate::storage::Holder;
 use crate::storage::engine::Edition;
 

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::deadline::Deadline;
-use crate::item::{Item, Stub};
+use crate::base::deadline::Deadline;
+use crate::value::item::{Item, Stub};
 use crate::value::tree::{Source, Tree};
 use crate::value::{Value, packed};
 

@@ -11,14 +11,14 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::{Bucket, Disk, DiskTable, Kind, Layer, Nodes, Space, first_key, number_of, record};
-use crate::applier::Applier;
-use crate::item::Item;
-use crate::limits::TABLES;
-use crate::restore::{RestoreError, Restored, Sum};
-use crate::shared::Shared;
-use crate::snapshot::{Header, SNAPSHOT_VERSION};
+use crate::apply::applier::Applier;
+use crate::base::limits::TABLES;
+use crate::keyspace::shared::Shared;
+use crate::snapshot::restore::{RestoreError, Restored, Sum};
+use crate::snapshot::write::{Header, SNAPSHOT_VERSION};
 use crate::storage::engine::{Change, Edition};
 use crate::storage::{Holder, Shard};
+use crate::value::item::Item;
 use crate::value::tree::{Saved, Saving, Source};
 
 /// How urgent it is to [write back](Applier::write_back).
@@ -84,7 +84,7 @@ impl Applier {
     #[must_use]
     pub fn pressure(&self) -> Pressure {
         let Some(disk) = self.shared.storage.disk() else { return Pressure::Low };
-        let changed = self.core.grown_bytes + disk.read_bytes.load(Ordering::Relaxed);
+        let changed = self.state.grown_bytes + disk.read_bytes.load(Ordering::Relaxed);
         match 2 * changed / disk.changed_bytes().max(1) {
             0 | 1 => Pressure::Low,
             2 => Pressure::High,
@@ -95,7 +95,7 @@ impl Applier {
     /// The write-back that is not complete, if there is one.
     #[must_use]
     pub fn writing_back(&self) -> Option<&WriteBack> {
-        self.core.write_back.as_ref().filter(|job| !job.0.is_written.load(Ordering::Acquire))
+        self.state.write_back.as_ref().filter(|job| !job.0.is_written.load(Ordering::Acquire))
     }
 
     /// Freezes all changes, to be written to the engine with a `label` of the caller's. It waits
@@ -109,18 +109,18 @@ impl Applier {
         let disk = self.shared.storage.disk().expect("the back end has an engine");
         let (header, mut frozen) = (self.header(), Frozen::new(&disk));
         (0..self.shared.shards()).for_each(|shard| frozen.freeze(&mut self.shared.write(shard)));
-        self.core.grown_bytes = 0;
+        self.state.grown_bytes = 0;
         disk.read_bytes.store(0, Ordering::Relaxed);
         let spaces: Vec<u64> =
             disk_tables(&mut self.shared.write(0)).map(|it| it.space.number).collect();
-        let totals = self.core.accounts.databases.iter().map(|account| account.totals());
+        let totals = self.state.stats.databases.iter().map(|db_stats| db_stats.totals());
         let tables = spaces.iter().copied().zip(totals).collect();
         let root =
             wincode::serialize(&Root { header, tables, next_series: frozen.series + 1, label });
         let root = [&SNAPSHOT_VERSION.to_le_bytes()[..], &root.expect("it is small")].concat();
         let (shared, changes) = (Arc::clone(&self.shared), Mutex::new(Some((frozen, root))));
         let job = Job { shared, disk, changes, is_written: AtomicBool::new(false) };
-        self.core.write_back.insert(WriteBack(Arc::new(job))).clone()
+        self.state.write_back.insert(WriteBack(Arc::new(job))).clone()
     }
 
     /// The label of the state that the engine holds, if it holds one.

@@ -1,0 +1,5 @@
+//! The entry points: the applier executes log entries, and readers answer reads concurrently.
+
+pub(crate) mod applier;
+pub(crate) mod reader;
+pub(crate) mod transaction;

@@ -1,0 +1,277 @@
+//! Reads beside the applier, on any thread.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use parking_lot::RwLockWriteGuard;
+use warlock_resp::{ReplyWriter, Request};
+
+use crate::base::limits::DATABASES;
+use crate::commands::table::{Class, CommandSpec};
+use crate::commands::{self, Retry};
+use crate::features::clients::ClientCounts;
+use crate::features::settings::Settings;
+use crate::keyspace::prefetch;
+use crate::keyspace::scope::Scope;
+use crate::keyspace::shared::{Checkpoint, Shared};
+use crate::value::item::Item;
+
+/// What came of a read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[must_use]
+pub enum ReadOutcome {
+    /// The reply is written.
+    Done,
+    /// Nothing is written: a key should have expired by the caller's clock, but log time has not
+    /// come that far, so whether it is there is not decided. The caller sends the command through
+    /// the log.
+    NeedsLog,
+}
+
+/// A handle to read the state. Cheap to clone; every command is atomic.
+#[derive(Clone, Debug)]
+pub struct Reader {
+    pub(crate) shared: Arc<Shared>,
+}
+
+impl Reader {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        Self { shared }
+    }
+
+    /// Like [`lookup`](crate::lookup), with the commands of the modules of a backing Redis.
+    #[must_use]
+    #[inline]
+    pub fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
+        self.shared.lookup(name)
+    }
+
+    /// Like [`check`](crate::check()), with the commands that the back end has.
+    ///
+    /// # Errors
+    /// The text of the error reply, without the leading `-`.
+    #[inline]
+    pub fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
+        self.shared.check_newest(request)
+    }
+
+    /// Executes a command of [`Class::Read`] in database `db`. `now_us` is what log time would be
+    /// if a batch were made now; remaining times to live count from it. A command of another class
+    /// gets an error.
+    pub fn read(
+        &self,
+        db: u8,
+        request: &Request<'_>,
+        now_us: u64,
+        reply: &mut ReplyWriter<'_>,
+    ) -> ReadOutcome {
+        match self.check(request) {
+            Ok(spec) => return self.read_checked(spec, db, request, now_us, reply),
+            Err(text) => reply.error(&text),
+        }
+        ReadOutcome::Done
+    }
+
+    /// The same for a request that was [checked](Self::check), and is of this command.
+    pub fn read_checked(
+        &self,
+        spec: &CommandSpec,
+        db: u8,
+        request: &Request<'_>,
+        now_us: u64,
+        reply: &mut ReplyWriter<'_>,
+    ) -> ReadOutcome {
+        let db = usize::from(db);
+        if db >= DATABASES {
+            reply.error("ERR DB index is out of range");
+            return ReadOutcome::Done;
+        }
+        if spec.class != Class::Read {
+            reply.error(&format!("ERR command '{}' is not a read", spec.name));
+            return ReadOutcome::Done;
+        }
+        if !self.shared.hasher().is_seeded() || self.shared.proxies(spec) {
+            // Nothing is known yet of where keys are, or they are not here.
+            return ReadOutcome::NeedsLog;
+        }
+        let (mut first, mut long) = (None, None);
+        for _ in 0..TRIES {
+            let mut scope = Scope::of_reader(&self.shared, db, now_us, first);
+            scope.may_take_long = long.is_some();
+            match commands::look(spec, scope, request, reply) {
+                Ok(()) => return ReadOutcome::Done,
+                Err(Retry::From(shard)) => first = Some(shard),
+                Err(Retry::Long) => long = Some(self.shared.long_reads.read()),
+                Err(Retry::InLog) => break,
+            }
+        }
+        ReadOutcome::NeedsLog
+    }
+
+    /// For a caller that must not wait when it applies a batch: as long as the guard lives no read
+    /// begins that holds locks for long. `None` if there is one.
+    #[must_use]
+    pub fn keep_short(&self) -> Option<ShortReads<'_>> {
+        self.shared.long_reads.try_write().map(ShortReads)
+    }
+
+    /// Gets the memory that the first of these reads will need on its way to the processor. Each is
+    /// its name, a key, and the word behind that.
+    pub fn look_ahead<'k>(&self, db: u8, reads: impl Iterator<Item = [&'k [u8]; 3]>) {
+        let reads = reads.map(|[name, key, word]| (db, [name, key, word, &[]]));
+        prefetch::commands(&self.shared, None, reads);
+    }
+
+    /// Bytes that `key` holds in database `db`, expired or not; 0 if it is not there.
+    #[must_use]
+    pub fn value_length(&self, db: u8, key: &[u8]) -> usize {
+        self.measure(db, key, |item| item.value().bytes())
+    }
+
+    /// Whether any key of database `db` [is long](Self::is_long); takes no lock.
+    #[must_use]
+    pub fn has_long(&self, db: u8) -> bool {
+        self.shared.long(self.shared.order().table(db.into())) > 0
+    }
+
+    /// Whether the string at `key`, or one element there, may be longer than
+    /// [`SHORT_VALUE`](crate::base::limits::SHORT_VALUE).
+    #[must_use]
+    pub fn is_long(&self, db: u8, key: &[u8]) -> bool {
+        self.measure(db, key, Item::is_long)
+    }
+
+    fn measure<T: Default>(&self, db: u8, key: &[u8], measure: fn(&Item) -> T) -> T {
+        if self.has_redis() {
+            return T::default();
+        }
+        let hasher = self.shared.hasher();
+        let key = hasher.key(key);
+        let shard = self.shared.read(hasher.shard(key.hash));
+        let table = self.shared.order().table(usize::from(db));
+        let item = shard.tables[table].find(hasher, key);
+        item.as_deref().map(measure).unwrap_or_default()
+    }
+
+    /// Has reads refused whose reply would be longer than so many bytes.
+    pub fn limit_replies(&self, bytes: usize) {
+        self.shared.reply_max.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The name of what keeps the data.
+    #[must_use]
+    pub fn backend(&self) -> &'static str {
+        self.shared.redis.as_ref().map_or_else(|| self.shared.storage.name(), |redis| redis.name())
+    }
+
+    /// Name and version of each module of the backing Redis.
+    pub fn modules(&self) -> impl Iterator<Item = (&str, i64)> {
+        let loaded = self.shared.redis.iter().flat_map(|redis| &redis.catalog.loaded);
+        loaded.map(|(name, version)| (name.as_str(), *version))
+    }
+
+    /// Whether a [`RedisBackend`](crate::RedisBackend) holds the keys: any batch may wait for it
+    /// then.
+    #[must_use]
+    #[inline]
+    pub fn has_redis(&self) -> bool {
+        self.shared.redis.is_some()
+    }
+
+    /// Whether the data is in an [`Engine`](crate::Engine): any command may wait for a disk then.
+    #[must_use]
+    pub fn has_engine(&self) -> bool {
+        self.shared.has_engine
+    }
+
+    /// The feature version in force.
+    #[must_use]
+    pub fn feature_version(&self) -> u32 {
+        self.shared.version().0
+    }
+
+    /// The first slot that is not applied: 1 on an empty state.
+    #[must_use]
+    pub fn next_slot(&self) -> u64 {
+        self.shared.next_slot()
+    }
+
+    /// Log time of the newest batch, in microseconds since the Unix epoch; 0 before the first.
+    #[must_use]
+    pub fn log_time_us(&self) -> u64 {
+        self.shared.clock().log_time_us
+    }
+
+    /// Digest of the state after the last applied slot; to compare it with another replica's, take
+    /// [`checkpoint`](Self::checkpoint).
+    #[must_use]
+    pub fn digest(&self) -> u64 {
+        self.checkpoint().digest
+    }
+
+    /// Next slot, log time and digest that belong together.
+    #[must_use]
+    pub fn checkpoint(&self) -> Checkpoint {
+        self.shared.checkpoint()
+    }
+
+    /// Number of keys in database `db`, with those that are due but not removed yet; 0 for a
+    /// database that does not exist.
+    #[must_use]
+    pub fn keys(&self, db: u8) -> u64 {
+        let db = usize::from(db);
+        match &self.shared.redis {
+            _ if db >= DATABASES => 0,
+            Some(redis) => redis.usage.lock().keys[db],
+            None => self.shared.keys(self.shared.order().table(db)),
+        }
+    }
+
+    /// How many of these keys have a deadline.
+    #[must_use]
+    pub fn keys_with_expiry(&self, db: u8) -> u64 {
+        let db = usize::from(db);
+        if db < DATABASES { self.shared.volatile(self.shared.order().table(db)) } else { 0 }
+    }
+
+    /// The settings that are part of the state.
+    #[must_use]
+    pub fn settings(&self) -> Settings {
+        *self.shared.settings.read()
+    }
+
+    /// How many clients wait and listen in the whole cluster, after the last applied slot.
+    #[must_use]
+    pub fn client_counts(&self) -> ClientCounts {
+        self.shared.client_counts()
+    }
+
+    /// Keys that this replica has evicted since it was made.
+    #[must_use]
+    pub fn evicted(&self) -> u64 {
+        self.shared.evicted.load(Ordering::Relaxed)
+    }
+
+    /// A hash of a key that nobody outside the cluster can make collide. It is another one before
+    /// the first slot is applied.
+    #[must_use]
+    pub fn hash(&self, key: &[u8]) -> u64 {
+        self.shared.hasher().hash(key)
+    }
+
+    /// What the data takes in memory, in bytes: a function of the contents alone, so that it is
+    /// equal on all replicas, and near to what the allocator gives. With a backing Redis, also
+    /// what that has last said of itself.
+    #[must_use]
+    pub fn used_bytes(&self) -> u64 {
+        let beside = self.shared.redis.as_ref().map_or(0, |redis| redis.usage.lock().used_bytes);
+        self.shared.used_bytes() + beside
+    }
+}
+
+/// Reads are short as long as this lives.
+#[derive(Debug)]
+pub struct ShortReads<'a>(#[expect(dead_code, reason = "it is a lock")] RwLockWriteGuard<'a, ()>);
+
+/// Times that a read starts again because it met the applier, before the log has to answer it.
+const TRIES: usize = 32;

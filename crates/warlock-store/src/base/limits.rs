@@ -1,0 +1,206 @@
+//! Every limit of the store in one place. Each is the largest value that is still accepted.
+
+/// Databases, numbered from 0, as `SELECT` counts them.
+pub const DATABASES: usize = 16;
+
+/// The database in which parts of long commands wait; no client can select it.
+pub(crate) const PARTS: usize = DATABASES;
+
+/// The database of clients that wait or listen; no client can select it either.
+pub(crate) const CLIENTS: usize = DATABASES + 1;
+
+/// The database of native locks and sessions.
+pub(crate) const LOCKS: usize = DATABASES + 2;
+
+/// All databases, the hidden ones included.
+pub(crate) const TABLES: usize = DATABASES + 3;
+
+/// Groups of keys of which the state knows when one was touched last, for `WATCH`: a transaction
+/// that takes a millisecond fails for no reason once in some hundred times beside 50,000 writes a
+/// second.
+pub(crate) const TOUCHED_GROUPS: usize = 8192;
+
+/// Milliseconds after which a part of a command is forgotten: no command takes so long to arrive,
+/// but a node can die in the middle of one.
+pub(crate) const PART_KEPT_MS: u64 = 20 * 60 * 1000;
+
+/// Milliseconds between two nodes that forget their state: until then the second has noticed that
+/// the first one holds nothing any more.
+pub const RESETS_APART_MS: u64 = 5000;
+
+/// Shards when nothing else is asked for: enough that readers rarely meet the applier, few enough
+/// that locking all of them takes microseconds.
+pub const SHARDS: usize = 1024;
+
+/// Commands whose keys are looked up side by side: about as many reads of memory as a processor has
+/// under way at once, and few enough that all is still in the nearest cache when its turn comes.
+pub const LOOKED_AHEAD: usize = 16;
+
+/// Bytes of the longest string value. Redis allows 512 MiB, which no client gets there in one
+/// request; with the longest key it has to fit into a chunk of a snapshot.
+pub const STRING_LENGTH_MAX: usize = 128 * 1024 * 1024;
+
+/// The highest position of a bit that a command may name: the last one in the longest string of
+/// Redis. Behind the end of a string there are zeros.
+pub(crate) const BIT_OFFSET_MAX: usize = u32::MAX as usize;
+
+/// Bytes of the longest reply to a read, unless [`Reader::limit_replies`](crate::Reader) says less.
+pub const REPLY_LENGTH_MAX: usize = 256 * 1024 * 1024;
+
+/// Elements that one step may look at: some seconds of work, for which everything behind it in the
+/// log waits. A few words could ask for hours, or for more memory than there is.
+pub const STEP_WORK_MAX: u64 = 8 * 1024 * 1024;
+
+/// The same for a transaction, which need not be one: a second of work, even for one that is
+/// refused in the end and sent again and again.
+pub const TRANSACTION_WORK_MAX: u64 = STEP_WORK_MAX / 4;
+
+/// What a step holds while it works grows with the elements: about a quarter of the memory that the
+/// data may take if it looks at one for so many bytes of that. Transactions need no less.
+pub(crate) const MEMORY_PER_WORK: u64 = 256;
+
+/// So many bytes that a command copies or reads closely count as an element.
+pub(crate) const ELEMENT_BYTES: u64 = 32;
+
+/// Bytes by which values grow or shrink in the time that it takes to look at an element.
+pub(crate) const MOVED_BYTES: u64 = 512;
+
+/// Bytes of the longest name of a group of consumers, and of a consumer. Both are kept with each
+/// entry that waits for its confirmation.
+pub const CONSUMER_NAME_MAX: usize = 1024;
+
+/// The work of a reader that holds locks, and is not [long](crate::Reader::keep_short): about a
+/// millisecond.
+pub(crate) const SHORT_READ: u64 = 5000;
+
+/// Values up to this length, in bytes, are returned by many commands at once.
+pub const SHORT_VALUE: usize = 8 * 1024;
+
+/// Due keys that one batch removes. More of them wait for the next batch, unseen by anybody, so
+/// that a million keys with the same deadline do not stop the log for a second.
+pub const EXPIRED_PER_BATCH: usize = 1000;
+/// Fields of one hash that are removed at a time when they are due.
+pub const FIELDS_EXPIRED: usize = 100;
+
+/// Keys that one batch evicts, beside two for each of its commands.
+pub(crate) const EVICTED_PER_BATCH: u64 = 2000;
+
+/// Pinned keys and empty shards that one batch looks past for keys to evict.
+pub(crate) const PASSED_PER_BATCH: u64 = 8 * SHARDS as u64;
+
+/// Bytes of a command that may wait: it is part of the state meanwhile.
+pub const BLOCKED_LENGTH_MAX: usize = 1024 * 1024;
+
+/// The same while the data takes far more memory than it may: to empty queues must go on.
+pub(crate) const BLOCKED_LENGTH_OVERFULL: usize = 1024;
+
+/// Keys that one command may wait for.
+pub const BLOCKED_KEYS_MAX: usize = 1000;
+
+/// Bytes that the reply to a blocked client may have however little room there is.
+pub(crate) const WOKEN_ALWAYS: usize = 64 * 1024;
+
+/// Milliseconds of log time in which a node has to tell a new master that its clients are still
+/// there. Whoever waits behind one of them does so meanwhile.
+pub const PRESENCE_PATIENCE_MS: u64 = 2000;
+
+/// Bytes of the name of a channel, or of a pattern, that a client may subscribe to.
+pub const CHANNEL_LENGTH_MAX: usize = 16 * 1024;
+
+/// Subscriptions of all clients of a cluster.
+pub const SUBSCRIPTIONS_MAX: u64 = 1_000_000;
+
+/// Bytes of all different patterns that clients subscribe to: each is tried for every message, and
+/// may take a hundred times its length in memory.
+pub const PATTERNS_LENGTH_MAX: u64 = 1024 * 1024;
+
+/// Patterns to try, or keys of waiting clients to look at, for one change, from which on a short
+/// command is no short step.
+pub(crate) const CROWD: u64 = 1000;
+
+/// So many places in queues are given up in the time that one key is looked at for a command.
+pub(crate) const SEATS_PER_TRY: u64 = 8;
+
+/// Bytes of the source of a script, or of a library of functions.
+pub const SCRIPT_LENGTH_MAX: usize = 1024 * 1024;
+
+/// Scripts that stay known though only `EVAL` has brought them; the oldest is forgotten first.
+pub const EVALUATED_KEPT: u64 = 1000;
+
+/// What one script may cost, in the simplest instructions of Lua: about a second.
+pub const SCRIPT_FUEL: u64 = 200_000_000;
+
+/// What all scripts of a batch may cost. Those behind them get [`FUEL_ALWAYS`], which is enough for
+/// a lock: so a pipeline of endless loops keeps nobody waiting for minutes.
+pub(crate) const BATCH_FUEL: u64 = SCRIPT_FUEL + SCRIPT_FUEL / 2;
+pub(crate) const FUEL_ALWAYS: u64 = 100_000;
+
+/// What it costs a script that a command looks at an element.
+pub(crate) const FUEL_PER_WORK: u64 = 32;
+
+/// What it costs to compile a byte.
+pub(crate) const COMPILING_FUEL: usize = 32;
+
+/// A script may hold so many bytes for each element that a step may look at: 32 to 128 MiB.
+pub(crate) const MEMORY_PER_SCRIPT_WORK: u64 = 16;
+
+/// Bytes of compiled scripts at which a replica forgets them all.
+pub(crate) const COMPILED_BYTES: usize = 32 * 1024 * 1024;
+
+/// Lines that one script may write into the log of its node.
+pub(crate) const LOGGED_LINES: usize = 16;
+
+/// Bytes of such a line, and of the reason for which a lock is forced.
+pub const LOGGED_LENGTH: usize = 1024;
+
+/// Bytes of the name of a lock, and of the channel of its owner.
+pub const LOCK_NAME_MAX: usize = 1024;
+
+/// Bytes of the owner of a lock, and of the name of a session.
+pub const OWNER_MAX: usize = 256;
+
+/// Locks that can be taken at once.
+pub const NAMES_PER_CLAIM: usize = 32;
+
+/// Holders and waiters of one lock.
+pub const CLAIMS_PER_NAME: u64 = 10_000;
+
+/// Milliseconds that a lock or a session may be given to live: ten years.
+pub const LOCK_TTL_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
+
+/// Locks, sessions and keys of sessions that one batch removes when their time is up.
+pub const LOCKS_EXPIRED_PER_BATCH: usize = 250;
+
+/// The same for a session that is closed.
+pub(crate) const DISSOLVED_AT_ONCE: usize = 100_000;
+
+/// The work on locks after which a step takes no more of a session apart: about half a second.
+pub(crate) const DISSOLVING_WORK_MAX: u64 = STEP_WORK_MAX / 2;
+
+/// The same for letting waiters in: about a tenth of a second, or a full line of requests for one
+/// name. With 32 names each that would take seconds.
+pub(crate) const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
+
+/// Bytes at which a chunk of a snapshot is full. A larger entry makes a larger chunk.
+pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;
+
+/// Bytes that a snapshot copies in one step, under the lock of their shard; a larger item alone is
+/// more. The applier may have to wait for one step.
+pub const SNAPSHOT_STEP_LENGTH: usize = 128 * 1024;
+
+/// Keys of a segment, on average over a table, at which its segments are split: bounds what one
+/// `SCAN` looks at per page, and what one step of a snapshot sorts.
+pub const SEGMENT_KEYS: usize = 800;
+
+/// Commands that a backing Redis is sent at once, and the bytes of their words after which there is
+/// no further one.
+pub(crate) const RUN_COMMANDS: usize = 2048;
+pub(crate) const RUN_BYTES: usize = 1024 * 1024;
+
+/// What a command of a script costs that a backing Redis executes, as work; and one that may look
+/// at much more than it names.
+pub(crate) const EXCHANGE_WORK: u64 = 128;
+pub(crate) const HEAVY_EXCHANGE_WORK: u64 = 4 * EXCHANGE_WORK;
+
+const _: () = assert!(SHARDS.is_power_of_two());
+const _: () = assert!(DATABASES <= u8::MAX as usize);

@@ -1,0 +1,7 @@
+//! Limits, deadlines, key hashing, numbers and patterns: types that depend on nothing else.
+
+pub(crate) mod deadline;
+pub mod limits;
+pub(crate) mod number;
+pub(crate) mod pattern;
+pub(crate) mod placement;

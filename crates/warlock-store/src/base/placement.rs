@@ -1,0 +1,111 @@
+//! Where keys belong: a keyed hash puts them into shards, and gives them an order that every
+//! replica shares.
+//!
+//! The highest bits of the hash choose the shard. So ascending hash is an order of all keys, which
+//! does not change when tables grow; `SCAN` walks in it.
+
+use std::ops::RangeInclusive;
+
+use siphasher::sip::SipHasher13;
+
+use crate::base::limits::DATABASES;
+
+/// A key with its hash, computed once per command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Key<'a> {
+    pub(crate) bytes: &'a [u8],
+    pub(crate) hash: u64,
+}
+
+/// Places keys: equal on all replicas, because seed and number of shards are.
+///
+/// The seed is a secret of the state machine, and the hash is made for that: whoever chooses keys
+/// and sees cursors cannot find keys that fall into one place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Hasher {
+    /// Zero until the first batch brings it.
+    pub(crate) seed: u64,
+    pub(crate) shard_bits: u32,
+}
+
+impl Hasher {
+    pub(crate) const fn is_seeded(self) -> bool {
+        self.seed != 0
+    }
+
+    pub(crate) fn key(self, bytes: &[u8]) -> Key<'_> {
+        let hash = self.hash(bytes);
+        Key { bytes, hash }
+    }
+
+    pub(crate) fn hash(self, key: &[u8]) -> u64 {
+        SipHasher13::new_with_keys(self.seed, SECOND_KEY).hash(key)
+    }
+
+    /// Those of the keys in a shard.
+    pub(crate) fn hashes(self, shard: usize) -> RangeInclusive<u64> {
+        let first = (shard as u64).checked_shl(u64::BITS - self.shard_bits).unwrap_or(0);
+        first..=first | u64::MAX >> self.shard_bits
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "at most 16 bits remain")]
+    pub(crate) fn shard(self, hash: u64) -> usize {
+        hash.checked_shr(u64::BITS - self.shard_bits).unwrap_or(0) as usize
+    }
+}
+
+/// Which table each database has: `SWAPDB` exchanges them, and moves no key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Order(pub(crate) u64);
+
+impl Default for Order {
+    fn default() -> Self {
+        (0..DATABASES).fold(Self(0), |order, db| order.with(db, db))
+    }
+}
+
+impl Order {
+    /// The place of the table of a database.
+    pub(crate) fn table(self, db: usize) -> usize {
+        match db < DATABASES {
+            true => usize::try_from(self.0 >> (PLACE_BITS * db) & PLACE).expect("a few bits"),
+            // No client can select the others.
+            false => db,
+        }
+    }
+
+    /// The database that has this table.
+    pub(crate) fn database(self, table: usize) -> usize {
+        (0..DATABASES).find(|db| self.table(*db) == table).unwrap_or(table)
+    }
+
+    pub(crate) fn swapped(self, first: usize, second: usize) -> Self {
+        self.with(first, self.table(second)).with(second, self.table(first))
+    }
+
+    fn with(self, db: usize, table: usize) -> Self {
+        let shift = PLACE_BITS * db;
+        Self(self.0 & !(PLACE << shift) | (table as u64) << shift)
+    }
+
+    /// Whether every database has a table of its own.
+    pub(crate) fn is_whole(self) -> bool {
+        (0..DATABASES).fold(0u32, |seen, db| seen | 1 << self.table(db)).count_ones() as usize
+            == DATABASES
+    }
+}
+
+const PLACE_BITS: usize = 4;
+const PLACE: u64 = (1 << PLACE_BITS) - 1;
+const _: () = assert!(DATABASES * PLACE_BITS == u64::BITS as usize);
+
+/// 2^64 divided by the golden ratio: multiples of it are far apart.
+pub(crate) const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
+/// The hash takes two keys; the seed is one.
+const SECOND_KEY: u64 = 0x7761_726c_6f63_6b01;
+
+/// What a hash table sees of a hash. It takes buckets from the low and tags from the high bits,
+/// while the high bits of a hash are the same in a whole shard.
+pub(crate) const fn spread(hash: u64) -> u64 {
+    hash.rotate_left(u64::BITS / 2)
+}

@@ -1,0 +1,137 @@
+//! Each kind of difference, on every path that a command takes. Version 0 exists only here.
+
+use super::*;
+use crate::commands::{Outcome, Step};
+use crate::conformance::{Replica, with_request};
+use crate::log::entry::{Head, Kind};
+use crate::{COMMANDS, Directive, Transaction};
+
+pub(super) const VERSION_0: Differences = Differences {
+    version: 0,
+    missing_commands: &["getdel", "object|encoding"],
+    missing_directives: &["LIMIT"],
+    missing_settings: &["maxmemory-policy"],
+    functions: &[("strlen", old_strlen)],
+};
+
+fn old_strlen(step: &mut Step<'_, '_, '_>) -> Outcome {
+    step.reply.simple("old");
+    Ok(())
+}
+
+fn at(version: u32) -> Replica {
+    let mut replica = Replica::new(crate::new(4));
+    replica.applier.shared.publish_version(Version(0));
+    replica.applier.request_feature_version(version);
+    replica
+}
+
+fn text(reply: Vec<u8>) -> String {
+    String::from_utf8(reply).unwrap()
+}
+
+/// The replies to a command: alone, in a transaction, under a guard, and in a script.
+fn on_every_path(replica: &mut Replica, line: &str) -> [String; 4] {
+    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    let mut transaction = Transaction::default();
+    with_request(&words, |request| transaction.push(0, request));
+    let token = text(replica.apply(&[b"LOCK.ACQUIRE", b"guard", b"me", b"PX", b"9000"]));
+    let guard: [&[u8]; 3] = [b"LOCK.GUARD", b"guard", token[1..].trim().as_bytes()];
+    let script: [&[u8]; 3] = [b"EVAL", b"return redis.pcall(unpack(ARGV))", b"0"];
+    [
+        replica.apply(&words),
+        replica.apply_entry(Head::of(Kind::Transaction), &transaction.words().collect::<Vec<_>>()),
+        replica.apply(&[&guard, &words[..]].concat()),
+        replica.apply(&[&script, &words[..]].concat()),
+    ]
+    .map(text)
+}
+
+#[test]
+fn a_missing_command_is_answered_like_one_that_never_existed() {
+    for (line, unknown) in [("GETDEL k", "GETZZZ k"), ("OBJECT ENCODING k", "OBJECT ZZZ k")] {
+        let (word, other) =
+            if line.starts_with('G') { ("GETZZZ", "GETDEL") } else { ("ZZZ", "ENCODING") };
+        let expected = on_every_path(&mut at(0), unknown).map(|it| it.replace(word, other));
+        assert_eq!(on_every_path(&mut at(0), line), expected);
+        for reply in on_every_path(&mut at(1), line) {
+            assert!(reply.ends_with("$-1\r\n"), "{line}: {reply}");
+        }
+    }
+}
+
+#[test]
+fn help_lists_the_subcommands_of_the_version_in_force() {
+    let lists_it = |version| text(at(version).apply(&[b"OBJECT", b"HELP"])).contains("ENCODING");
+    assert_eq!([lists_it(0), lists_it(1)], [false, true]);
+}
+
+#[test]
+fn a_changed_command_runs_its_old_function() {
+    for (version, expected) in [(0, "+old\r\n"), (1, ":0\r\n")] {
+        let mut replica = at(version);
+        for reply in on_every_path(&mut replica, "STRLEN k") {
+            assert!(reply.ends_with(expected), "version {version}: {reply}");
+        }
+        let beside_log = replica.read(&[b"STRLEN", b"k"], replica.log_time_us);
+        assert_eq!(beside_log.map(text).as_deref(), Some(expected));
+    }
+}
+
+#[test]
+fn a_missing_directive_changes_nothing() {
+    for (version, expected) in [(0, None), (1, Some(1000))] {
+        let mut replica = at(version);
+        let bytes = 1000_u64.to_le_bytes();
+        replica.apply_entry(Head::of(Kind::Directive), &Directive::Limit(&bytes).words());
+        assert_eq!(replica.applier.memory_max(), expected);
+    }
+}
+
+#[test]
+fn a_missing_setting_is_neither_accepted_nor_stored() {
+    let mut replica = at(0);
+    let mut configure = |changes: &[u8]| {
+        text(replica.apply_entry(Head::of(Kind::Directive), &Directive::Configure(changes).words()))
+    };
+    assert!(configure(b"maxmemory-policy\nallkeys-random\n").starts_with("-ERR"));
+    assert_eq!(configure(b"notify-keyspace-events\nEg\n"), "+OK\r\n");
+    let snapshot = replica.applier.snapshot().collect::<Vec<_>>().concat();
+    let has = |name: &str| snapshot.windows(name.len()).any(|it| it == name.as_bytes());
+    assert!(has("notify-keyspace-events") && !has("maxmemory-policy"));
+}
+
+#[test]
+fn the_version_is_part_of_the_state_and_never_falls() {
+    let [mut old, mut new] = [1, FEATURE_VERSION].map(|version| {
+        let mut replica = Replica::new(crate::new(4));
+        replica.applier.request_feature_version(version);
+        replica.batch(|_| ());
+        replica
+    });
+    assert_ne!(old.reader.digest(), new.reader.digest());
+    old.restore(&new.applier.snapshot().collect::<Vec<_>>()).unwrap();
+    assert_eq!(old.reader.feature_version(), FEATURE_VERSION);
+    old.apply(&[b"FLUSHALL"]);
+    new.apply(&[b"FLUSHALL"]);
+    assert_eq!(old.reader.feature_version(), FEATURE_VERSION);
+    assert_eq!(old.reader.digest(), new.reader.digest());
+}
+
+#[test]
+fn every_difference_names_something_that_exists() {
+    let specs = || COMMANDS.iter().flat_map(|spec| spec.subcommands.iter().chain([spec]));
+    for (index, differences) in (0..).zip(EARLIER) {
+        assert_eq!(differences.version, index, "one entry for each version, in order");
+        for name in differences.missing_commands {
+            assert!(specs().any(|spec| spec.name == *name), "{name}");
+        }
+        for (name, _) in differences.functions {
+            assert!(COMMANDS.iter().any(|spec| spec.name == *name), "{name}: name the family");
+        }
+        for name in differences.missing_settings {
+            assert!(crate::Settings::NAMES.contains(name), "{name}");
+        }
+    }
+    assert_eq!(EARLIER.len(), FEATURE_VERSION as usize);
+}

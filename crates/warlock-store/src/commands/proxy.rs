@@ -1,0 +1,308 @@
+//! Commands that a [backing Redis](crate::storage::redis) executes: what its answers mean, and the
+//! few that take more than one exchange.
+
+pub(crate) mod catalog;
+pub(crate) mod pipeline;
+mod rewrite;
+
+use std::mem;
+
+use smallvec::SmallVec;
+use warlock_resp::{Frames, Protocol, ReplyWriter, Request};
+
+pub(crate) use self::rewrite::{Rewritten, rewrite};
+
+use self::rewrite::is_option;
+use super::args::Args;
+use super::blocking::parse_seconds;
+use super::streams::Reading;
+use super::{Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set};
+use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
+use crate::base::number::parse_double;
+use crate::commands::table::{Class, CommandSpec};
+use crate::features::clients::{BlockMode, Wait, Wanted};
+use crate::features::locks::Session;
+use crate::keyspace::scope::Scope;
+use crate::storage::redis::{Catalog, Exchange, Run, deadline_of, integer};
+
+/// Whether a command is one request to the backing Redis, whatever that answers.
+pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>) -> bool {
+    match spec.name {
+        "flushall" | "flushdb" | "restore" | "swapdb" => false,
+        "set" => !request.args().skip(3).any(|word| is_option(word, "SESSION")),
+        "xadd" => !request.args().any(|word| is_option(word, "*")),
+        _ if spec.class == Class::Write && lexical_source(spec, request).is_some() => false,
+        _ => spec.is_proxied() && spec.bond(request).is_none(),
+    }
+}
+
+/// The sorted set in which a command looks for a range of names, if it does.
+fn lexical_source<'r>(spec: &CommandSpec, request: &Request<'r>) -> Option<&'r [u8]> {
+    let has_option = || request.args().skip(4).any(|word| is_option(word, "BYLEX"));
+    match spec.name {
+        "zlexcount" | "zrangebylex" | "zremrangebylex" | "zrevrangebylex" => request.arg(1),
+        "zrange" if has_option() => request.arg(1),
+        "zrangestore" if has_option() => request.arg(2),
+        _ => None,
+    }
+}
+
+/// The keys that a write in database `db` may change, each with its database.
+pub(crate) fn keys_changed<'r>(
+    spec: &CommandSpec,
+    request: &Request<'r>,
+    db: usize,
+) -> SmallVec<[(usize, &'r [u8]); 2]> {
+    let mut keys: SmallVec<_> = spec.keys_changed(request).map(|key| (db, key)).collect();
+    let names_db = |index: &usize| is_option(&request[*index - 1], "DB");
+    let (target, other) = match spec.name {
+        "move" => (1, Some(2)),
+        "copy" => (2, (4..request.len()).rfind(names_db)),
+        _ => return keys,
+    };
+    if let Some(Ok(other)) = other.map(|index| databases::parse(&request[index])) {
+        keys.extend(request.arg(target).map(|key| (other, key)));
+    }
+    keys
+}
+
+/// Whether a write with this answer may have changed its keys. Who waits for a lock tries often,
+/// and must not spoil the `WATCH` of who releases it.
+pub(crate) fn may_have_changed(spec: &CommandSpec, request: &Request<'_>, answer: &[u8]) -> bool {
+    const COUNTING: &str = "copy del expire expireat hdel hsetnx lrem move msetnx persist pexpire \
+                            pexpireat pfadd renamenx sadd setnx smove srem unlink zrem";
+    match gist(answer) {
+        _ if spec.is_of_module() => true,
+        b"-" => false,
+        b"_" => matches!(spec.name, "set" | "getset") && spec.returns_value(request),
+        b":0\r\n" => !COUNTING.split(' ').any(|name| name == spec.name),
+        _ => true,
+    }
+}
+
+/// What all backing Redis servers have to agree on in an answer: that it is an error or a null, or
+/// which integer. The rest may be in another order or in other words.
+pub(crate) fn gist(answer: &[u8]) -> &[u8] {
+    match answer {
+        [b':', ..] => answer,
+        [b'-' | b'!', ..] => b"-",
+        [b'_', ..] | [_, b'-', b'1', b'\r', b'\n'] => b"_",
+        _ => b"+",
+    }
+}
+
+/// Replies what the backing Redis has answered.
+pub(crate) fn show(
+    spec: &CommandSpec,
+    answer: &[u8],
+    scope: &mut Scope<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
+    let now = scope.moment.now;
+    match spec.name {
+        "ttl" | "pttl" | "expiretime" | "pexpiretime" => {
+            match integer(answer).and_then(deadline_of) {
+                Some(deadline) => {
+                    let deadline =
+                        expiry::of_session(deadline, scope).ok().flatten().unwrap_or(deadline);
+                    let is_left = spec.name.ends_with("ttl");
+                    let ms =
+                        if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
+                    let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
+                    reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
+                }
+                None => reply.encoded(answer),
+            }
+        }
+        _ if !scope.is_scripted || gist(answer) != b"+" => reply.encoded(answer),
+        "keys" | "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
+        "hgetall" => sorted(answer, 2, reply),
+        "hvals" => {
+            let pairs = groups(answer, 2);
+            reply.array(pairs.len());
+            pairs.iter().for_each(|pair| reply.encoded(pair[1]));
+        }
+        _ => reply.encoded(answer),
+    }
+}
+
+/// Replies an aggregate whose order is another one on each backing Redis.
+fn sorted(answer: &[u8], width: usize, reply: &mut ReplyWriter<'_>) {
+    reply.encoded(&answer[..answer.len() - Frames::body(answer).len()]);
+    groups(answer, width).iter().flatten().for_each(|element| reply.encoded(element));
+}
+
+/// The strings of an aggregate, so many at a time, in the order of the first of each.
+fn groups(answer: &[u8], width: usize) -> Vec<SmallVec<[&[u8]; 2]>> {
+    let elements: Vec<&[u8]> = Frames::split(Frames::body(answer)).collect();
+    let mut groups: Vec<SmallVec<_>> = elements.chunks_exact(width).map(SmallVec::from).collect();
+    groups.sort_unstable_by_key(|group| string(group[0]));
+    groups
+}
+
+/// The bytes of a bulk string.
+fn string(reply: &[u8]) -> &[u8] {
+    Frames::body(reply).strip_suffix(b"\r\n").unwrap_or_default()
+}
+
+impl Step<'_, '_, '_> {
+    /// Has the backing Redis execute its request, unless that was sent ahead, and replies.
+    pub(crate) fn proxy(&mut self, spec: &CommandSpec) {
+        let is_read = spec.class == Class::Read;
+        let mut run = mem::take(&mut self.scope.state_mut().passing.run);
+        if self.skips(spec) && run.is_empty() {
+            return;
+        }
+        self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
+        let outcome =
+            if run.is_empty() { self.proxy_alone(spec) } else { self.take(spec, &mut run) };
+        self.scope.state_mut().passing.run = run;
+        if self.scope.is_scripted {
+            let work =
+                if spec.is_heavy(&self.request) { HEAVY_EXCHANGE_WORK } else { EXCHANGE_WORK };
+            #[expect(clippy::disallowed_methods, reason = "the reply is the script's")]
+            self.scope.note_work(work + self.reply.length() as u64 / ELEMENT_BYTES);
+        }
+        if let Err(error) = outcome {
+            self.reply.take_back();
+            self.reply.error(&error.text(spec));
+        }
+        if is_read {
+            self.reply.refuse_if_cut(REPLY_TOO_LONG);
+        }
+    }
+
+    fn proxy_alone(&mut self, spec: &CommandSpec) -> Outcome {
+        if let Some(why) = self.scope.redis().catalog.refusal(spec) {
+            return Err(Catalog::refused(spec, why));
+        }
+        let request = self.request;
+        let mut rewritten = rewrite(spec, &request, self.scope)?;
+        if let Some(place) = rewritten.session {
+            set::check_options(request)?;
+            let (id, _) = sessions::named(self, self.arg(place + 1))?;
+            rewritten.put(place, "PXAT");
+            rewritten.put_deadline(place + 1, Some(Session::mark(id)), self.scope);
+        }
+        if spec.name == "restore" {
+            rewritten.put(3, dump::rewritten(self, spec)?);
+        }
+        if spec.class == Class::Write || self.scope.is_scripted {
+            self.refuse_unordered(spec)?;
+        }
+        let may_wait = !matches!(self.block_mode, BlockMode::Never);
+        match spec.name {
+            "flushall" | "flushdb" | "swapdb" => self.proxy_databases(spec),
+            "xadd" => self.proxy_xadd(spec, rewritten),
+            "xread" | "xreadgroup" if may_wait => self.proxy_xread(spec, &rewritten),
+            _ if may_wait => self.proxy_pop(spec, rewritten),
+            _ => {
+                let mut run = self.send(spec, &rewritten);
+                self.take(spec, &mut run)
+            }
+        }
+    }
+
+    /// Among different scores, where a name is found depends on the chance of each backing Redis.
+    fn refuse_unordered(&self, spec: &CommandSpec) -> Outcome {
+        let Some(key) = lexical_source(spec, &self.request) else { return Ok(()) };
+        let [first, last] = [&b"0"[..], b"-1"].map(|rank| {
+            let pair = self.scope.ask_redis(&[b"ZRANGE", key, rank, rank, b"WITHSCORES"]);
+            Frames::split(Frames::body(&pair)).nth(1).and_then(|it| parse_double(string(it)))
+        });
+        match first == last {
+            true => Ok(()),
+            false => {
+                Err(Catalog::refused(spec, "names have an order only if all scores are equal"))
+            }
+        }
+    }
+
+    /// What happens to whole databases happens to their shadows too.
+    fn proxy_databases(&mut self, spec: &CommandSpec) -> Outcome {
+        self.call(spec)?;
+        let (mut exchange, own) = (Exchange::default(), self.scope.db);
+        match spec.name {
+            "swapdb" => _ = exchange.push(own, Protocol::Resp2, self.request.args()),
+            // `FLUSHALL` would end a snapshot that is under way.
+            "flushall" => (0..DATABASES).for_each(|db| _ = exchange.push_plain(db, &[b"FLUSHDB"])),
+            _ => _ = exchange.push_plain(own, &[b"FLUSHDB"]),
+        }
+        self.scope.change_redis(exchange);
+        Ok(())
+    }
+
+    /// `XADD`, whose `*` is the date of the log, or that of the last entry if that is later.
+    fn proxy_xadd(&mut self, spec: &CommandSpec, mut rewritten: Rewritten<'_>) -> Outcome {
+        let place = rewritten.place_of_chosen_id();
+        if let Some(place) = place {
+            rewritten.put(place, format!("{}-*", self.date_ms()?));
+        }
+        let mut run = self.send(spec, &rewritten);
+        if let Some(place) = place.filter(|_| gist(run.answer()) == b"-") {
+            let facts = self.scope.ask_redis(&[b"XINFO", b"STREAM", self.arg(1)]);
+            let mut facts = Frames::split(Frames::body(&facts)).map(string);
+            if let Some(last) = facts.find(|it| it == b"last-generated-id").and(facts.next()) {
+                let last = super::streams::parse_id(last, 0)?;
+                rewritten.put(place, last.next().unwrap_or(last).to_string());
+                run = self.send(spec, &rewritten);
+            }
+        }
+        self.take(spec, &mut run)
+    }
+
+    /// `XREAD` and `XREADGROUP` that may wait.
+    fn proxy_xread(&mut self, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Outcome {
+        let reading = Reading::parse(Args::new(self.request, 1), spec.name == "xreadgroup")?;
+        let mut run = self.send(spec, rewritten);
+        let Some(wait) = reading.wait().filter(|_| gist(run.answer()) == b"_") else {
+            return self.take(spec, &mut run);
+        };
+        // What `$` means is decided now.
+        let ids = reading.streams.iter().map(|&(key, id)| match id {
+            b"$" | b"+" => {
+                let last = self.scope.ask_redis(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
+                let id = Frames::split(Frames::body(Frames::body(&last))).next();
+                id.map_or(&b"0-0"[..], string).to_vec()
+            }
+            id => id.to_vec(),
+        });
+        let before = self.request.args().take(self.request.len() - reading.streams.len());
+        let words = Some(before.map(<[u8]>::to_vec).chain(ids).collect());
+        self.block(Wait { words, ..wait })
+    }
+
+    /// A pop that may wait. The backing Redis is shown only the keys at which it is its turn.
+    fn proxy_pop(&mut self, spec: &CommandSpec, mut rewritten: Rewritten<'_>) -> Outcome {
+        let wanted = if spec.group == "list" { Wanted::Element } else { Wanted::Member };
+        let (timeout, keys) = rewrite::places_of_pop(spec, &self.request);
+        let names: Vec<&[u8]> = keys.clone().map(|index| self.arg(index)).collect();
+        let open: Vec<&[u8]> = match self.block_mode {
+            BlockMode::Retry(key) => names.iter().copied().filter(|name| *name == key).collect(),
+            BlockMode::Never | BlockMode::Allowed => {
+                let is_open = |name: &&[u8]| !self.is_reserved(self.scope.key(name), wanted);
+                names.iter().copied().filter(is_open).collect()
+            }
+        };
+        if names.is_empty() || !open.is_empty() {
+            rewritten.keep_keys(spec, keys, &open);
+            let mut run = self.send(spec, &rewritten);
+            if gist(run.answer()) != b"_" {
+                return self.take(spec, &mut run);
+            }
+        }
+        self.wait_at(&names, wanted, parse_seconds(self.arg(timeout))?)
+    }
+
+    fn send(&mut self, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Run {
+        // A module may answer otherwise in RESP3, and all replicas must get the same.
+        let caller = self.scope.state().caller.filter(|_| !self.scope.is_scripted);
+        #[expect(clippy::disallowed_methods, reason = "without a caller, the reply is a script's")]
+        let protocol = caller.map_or(self.reply.protocol(), |caller| caller.protocol);
+        self.scope.send_alone((spec, &self.request), rewritten, protocol)
+    }
+
+    fn take(&mut self, spec: &CommandSpec, run: &mut Run) -> Outcome {
+        self.scope.conclude(run, (spec, &self.request), self.reply)
+    }
+}

@@ -1,0 +1,139 @@
+//! Which commands a backing Redis has, beside those of the table or short of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use warlock_resp::{Frames, Request};
+
+use crate::commands::CommandError;
+use crate::commands::table::{COMMANDS, Class, CommandSpec, check, lookup, wrong_arity};
+use crate::storage::redis::RedisConnection;
+use crate::storage::redis::exchange::{encode, integer, unexpected};
+
+/// What a backing Redis has said of itself. It is asked once in the life of a process.
+#[derive(Debug)]
+pub(crate) struct Catalog {
+    pub(crate) name: &'static str,
+    /// The version of each module, by its name.
+    pub(crate) loaded: BTreeMap<String, i64>,
+    /// Why a command of the table is refused, by its place there.
+    refusals: Vec<Option<&'static str>>,
+    /// The commands of its modules, by their names in lower case.
+    modules: BTreeMap<Vec<u8>, &'static CommandSpec>,
+}
+
+impl Catalog {
+    pub(crate) const FIELDS_EXPIRE: &str = "fields would expire by the clock of each side server";
+
+    pub(crate) fn ask(server: &mut dyn RedisConnection) -> io::Result<Self> {
+        let mut requests = Vec::new();
+        encode(&["COMMAND", "MODULE LIST"], &mut requests);
+        let bytes = server.ask(&requests, 2)?;
+        let replies: Vec<&[u8]> = Frames::split(&bytes).collect();
+        if let Some(other) = replies.iter().find(|reply| !reply.starts_with(b"*")) {
+            return Err(unexpected(other));
+        }
+        let (mut known, mut modules) = (BTreeSet::new(), BTreeMap::new());
+        for command in elements(replies[0]) {
+            let name = elements(command).next().map(text).unwrap_or_default().to_lowercase();
+            if lookup(name.as_bytes()).is_none()
+                && let Some(spec) = of_module(&name, command, COMMANDS.len() + modules.len())
+            {
+                modules.insert(name.clone().into_bytes(), &*Box::leak(Box::new(spec)));
+            }
+            known.insert(name);
+        }
+        let refusal = |spec: &CommandSpec| match spec.name {
+            _ if !spec.is_proxied() => None,
+            "spop" => Some(BY_CHANCE),
+            "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hgetex" | "hsetex" => {
+                Some(Self::FIELDS_EXPIRE)
+            }
+            name => (!known.contains(name)).then_some(LACKING),
+        };
+        // Valkey calls its own Lua a module.
+        let loaded = elements(replies[1]).filter_map(name_and_version).filter(|it| it.0 != "lua");
+        let loaded: BTreeMap<String, i64> = loaded.collect();
+        let name = loaded.keys().fold("redis".to_owned(), |all, name| format!("{all}+{name}"));
+        let refusals = COMMANDS.iter().map(refusal).collect();
+        Ok(Self { name: name.leak(), loaded, refusals, modules })
+    }
+
+    /// The command called `name`, in any case.
+    pub(crate) fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
+        lookup(name).or_else(|| self.modules.get(&name.to_ascii_lowercase()).copied())
+    }
+
+    /// Like [`check`], and refuses by name what the backing Redis must not execute.
+    pub(crate) fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
+        let spec = match self.lookup(request.name()).filter(|spec| spec.is_of_module()) {
+            Some(spec) if !spec.accepts_length(request.len()) => return Err(wrong_arity(spec)),
+            Some(spec) => spec,
+            None => check(request)?,
+        };
+        self.refusal(spec).map_or(Ok(spec), |why| Err(Self::refused(spec, why).text(spec)))
+    }
+
+    pub(crate) fn refusal(&self, spec: &CommandSpec) -> Option<&'static str> {
+        match self.refusals.get(spec.place()) {
+            Some(refusal) => *refusal,
+            None => (spec.has_flag("random") && spec.class == Class::Write).then_some(BY_CHANCE),
+        }
+    }
+
+    /// Whether another backing Redis may execute the command called `name`, and this one cannot.
+    pub(crate) fn lacks(&self, name: &[u8]) -> bool {
+        self.lookup(name).is_none_or(|spec| self.refusal(spec) == Some(LACKING))
+    }
+
+    /// The error for a command that is refused for this reason.
+    pub(crate) fn refused(spec: &CommandSpec, why: &str) -> CommandError {
+        CommandError::Refused(
+            format!("ERR the back end redis refuses '{}': {why}", spec.name).into(),
+        )
+    }
+}
+
+/// A row for the table from what `COMMAND` says, if that is of a module and on data.
+fn of_module(name: &str, command: &[u8], place: usize) -> Option<CommandSpec> {
+    let parts: Vec<&[u8]> = elements(command).collect();
+    let has = |part: usize, word: &str| {
+        parts.get(part).is_some_and(|words| elements(words).any(|it| text(it) == word))
+    };
+    let number = |part: usize| i8::try_from(integer(parts.get(part)?)?).ok();
+    if !has(FLAGS, "module") || has(FLAGS, "admin") {
+        return None;
+    }
+    let only_reads = has(FLAGS, "readonly") && !has(FLAGS, "write");
+    let flags =
+        [("denyoom", has(FLAGS, "denyoom")), ("random", has(TIPS, "nondeterministic_output"))];
+    let flags: Vec<&str> = flags.into_iter().filter(|(_, is_so)| *is_so).map(|it| it.0).collect();
+    let (name, flags) = (name.to_owned().leak(), flags.join(" ").leak());
+    let spec = CommandSpec::of_module(name, number(1)?, only_reads, flags, place);
+    Some(match [number(3)?, number(4)?, number(5)?] {
+        [first, last, step] if first > 0 && step > 0 => spec.keys(first, last, step, "RW"),
+        _ => spec,
+    })
+}
+
+fn name_and_version(module: &[u8]) -> Option<(String, i64)> {
+    let mut values = elements(module).skip(1).step_by(2);
+    Some((text(values.next()?), integer(values.next()?)?))
+}
+
+fn elements(aggregate: &[u8]) -> impl Iterator<Item = &[u8]> {
+    Frames::split(Frames::body(aggregate))
+}
+
+/// A simple string or a bulk string.
+fn text(reply: &[u8]) -> String {
+    let text = reply.strip_prefix(b"+").unwrap_or_else(|| Frames::body(reply));
+    String::from_utf8_lossy(text.trim_ascii_end()).into_owned()
+}
+
+/// Places in what `COMMAND` says of one.
+const FLAGS: usize = 2;
+const TIPS: usize = 7;
+
+const LACKING: &str = "the side server does not have it";
+const BY_CHANCE: &str = "each side server would come to another result";

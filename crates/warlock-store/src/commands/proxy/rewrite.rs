@@ -1,0 +1,292 @@
+//! Puts a command so that every backing Redis does the same, whatever its clock and its chance.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use smallvec::SmallVec;
+use warlock_resp::{Request, decimal};
+
+use crate::base::deadline::{Deadline, MICROSECONDS};
+use crate::base::limits::STEP_WORK_MAX;
+use crate::commands::args::Args;
+use crate::commands::blocking::parse_seconds;
+use crate::commands::expiry::{self, Expiry, Unit};
+use crate::commands::streams::Reading;
+use crate::commands::table::CommandSpec;
+use crate::commands::{CommandError, TOO_MUCH, databases, parse_integer};
+use crate::keyspace::scope::Scope;
+use crate::storage::redis::{Catalog, FAR_MS};
+
+/// The words that the backing Redis is sent.
+#[derive(Debug)]
+pub(crate) struct Rewritten<'r> {
+    words: SmallVec<[Cow<'r, [u8]>; 6]>,
+    /// They give a key a deadline.
+    pub(crate) has_deadline: bool,
+    /// Where they name a session, which is still to be put as a deadline.
+    pub(super) session: Option<usize>,
+}
+
+/// The words for `request`. Where it is wrong they are left so, for the backing Redis to say how.
+pub(crate) fn rewrite<'r>(
+    spec: &CommandSpec,
+    request: &Request<'r>,
+    scope: &Scope<'_>,
+) -> Result<Rewritten<'r>, CommandError> {
+    let mut it = Rewritten {
+        words: request.args().map(Cow::Borrowed).collect(),
+        has_deadline: false,
+        session: None,
+    };
+    if let Some(why) = refusal(spec, request, scope.is_scripted) {
+        return Err(Catalog::refused(spec, why));
+    }
+    let unit = if spec.name.starts_with('p') { Unit::Milliseconds } else { Unit::Seconds };
+    match spec.name {
+        "set" => it.time_options(spec, 3, request, scope)?,
+        "getex" => it.time_options(spec, 2, request, scope)?,
+        "setex" | "psetex" => {
+            let deadline = Expiry { unit, is_date: false, amount: &request[2] }.deadline(scope)?;
+            it.put(0, "SET");
+            it.words.swap(2, 3);
+            it.words.insert(3, Cow::Borrowed(b"PXAT"));
+            it.put_deadline(4, Some(deadline), scope);
+        }
+        "expire" | "pexpire" | "expireat" | "pexpireat" => {
+            expiry::Options::parse(Args::new(*request, 3))?;
+            let expiry = Expiry { unit, is_date: spec.name.ends_with("at"), amount: &request[2] };
+            it.put(0, "PEXPIREAT");
+            it.put_deadline(2, expiry.future(scope)?, scope);
+        }
+        "copy" | "move" => it.hide_databases(spec),
+        "restore" => it.time_of_restore(request, scope)?,
+        "ttl" | "pttl" | "expiretime" => it.put(0, "PEXPIRETIME"),
+        // With one key it would write what it has counted into the value, on this node only.
+        "pfcount" if request.len() == 2 => it.words.push(it.words[1].clone()),
+        "hvals" if scope.is_scripted => it.put(0, "HGETALL"),
+        "xadd" | "xtrim" => it.trim_exactly(),
+        "xread" | "xreadgroup" => it.never_block(spec, request)?,
+        "blmove" | "blmpop" | "blpop" | "brpop" | "brpoplpush" | "bzmpop" | "bzpopmax"
+        | "bzpopmin" => {
+            let (timeout, _) = places_of_pop(spec, request);
+            if parse_seconds(&request[timeout]).is_ok() {
+                it.put(timeout, "0");
+            }
+        }
+        // The backing Redis would write the whole reply, with repetitions, before it sends any.
+        "hrandfield" | "srandmember" | "zrandmember" => {
+            let count = request.arg(2).and_then(decimal::parse).unwrap_or(0);
+            if count < -STEP_WORK_MAX.cast_signed() {
+                return Err(TOO_MUCH);
+            }
+        }
+        _ => {}
+    }
+    Ok(it)
+}
+
+/// Why no words would have all backing Redis servers do the same.
+fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Option<&'static str> {
+    const OF_NODE: &str = "dump hrandfield hscan memory object randomkey scan srandmember sscan \
+                           xinfo xpending zrandmember zscan";
+    let has = |word| request.args().skip(2).any(|it| is_option(it, word));
+    match spec.name {
+        "xclaim" | "xautoclaim" if &request[4] != b"0" => {
+            Some("each side server would count idle times by its own clock: give 0")
+        }
+        "sort" if has("STORE") => (has("BY") && has("ALPHA")).then_some(NO_ORDER),
+        "sort" | "sort_ro" if is_scripted && (has("BY") || has("ALPHA")) => Some(NO_ORDER),
+        _ if !is_scripted => None,
+        name if OF_NODE.split(' ').any(|it| it == name) || spec.has_flag("random") => {
+            Some("in a script each side server would give another answer")
+        }
+        _ => None,
+    }
+}
+
+const NO_ORDER: &str = "what weighs the same would come in another order on each side server";
+
+/// What Redis takes `word` for where an option may stand: it stops at a NUL.
+fn option(word: &[u8]) -> SmallVec<[u8; 16]> {
+    word.iter().take(16).take_while(|byte| **byte != 0).map(u8::to_ascii_uppercase).collect()
+}
+
+pub(super) fn is_option(word: &[u8], name: &str) -> bool {
+    option(word)[..] == *name.as_bytes()
+}
+
+/// Where the timeout of a pop that may wait stands, and the keys at which it waits.
+pub(super) fn places_of_pop(spec: &CommandSpec, request: &Request<'_>) -> (usize, Range<usize>) {
+    let last = request.len() - 1;
+    match spec.name {
+        "blmpop" | "bzmpop" => (1, 3..3 + spec.keys_named(request).len()),
+        "blmove" | "brpoplpush" => (last, 1..2),
+        _ => (last, 1..last),
+    }
+}
+
+impl Rewritten<'_> {
+    pub(crate) fn words(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        self.words.iter().map(|word| &**word)
+    }
+
+    pub(super) fn put(&mut self, place: usize, word: impl Into<Vec<u8>>) {
+        self.words[place] = Cow::Owned(word.into());
+    }
+
+    /// Has a pop name only these of its keys, which stand at `places`.
+    pub(super) fn keep_keys(&mut self, spec: &CommandSpec, places: Range<usize>, keys: &[&[u8]]) {
+        if keys.len() < places.len() {
+            self.words.drain(places.clone());
+            self.words.insert_many(places.start, keys.iter().map(|key| key.to_vec().into()));
+            if spec.name.ends_with("mpop") {
+                self.put(2, keys.len().to_string());
+            }
+        }
+    }
+
+    /// Where `XADD` has its id, if that is `*`.
+    pub(super) fn place_of_chosen_id(&self) -> Option<usize> {
+        let mut place = 2;
+        loop {
+            place += match &option(self.words.get(place)?)[..] {
+                b"*" => return Some(place),
+                b"NOMKSTREAM" | b"KEEPREF" | b"DELREF" | b"ACKED" => 1,
+                b"MAXLEN" | b"MINID" if self.is(place + 1, "=") || self.is(place + 1, "~") => 3,
+                b"MAXLEN" | b"MINID" | b"LIMIT" => 2,
+                _ => return None,
+            };
+        }
+    }
+
+    /// The backing Redis has more databases than a client may name.
+    fn hide_databases(&mut self, spec: &CommandSpec) {
+        for place in 2..self.words.len() {
+            let is_database = spec.name == "move" || (place > 3 && self.is(place - 1, "DB"));
+            let number = decimal::parse(&self.words[place]).and_then(|it| i32::try_from(it).ok());
+            if is_database && number.is_some() && databases::parse(&self.words[place]).is_err() {
+                self.put(place, "-1");
+            }
+        }
+    }
+
+    /// How much `~` leaves depends on how a backing Redis has laid the stream out.
+    fn trim_exactly(&mut self) {
+        let (mut place, mut limit, mut is_rough) = (2, None, false);
+        while place + 1 < self.words.len() {
+            place += match &option(&self.words[place])[..] {
+                b"NOMKSTREAM" | b"KEEPREF" | b"DELREF" | b"ACKED" => 1,
+                b"MAXLEN" | b"MINID" if self.is(place + 1, "=") || self.is(place + 1, "~") => {
+                    is_rough |= self.is(place + 1, "~");
+                    self.put(place + 1, "=");
+                    3
+                }
+                b"MAXLEN" | b"MINID" => 2,
+                b"LIMIT" => {
+                    limit = Some(place);
+                    2
+                }
+                _ => break,
+            };
+        }
+        let is_count =
+            |place: &usize| parse_integer(&self.words[place + 1]).is_ok_and(|it| it >= 0);
+        if let Some(place) = limit.filter(|_| is_rough).filter(is_count) {
+            self.words.drain(place..place + 2);
+        }
+    }
+
+    /// It is this store that has a reader of streams wait.
+    fn never_block(
+        &mut self,
+        spec: &CommandSpec,
+        request: &Request<'_>,
+    ) -> Result<(), CommandError> {
+        let reading = Reading::parse(Args::new(*request, 1), spec.name == "xreadgroup")?;
+        let streams = self.words.len() - 2 * reading.streams.len() - 1;
+        let mut place = 1;
+        while place < streams {
+            if self.is(place, "BLOCK") {
+                self.put(place + 1, "0");
+            }
+            place += match &option(&self.words[place])[..] {
+                b"NOACK" => 1,
+                b"GROUP" => 3,
+                _ => 2,
+            };
+        }
+        Ok(())
+    }
+
+    /// `EX` and its like, among the options from `place` on. Of several the last one counts.
+    fn time_options(
+        &mut self,
+        spec: &CommandSpec,
+        mut place: usize,
+        request: &Request<'_>,
+        scope: &Scope<'_>,
+    ) -> Result<(), CommandError> {
+        let (mut expiry, mut places) = (None, SmallVec::<[usize; 2]>::new());
+        while place + 1 < request.len() {
+            place += match &option(&request[place])[..] {
+                b"EX" | b"PX" | b"EXAT" | b"PXAT" => {
+                    Expiry::take(&mut Args::new(*request, place), &mut expiry)?;
+                    places.push(place);
+                    2
+                }
+                b"SESSION" if spec.name == "set" => {
+                    self.session = Some(place);
+                    2
+                }
+                b"IFEQ" | b"IFNE" | b"IFDEQ" | b"IFDNE" => 2,
+                _ => 1,
+            };
+        }
+        let deadline = expiry.map(|expiry| expiry.deadline(scope));
+        for place in places {
+            match &deadline {
+                Some(Ok(deadline)) => {
+                    self.put(place, "PXAT");
+                    self.put_deadline(place + 1, Some(*deadline), scope);
+                }
+                Some(Err(CommandError::ExpireTime)) => self.put(place + 1, "0"),
+                Some(Err(_)) | None => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn time_of_restore(
+        &mut self,
+        request: &Request<'_>,
+        scope: &Scope<'_>,
+    ) -> Result<(), CommandError> {
+        if parse_integer(&request[2]).is_ok_and(|ms| ms > 0) {
+            let is_date = (4..request.len()).any(|place| self.is(place, "ABSTTL"));
+            let expiry = Expiry { unit: Unit::Milliseconds, is_date, amount: &request[2] };
+            self.put_deadline(2, Some(expiry.deadline(scope)?), scope);
+            self.words.insert(4, Cow::Borrowed(b"ABSTTL"));
+        }
+        Ok(())
+    }
+
+    /// Puts a date for the backing Redis: one that it never reaches, or one that it is long past.
+    pub(super) fn put_deadline(
+        &mut self,
+        place: usize,
+        deadline: Option<Deadline>,
+        scope: &Scope<'_>,
+    ) {
+        let clock = scope.moment.log;
+        let ms = deadline.filter(|deadline| !clock.is_due(*deadline)).map_or(1, |deadline| {
+            let ms = if deadline.is_date() { clock.log_ms(deadline.ms()) } else { deadline.ms() };
+            ms.max(clock.log_time_us / MICROSECONDS + 1).saturating_add(FAR_MS)
+        });
+        self.put(place, ms.min(Deadline::MAX_MS).to_string());
+        self.has_deadline = true;
+    }
+
+    fn is(&self, place: usize, word: &str) -> bool {
+        self.words.get(place).is_some_and(|it| is_option(it, word))
+    }
+}

@@ -1,0 +1,359 @@
+//! Runs a script as one step.
+//!
+//! Every replica runs it. An error keeps what the script has done before, as in Redis; a script
+//! that is beyond its budget is taken back, at the same instruction everywhere.
+//!
+//! Most scripts take a microsecond, and nobody can tell which do not. So a caller that must not
+//! wait [tries](Applier::try_apply) them on little fuel, and has them run again elsewhere if that
+//! was not enough. Nothing of the first try stays.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::Arc;
+
+use warlock_resp::{ReplyWriter, Request, mutant};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::apply::applier::Applier;
+use crate::apply::transaction::answer_here;
+use crate::base::limits::{
+    BATCH_FUEL, COMPILED_BYTES, COMPILING_FUEL, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH,
+    LOGGED_LINES, MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
+};
+use crate::base::placement::ODD;
+use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check_version};
+use crate::commands::{CommandError, NO_ROOM, OVERFULL, Outcome, Step};
+use crate::keyspace::events::Event;
+use crate::keyspace::scope::{Budget, Scope};
+use crate::log::entry::Head;
+use crate::lua::{
+    Allowance, Chunk, Exhausted, Failure, Flags, Host, Interpreter, Invocation, Registered, compile,
+};
+
+/// What a replica keeps for scripts. None of it is part of the state.
+#[derive(Debug, Default)]
+pub(crate) struct Scripts {
+    interpreter: Option<Box<Interpreter>>,
+    compiled: BTreeMap<Sha, Arc<Chunk>>,
+    compiled_bytes: usize,
+    /// The script that was last looked up.
+    pub(crate) last: Option<Known>,
+    /// What the scripts of this batch have cost.
+    pub(crate) spent: u64,
+    /// While an entry is only tried: the fuel that is left for that.
+    trial: Option<u64>,
+    /// It was not enough.
+    is_deferred: bool,
+}
+
+/// The SHA-1 of a source, in hexadecimal digits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Sha(pub(crate) [u8; 40]);
+
+/// A script that the state has, as long as the database of scripts has this digest.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Known {
+    pub(crate) sha: Sha,
+    pub(crate) digest: u64,
+    /// Of its source, in bytes.
+    pub(crate) length: usize,
+    pub(crate) flags: Option<Flags>,
+}
+
+/// A script or a function that is about to run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Call<'a> {
+    pub(crate) invocation: Invocation<'a>,
+    /// What errors call it.
+    pub(crate) name: &'a [u8],
+    /// `None` for a script that says nothing of itself.
+    pub(crate) flags: Option<Flags>,
+    /// It was called by a command that promises to change nothing.
+    pub(crate) only_reads: bool,
+}
+
+impl Applier {
+    /// Like [`apply`](Self::apply), unless scripts need more than `fuel`, from which they take.
+    /// Then it says no, nothing has happened, and the entry is still to be applied.
+    ///
+    /// # Panics
+    /// P5: outside a batch.
+    #[must_use]
+    pub fn try_apply(
+        &mut self,
+        head: Head,
+        request: &Request<'_>,
+        reply: &mut ReplyWriter<'_>,
+        fuel: &mut u64,
+    ) -> bool {
+        let (spent, position) = (self.state.scripts.spent, reply.position());
+        self.state.scripts.trial = Some(*fuel);
+        self.execute(head, request, reply);
+        *fuel = self.state.scripts.trial.take().unwrap_or(0);
+        if !mem::take(&mut self.state.scripts.is_deferred) {
+            self.serve_blocked();
+            return true;
+        }
+        self.state.scripts.spent = spent;
+        self.state.clients.blocked.forget_changes();
+        self.uncount();
+        reply.take_back_to(position);
+        false
+    }
+}
+
+impl Step<'_, '_, '_> {
+    /// The code of a source that has so many bytes, if it need not be compiled.
+    pub(crate) fn compiled(
+        &mut self,
+        sha: Sha,
+        length: usize,
+    ) -> Result<Option<Arc<Chunk>>, CommandError> {
+        let scripts = &mut self.scope.state_mut().scripts;
+        // Another replica may have to compile what this one has.
+        scripts.spent = scripts.spent.saturating_add(length as u64);
+        if scripts.spent > BATCH_FUEL && length as u64 > FUEL_ALWAYS {
+            return Err(CommandError::refused(BUSY));
+        }
+        let chunk = scripts.compiled.get(&sha).cloned();
+        if let Some(trial) = scripts.trial.as_mut().filter(|_| chunk.is_none()) {
+            match trial.checked_sub((COMPILING_FUEL * length) as u64) {
+                Some(left) => *trial = left,
+                None => return Err(self.defer()),
+            }
+        }
+        Ok(chunk)
+    }
+
+    /// Compiles a source, whose first line does not count if it begins with `#!`.
+    pub(crate) fn compile(
+        &mut self,
+        sha: Sha,
+        name: &str,
+        source: &[u8],
+    ) -> Result<Arc<Chunk>, String> {
+        let first_line = source.iter().take_while(|byte| **byte != b'\n');
+        let skipped = if source.starts_with(b"#!") { first_line.count() } else { 0 };
+        let chunk = Arc::new(compile(name, &source[skipped..])?);
+        let scripts = &mut self.scope.state_mut().scripts;
+        if scripts.compiled_bytes > COMPILED_BYTES {
+            (scripts.compiled, scripts.compiled_bytes) = (BTreeMap::new(), 0);
+        }
+        scripts.compiled_bytes += chunk.bytes();
+        scripts.compiled.insert(sha, Arc::clone(&chunk));
+        Ok(chunk)
+    }
+
+    /// Runs a script or a function, and replies what it returns.
+    pub(crate) fn run_script(&mut self, call: Call<'_>) -> Outcome {
+        let Call { invocation, name, flags, only_reads } = call;
+        let only_reads = match flags {
+            Some(flags) if flags.only_reads() => true,
+            Some(_) if only_reads => return Err(CommandError::refused(NOT_READ_ONLY)),
+            Some(flags) if !flags.ignores_memory() && self.scope.lacks_room() => {
+                return Err(CommandError::refused(NO_ROOM));
+            }
+            Some(_) | None => only_reads,
+        };
+        // In a transaction it is that which is taken back.
+        let is_alone = self.scope.state().undo.is_none();
+        if is_alone {
+            self.scope.begin_changes();
+        }
+        let result =
+            self.interpret(only_reads, flags.is_some(), |interpreter, allowance, host, reply| {
+                interpreter.run(invocation, allowance, host, reply)
+            });
+        let can_undo = self.scope.shared.redis.is_none() && !mutant!(HalfScript);
+        match (&result, is_alone) {
+            (Err(Failure::Exhausted(_)), true) if can_undo => self.scope.undo_changes(),
+            (_, true) => self.scope.end_changes(),
+            (_, false) => {}
+        }
+        result.map_err(|failure| match failure {
+            Failure::Error { text, place: None } => CommandError::Refused(text.into()),
+            Failure::Error { text, place: Some(place) } => {
+                let name = String::from_utf8_lossy(name);
+                CommandError::Refused(format!("{text} script: {name}, on @{place}.").into())
+            }
+            Failure::Exhausted(what) => self.exhausted(what),
+        })
+    }
+
+    /// Runs the top level of a library; gives the functions that it registers.
+    pub(crate) fn register(&mut self, chunk: &Arc<Chunk>) -> Result<Vec<Registered>, CommandError> {
+        let result = self.interpret(true, true, |interpreter, allowance, host, _| {
+            interpreter.register(chunk, allowance, host)
+        });
+        result.map_err(|failure| match failure {
+            Failure::Error { text, .. } => {
+                CommandError::Refused(format!("ERR Error registering functions: {text}").into())
+            }
+            Failure::Exhausted(_) => CommandError::refused("ERR FUNCTION LOAD timeout"),
+        })
+    }
+
+    fn interpret<T>(
+        &mut self,
+        only_reads: bool,
+        may_grow: bool,
+        run: impl FnOnce(
+            &mut Interpreter,
+            &mut Allowance,
+            &mut dyn Host,
+            &mut ReplyWriter<'_>,
+        ) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let (db, budget, seed) = (self.scope.db, self.scope.budget, self.scope.seed);
+        let memory = self.scope.shared.work_max() * MEMORY_PER_SCRIPT_WORK;
+        let scripts = &mut self.scope.state_mut().scripts;
+        let full = BATCH_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
+        let (is_tried, fuel) = (scripts.trial.is_some(), scripts.trial.unwrap_or(full).min(full));
+        let mut allowance =
+            Allowance { fuel, memory: usize::try_from(memory).unwrap_or(usize::MAX) };
+        let mut interpreter =
+            scripts.interpreter.take().unwrap_or_else(|| Box::new(Interpreter::new()));
+        #[expect(clippy::disallowed_methods, reason = "it decides which node logs, not the result")]
+        let lines = if self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
+        let mut host = Commands { scope: self.scope, seed, only_reads, may_grow, is_tried, lines };
+        let result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
+        let (scripts, used) = (&mut self.scope.state_mut().scripts, fuel - allowance.fuel);
+        scripts.interpreter = Some(interpreter);
+        scripts.spent = scripts.spent.saturating_add(used);
+        scripts.trial = scripts.trial.map(|trial| trial - used);
+        self.scope.select(db);
+        (self.scope.budget, self.scope.is_scripted) = (budget, false);
+        self.scope.note_work(used / (SCRIPT_FUEL / TRANSACTION_WORK_MAX));
+        result
+    }
+
+    /// The error of a script that has no effect. A transaction around it has none either.
+    fn exhausted(&mut self, what: Exhausted) -> CommandError {
+        let scripts = &self.scope.state().scripts;
+        if scripts.trial.is_some() && !mutant!(TrialIsFinal) {
+            return self.defer();
+        }
+        let was_cut_short = scripts.spent >= BATCH_FUEL;
+        self.scope.note_work(u64::MAX);
+        CommandError::refused(match what {
+            _ if self.scope.shared.redis.is_some() => STOPPED,
+            Exhausted::Fuel if was_cut_short => BUSY,
+            Exhausted::Fuel => TOO_LONG,
+            Exhausted::Memory => TOO_LARGE,
+        })
+    }
+
+    fn defer(&mut self) -> CommandError {
+        self.scope.state_mut().scripts.is_deferred = true;
+        self.scope.note_work(u64::MAX);
+        CommandError::Long
+    }
+}
+
+/// Executes the commands of a script.
+struct Commands<'s, 'a> {
+    scope: &'s mut Scope<'a>,
+    seed: u64,
+    only_reads: bool,
+    /// It may go on though the memory is full: it has begun to write, or was admitted by its flags.
+    may_grow: bool,
+    is_tried: bool,
+    /// How many it may still log on this node.
+    lines: usize,
+}
+
+impl Commands<'_, '_> {
+    fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
+        use ConnectionCommand::{Echo, Ping, Select};
+        check_version(self.scope.shared.version(), &request).map_err(|_| UNKNOWN)?;
+        let spec = self.scope.shared.lookup(request.name()).ok_or(UNKNOWN)?;
+        let specific = spec.specific(&request).unwrap_or(spec);
+        if !spec.accepts_length(request.len()) || !specific.accepts_length(request.len()) {
+            return Err("ERR Wrong number of args calling Redis command from script");
+        }
+        if !spec.subcommands.is_empty() && crate::check(&request).is_err() {
+            return Err(UNKNOWN);
+        }
+        let grows = || spec.has_flag("denyoom") && !spec.renews(&request);
+        match spec.class_of(&request) {
+            Class::Connection(Echo | Ping | Select) => {}
+            Class::Connection(_) => return Err(NOT_ALLOWED),
+            _ if specific.is_unscriptable => return Err(NOT_ALLOWED),
+            Class::Read => {}
+            Class::Write if self.only_reads => {
+                return Err("ERR Write commands are not allowed from read-only scripts.");
+            }
+            Class::Write if self.scope.is_overfull() && grows() => return Err(OVERFULL),
+            Class::Write if !self.may_grow && self.scope.lacks_room() && grows() => {
+                return Err(NO_ROOM);
+            }
+            Class::Write => self.may_grow = true,
+        }
+        Ok(spec)
+    }
+}
+
+impl Host for Commands<'_, '_> {
+    fn call(
+        &mut self,
+        request: Request<'_>,
+        reply: &mut ReplyWriter<'_>,
+        fuel: u64,
+    ) -> Result<u64, Exhausted> {
+        let spec = match self.admit(request) {
+            Ok(spec) => spec,
+            Err(text) => {
+                reply.error(text);
+                return Ok(FUEL_PER_WORK);
+            }
+        };
+        if self.is_tried && (spec.is_heavy(&request) || spec.moves_value()) {
+            return Err(Exhausted::Fuel);
+        }
+        self.scope.seed = self.seed();
+        self.scope.budget = Budget::of((fuel / FUEL_PER_WORK).min(self.scope.shared.work_max()));
+        (self.scope.is_scripted, self.scope.notification) = (true, spec.notification);
+        let mut step = Step::new(self.scope, request, reply);
+        // The limit of this node would make a difference between replicas.
+        step.reply_max = REPLY_LENGTH_MAX;
+        match spec.class_of(&request) {
+            Class::Connection(command) => answer_here(&mut step, command),
+            Class::Read | Class::Write if step.scope.shared.proxies(spec) => step.proxy(spec),
+            Class::Read | Class::Write => step.execute(spec),
+        }
+        if self.scope.is_exhausted() {
+            return Err(Exhausted::Fuel);
+        }
+        Ok((self.scope.budget.spent() + WORK_PER_COMMAND + request.len() as u64) * FUEL_PER_WORK)
+    }
+
+    fn log(&mut self, line: &[u8]) {
+        if let Some(left) = self.lines.checked_sub(1) {
+            self.lines = left;
+            let line = line[..line.len().min(LOGGED_LENGTH)].escape_ascii();
+            self.scope.state_mut().events.push(Event::Logged(format!("a script says: {line}")));
+        }
+    }
+
+    fn seed(&mut self) -> u64 {
+        let own = if mutant!(ScriptChanceOfNode) { (&raw const *self).addr() as u64 } else { 0 };
+        self.seed = xxh3_64(&self.seed.wrapping_add(ODD).to_le_bytes()) ^ own;
+        self.seed
+    }
+}
+
+/// Beside one for each word.
+const WORK_PER_COMMAND: u64 = 2;
+
+const UNKNOWN: &str = "ERR Unknown Redis command called from script";
+const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
+const NOT_READ_ONLY: &str = "ERR Can not execute a script with write flag using *_ro command.";
+
+const TOO_LONG: &str = "ERR the script was stopped, as it would hold up everybody: it has had no \
+                        effect. Do less in one script";
+const TOO_LARGE: &str = "ERR the script was stopped, as it needs too much memory: it has had no \
+                         effect. Do less in one script";
+const STOPPED: &str = "ERR the script was stopped, as it would hold up everybody: with the back \
+                       end redis, what it has done so far stays. Do less in one script";
+const BUSY: &str = "BUSY scripts before this one have taken too long: it has had no effect. Try \
+                    again";

@@ -1,0 +1,688 @@
+//! The one table of commands: it drives dispatch, `COMMAND`, ACL categories and documentation.
+//!
+//! A command that is not in here does not exist. Those on data stand beside their functions, in
+//! [`crate::commands`]. What the table says about a command is what Redis 7.2 says, so that clients
+//! which read it at run time behave alike.
+
+mod check;
+mod connection;
+mod diagnostics;
+mod discovery;
+mod reply;
+mod server;
+pub mod usage;
+mod users;
+mod warlock;
+
+use warlock_resp::{Request, RequestSpans};
+
+use crate::base::placement::ODD;
+use crate::commands::legacy::Version;
+use crate::commands::{self, Function};
+use crate::keyspace::events::Notification;
+use crate::log::directive::Directive;
+use crate::log::entry::{Entries, Kind};
+
+pub use check::check;
+pub(crate) use check::{check_version, wrong_arity};
+pub use discovery::key_slot;
+pub(crate) use reply::help_in;
+pub use reply::{CATEGORIES, command_reply, help_reply};
+
+/// A command that the front end executes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[expect(missing_docs, reason = "each variant is the command of its name")]
+#[rustfmt::skip]
+pub enum ConnectionCommand {
+    Acl, Asking, Auth, BgRewriteAof, BgSave, Client, Cluster, Command, Config, Debug, Discard, Echo,
+    Exec, Hello, Info, LastSave, Latency, Lolwut, Memory, Module, Monitor, Multi, Ping, Quit,
+    ReadOnly, ReadWrite, Reset, Role, Save, Select, Sentinel, Shutdown, SlowLog, Unwatch, Wait,
+    WaitAof, Warlock, Watch,
+}
+
+/// Who executes a command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Class {
+    /// The front end alone: it concerns the connection or the node, not the data.
+    Connection(ConnectionCommand),
+    /// Any replica that may answer reads; it changes nothing.
+    Read,
+    /// Every replica, when the command's slot is applied.
+    Write,
+}
+
+/// How a command makes its client a part of the state. Its entry names the caller, and goes
+/// through the log whatever its class.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Bond {
+    /// It may be blocked.
+    Waits,
+    /// Its subscriptions change.
+    Listens,
+}
+
+/// Which arguments of a command are keys, and what it does with them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeySpec {
+    pub(crate) place: Place,
+    /// `RO`, `RW`, `OW` or `RM`, then finer words such as `access` and `update`.
+    pub(crate) flags: &'static str,
+}
+
+/// Where keys stand among the words of a command; its name is at 0.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Place {
+    /// From `first` to `last`, which counts from the end if it is negative, one every `step` words.
+    Range { first: i8, last: i8, step: i8 },
+    /// Behind their number, which is at this place.
+    Counted(i8),
+    /// The first half of what follows this word.
+    Behind(&'static str),
+}
+
+/// Everything that is said about a command or subcommand.
+#[derive(Clone, Copy, Debug)]
+pub struct CommandSpec {
+    /// Lower case; `command|subcommand` for a subcommand.
+    pub name: &'static str,
+    /// Exact number of words, name included, or minus the least number.
+    pub arity: i8,
+    /// Who executes it.
+    pub class: Class,
+    /// Its place in the table; 0 for a subcommand.
+    place: usize,
+    /// With so many words it may look at, or change, much more than they name.
+    heavy_from: usize,
+    /// The same with a word at this place that has so many bytes.
+    heavy_word: Option<(usize, usize)>,
+    /// It changes a key and replies what that was, or does with this option.
+    returns_value: Option<&'static str>,
+    /// Whether a request overwrites its keys without a look at what they hold.
+    pub(crate) is_blind: fn(Request<'_>) -> bool,
+    /// It makes its client a part of the state, or does with this option.
+    bond: Option<(Bond, &'static str)>,
+    /// Another command follows its first words.
+    is_guard: bool,
+    /// Scripts may not call it. One that blocks they may: it finds something at once, or nothing.
+    pub(crate) is_unscriptable: bool,
+    /// It may wait a moment for others to share its slot.
+    pub is_unhurried: bool,
+    /// What subscribers are told of the keys that it changes.
+    pub(crate) notification: Notification,
+    /// What executes it, if that is a replica.
+    pub(crate) function: Option<Function>,
+    /// What `COMMAND` says of it: words such as `denyoom` and `fast`.
+    flags: &'static str,
+    /// ACL categories that do not follow from the rest.
+    categories: &'static str,
+    /// Hints for proxies.
+    tips: &'static str,
+    keys: [Option<KeySpec>; 2],
+    /// First Redis version that has the command; `warlock` commands give a Warlock version.
+    pub since: &'static str,
+    /// What it is about, in the words of Redis.
+    pub group: &'static str,
+    /// Cost in O notation.
+    pub complexity: &'static str,
+    /// One sentence without a full stop.
+    pub summary: &'static str,
+    /// What may follow the name, as manuals write it; see [`usage`].
+    pub usage: &'static str,
+    /// Subcommands, when the command is a family of them.
+    pub subcommands: &'static [Self],
+}
+
+impl CommandSpec {
+    /// Words before the command that `LOCK.GUARD` executes.
+    pub(crate) const GUARD_LENGTH: usize = 3;
+
+    /// A command of a module of the backing Redis. `place` is behind those of the table.
+    pub(crate) const fn of_module(
+        name: &'static str,
+        arity: i8,
+        only_reads: bool,
+        flags: &'static str,
+        place: usize,
+    ) -> Self {
+        let class = if only_reads { Class::Read } else { Class::Write };
+        Self { place, ..command(name, arity, class, None, flags, "module").light() }
+    }
+
+    pub(crate) const fn is_of_module(&self) -> bool {
+        self.place >= COUNT
+    }
+
+    /// Whether a backing Redis executes it, if there is one: it is about keys.
+    pub(crate) fn is_proxied(&self) -> bool {
+        !matches!(self.class, Class::Connection(_))
+            && !matches!(self.group, "lock" | "pubsub" | "scripting")
+            && self.name != "time"
+    }
+
+    /// It has this key.
+    pub(crate) const fn key(self, flags: &'static str) -> Self {
+        self.key_at(1, flags)
+    }
+
+    pub(crate) const fn key_at(self, index: i8, flags: &'static str) -> Self {
+        self.keys(index, 0, 1, flags)
+    }
+
+    /// It has keys from `first` to `last`; see [`Place::Range`]. A last one of 0 means the first.
+    pub(crate) const fn keys(self, first: i8, last: i8, step: i8, flags: &'static str) -> Self {
+        let last = if last == 0 { first } else { last };
+        self.keys_in(KeySpec { place: Place::Range { first, last, step }, flags })
+    }
+
+    pub(crate) const fn keys_counted(self, index: i8, flags: &'static str) -> Self {
+        self.keys_in(KeySpec { place: Place::Counted(index), flags })
+    }
+
+    pub(crate) const fn keys_behind(self, word: &'static str, flags: &'static str) -> Self {
+        self.keys_in(KeySpec { place: Place::Behind(word), flags })
+    }
+
+    const fn keys_in(mut self, keys: KeySpec) -> Self {
+        let index = if self.keys[0].is_none() { 0 } else { 1 };
+        assert!(self.keys[index].is_none(), "keys stand in two places at most");
+        self.keys[index] = Some(keys);
+        self
+    }
+
+    pub(crate) const fn categories(mut self, categories: &'static str) -> Self {
+        self.categories = categories;
+        self
+    }
+
+    pub(crate) const fn tips(mut self, tips: &'static str) -> Self {
+        self.tips = tips;
+        self
+    }
+
+    pub(crate) const fn docs(
+        mut self,
+        since: &'static str,
+        complexity: &'static str,
+        summary: &'static str,
+    ) -> Self {
+        (self.since, self.complexity, self.summary) = (since, complexity, summary);
+        self
+    }
+
+    pub(crate) const fn usage(mut self, usage: &'static str) -> Self {
+        self.usage = usage;
+        self
+    }
+
+    pub(crate) const fn subcommands(mut self, subcommands: &'static [Self]) -> Self {
+        self.subcommands = subcommands;
+        self
+    }
+
+    /// It takes little longer than its words are long, though Redis does not call it fast. Of all
+    /// others it is assumed that they look at, or change, much more than they name.
+    pub(crate) const fn light(self) -> Self {
+        self.heavy_from(usize::MAX)
+    }
+
+    /// It overwrites its keys without a look at what they hold.
+    pub(crate) const fn blind(self) -> Self {
+        self.blind_if(|_| true)
+    }
+
+    pub(crate) const fn blind_if(mut self, is_blind: fn(Request<'_>) -> bool) -> Self {
+        self.is_blind = is_blind;
+        self
+    }
+
+    /// It may take long though Redis calls it fast.
+    pub(crate) const fn heavy(self) -> Self {
+        self.heavy_from(0)
+    }
+
+    /// It is light only with fewer words than this: one of the others is a number of elements.
+    pub(crate) const fn heavy_from(mut self, words: usize) -> Self {
+        self.heavy_from = words;
+        self
+    }
+
+    /// It is light unless the word at `place` has so many bytes, from which much more is made, or
+    /// so many digits.
+    pub(crate) const fn light_below(mut self, place: usize, bytes: usize) -> Self {
+        self.heavy_word = Some((place, bytes));
+        self.light()
+    }
+
+    /// Whether `request` may look at, or change, much more than its words name.
+    #[must_use]
+    pub fn is_heavy(&self, request: &Request<'_>) -> bool {
+        if let Some((spec, request)) = self.guarded(request) {
+            return !spec.is_guard && spec.is_heavy(&request);
+        }
+        let is_long =
+            |(place, bytes)| request.arg(place).is_some_and(|word: &[u8]| word.len() >= bytes);
+        request.len() >= self.heavy_from || self.heavy_word.is_some_and(is_long)
+    }
+
+    /// It executes another command, and costs what that does.
+    pub(crate) const fn guards(mut self) -> Self {
+        self.is_guard = true;
+        self
+    }
+
+    /// The command that `request` is about to execute, if that is another one.
+    #[must_use]
+    #[inline]
+    pub fn guarded<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
+        let inner = self.is_guard.then(|| request.skip(Self::GUARD_LENGTH))?;
+        Some((lookup(inner.name())?, inner))
+    }
+
+    /// Nobody minds if it takes some milliseconds longer.
+    pub(crate) const fn unhurried(mut self) -> Self {
+        self.is_unhurried = true;
+        self
+    }
+
+    /// It changes a key and replies what that was, if an argument is this option; whatever the
+    /// arguments if it is empty.
+    pub(crate) const fn returning_value(mut self, option: &'static str) -> Self {
+        self.returns_value = Some(option);
+        self
+    }
+
+    /// It may wait, if an argument is this option; whatever the arguments if that is empty.
+    pub(crate) const fn waits(mut self, option: &'static str) -> Self {
+        self.bond = Some((Bond::Waits, option));
+        self.categories("blocking")
+    }
+
+    /// It changes what its client listens to.
+    pub(crate) const fn subscribes(mut self) -> Self {
+        self.bond = Some((Bond::Listens, ""));
+        self.light()
+    }
+
+    /// Keyspace notifications call its changes so, and not by the name of the command.
+    pub(crate) const fn notifies(mut self, name: &'static str) -> Self {
+        self.notification.name = name;
+        self
+    }
+
+    /// The same with the class of another group.
+    pub(crate) const fn notifies_as(mut self, group: &str, name: &'static str) -> Self {
+        self.notification = Notification::of_group(group, name);
+        self
+    }
+
+    /// It notifies also if an edit leaves the value as it was.
+    pub(crate) const fn always_notifies(mut self, name: &'static str) -> Self {
+        self.notification.is_certain = true;
+        self.notifies(name)
+    }
+
+    /// Its changes are no news to subscribers, nor to clients that wait.
+    pub(crate) const fn silent(mut self) -> Self {
+        self.notification = Notification::NONE;
+        self
+    }
+
+    /// How `request` makes its client a part of the state, if it does.
+    #[must_use]
+    #[inline]
+    pub fn bond(&self, request: &Request<'_>) -> Option<Bond> {
+        let (bond, option) = self.bond?;
+        let is_it = |word: &[u8]| word.eq_ignore_ascii_case(option.as_bytes());
+        (option.is_empty() || request.args().any(is_it)).then_some(bond)
+    }
+
+    /// Whether it changes what its client subscribes to.
+    #[must_use]
+    pub const fn is_subscription(&self) -> bool {
+        matches!(self.bond, Some((Bond::Listens, _)))
+    }
+
+    /// Whether the node that is asked looks at the key: to answer, or to see how long the reply may
+    /// become, if its database `has_long` values.
+    #[must_use]
+    pub fn is_looked_up(&self, has_long: bool) -> bool {
+        self.class == Class::Read || (has_long && self.returns_value == Some(""))
+    }
+
+    /// Whether it may bring a value of any size to a key at no cost.
+    #[must_use]
+    pub fn moves_value(&self) -> bool {
+        matches!(
+            self.name,
+            "copy" | "exec" | "lock.guard" | "move" | "rename" | "renamenx" | "swapdb"
+        )
+    }
+
+    /// Whether `request` changes a key and replies what that was.
+    #[must_use]
+    pub fn returns_value(&self, request: &Request<'_>) -> bool {
+        self.returns_value.is_some_and(|option| {
+            let is_it = |word: &[u8]| word.eq_ignore_ascii_case(option.as_bytes());
+            option.is_empty() || request.args().skip(3).any(is_it)
+        })
+    }
+
+    /// Whether `request` replaces a value, if it does anything, by one that is no longer: whoever
+    /// holds a lock can keep it however little room there is.
+    #[must_use]
+    pub fn renews(&self, request: &Request<'_>) -> bool {
+        let mut words = request.args().skip(3);
+        let compared = words.find(|word| word.eq_ignore_ascii_case(b"IFEQ")).and(words.next());
+        let value = request.arg(2).unwrap_or_default();
+        self.name == "set" && compared.is_some_and(|compared| value.len() <= compared.len())
+    }
+
+    /// Whether `COMMAND` says this word of it, such as `denyoom`.
+    #[must_use]
+    pub const fn has_flag(&self, flag: &str) -> bool {
+        has_word(self.flags, flag)
+    }
+
+    /// Its place among [`COMMANDS`].
+    #[must_use]
+    pub const fn place(&self) -> usize {
+        self.place
+    }
+
+    /// The subcommand called `name`, in any case.
+    #[must_use]
+    pub fn subcommand(&self, name: &[u8]) -> Option<&'static Self> {
+        self.subcommands.iter().find(|spec| spec.short_name().as_bytes().eq_ignore_ascii_case(name))
+    }
+
+    /// Who executes `request`: not every subcommand is of the class of its family.
+    #[must_use]
+    pub fn class_of(&self, request: &Request<'_>) -> Class {
+        self.specific(request).map_or(self.class, |spec| spec.class)
+    }
+
+    /// The subcommand that `request` names, if this is a family.
+    #[must_use]
+    pub fn specific(&self, request: &Request<'_>) -> Option<&'static Self> {
+        if self.subcommands.is_empty() {
+            return None;
+        }
+        self.subcommand(request.arg(1)?)
+    }
+
+    /// The first feature version that has the command and subcommand of `request`.
+    #[must_use]
+    pub fn feature_version_of(&self, request: &Request<'_>) -> u32 {
+        let specs = self.specific(request).into_iter().chain([self]);
+        specs.map(Version::of).fold(Version::FIRST, Version::max).0
+    }
+
+    /// The name without that of the family: `info` of `client|info`.
+    #[must_use]
+    pub fn short_name(&self) -> &'static str {
+        self.name.rsplit('|').next().unwrap_or(self.name)
+    }
+
+    /// Whether a request of `length` words, the name included, has the right number of them.
+    #[must_use]
+    pub fn accepts_length(&self, length: usize) -> bool {
+        let words = usize::from(self.arity.unsigned_abs());
+        if self.arity >= 0 { length == words } else { length >= words }
+    }
+}
+
+/// A command that changes nothing.
+pub(crate) const fn read(
+    name: &'static str,
+    arity: i8,
+    function: Function,
+    flags: &'static str,
+    group: &'static str,
+) -> CommandSpec {
+    command(name, arity, Class::Read, Some(function), flags, group)
+}
+
+/// A command that may change keys.
+pub(crate) const fn write(
+    name: &'static str,
+    arity: i8,
+    function: Function,
+    flags: &'static str,
+    group: &'static str,
+) -> CommandSpec {
+    command(name, arity, Class::Write, Some(function), flags, group)
+}
+
+/// A command that the front end executes.
+pub(crate) const fn connection(
+    name: &'static str,
+    arity: i8,
+    command: ConnectionCommand,
+    flags: &'static str,
+    group: &'static str,
+) -> CommandSpec {
+    self::command(name, arity, Class::Connection(command), None, flags, group)
+}
+
+const fn command(
+    name: &'static str,
+    arity: i8,
+    class: Class,
+    function: Option<Function>,
+    flags: &'static str,
+    group: &'static str,
+) -> CommandSpec {
+    let is_fast = matches!(flags.as_bytes(), [.., b'f', b'a', b's', b't']);
+    CommandSpec {
+        name,
+        arity,
+        class,
+        function,
+        place: 0,
+        heavy_from: if is_fast { usize::MAX } else { 0 },
+        heavy_word: None,
+        returns_value: None,
+        is_blind: |_| false,
+        bond: None,
+        is_guard: false,
+        is_unscriptable: has_word(flags, "noscript") && !has_word(flags, "blocking"),
+        is_unhurried: false,
+        notification: Notification::of_group(group, name),
+        flags,
+        categories: "",
+        tips: "",
+        keys: [None; 2],
+        since: "",
+        group,
+        complexity: "",
+        summary: "",
+        usage: "",
+        subcommands: &[],
+    }
+}
+
+/// Whether `word` is one of those in `text`, which has a space between any two.
+const fn has_word(text: &str, word: &str) -> bool {
+    let (mut rest, mut is_start) = (text.as_bytes(), true);
+    while let [first, behind @ ..] = rest {
+        if is_start
+            && let Some((start, [] | [b' ', ..])) = rest.split_at_checked(word.len())
+            && start.eq_ignore_ascii_case(word.as_bytes())
+        {
+            return true;
+        }
+        (rest, is_start) = (behind, *first == b' ');
+    }
+    false
+}
+
+const GROUPS: &[&[CommandSpec]] = &[
+    connection::COMMANDS,
+    diagnostics::COMMANDS,
+    discovery::COMMANDS,
+    server::COMMANDS,
+    users::COMMANDS,
+    warlock::COMMANDS,
+    commands::bits::COMMANDS,
+    commands::databases::COMMANDS,
+    commands::dump::COMMANDS,
+    commands::expiry::COMMANDS,
+    commands::functions::COMMANDS,
+    commands::geo::COMMANDS,
+    commands::hash_expiry::COMMANDS,
+    commands::hashes::COMMANDS,
+    commands::hyperloglog::COMMANDS,
+    commands::keys::COMMANDS,
+    commands::lists::COMMANDS,
+    commands::locks::COMMANDS,
+    commands::memory::COMMANDS,
+    commands::numbers::COMMANDS,
+    commands::pubsub::COMMANDS,
+    commands::ranges::COMMANDS,
+    commands::scan::COMMANDS,
+    commands::scripting::COMMANDS,
+    commands::sessions::COMMANDS,
+    commands::set::COMMANDS,
+    commands::set_algebra::COMMANDS,
+    commands::sets::COMMANDS,
+    commands::sort::COMMANDS,
+    commands::sorted::COMMANDS,
+    commands::sorted_algebra::COMMANDS,
+    commands::sorted_ranges::COMMANDS,
+    commands::stream_groups::COMMANDS,
+    commands::streams::COMMANDS,
+    commands::strings::COMMANDS,
+];
+
+const COUNT: usize = {
+    let mut count = 0;
+    let mut group = 0;
+    while group < GROUPS.len() {
+        count += GROUPS[group].len();
+        group += 1;
+    }
+    count
+};
+
+static TABLE: [CommandSpec; COUNT] = {
+    let mut table = [GROUPS[0][0]; COUNT];
+    let mut filled = 0;
+    let mut group = 0;
+    while group < GROUPS.len() {
+        let mut index = 0;
+        while index < GROUPS[group].len() {
+            table[filled] = GROUPS[group][index];
+            table[filled].place = filled;
+            filled += 1;
+            index += 1;
+        }
+        group += 1;
+    }
+    table
+};
+
+/// All commands, without their subcommands.
+pub static COMMANDS: &[CommandSpec] = &TABLE;
+
+/// The command called `name`, in any case.
+#[must_use]
+pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
+    let (start, rest) = (start_of(name), name.get(START..));
+    let mut position = hash(start);
+    loop {
+        let entry = usize::from(INDEX[position]);
+        let ends_so = |rest| COMMANDS[entry].name.as_bytes()[START..].eq_ignore_ascii_case(rest);
+        if *STARTS.get(entry)? == start
+            && COMMANDS[entry].name.len() == name.len()
+            && rest.is_none_or(ends_so)
+        {
+            return Some(&COMMANDS[entry]);
+        }
+        position = (position + 1) % INDEX_LENGTH;
+    }
+}
+
+/// Whether these commands of the log may take long: they are many, or one of them may. If clients
+/// are blocked, so may one that brings a whole value to a key.
+#[must_use]
+pub fn is_heavy(commands: &[u8], has_blocked: bool, spans: &mut RequestSpans) -> bool {
+    let mut entries = Entries::new(commands);
+    for _ in 0..MANY_COMMANDS {
+        let Some(Ok((head, request))) = entries.next(spans) else { return false };
+        let is_heavy = match head.kind {
+            // Many reads may have long replies.
+            Kind::Transaction => {
+                let commands = request.arg(1).unwrap_or_default();
+                commands.len() > SHORT_TRANSACTION
+                    || is_heavy(commands, has_blocked, &mut RequestSpans::default())
+            }
+            Kind::Directive => Directive::parse(&request).is_heavy(),
+            Kind::Command(_) => lookup(request.name())
+                .is_some_and(|spec| spec.is_heavy(&request) || (has_blocked && spec.moves_value())),
+        };
+        if is_heavy {
+            return true;
+        }
+    }
+    true
+}
+
+/// So many of the lightest commands take as long as a sync, which can go on beside them.
+const MANY_COMMANDS: usize = 128;
+
+/// A transaction of so many bytes is no long one for the number of its commands.
+const SHORT_TRANSACTION: usize = 512;
+
+/// Letters at the start of a name that are compared at once; most names have no more.
+const START: usize = size_of::<u64>();
+
+/// These letters, in lower case. Of a shorter name some come twice, which saves a loop.
+const fn start_of(name: &[u8]) -> u64 {
+    let mut letters = match (name, name.last_chunk()) {
+        (&[a, b, c, d, e, f, g, h, ..], _) | (&[a, b, c, d, ..], Some(&[e, f, g, h])) => {
+            [a, b, c, d, e, f, g, h]
+        }
+        (&[a, b, c], _) => [a, b, c, 0, 0, 0, 0, 0],
+        (&[a, b], _) => [a, b, 0, 0, 0, 0, 0, 0],
+        _ => [0; START],
+    };
+    letters.make_ascii_lowercase();
+    u64::from_le_bytes(letters)
+}
+
+static STARTS: [u64; COUNT] = {
+    let mut starts = [0; COUNT];
+    let mut command = 0;
+    while command < COUNT {
+        starts[command] = start_of(TABLE[command].name.as_bytes());
+        command += 1;
+    }
+    starts
+};
+
+/// Open addressing over the table, built by the compiler; at most half full, so every probe ends.
+/// A free place has a number that no command has.
+static INDEX: [u16; INDEX_LENGTH] = {
+    assert!(COUNT * 2 <= INDEX_LENGTH, "enlarge INDEX_LENGTH");
+    let mut index = [u16::MAX; INDEX_LENGTH];
+    let mut command = 0u16;
+    while (command as usize) < COUNT {
+        let mut position = hash(STARTS[command as usize]);
+        while index[position] != u16::MAX {
+            position = (position + 1) % INDEX_LENGTH;
+        }
+        index[position] = command;
+        command += 1;
+    }
+    index
+};
+
+const INDEX_LENGTH: usize = 1024;
+
+/// Where to begin to look for a name.
+const fn hash(start: u64) -> usize {
+    (start.wrapping_mul(ODD) >> 48) as usize % INDEX_LENGTH
+}
+
+#[cfg(test)]
+mod tests;

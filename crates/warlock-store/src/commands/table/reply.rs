@@ -1,0 +1,436 @@
+//! What `COMMAND` and `HELP` say, from the table alone.
+
+use smallvec::SmallVec;
+use warlock_resp::{ReplyWriter, Request};
+
+use super::usage::{Argument, parse};
+use super::{COMMANDS, Class, CommandSpec, KeySpec, Place, lookup};
+use crate::base::pattern::Pattern;
+use crate::commands::legacy::Version;
+
+/// Answers `COMMAND` and its subcommands. `request` must have passed [`check`](super::check()).
+pub fn command_reply(request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
+    let named = || request.args().skip(2);
+    if named().len() > NAMED_MAX {
+        return reply.error("ERR too many commands are named at once");
+    }
+    match request.arg(1).map(<[u8]>::to_ascii_lowercase).as_deref() {
+        None => {
+            reply.array(COMMANDS.len());
+            for spec in COMMANDS {
+                info(spec, reply);
+            }
+        }
+        Some(b"count") => reply.integer(length(COMMANDS.len())),
+        Some(b"info") if request.len() == 2 => {
+            reply.array(COMMANDS.len());
+            for spec in COMMANDS {
+                info(spec, reply);
+            }
+        }
+        Some(b"info") => {
+            reply.array(request.len() - 2);
+            for name in named() {
+                match lookup_full(name) {
+                    Some(spec) => info(spec, reply),
+                    None => reply.null(),
+                }
+            }
+        }
+        Some(b"docs") if request.len() == 2 => {
+            reply.map(COMMANDS.len());
+            for spec in COMMANDS {
+                docs(spec, reply);
+            }
+        }
+        Some(b"docs") => {
+            let found: Vec<_> = named().filter_map(lookup_full).collect();
+            reply.map(found.len());
+            for spec in found {
+                docs(spec, reply);
+            }
+        }
+        Some(b"list") => list(request, reply),
+        Some(b"getkeys") => get_keys(request, false, reply),
+        Some(b"getkeysandflags") => get_keys(request, true, reply),
+        _ => match lookup(request.name()) {
+            Some(spec) => help_reply(spec, reply),
+            None => reply.error("ERR syntax error"),
+        },
+    }
+}
+
+/// Names of one request: each costs a hundred times its length.
+const NAMED_MAX: usize = 1000;
+
+/// Answers the `HELP` subcommand of a family.
+pub fn help_reply(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+    help_in(Version::NEWEST, spec, reply);
+}
+
+/// The same with the subcommands of `version`.
+pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+    let mut lines = vec![format!(
+        "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+        spec.name.to_ascii_uppercase()
+    )];
+    for sub in spec.subcommands.iter().filter(|sub| version.has_command(sub)) {
+        lines.push(sub.short_name().to_ascii_uppercase());
+        lines.push(format!("    {}.", sub.summary));
+    }
+    reply.array(lines.len());
+    for line in &lines {
+        reply.simple(line);
+    }
+}
+
+/// `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`
+fn list(request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
+    let filter: Option<(Vec<u8>, &[u8])> = match request.len() {
+        2 => None,
+        5 if request[2].eq_ignore_ascii_case(b"FILTERBY") => {
+            Some((request[3].to_ascii_lowercase(), &request[4]))
+        }
+        _ => return reply.error("ERR syntax error"),
+    };
+    let wanted: Box<dyn Fn(&CommandSpec) -> bool> = match &filter {
+        None => Box::new(|_| true),
+        Some((kind, _)) if kind == b"module" => Box::new(|_| false),
+        Some((kind, name)) if kind == b"aclcat" => Box::new(|spec| {
+            let mut categories = spec.all_categories();
+            categories.any(|category| category.as_bytes().eq_ignore_ascii_case(name))
+        }),
+        Some((kind, name)) if kind == b"pattern" => {
+            let wanted = Pattern::parse(name);
+            Box::new(move |spec| wanted.as_ref().is_some_and(|it| it.matches(spec.name.as_bytes())))
+        }
+        Some(_) => return reply.error("ERR syntax error"),
+    };
+    let listed: Vec<_> = COMMANDS.iter().filter(|spec| wanted(spec)).collect();
+    reply.array(listed.len());
+    for spec in listed {
+        reply.bulk(spec.name.as_bytes());
+    }
+}
+
+/// `COMMAND GETKEYS command [argument ...]`, and `GETKEYSANDFLAGS`, which also says what is done
+/// with each.
+fn get_keys(request: &Request<'_>, with_flags: bool, reply: &mut ReplyWriter<'_>) {
+    let words: Vec<&[u8]> = request.args().skip(2).collect();
+    let spec = words.first().and_then(|name| lookup(name));
+    let spec = spec.and_then(|spec| match spec.subcommands {
+        [] => Some(spec),
+        _ => spec.subcommand(words.get(1)?),
+    });
+    let Some(spec) = spec else {
+        return reply.error("ERR Invalid command specified");
+    };
+    if spec.keys[0].is_none() || spec.group == "pubsub" {
+        return reply.error("ERR The command has no key arguments");
+    }
+    if !spec.accepts_length(words.len()) {
+        return reply.error("ERR Invalid number of arguments specified for command");
+    }
+    let Some(keys) = spec.keys_of(&words) else {
+        return reply.error("ERR Invalid arguments specified for command");
+    };
+    reply.array(keys.len());
+    for (key, flags) in keys {
+        if with_flags {
+            reply.array(2);
+        }
+        reply.bulk(key);
+        if with_flags {
+            words_as_set(&flags.split(' ').collect::<Vec<_>>(), reply);
+        }
+    }
+}
+
+/// A command, or a subcommand by its full name.
+fn lookup_full(name: &[u8]) -> Option<&'static CommandSpec> {
+    match name.iter().position(|byte| *byte == b'|') {
+        None => lookup(name),
+        Some(bar) => lookup(&name[..bar])?.subcommand(&name[bar + 1..]),
+    }
+}
+
+fn info(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+    reply.array(10);
+    reply.bulk(spec.name.as_bytes());
+    reply.integer(i64::from(spec.arity));
+    words_as_set(&spec.all_flags().collect::<Vec<_>>(), reply);
+    for number in spec.key_range() {
+        reply.integer(i64::from(number));
+    }
+    let categories = spec.all_categories().map(|category| format!("@{category}"));
+    words_as_set(&categories.collect::<Vec<_>>(), reply);
+    let tips: Vec<&str> = spec.tips.split_whitespace().collect();
+    reply.array(tips.len());
+    for tip in tips {
+        reply.bulk(tip.as_bytes());
+    }
+    reply.array(spec.keys.iter().flatten().count());
+    for keys in spec.keys.iter().flatten() {
+        key_spec(keys, reply);
+    }
+    reply.array(spec.subcommands.len());
+    for sub in spec.subcommands {
+        info(sub, reply);
+    }
+}
+
+impl CommandSpec {
+    /// Words about how it behaves, in the order of Redis.
+    fn all_flags(&self) -> impl Iterator<Item = &'static str> {
+        let own = match self.class {
+            _ if !self.subcommands.is_empty() || matches!(self.group, "pubsub" | "scripting") => "",
+            Class::Read if self.group == "server" && !self.flags.is_empty() => "",
+            Class::Read => "readonly",
+            Class::Write => "write",
+            Class::Connection(_) => "",
+        };
+        own.split_whitespace().chain(self.flags.split_whitespace())
+    }
+
+    /// Its ACL categories, in the order of Redis.
+    pub fn all_categories(&self) -> impl Iterator<Item = &'static str> {
+        let of_group = match self.group {
+            "generic" if self.keys[0].is_some() || self.class == Class::Read => "keyspace",
+            "sorted-set" => "sortedset",
+            "transactions" => "transaction",
+            group => group,
+        };
+        let speed = if self.has_flag("fast") { "fast" } else { "slow" };
+        let is_one = move |category: &&str| {
+            let access = self.all_flags().any(|flag| match *category {
+                "read" => flag == "readonly",
+                "write" => flag == "write",
+                _ => false,
+            });
+            let is_own = self.subcommands.is_empty() && *category == of_group;
+            access
+                || is_own
+                || *category == speed
+                || self.categories.split(' ').any(|own| own == *category)
+        };
+        CATEGORIES.split_whitespace().filter(is_one)
+    }
+
+    /// First and last key and their distance, for clients that know no more of keys.
+    fn key_range(&self) -> [i8; 3] {
+        let ranges = self.keys.iter().flatten().filter_map(|keys| match keys.place {
+            Place::Range { first, last, step } => Some([first, last, step]),
+            Place::Counted(_) | Place::Behind(_) => None,
+        });
+        let joined = ranges.reduce(|[first, _, step], [_, last, _]| [first, last, step]);
+        joined.unwrap_or_default()
+    }
+
+    /// The keys that `request` names.
+    #[must_use]
+    pub fn keys_named<'a>(&self, request: &Request<'a>) -> Vec<&'a [u8]> {
+        self.keys_with_flags(request).map(|(key, _)| key).collect()
+    }
+
+    /// Those of them that it may change.
+    pub(crate) fn keys_changed<'a>(&self, request: &Request<'a>) -> impl Iterator<Item = &'a [u8]> {
+        let keys = self.keys_with_flags(request);
+        keys.filter(|(_, flags)| !flags.starts_with("RO")).map(|(key, _)| key)
+    }
+
+    fn keys_with_flags<'a>(
+        &self,
+        request: &Request<'a>,
+    ) -> impl Iterator<Item = (&'a [u8], &'static str)> {
+        let words: SmallVec<[&[u8]; 8]> = request.args().collect();
+        self.specific(request).unwrap_or(self).keys_of(&words).into_iter().flatten()
+    }
+
+    /// The keys among the words of a request, each with its flags; `None` if their number is wrong.
+    fn keys_of<'a>(&self, words: &[&'a [u8]]) -> Option<Vec<(&'a [u8], &'static str)>> {
+        let mut keys = Vec::new();
+        for spec in self.keys.iter().flatten() {
+            let at = |index: i8| usize::try_from(index).ok();
+            let (range, step) = match spec.place {
+                Place::Range { first, last, step } => {
+                    let end = at(last).or(words.len().checked_add_signed(last.into()))?;
+                    (at(first)?..end + 1, at(step)?)
+                }
+                Place::Counted(index) => {
+                    let index = at(index)?;
+                    let count =
+                        std::str::from_utf8(words.get(index)?).ok()?.parse::<usize>().ok()?;
+                    (index + 1..index.checked_add(count)?.checked_add(1)?, 1)
+                }
+                Place::Behind(token) => {
+                    let is_it = |word: &&[u8]| word.eq_ignore_ascii_case(token.as_bytes());
+                    let first = words.iter().position(is_it)? + 1;
+                    (first..first + (words.len() - first) / 2, 1)
+                }
+            };
+            let flags = self.key_flags(spec, words);
+            keys.extend(words.get(range)?.iter().step_by(step).map(|key| (*key, flags)));
+        }
+        let stores: &[&str] = match self.name {
+            "sort" => &["STORE"],
+            "georadius" | "georadiusbymember" => &["STORE", "STOREDIST"],
+            _ => &[],
+        };
+        for option in stores {
+            let mut pairs = words.get(2..)?.windows(2);
+            let found = pairs.rfind(|pair| pair[0].eq_ignore_ascii_case(option.as_bytes()));
+            keys.extend(found.map(|pair| (pair[1], "OW update")));
+        }
+        Some(keys)
+    }
+
+    /// What a request does with these keys, where that depends on its options.
+    fn key_flags(&self, keys: &KeySpec, words: &[&[u8]]) -> &'static str {
+        let has = |first: usize, option: &[u8]| {
+            words.iter().skip(first).any(|word| word.eq_ignore_ascii_case(option))
+        };
+        match self.name {
+            "set" if !has(3, b"GET") => "OW update",
+            "bitfield" if !has(2, b"SET") && !has(2, b"INCRBY") => "RO access",
+            _ => keys.flags.strip_suffix(" variable_flags").unwrap_or(keys.flags),
+        }
+    }
+}
+
+/// All ACL categories that a command here can have, in the order of Redis.
+pub const CATEGORIES: &str = "keyspace read write set sortedset list hash string bitmap \
+                              hyperloglog geo stream pubsub admin fast slow blocking dangerous \
+                              connection transaction scripting";
+
+fn key_spec(keys: &KeySpec, reply: &mut ReplyWriter<'_>) {
+    reply.map(3);
+    reply.bulk(b"flags");
+    words_as_set(&keys.flags.split(' ').collect::<Vec<_>>(), reply);
+    reply.bulk(b"begin_search");
+    reply.map(2);
+    reply.bulk(b"type");
+    match keys.place {
+        Place::Range { first: index, .. } | Place::Counted(index) => {
+            reply.bulk(b"index");
+            reply.bulk(b"spec");
+            numbers(&[("index", index)], reply);
+        }
+        Place::Behind(word) => {
+            reply.bulk(b"keyword");
+            reply.bulk(b"spec");
+            reply.map(2);
+            reply.bulk(b"keyword");
+            reply.bulk(word.as_bytes());
+            reply.bulk(b"startfrom");
+            reply.integer(1);
+        }
+    }
+    reply.bulk(b"find_keys");
+    reply.map(2);
+    reply.bulk(b"type");
+    let (kind, numbers) = match keys.place {
+        Place::Range { first, last, step } => {
+            let last = if last < 0 { last } else { last - first };
+            ("range", [("lastkey", last), ("keystep", step), ("limit", 0)])
+        }
+        Place::Counted(_) => ("keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]),
+        Place::Behind(_) => ("range", [("lastkey", -1), ("keystep", 1), ("limit", 2)]),
+    };
+    reply.bulk(kind.as_bytes());
+    reply.bulk(b"spec");
+    self::numbers(&numbers, reply);
+}
+
+fn numbers(pairs: &[(&str, i8)], reply: &mut ReplyWriter<'_>) {
+    reply.map(pairs.len());
+    for (name, value) in pairs {
+        reply.bulk(name.as_bytes());
+        reply.integer(i64::from(*value));
+    }
+}
+
+fn docs(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+    reply.bulk(spec.name.as_bytes());
+    let facts = [
+        ("summary", spec.summary),
+        ("since", spec.since),
+        ("group", spec.group),
+        ("complexity", spec.complexity),
+    ];
+    let pairs = facts.len()
+        + usize::from(!spec.usage.is_empty())
+        + usize::from(!spec.subcommands.is_empty());
+    reply.map(pairs);
+    for (name, text) in facts {
+        reply.bulk(name.as_bytes());
+        reply.bulk(text.as_bytes());
+    }
+    if !spec.usage.is_empty() {
+        reply.bulk(b"arguments");
+        arguments(&parse(spec.usage), &mut 0, reply);
+    }
+    if !spec.subcommands.is_empty() {
+        reply.bulk(b"subcommands");
+        reply.map(spec.subcommands.len());
+        for sub in spec.subcommands {
+            docs(sub, reply);
+        }
+    }
+}
+
+/// `keys` counts the keys on the way, each of which has a key specification of its own.
+fn arguments(arguments: &[Argument], keys: &mut i64, reply: &mut ReplyWriter<'_>) {
+    reply.array(arguments.len());
+    for argument in arguments {
+        argument_docs(argument, keys, reply);
+    }
+}
+
+fn argument_docs(argument: &Argument, keys: &mut i64, reply: &mut ReplyWriter<'_>) {
+    let is_key = argument.kind() == "key";
+    let mut flags = Vec::new();
+    if argument.is_optional {
+        flags.push("optional");
+    }
+    if argument.is_multiple {
+        flags.push("multiple");
+    }
+    let pairs = 2
+        + usize::from(is_key)
+        + usize::from(argument.token.is_some())
+        + usize::from(!flags.is_empty())
+        + usize::from(!argument.members.is_empty());
+    reply.map(pairs);
+    reply.bulk(b"name");
+    reply.bulk(argument.name.as_bytes());
+    reply.bulk(b"type");
+    reply.bulk(argument.kind().as_bytes());
+    if is_key {
+        reply.bulk(b"key_spec_index");
+        reply.integer(*keys);
+        *keys += 1;
+    }
+    if let Some(token) = argument.token {
+        reply.bulk(b"token");
+        reply.bulk(token.as_bytes());
+    }
+    if !flags.is_empty() {
+        reply.bulk(b"flags");
+        words_as_set(&flags, reply);
+    }
+    if !argument.members.is_empty() {
+        reply.bulk(b"arguments");
+        arguments(&argument.members, keys, reply);
+    }
+}
+
+fn words_as_set(words: &[impl AsRef<str>], reply: &mut ReplyWriter<'_>) {
+    reply.set(words.len());
+    for word in words {
+        reply.simple(word.as_ref());
+    }
+}
+
+fn length(count: usize) -> i64 {
+    i64::try_from(count).expect("few commands")
+}

@@ -1,0 +1,181 @@
+//! The kinds of state that a replica can hold.
+//!
+//! The lifecycle test requires each of them in the snapshots of the cluster that it drives. Debug
+//! builds assert that every stored item [is listed](is_listed) here. A new kind of state therefore
+//! fails its own tests until it is listed, and then fails the lifecycle test until it is generated.
+
+use std::collections::BTreeSet;
+
+use crate::base::limits::{CLIENTS, DATABASES, LOCKS, PARTS};
+use crate::base::placement::{Hasher, Order};
+use crate::features::clients::{Topic, Wanted, wanted_by};
+use crate::features::locks::Session;
+use crate::snapshot::restore::{Restore, RestoreError};
+use crate::storage::memory::Memory;
+use crate::value::item::Item;
+use crate::value::string::Text;
+use crate::value::{Encoding, Kind, View as _};
+
+/// Which keys of a hidden database hold one kind of record.
+#[derive(Clone, Copy, Debug)]
+enum Keys {
+    Named(&'static str),
+    /// Those that begin with this byte.
+    Tagged(u8),
+    /// Those with a deadline whose name is not an upper-case word.
+    Temporary,
+}
+
+const RECORDS: &[(usize, Keys, &str)] = &[
+    (PARTS, Keys::Named("LIMIT"), "memory limit"),
+    (PARTS, Keys::Named("SETTINGS"), "settings"),
+    (PARTS, Keys::Named("VERSION"), "feature version"),
+    (PARTS, Keys::Named("RESET"), "reset marker"),
+    (PARTS, Keys::Named("SCRIPTS"), "scripts"),
+    (PARTS, Keys::Named("EVALUATED"), "script ages"),
+    (PARTS, Keys::Named("LIBRARIES"), "function libraries"),
+    (PARTS, Keys::Named("FUNCTIONS"), "functions"),
+    (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
+    (PARTS, Keys::Temporary, "command part"),
+    (CLIENTS, Keys::Tagged(b'N'), "client: node"),
+    (CLIENTS, Keys::Tagged(b'P'), WAITER),
+    (CLIENTS, Keys::Tagged(b'S'), SUBSCRIPTION),
+    (LOCKS, Keys::Tagged(b'C'), "lock counters"),
+    (LOCKS, Keys::Tagged(b'D'), "lock deadlines"),
+    (LOCKS, Keys::Tagged(b'L'), "lock queue"),
+    (LOCKS, Keys::Tagged(b'N'), "postponed lock queues"),
+    (LOCKS, Keys::Tagged(b'R'), "lock claim"),
+    (LOCKS, Keys::Tagged(b'S'), "session"),
+    (LOCKS, Keys::Tagged(b'B'), "session claims"),
+];
+
+const WAITER: &str = "client: blocked";
+const SUBSCRIPTION: &str = "client: subscribed";
+const REDIS_REPLIES: &str = "checksum of side server replies";
+const REDIS_DATA: &str = "side server data";
+const SWAPPED: &str = "swapped databases";
+const TTL: &str = "key with a TTL";
+const DATE: &str = "key with an expiry date";
+const SESSION_KEY: &str = "key of a session";
+const PINNED: &str = "pinned key";
+const LONG_KEY: &str = "key longer than 255 bytes";
+
+/// The names of all kinds of state, with a backing Redis or without one.
+#[must_use]
+pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
+    let records = RECORDS.iter().map(|(.., name)| *name).filter(|name| *name != REDIS_REPLIES);
+    let of_backend = if has_redis { [REDIS_DATA, REDIS_REPLIES] } else { [PINNED, SWAPPED] };
+    let names = records.chain([TTL, DATE, SESSION_KEY, LONG_KEY]).chain(of_backend);
+    // A backing Redis converts a date to a TTL, and holds all values.
+    let names = names.filter(|name| !has_redis || *name != DATE);
+    let mut kinds: BTreeSet<String> = names.map(str::to_owned).collect();
+    kinds.extend(Topic::ALL.map(subscription));
+    let grant = Wanted::Grant { number: 0, session: None };
+    let wanted = [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery, grant];
+    kinds.extend(wanted.map(waiter));
+    for encoding in Encoding::ALL.into_iter().filter(|_| !has_redis) {
+        kinds.extend((encoding.kind() != Kind::Stream).then(|| packed(encoding)));
+        kinds.extend((0..encoding.kind().trees()).map(|number| tree(encoding, number)));
+    }
+    kinds
+}
+
+/// The names of the kinds of state in a snapshot of a replica with so many shards.
+///
+/// # Errors
+/// The chunks are not a complete snapshot.
+///
+/// # Panics
+/// If it has a record of an unknown kind.
+pub fn state_kinds_in(
+    shards: usize,
+    chunks: impl IntoIterator<Item = impl AsRef<[u8]>>,
+) -> Result<BTreeSet<String>, RestoreError> {
+    let any = Hasher { seed: 0, shard_bits: shards.trailing_zeros() };
+    let restore = Restore::new(any, &Memory, None);
+    chunks.into_iter().try_for_each(|chunk| restore.chunk(chunk.as_ref()))?;
+    let (state, mut kinds) = (restore.finish()?, BTreeSet::new());
+    kinds.extend(state.rdb.is_some().then(|| REDIS_DATA.to_owned()));
+    kinds.extend((state.order != Order::default()).then(|| SWAPPED.to_owned()));
+    for (number, shard) in state.shards.iter().enumerate() {
+        for (db, table) in shard.tables.iter().enumerate() {
+            let mut next = Some(0);
+            while let Some(page) = next.map(|from| table.page(state.hasher, number, from)) {
+                for (_, item) in &page.items {
+                    kinds.extend(match db < DATABASES {
+                        true => kinds_of_key(item),
+                        false => kinds_of_record(db, item, state.hasher),
+                    });
+                }
+                next = page.next;
+            }
+        }
+    }
+    Ok(kinds)
+}
+
+/// Whether [`state_kinds`] covers this item of table `db`.
+pub(crate) fn is_listed(db: usize, item: &Item) -> bool {
+    item.trees().len() <= item.kind().trees() && (db < DATABASES || record(db, item).is_some())
+}
+
+fn record(db: usize, item: &Item) -> Option<&'static str> {
+    let key = item.key();
+    let matches = |keys| match keys {
+        Keys::Named(name) => key == name.as_bytes(),
+        Keys::Tagged(tag) => key.first() == Some(&tag),
+        Keys::Temporary => item.deadline().is_some() && !key.iter().all(u8::is_ascii_uppercase),
+    };
+    RECORDS.iter().find(|(table, keys, _)| *table == db && matches(*keys)).map(|(.., name)| *name)
+}
+
+fn kinds_of_record(db: usize, item: &Item, hasher: Hasher) -> Vec<String> {
+    /// A subscription has its topic behind the tag, the node and the connection.
+    const TOPIC_AT: usize = 1 + 2 + 8;
+    let name = record(db, item).expect("every record is of a listed kind");
+    let detail = match name {
+        WAITER => wanted_by(&Text::of(item.encoding(), item.value(), hasher).bytes()).map(waiter),
+        SUBSCRIPTION => Some(subscription(Topic::ALL[usize::from(item.key()[TOPIC_AT])])),
+        _ => None,
+    };
+    detail.into_iter().chain([name.to_owned()]).collect()
+}
+
+fn kinds_of_key(item: &Item) -> Vec<String> {
+    let expiry = item.deadline().map(|deadline| match Session::marked(deadline) {
+        Some(_) => SESSION_KEY,
+        None if deadline.is_date() => DATE,
+        None => TTL,
+    });
+    let is_long = item.key().len() > usize::from(u8::MAX);
+    let flags = [expiry, item.is_pinned().then_some(PINNED), is_long.then_some(LONG_KEY)];
+    let mut kinds: Vec<String> = flags.into_iter().flatten().map(str::to_owned).collect();
+    kinds.extend(matches!(item, Item::Small(_)).then(|| packed(item.encoding())));
+    let filled = item.trees().iter().enumerate().filter(|(_, tree)| tree.summary().count > 0);
+    kinds.extend(filled.map(|(number, _)| tree(item.encoding(), number)));
+    kinds
+}
+
+fn packed(encoding: Encoding) -> String {
+    format!("{encoding:?}, packed")
+}
+
+fn tree(encoding: Encoding, number: usize) -> String {
+    format!("{encoding:?}, tree {number}")
+}
+
+fn subscription(topic: Topic) -> String {
+    format!("{SUBSCRIPTION} to {topic:?}")
+}
+
+/// A new variant also belongs in the list of [`state_kinds`].
+fn waiter(wanted: Wanted) -> String {
+    let what = match wanted {
+        Wanted::Element => "list",
+        Wanted::Member => "sorted set",
+        Wanted::Entry => "stream",
+        Wanted::Delivery => "consumer group",
+        Wanted::Grant { .. } => "lock",
+    };
+    format!("{WAITER} on a {what}")
+}

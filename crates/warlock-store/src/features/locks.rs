@@ -1,0 +1,561 @@
+//! Native locks: who holds one, who waits, and who is next.
+//!
+//! A *claim* is one owner's wish for one or several names. At each name it stands in line, in the
+//! order of the log, and is *admitted* once it gets along with all that are admitted before it. It
+//! is *granted* when it is admitted at all its names. All lines have one order, so no claims wait
+//! for each other in a circle. One step admits only so many; later batches go on with the lines in
+//! which more may be next. Meanwhile newcomers stand behind them as ever.
+//!
+//! One counter numbers claims and [sessions], and a claim gets a new number when it is granted: its
+//! fencing token.
+//!
+//! Everything is an item of a hidden database, and nothing is kept beside it. So snapshots,
+//! digests, readers, and transactions that are taken back know nothing special.
+//!
+//! ```text
+//! 'C'          the `Counters`
+//! 'D'          sorted set: keys of claims and sessions, by the log time at which they end
+//! 'L' name     sorted set: owners, by the number of their claim; negative once it is admitted
+//! 'N'          sorted set: names at which somebody may be next, by the log time since when
+//! 'R' number   a `Claim`
+//! 'S' number   a `Session`
+//! 'B' number   sorted set: the claims of that session
+//! ```
+
+mod sessions;
+
+use std::collections::BTreeSet;
+
+use smallvec::{SmallVec, smallvec};
+use warlock_resp::mutant;
+use wincode::config::DefaultConfig;
+use wincode::{SchemaRead, SchemaWrite};
+
+pub(crate) use self::sessions::{NO_SESSION, Session};
+use crate::apply::applier::Applier;
+use crate::base::deadline::{Deadline, MICROSECONDS};
+use crate::base::limits::{ADMISSION_WORK_MAX, CLAIMS_PER_NAME, LOCKS};
+use crate::commands::CommandError;
+use crate::features::clients::Client;
+use crate::keyspace::scope::Scope;
+use crate::value::sorted::SortedSet;
+
+/// The wish of an owner for some names.
+#[derive(Clone, Debug, SchemaRead, SchemaWrite)]
+pub(crate) struct Claim {
+    pub(crate) owner: Word,
+    /// In ascending order.
+    pub(crate) names: SmallVec<[Word; 1]>,
+    /// How many may hold each name together: 1, some, or [`SHARED`]. Claims get along only if they
+    /// agree on that.
+    pub(crate) permits: u32,
+    /// For how long it is granted.
+    pub(crate) ttl_ms: Option<u64>,
+    pub(crate) session: Option<u64>,
+    /// Where its owner is told what becomes of it.
+    pub(crate) channel: Option<Vec<u8>>,
+    /// The log time at which it was made, or granted.
+    pub(crate) since_ms: u64,
+    /// The log time at which its wait ends, or its grant.
+    pub(crate) deadline_ms: Option<u64>,
+    /// Until it is granted: at how many names it is not admitted.
+    pub(crate) missing: Option<u8>,
+    /// Who is blocked until it is granted.
+    pub(crate) client: Option<Client>,
+}
+
+/// An owner or a name. Most need no allocation, which would be a third of what a lock costs.
+pub(crate) type Word = SmallVec<[u8; 40]>;
+
+/// The permits of a claim that gets along with any number of its kind.
+pub(crate) const SHARED: u32 = u32::MAX;
+
+#[derive(Clone, Copy, Default, Debug, SchemaRead, SchemaWrite)]
+struct Counters {
+    last_number: u64,
+    /// The most microseconds by which the date was ahead of log time when a number was given.
+    lead_us: u64,
+    /// Places in lines of claims that are not granted.
+    waiting: u64,
+}
+
+/// What the applier has to know of locks between two batches.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct LockSummary {
+    /// When a claim or a session ends next, or waiters are due, in microseconds of log time.
+    pub(crate) first_due_us: Option<u64>,
+    /// How many places in lines one step may have to look at.
+    pub(crate) waiting: u64,
+}
+
+impl Applier {
+    /// Ends claims and sessions whose time is up, about so many, and goes on admitting waiters.
+    pub(crate) fn expire_locks(&mut self, most: usize) {
+        if self.state.locks.first_due_us.is_some_and(|us| us <= self.state.clock.log_time_us) {
+            let expired = self.scope(LOCKS).locks(|locks| locks.expire(most));
+            expired.and_then(|()| self.scope(LOCKS).locks(|it| it.serve_postponed())).expect(WHOLE);
+        }
+    }
+
+    pub(crate) fn look_at_locks(&mut self) {
+        let has_any = self.state.stats.databases[LOCKS].keys > 0;
+        let look = || Scope::of_log(&self.shared, LOCKS, &self.state, 0).locks(|it| it.summary());
+        self.state.locks = if has_any { look().expect(WHOLE) } else { LockSummary::default() };
+    }
+}
+
+impl<'a> Scope<'a> {
+    pub(crate) fn locks<T>(&mut self, act: impl FnOnce(&mut Locks<'_, 'a>) -> T) -> T {
+        self.within(LOCKS, |scope| act(&mut Locks { scope, pending: BTreeSet::new(), work: 0 }))
+    }
+}
+
+/// The locks and sessions, for one step.
+pub(crate) struct Locks<'s, 'a> {
+    pub(crate) scope: &'s mut Scope<'a>,
+    /// Names at which somebody may be next.
+    pending: BTreeSet<Word>,
+    /// What the items that it has looked at have cost, in elements; the same on all replicas.
+    work: u64,
+}
+
+impl Locks<'_, '_> {
+    /// Grants a claim that has to wait for nobody; gives its token.
+    pub(crate) fn take(&mut self, claim: &Claim) -> Result<Option<u64>, CommandError> {
+        for name in &claim.names {
+            let is_queued = self.first_waiting(name)?.is_some() && !mutant!(LineJumped);
+            if is_queued || !self.is_compatible(name, claim.permits)? {
+                return Ok(None);
+            }
+        }
+        self.grant(None, claim.clone()).map(Some)
+    }
+
+    /// Puts a claim that could not be [taken](Self::take) in line; gives its number.
+    pub(crate) fn enqueue(&mut self, mut claim: Claim) -> Result<u64, CommandError> {
+        let (number, mut missing) = (self.next_number()?, 0);
+        for name in &claim.names {
+            let is_next =
+                self.first_waiting(name)?.is_none() && self.is_compatible(name, claim.permits)?;
+            missing += u8::from(!is_next);
+            self.stand(name, &claim.owner, Some((number, is_next)))?;
+        }
+        claim.missing = Some(missing);
+        self.count_waiting(claim.names.len(), 0)?;
+        self.belong(&claim, number, true)?;
+        self.put_claim(number, &claim).map(|()| number)
+    }
+
+    /// Grants a claim that is admitted everywhere, or a new one that would be; gives its token.
+    pub(crate) fn grant(
+        &mut self,
+        number: Option<u64>,
+        mut claim: Claim,
+    ) -> Result<u64, CommandError> {
+        let token = match number {
+            Some(number) if mutant!(TokenOfRequest) => number,
+            Some(_) | None => self.next_number()?,
+        };
+        if let Some(number) = number {
+            self.forget(number, &claim)?;
+        }
+        (claim.since_ms, claim.missing, claim.client) = (self.scope.now_ms(), None, None);
+        claim.deadline_ms = claim.ttl_ms.map(|ttl_ms| claim.since_ms + ttl_ms);
+        for name in &claim.names {
+            self.stand(name, &claim.owner, Some((token, true)))?;
+        }
+        self.belong(&claim, token, true)?;
+        self.put_claim(token, &claim)?;
+        self.announce(&claim, "granted", token);
+        Ok(token)
+    }
+
+    /// Has a grant last for at least so long from now.
+    pub(crate) fn extend(
+        &mut self,
+        token: u64,
+        mut claim: Claim,
+        ms: u64,
+    ) -> Result<(), CommandError> {
+        claim.deadline_ms = claim.deadline_ms.map(|old| old.max(self.scope.now_ms() + ms));
+        self.put_claim(token, &claim)
+    }
+
+    /// Ends a claim, which subscribers are told by this word if it was granted, and serves the
+    /// next.
+    pub(crate) fn end(
+        &mut self,
+        number: u64,
+        claim: &Claim,
+        word: &str,
+    ) -> Result<(), CommandError> {
+        self.leave(number, claim, word)?;
+        self.serve_pending()
+    }
+
+    pub(crate) fn put_claim(&mut self, number: u64, claim: &Claim) -> Result<(), CommandError> {
+        let key = numbered(CLAIM, number);
+        self.put(&key, claim);
+        self.schedule(&key, claim.deadline_ms)
+    }
+
+    /// Refuses a claim for a name that has as many as it may.
+    pub(crate) fn has_room(&mut self, claim: &Claim) -> Result<(), CommandError> {
+        for name in &claim.names {
+            if self.line(name, |line| Some(line.len()))? >= Some(CLAIMS_PER_NAME) {
+                let text = format!("ERR a lock has at most {CLAIMS_PER_NAME} holders and waiters");
+                return Err(CommandError::Refused(text.into()));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn claim(&mut self, number: u64) -> Result<Option<Claim>, CommandError> {
+        self.get(&numbered(CLAIM, number))
+    }
+
+    /// Whether anybody holds a name, or waits for it.
+    pub(crate) fn has_line(&mut self, name: &[u8]) -> Result<bool, CommandError> {
+        Ok(self.line(name, |_| Some(()))?.is_some())
+    }
+
+    /// The claim that an owner has at a name, with its number.
+    pub(crate) fn claim_of(
+        &mut self,
+        name: &[u8],
+        owner: &[u8],
+    ) -> Result<Option<(u64, Claim)>, CommandError> {
+        let Some(number) = self.line(name, |line| line.score(owner).map(number_of))? else {
+            return Ok(None);
+        };
+        Ok(self.claim(number)?.map(|claim| (number, claim)))
+    }
+
+    /// The numbers of the first claims at a name: those that are admitted, the newest first, and
+    /// then those that wait, in their order.
+    pub(crate) fn numbers(&mut self, name: &[u8], most: usize) -> Result<Vec<u64>, CommandError> {
+        let numbers = |line: &SortedSet<'_>| {
+            Some(line.iter_from(0).take(most).map(|(_, score)| number_of(score)).collect())
+        };
+        Ok(self.line(name, numbers)?.unwrap_or_default())
+    }
+
+    /// The log time at which a claim ends unless something is done, in milliseconds.
+    pub(crate) fn end_ms(&mut self, claim: &Claim) -> Result<Option<u64>, CommandError> {
+        let Some(id) = claim.session else { return Ok(claim.deadline_ms) };
+        let session_ms = self.session_record(id)?.map_or(0, |session| session.deadline_ms);
+        Ok(Some(session_ms.min(claim.deadline_ms.unwrap_or(u64::MAX))))
+    }
+
+    /// Whether the time of a claim is not up. Many may end at once, and not all are removed then.
+    pub(crate) fn lasts(&mut self, claim: &Claim) -> Result<bool, CommandError> {
+        let end_ms = self.end_ms(claim)?;
+        self.scope.sees(end_ms.map(|ms| Deadline::new(ms, false)))
+    }
+
+    /// The names that have claims.
+    pub(crate) fn names(&mut self) -> Result<Vec<Vec<u8>>, CommandError> {
+        // A read leaves it to the log to say who is left of those whose time may be up.
+        let first_due = self.first_of(DEADLINES)?.map(|(_, ms)| Deadline::new(ms, false));
+        self.scope.sees(first_due)?;
+        self.keys_of(LINE)
+    }
+
+    /// Admits those whose turn it is, and leaves to later batches what is too much for one step.
+    fn serve_pending(&mut self) -> Result<(), CommandError> {
+        while let Some(name) = self.pending.pop_first() {
+            // Or a batch of many steps at one name would do it all.
+            if self.ranking(&[POSTPONED], |names| names.score(&name))?.is_some() {
+                continue;
+            }
+            while (self.work < ADMISSION_WORK_MAX || mutant!(CrowdAtOnce))
+                && self.admit_next(&name)?
+            {}
+            if self.work >= ADMISSION_WORK_MAX {
+                self.rank(&[POSTPONED], &name, Some(self.scope.now_ms() as f64))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Goes on with that, at the names that have waited longest.
+    fn serve_postponed(&mut self) -> Result<(), CommandError> {
+        while self.work < ADMISSION_WORK_MAX
+            && let Some((name, _)) = self.first_of(POSTPONED)?
+        {
+            self.rank(&[POSTPONED], &name, None)?;
+            self.pending.insert(name.into());
+            self.serve_pending()?;
+        }
+        Ok(())
+    }
+
+    /// Admits the claim that is first in line at a name, if it is its turn; says whether it was.
+    fn admit_next(&mut self, name: &[u8]) -> Result<bool, CommandError> {
+        let Some(number) = self.first_waiting(name)? else { return Ok(false) };
+        let Some(mut claim) = self.claim(number)? else { return Ok(false) };
+        if !self.is_compatible(name, claim.permits)? {
+            return Ok(false);
+        }
+        self.stand(name, &claim.owner, Some((number, true)))?;
+        claim.missing = claim.missing.map(|missing| missing.saturating_sub(1));
+        match (claim.missing, claim.client) {
+            (Some(0), _) if !self.lasts(&claim)? && !mutant!(DeadWaiterGranted) => {
+                self.leave(number, &claim, EXPIRED)?;
+            }
+            (Some(0), None) => _ = self.grant(Some(number), claim)?,
+            (missing, client) => {
+                // It is granted behind this step, if that is not taken back.
+                self.call(client.filter(|_| missing == Some(0)));
+                self.put_claim(number, &claim)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether there is room at a name, beside those that are admitted.
+    fn is_compatible(&mut self, name: &[u8], permits: u32) -> Result<bool, CommandError> {
+        let admitted = |line: &SortedSet<'_>| {
+            let count = line.before_score(|score| score < 0.0);
+            line.iter_from(0).next().filter(|_| count > 0).map(|(_, it)| (count, number_of(it)))
+        };
+        let Some((count, first)) = self.line(name, admitted)? else { return Ok(true) };
+        let has_room = count < u64::from(permits) + u64::from(mutant!(OnePermitTooMany));
+        Ok(has_room && self.claim(first)?.is_some_and(|claim| claim.permits == permits))
+    }
+
+    fn first_waiting(&mut self, name: &[u8]) -> Result<Option<u64>, CommandError> {
+        self.line(name, |line| {
+            let first = line.iter_from(line.before_score(|score| score < 0.0)).next();
+            first.map(|(_, score)| number_of(score))
+        })
+    }
+
+    /// Takes a claim out of its lines.
+    fn leave(&mut self, number: u64, claim: &Claim, word: &str) -> Result<(), CommandError> {
+        self.forget(number, claim)?;
+        for name in &claim.names {
+            self.stand(name, &claim.owner, None)?;
+            if self.has_line(name)? {
+                self.pending.insert(name.clone());
+            }
+        }
+        self.call(claim.client);
+        match claim.missing {
+            None => self.announce(claim, word, number),
+            Some(_) => self.announce(claim, "withdrawn", 0),
+        }
+        Ok(())
+    }
+
+    /// Removes what is kept under the number of a claim.
+    fn forget(&mut self, number: u64, claim: &Claim) -> Result<(), CommandError> {
+        let key = numbered(CLAIM, number);
+        self.scope.remove(self.scope.key(&key));
+        if claim.missing.is_some() {
+            self.count_waiting(0, claim.names.len())?;
+        }
+        self.schedule(&key, None)?;
+        self.belong(claim, number, false)
+    }
+
+    /// Gives an owner a place in the line of a name, by a number and as admitted or not, or none.
+    fn stand(
+        &mut self,
+        name: &[u8],
+        owner: &[u8],
+        place: Option<(u64, bool)>,
+    ) -> Result<(), CommandError> {
+        let score =
+            place.map(|(it, is_admitted)| if is_admitted { -(it as f64) } else { it as f64 });
+        self.rank(&line_of(name), owner, score)
+    }
+
+    /// Has the claim of a blocked client looked at when the step is over.
+    pub(crate) fn call(&mut self, client: Option<Client>) {
+        self.scope.state_mut().clients.blocked.called.extend(client);
+    }
+
+    /// Tells the owner of a claim, and of a grant also those who watch its names.
+    fn announce(&mut self, claim: &Claim, word: &str, token: u64) {
+        let state = self.scope.state_mut();
+        if !state.clients.topics.has_own() {
+            return;
+        }
+        let head = [format!("{word} {token} ").as_bytes(), &claim.owner, b" "].concat();
+        for name in claim.names.iter().filter(|_| token > 0) {
+            state.announce(&[WATCHED, name].concat(), &[&head[..], name].concat());
+        }
+        if let Some(channel) = &claim.channel {
+            state.announce(channel, &[&head[..], &claim.names[0]].concat());
+        }
+    }
+
+    /// A number that is higher than all before. As it is never below the time in microseconds, that
+    /// also holds for those that a cluster gave behind the backup that this one began with.
+    ///
+    /// Numbers keep the lead of a date that was ahead once. If they only counted on from there,
+    /// they would say nothing of time, and a restore would give the same ones again.
+    fn next_number(&mut self) -> Result<u64, CommandError> {
+        /// A clock that shows the next century is wrong, and must leave numbers of 53 bits.
+        const BELIEVED: u64 = 1 << 52;
+        let (mut counters, clock) = (self.counters()?, self.scope.moment.log);
+        if clock.date_us() < BELIEVED && !mutant!(TokenForgetsLead) {
+            counters.lead_us =
+                counters.lead_us.max(clock.date_us().saturating_sub(clock.log_time_us));
+        }
+        let times = [clock.date_us(), clock.log_time_us.saturating_add(counters.lead_us)];
+        let times = times.into_iter().filter(|us| *us < BELIEVED);
+        let next = if mutant!(TokenOfClock) { 1 } else { counters.last_number + 1 };
+        counters.last_number = times.fold(next, u64::max);
+        self.put(&[COUNTERS], &counters);
+        Ok(counters.last_number)
+    }
+
+    fn count_waiting(&mut self, more: usize, fewer: usize) -> Result<(), CommandError> {
+        let mut counters = self.counters()?;
+        counters.waiting = (counters.waiting + more as u64).saturating_sub(fewer as u64);
+        self.put(&[COUNTERS], &counters);
+        Ok(())
+    }
+
+    fn counters(&mut self) -> Result<Counters, CommandError> {
+        Ok(self.get(&[COUNTERS])?.unwrap_or_default())
+    }
+
+    fn expire(&mut self, mut most: usize) -> Result<(), CommandError> {
+        while most > 0
+            && let Some((key, ms)) = self.first_of(DEADLINES)?
+            && self.scope.moment.log.is_due(Deadline::new(ms, false))
+        {
+            let number = key.last_chunk().copied().map_or(0, u64::from_be_bytes);
+            match self.claim(number)? {
+                Some(claim) => self.end(number, &claim, EXPIRED)?,
+                None if key == numbered(sessions::SESSION, number) => {
+                    self.dissolve(number, EXPIRED, &mut most)?;
+                }
+                None => self.schedule(&key, None)?,
+            }
+            most = most.saturating_sub(1);
+        }
+        Ok(())
+    }
+
+    fn summary(&mut self) -> Result<LockSummary, CommandError> {
+        let firsts = [self.first_of(DEADLINES)?, self.first_of(POSTPONED)?].into_iter().flatten();
+        let first_due_us = firsts.map(|(_, ms)| ms.saturating_mul(MICROSECONDS)).min();
+        Ok(LockSummary { first_due_us, waiting: self.counters()?.waiting })
+    }
+
+    /// The member of a sorted set that has the earliest time, with that.
+    fn first_of(&mut self, set: u8) -> Result<Option<(Vec<u8>, u64)>, CommandError> {
+        self.ranking(&[set], |all| {
+            all.iter_from(0).next().map(|it| (it.0.to_vec(), number_of(it.1)))
+        })
+    }
+
+    /// Says when the claim or session with this key ends.
+    fn schedule(&mut self, key: &[u8], deadline_ms: Option<u64>) -> Result<(), CommandError> {
+        self.rank(&[DEADLINES], key, deadline_ms.map(|ms| ms as f64))
+    }
+
+    /// Gives a member of a sorted set a score, or removes it.
+    fn rank(&mut self, key: &[u8], member: &[u8], score: Option<f64>) -> Result<(), CommandError> {
+        self.note_item(key.len() + member.len());
+        self.scope.edit(self.scope.key(key), |set: &mut SortedSet<'_>| {
+            match score {
+                Some(score) => _ = set.put(member, score),
+                None => _ = set.remove(member),
+            }
+            Ok(())
+        })
+    }
+
+    fn line<T>(
+        &mut self,
+        name: &[u8],
+        look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
+    ) -> Result<Option<T>, CommandError> {
+        self.ranking(&line_of(name), look)
+    }
+
+    fn ranking<T>(
+        &mut self,
+        key: &[u8],
+        look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
+    ) -> Result<Option<T>, CommandError> {
+        self.note_item(key.len());
+        Ok(self.scope.view::<SortedSet<'_>>(self.scope.key(key))?.as_ref().and_then(look))
+    }
+
+    /// What follows the first byte in the keys of one kind, in ascending order.
+    fn keys_of(&mut self, kind: u8) -> Result<Vec<Vec<u8>>, CommandError> {
+        self.scope.lock_all()?;
+        let items = self.scope.all_items();
+        let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
+        let mut keys: Vec<Vec<u8>> = keys.collect();
+        self.scope.note_work(self.scope.keys()?);
+        keys.iter().for_each(|key| self.note_item(key.len()));
+        self.scope.release()?;
+        keys.sort_unstable();
+        Ok(keys)
+    }
+
+    fn get<T>(&mut self, key: &[u8]) -> Result<Option<T>, CommandError>
+    where
+        T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
+    {
+        let text = self.scope.string(self.scope.key(key))?;
+        let decode = |bytes: &[u8]| (bytes.len(), wincode::deserialize_exact(bytes).ok());
+        let (length, record) = text.map_or((0, None), |text| decode(&text.bytes()));
+        self.note_item(length);
+        Ok(record)
+    }
+
+    fn put<T: SchemaWrite<DefaultConfig, Src = T>>(&mut self, key: &[u8], record: &T) {
+        const SMALL: &str = "limits keep records small";
+        let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
+        let mut bytes: SmallVec<[u8; 256]> = smallvec![0; length.expect(SMALL)];
+        wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
+        self.note_item(bytes.len());
+        self.scope.put_string(self.scope.key(key), &bytes, None);
+    }
+
+    /// Counts the work on an item of so many bytes.
+    fn note_item(&mut self, bytes: usize) {
+        let work = 3 + bytes as u64 / 16;
+        self.work += work;
+        self.scope.note_work(work);
+    }
+}
+
+fn line_of(name: &[u8]) -> SmallVec<[u8; 64]> {
+    let mut key = smallvec![LINE];
+    key.extend_from_slice(name);
+    key
+}
+
+fn numbered(kind: u8, number: u64) -> [u8; 9] {
+    let mut key = [kind; 9];
+    key[1..].copy_from_slice(&number.to_be_bytes());
+    key
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "scores here are integers of 53 bits")]
+const fn number_of(score: f64) -> u64 {
+    score.abs() as u64
+}
+
+/// Kinds of items.
+const COUNTERS: u8 = b'C';
+const DEADLINES: u8 = b'D';
+const LINE: u8 = b'L';
+const POSTPONED: u8 = b'N';
+const CLAIM: u8 = b'R';
+
+/// The channel of a lock is this and its name.
+const WATCHED: &[u8] = b"__lock__:";
+
+pub(crate) const EXPIRED: &str = "expired";
+
+pub(crate) const WHOLE: &str = "the applier finds in the database of locks what it has put there";

@@ -1,0 +1,149 @@
+//! Sessions: one time to live for all that a process holds.
+//!
+//! A key of a session has a deadline that never comes, and that is made of the number of the
+//! session. So it stays with the session, or leaves it, exactly as it would keep or lose a time to
+//! live, and the index of deadlines finds it wherever it is moved.
+
+use warlock_resp::mutant;
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::{Claim, Locks, number_of, numbered};
+use crate::base::deadline::Deadline;
+use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, LOCKS};
+use crate::commands::CommandError;
+use crate::keyspace::events::Notification;
+use crate::keyspace::stats::Deadlines;
+
+#[derive(Debug, SchemaRead, SchemaWrite)]
+pub(crate) struct Session {
+    /// For people.
+    pub(crate) name: Vec<u8>,
+    pub(crate) ttl_ms: u64,
+    /// The log times at which it began, and at which it ends unless it is renewed.
+    pub(crate) since_ms: u64,
+    pub(crate) deadline_ms: u64,
+}
+
+impl Session {
+    /// The deadline of the keys of a session.
+    pub(crate) fn mark(id: u64) -> Deadline {
+        Deadline::new(MARKS + id % NUMBERS, false)
+    }
+
+    /// The session that a key with this deadline may belong to.
+    pub(crate) fn marked(deadline: Deadline) -> Option<u64> {
+        deadline.ms().checked_sub(MARKS).filter(|id| *id < NUMBERS && !deadline.is_date())
+    }
+}
+
+impl Locks<'_, '_> {
+    /// Begins a session; gives its number.
+    pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Result<u64, CommandError> {
+        let (id, since_ms) = (self.next_number()?, self.scope.now_ms());
+        let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0 };
+        self.renew(id, session).map(|()| id)
+    }
+
+    /// Has a session last for its whole time to live from now.
+    pub(crate) fn renew(&mut self, id: u64, mut session: Session) -> Result<(), CommandError> {
+        session.deadline_ms = self.scope.now_ms() + session.ttl_ms;
+        self.put(&numbered(SESSION, id), &session);
+        self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
+    }
+
+    /// Takes a session apart, as far as `most` keys and claims go. Its keys go first: who gets one
+    /// of its locks finds none of them.
+    pub(crate) fn dissolve(
+        &mut self,
+        id: u64,
+        word: &str,
+        most: &mut usize,
+    ) -> Result<(), CommandError> {
+        let key = numbered(SESSION, id);
+        if let Some(session) = self.session_record(id)? {
+            // None of its claims is granted from here on.
+            self.put(&key, &Session { deadline_ms: 0, ..session });
+        }
+        if self.scope.shared.redis.is_some() {
+            let mark = Session::mark(id);
+            let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
+            *most -= self.scope.expire_keys(*most, next, |deadline| deadline == mark);
+        }
+        while *most > 0 && self.work < DISSOLVING_WORK_MAX {
+            if !self.remove_key(id) {
+                let Some(&number) = self.claims_of(id, 1)?.first() else {
+                    self.scope.remove(self.scope.key(&key));
+                    return self.schedule(&key, None);
+                };
+                match self.claim(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
+                    Some(claim) => self.end(number, &claim, word)?,
+                    None => self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), None)?,
+                }
+            }
+            self.scope.note_work(1);
+            *most -= 1;
+        }
+        // It stays due, but behind all else that is: one large session is to hold up no other.
+        let now_ms = if mutant!(LargeSessionFirst) { 0 } else { self.scope.now_ms() };
+        self.schedule(&key, Some(now_ms.saturating_sub(1)))
+    }
+
+    /// The session with this number, unless it is over.
+    pub(crate) fn session(&mut self, id: u64) -> Result<Option<Session>, CommandError> {
+        let Some(session) = self.session_record(id)? else { return Ok(None) };
+        Ok(self.scope.sees(Some(Deadline::new(session.deadline_ms, false)))?.then_some(session))
+    }
+
+    /// The numbers of all sessions, also of those that are over and not removed yet.
+    pub(crate) fn sessions(&mut self) -> Result<Vec<u64>, CommandError> {
+        let keys = self.keys_of(SESSION)?.into_iter();
+        Ok(keys.filter_map(|key| key.try_into().ok()).map(u64::from_be_bytes).collect())
+    }
+
+    /// The numbers of the first claims of a session.
+    pub(crate) fn claims_of(&mut self, id: u64, most: usize) -> Result<Vec<u64>, CommandError> {
+        let numbers = self.ranking(&numbered(BELONGINGS, id), |claims| {
+            Some(claims.iter_from(0).take(most).map(|(_, score)| number_of(score)).collect())
+        });
+        Ok(numbers?.unwrap_or_default())
+    }
+
+    pub(crate) fn session_record(&mut self, id: u64) -> Result<Option<Session>, CommandError> {
+        self.get(&numbered(SESSION, id))
+    }
+
+    /// Has the session of a claim know of it under this number, or no more.
+    pub(super) fn belong(
+        &mut self,
+        claim: &Claim,
+        number: u64,
+        does: bool,
+    ) -> Result<(), CommandError> {
+        let Some(id) = claim.session else { return Ok(()) };
+        self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), does.then_some(number as f64))
+    }
+
+    /// Removes a key of a session; says whether there was one.
+    fn remove_key(&mut self, id: u64) -> bool {
+        let (mark, stats) = (Session::mark(id), &self.scope.state().stats.databases);
+        let found = (0..DATABASES).find_map(|it| Some((it, stats[it].deadlines.any_at(mark)?)));
+        let Some((table, hash)) = found else { return false };
+        self.scope.select_table(table);
+        let key = self.scope.key_with_hash(hash, &|item| item.deadline() == Some(mark));
+        let key = key.expect("the index has the deadlines of the keys");
+        self.scope.remove_as(self.scope.key(&key), Notification::EXPIRED);
+        self.scope.select(LOCKS);
+        true
+    }
+}
+
+/// Kinds of items.
+pub(super) const SESSION: u8 = b'S';
+const BELONGINGS: u8 = b'B';
+
+/// From here on deadlines stand for sessions: 146 million years from now, in milliseconds.
+const MARKS: u64 = 1 << 62;
+const NUMBERS: u64 = 1 << 53;
+
+pub(crate) const NO_SESSION: &str =
+    "NOSESSION the session is over, or never was: what it held is gone. Open a new one";

@@ -1,0 +1,7 @@
+//! Behaviour built on the keyspace. A feature takes a scope; a command or the applier calls it.
+
+pub(crate) mod clients;
+pub(crate) mod eviction;
+pub(crate) mod locks;
+pub(crate) mod parts;
+pub(crate) mod settings;

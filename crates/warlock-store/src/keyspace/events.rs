@@ -1,0 +1,227 @@
+//! What steps mean for clients that did not ask for them.
+//!
+//! Every node applies every step, so each finds by itself what its own clients are to be told, and
+//! all find it in one order. Events are no part of the state, and a node whose clients neither wait
+//! nor listen makes none.
+
+use std::fmt::{self, Write as _};
+use std::sync::Arc;
+
+use crate::base::limits::WOKEN_ALWAYS;
+use crate::log::entry::ConnectionId;
+
+/// Something to be told to clients of this node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event {
+    /// The wait of a blocked client has ended.
+    Woken {
+        /// The client.
+        connection: ConnectionId,
+        /// The reply to its command.
+        reply: Vec<u8>,
+    },
+    /// Something was published.
+    Message {
+        /// The subscribers.
+        to: Arc<Vec<ConnectionId>>,
+        /// What each of them is sent, as an array of RESP2.
+        push: Vec<u8>,
+    },
+    /// A client has other subscriptions than before.
+    Subscribed {
+        /// The client.
+        connection: ConnectionId,
+        /// How many: channels, patterns, shard channels.
+        counts: [usize; 3],
+    },
+    /// A key is not what it was, in whatever database.
+    Changed {
+        /// The key.
+        key: Vec<u8>,
+        /// The connection of this node that changed it, if its entry names it.
+        by: Option<ConnectionId>,
+    },
+    /// Any key may be another one than it was.
+    Flushed,
+    /// A notification has not reached those who listen to patterns: to try all would take too long.
+    PatternsUntried,
+    /// A line for the log of this node; no client is told.
+    Logged(String),
+    /// A client would miss messages or changes from here on.
+    Dismissed {
+        /// The client; without one all that listen.
+        connection: Option<ConnectionId>,
+        /// Why.
+        reason: &'static str,
+    },
+}
+
+impl Event {
+    /// About what it takes in memory, in bytes.
+    #[must_use]
+    pub const fn length(&self) -> usize {
+        size_of::<Self>()
+            + match self {
+                Self::Woken { reply: bytes, .. }
+                | Self::Message { push: bytes, .. }
+                | Self::Changed { key: bytes, .. } => bytes.capacity(),
+                Self::Logged(line) => line.capacity(),
+                Self::Subscribed { .. }
+                | Self::Flushed
+                | Self::PatternsUntried
+                | Self::Dismissed { .. } => 0,
+            }
+    }
+}
+
+/// The events that nobody has taken yet.
+#[derive(Debug)]
+pub(crate) struct Events {
+    list: Vec<Event>,
+    /// Bytes that further messages and changes may have; `None` once one did not fit.
+    room: Option<usize>,
+}
+
+impl Default for Events {
+    fn default() -> Self {
+        Self { list: Vec::new(), room: Some(usize::MAX) }
+    }
+}
+
+impl Events {
+    pub(crate) fn push(&mut self, event: Event) {
+        self.room = self.room.map(|room| room.saturating_sub(event.length()));
+        self.list.push(event);
+    }
+
+    /// Adds an event of about so many bytes for listeners, or dismisses these if there is no room.
+    pub(crate) fn offer(&mut self, bytes: usize, event: impl FnOnce() -> Event) {
+        let Some(room) = self.room else { return };
+        self.room = room.checked_sub(bytes + size_of::<Event>());
+        self.list.push(match self.room {
+            Some(_) => event(),
+            None => Event::Dismissed { connection: None, reason: NO_ROOM },
+        });
+    }
+
+    /// Bytes that the reply to a blocked client may have.
+    pub(crate) fn room_for_reply(&self) -> usize {
+        self.room.unwrap_or(0).max(WOKEN_ALWAYS)
+    }
+
+    pub(crate) const fn limit(&mut self, bytes: usize) {
+        self.room = Some(bytes);
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.list.len()
+    }
+
+    /// Takes back all but the first so many: what they tell has not happened.
+    pub(crate) fn take_back_to(&mut self, length: usize) {
+        let is_dismissal = |event: &Event| matches!(event, Event::Dismissed { .. });
+        let dismissals: Vec<Event> = self.list.drain(length..).filter(is_dismissal).collect();
+        self.list.extend(dismissals);
+    }
+
+    pub(crate) fn take(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.list)
+    }
+}
+
+/// In the place of a long reply for which there is no room: a command cannot be taken back.
+/// Ordinary errors say that nothing was done, so this is none.
+pub const LOST_REPLY: &str = "UNKNOWN the command was executed, but there is no room for its long \
+                              reply beside those that wait to be sent (client.memory_max)";
+
+const NO_ROOM: &str = "messages come faster than this node delivers them (client.memory_max)";
+
+/// What a keyspace notification says of a change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Notification {
+    pub(crate) class: Classes,
+    pub(crate) name: &'static str,
+    /// It is sent even if the value is what it was.
+    pub(crate) is_certain: bool,
+}
+
+impl Notification {
+    /// For a change that Redis keeps to itself.
+    pub(crate) const NONE: Self = Self::new(Classes(0), "");
+    /// For one of which only the backing Redis knows what it was.
+    pub(crate) const UNNAMED: Self = Self::new(Classes(0), "changed");
+    pub(crate) const DELETED: Self = Self::generic("del");
+    pub(crate) const EXPIRE: Self = Self::generic("expire");
+    pub(crate) const PERSIST: Self = Self::generic("persist");
+    pub(crate) const EXPIRED: Self = Self::new(Classes::of(b'x'), "expired");
+    pub(crate) const EVICTED: Self = Self::new(Classes::of(b'e'), "evicted");
+    pub(crate) const NEW: Self = Self::new(Classes::of(b'n'), "new");
+
+    pub(crate) const fn generic(name: &'static str) -> Self {
+        Self::of_group("generic", name)
+    }
+
+    /// Of the class that belongs to this group of commands.
+    pub(crate) const fn of_group(group: &str, name: &'static str) -> Self {
+        let letter = match group.as_bytes() {
+            b"string" | b"bitmap" | b"hyperloglog" => b'$',
+            b"list" => b'l',
+            b"set" => b's',
+            b"hash" => b'h',
+            b"sorted-set" | b"geo" => b'z',
+            b"stream" => b't',
+            _ => b'g',
+        };
+        Self::new(Classes::of(letter), name)
+    }
+
+    const fn new(class: Classes, name: &'static str) -> Self {
+        Self { class, name, is_certain: false }
+    }
+}
+
+/// Letters of `notify-keyspace-events`: which changes are published, and on which channels.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Classes(u16);
+
+impl Classes {
+    pub(crate) const KEYSPACE: Self = Self::of(b'K');
+    pub(crate) const KEYEVENT: Self = Self::of(b'E');
+
+    /// In the order in which Redis shows them; `A` stands for the first ten.
+    const LETTERS: &[u8] = b"g$lshzxetdnKEm";
+    const ALL: Self = Self((1 << 10) - 1);
+
+    const fn of(letter: u8) -> Self {
+        let mut place = 0;
+        while Self::LETTERS[place] != letter {
+            place += 1;
+        }
+        Self(1 << place)
+    }
+
+    pub(crate) fn parse(letters: &[u8]) -> Result<Self, &'static str> {
+        letters.iter().try_fold(Self(0), |classes, letter| match letter {
+            b'A' => Ok(Self(classes.0 | Self::ALL.0)),
+            _ if Self::LETTERS.contains(letter) => Ok(Self(classes.0 | Self::of(*letter).0)),
+            _ => Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'."),
+        })
+    }
+
+    /// Whether it has any of these.
+    pub(crate) const fn has(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+}
+
+impl fmt::Display for Classes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut rest = *self;
+        if self.0 & Self::ALL.0 == Self::ALL.0 {
+            f.write_char('A')?;
+            rest.0 &= !Self::ALL.0;
+        }
+        let mut letters = Self::LETTERS.iter().filter(|letter| rest.has(Self::of(**letter)));
+        letters.try_for_each(|letter| f.write_char(char::from(*letter)))
+    }
+}

@@ -1,0 +1,207 @@
+//! Gets what a batch is about to look up on its way from memory.
+//!
+//! A key is found through a chain of places that are seldom in a cache: shard, segment, hash
+//! table, item. A command waits for each of them in turn, and the next command begins only then.
+//! But the chains of different keys do not depend on each other: walked side by side, a step for
+//! all before the next step for any, a processor waits for many of them at once. So the keys of
+//! commands that came together are looked up first, and nothing is done with what is found.
+
+use parking_lot::RwLockReadGuard;
+use prefetch_index::prefetch_index;
+use smallvec::SmallVec;
+
+use crate::apply::transaction::Touched;
+use crate::base::limits::{DATABASES, LOOKED_AHEAD};
+use crate::base::number::parse_double;
+use crate::base::placement::Hasher;
+use crate::keyspace::shared::Shared;
+use crate::storage::Shard;
+use crate::value::item::Item;
+use crate::value::sorted::score_key;
+use crate::value::tree::Descent;
+use crate::value::{Kind, fields, packed};
+
+/// Of fewer keys the waits would not add up to more than the looking ahead costs.
+const KEYS_MIN: usize = 4;
+/// What more keys need would push what the first ones need out of the cache.
+const KEYS_MAX: usize = 1024;
+/// Steps from a table to the place of an item.
+const STEPS: usize = 3;
+/// Bytes that memory is read by.
+const LINE: usize = 64;
+/// Beyond so many bytes in a row the processor sees by itself what comes next.
+const BYTES_MAX: usize = 1024;
+/// A value of fewer elements has few nodes, or is in the cache.
+const ELEMENTS_MIN: u64 = 4096;
+
+/// What a command will look for, as far as can be told without knowing the command.
+#[derive(Clone, Copy, Debug, Default)]
+struct Lookup<'c> {
+    /// Which of the places has its key.
+    place: usize,
+    /// The two words behind the key, or empty ones.
+    words: [&'c [u8]; 2],
+}
+
+/// Where a key is.
+#[derive(Clone, Copy, Debug, Default)]
+struct Place {
+    table: usize,
+    hash: u64,
+    ends: Ends,
+}
+
+/// Where a command seems to work, if its key holds a queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Ends {
+    Start,
+    End,
+    #[default]
+    Both,
+}
+
+impl Ends {
+    /// `LPUSH` and `LPOP` work on the left, `RPUSH`, `RPOP` and `XADD` on the right.
+    const fn of(name: &[u8]) -> Self {
+        match name {
+            [b'l' | b'L', ..] => Self::Start,
+            [b'r' | b'R' | b'x' | b'X', ..] => Self::End,
+            _ => Self::Both,
+        }
+    }
+}
+
+/// Looks up what the first [`LOOKED_AHEAD`] of these commands name, each with its database and its
+/// first words. Only the applier has `touched`.
+pub(crate) fn commands<'c>(
+    shared: &Shared,
+    touched: Option<&Touched>,
+    commands: impl Iterator<Item = (u8, [&'c [u8]; 4])>,
+) {
+    let (hasher, order) = (shared.hasher(), shared.order());
+    let mut places = SmallVec::<[Place; LOOKED_AHEAD]>::new();
+    let mut lookups = SmallVec::<[Lookup<'_>; LOOKED_AHEAD]>::new();
+    // Parts of long commands have no key in front.
+    let commands = commands.take(LOOKED_AHEAD).filter(|(db, _)| usize::from(*db) < DATABASES);
+    for (db, [name, key, words @ ..]) in commands {
+        let start = name.first_chunk().map(|start| start.map(|it| it.to_ascii_lowercase()));
+        let (key, words) = match start.as_ref() {
+            // The first key of a script stands behind its name and a count.
+            Some(b"eval") => (words[1], Default::default()),
+            // The name of a lock is no key.
+            Some(b"lock") => continue,
+            _ => (key, words),
+        };
+        let (table, ends) = (order.table(db.into()), Ends::of(name));
+        let place = Place { table, hash: hasher.hash(key), ends };
+        if places.last().is_none_or(|last| last.hash != place.hash) {
+            shared.prefetch(hasher.shard(place.hash));
+            touched.inspect(|touched| touched.prefetch(place.table, place.hash));
+            places.push(place);
+        }
+        lookups.push(Lookup { place: places.len() - 1, words });
+    }
+    if lookups.len() < KEYS_MIN {
+        return;
+    }
+    // All locks first: to take one waits for every read of memory before it.
+    let mut shards: [Option<RwLockReadGuard<'_, Shard>>; LOOKED_AHEAD] = Default::default();
+    for (shard, place) in shards.iter_mut().zip(&places) {
+        *shard = shared.try_read(hasher.shard(place.hash));
+        shard.iter().for_each(|shard| one(&shard.tables[place.table]));
+    }
+    let mut items: [Option<&Item>; LOOKED_AHEAD] = Default::default();
+    for step in 0..STEPS {
+        for ((item, shard), place) in items.iter_mut().zip(&shards).zip(&places) {
+            let Some(shard) = shard else { continue };
+            *item = shard.tables[place.table].prefetch(hasher, place.hash, step);
+        }
+    }
+    let (mut deeper, mut depth) = (items, 0);
+    while deeper.iter().any(Option::is_some) {
+        for (item, place) in deeper.iter_mut().zip(&places) {
+            *item = item.filter(|item| item.prefetch(depth, place.ends));
+        }
+        depth += 1;
+    }
+    if depth > 1 {
+        let found = lookups.iter().filter_map(|it| Some((items[it.place]?, it.words)));
+        elements(found, hasher, touched.is_some());
+    }
+}
+
+/// The same for the keys of one command in database `db`, as far as a cache holds them.
+pub(crate) fn keys<'c>(shared: &Shared, db: usize, keys: impl Iterator<Item = &'c [u8]>) {
+    let Ok(db) = u8::try_from(db) else { return };
+    let mut lookups = keys.take(KEYS_MAX).map(|key| (db, [&[], key, &[], &[]])).peekable();
+    while lookups.peek().is_some() {
+        commands(shared, None, lookups.by_ref());
+    }
+}
+
+/// Goes on into large values: to the field or member that a command seems to name and, if it is to
+/// be `applied`, to the old and the new place of that among scores.
+fn elements<'a>(
+    found: impl Iterator<Item = (&'a Item, [&'a [u8]; 2])>,
+    hasher: Hasher,
+    applied: bool,
+) {
+    let mut by_name = SmallVec::<[Descent<'_>; LOOKED_AHEAD]>::new();
+    let mut scored = SmallVec::<[_; LOOKED_AHEAD]>::new();
+    for (item, [first, second]) in found {
+        let Item::Large(large) = item else { continue };
+        let (tree, name) = match (item.kind(), &*large.trees) {
+            (Kind::Hash | Kind::Set, [fields, ..]) => (fields, first),
+            (Kind::SortedSet, [_, members]) if second.is_empty() => (members, first),
+            (Kind::SortedSet, [_, members]) => (members, second),
+            _ => continue,
+        };
+        if tree.summary().count >= ELEMENTS_MIN && name.len() <= BYTES_MAX {
+            let hash = fields::hash(name, hasher);
+            if applied && item.kind() == Kind::SortedSet && first.len() <= LINE {
+                scored.push((by_name.len(), hash, &large.trees[0], parse_double(first)));
+            }
+            by_name.push(Descent::new(tree, u64::from(hash) << u32::BITS | u64::from(u32::MAX)));
+        }
+    }
+    Descent::complete(&mut by_name);
+    let mut by_score = SmallVec::<[Descent<'_>; 2 * LOOKED_AHEAD]>::new();
+    for (index, hash, tree, new) in scored {
+        let mut members = packed::elements(by_name[index].leaf().unwrap_or_default());
+        let member = members.find(|member| member.starts_with(&hash.to_be_bytes()));
+        let (old, new) = (member.and_then(|it| it.last_chunk().copied()), new.map(score_key));
+        for score in [old, new].into_iter().flatten().filter(|_| old != new) {
+            by_score.push(Descent::new(tree, u64::from_be_bytes(score).saturating_add(1)));
+        }
+    }
+    Descent::complete(&mut by_score);
+}
+
+/// Gets something small on its way from memory.
+#[inline]
+pub(crate) fn one<T>(thing: &T) {
+    let things = std::slice::from_ref(thing);
+    prefetch_index(things, 0);
+    // Its end may be in the next line.
+    if size_of::<T>() > align_of::<T>() {
+        prefetch_index(things, 1);
+    }
+}
+
+/// Gets a row of things on its way from memory, each at most a line long: the first, and the last.
+#[inline]
+pub(crate) fn all<T>(things: &[T]) {
+    prefetch_index(things, things.len().wrapping_sub(1));
+    for line in 0..size_of_val(things).min(BYTES_MAX).div_ceil(LINE) {
+        prefetch_index(things, line * (LINE / size_of::<T>()));
+    }
+}
+
+/// The same for the bytes on both sides of a place in a shared buffer, and for the count of its
+/// owners, which stands in front.
+#[inline]
+pub(crate) fn around(buffer: &[u8], place: usize) {
+    for index in [usize::MAX, place.saturating_sub(LINE), place, place + LINE] {
+        prefetch_index(buffer, index);
+    }
+}

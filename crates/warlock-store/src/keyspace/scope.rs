@@ -1,0 +1,518 @@
+//! What a command works with: the keys that it touches, at one moment.
+//!
+//! A shard is locked when it is first touched, and stays so to the end. So whatever a command looks
+//! at or changes is one step for everybody else.
+//!
+//! *Order of locks.* There is one writer, which takes them in any order. A reader never waits while
+//! it holds one: it gives all of them back and starts again, and after a few tries the log
+//! executes the command. So nobody waits in a circle.
+
+mod changes;
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::ops::{Deref, DerefMut};
+use std::sync::atomic::Ordering;
+
+use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
+use smallvec::SmallVec;
+use warlock_resp::mutant;
+
+use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
+use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
+use crate::base::placement::{Hasher, Key, ODD, Order};
+use crate::commands::{CommandError, TOO_MUCH};
+use crate::features::eviction::Policy;
+use crate::keyspace::events::Notification;
+use crate::keyspace::shared::Shared;
+use crate::keyspace::state::State;
+use crate::storage::Shard;
+use crate::value::item::Item;
+use crate::value::string::Text;
+use crate::value::tree::Tree;
+use crate::value::{Kind, View};
+
+/// Work, counted in elements that could be looked at instead.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Budget {
+    spent: u64,
+    most: u64,
+}
+
+impl Budget {
+    pub(crate) const fn of(most: u64) -> Self {
+        Self { spent: 0, most }
+    }
+
+    pub(crate) const fn spent(self) -> u64 {
+        self.spent
+    }
+}
+
+/// The database of a command, for as long as it runs.
+#[derive(Debug)]
+pub(crate) struct Scope<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) hasher: Hasher,
+    order: Order,
+    /// The database that the command works in.
+    pub(crate) db: usize,
+    /// The place of its table.
+    table: usize,
+    /// A bit for each database that the command worked in.
+    touched: u32,
+    pub(crate) moment: Moment,
+    /// Where random choices come from.
+    pub(crate) seed: u64,
+    /// When the first of the keys is due that were seen to be there.
+    first_due_us: Cell<u64>,
+    /// What the step has cost so far, by [`work`](Self::work), and what it may cost.
+    pub(crate) budget: Budget,
+    /// A reader that holds locks may go on for long: whoever must not wait knows of it.
+    pub(crate) may_take_long: bool,
+    /// What subscribers are told of the changes that it makes.
+    pub(crate) notification: Notification,
+    /// A script gives the commands.
+    pub(crate) is_scripted: bool,
+    /// The step has changed something, or is about to.
+    has_changed: bool,
+    /// The item that was last asked for, if it was read from an engine.
+    loaded: Option<Item>,
+    role: Role<'a>,
+    locks: Locks<'a>,
+}
+
+/// Who executes the command.
+#[derive(Debug)]
+enum Role<'a> {
+    /// Somebody beside the applier.
+    Reader,
+    /// The applier, for a command that changes nothing.
+    LogReader(&'a State),
+    Writer(&'a mut State),
+}
+
+impl<'a> Scope<'a> {
+    /// For a reader. `now_us` is what log time would be if a batch were made now.
+    /// The shard `first` is locked at once.
+    pub(crate) fn of_reader(
+        shared: &'a Shared,
+        db: usize,
+        now_us: u64,
+        first: Option<usize>,
+    ) -> Self {
+        let log = shared.clock();
+        let now = Clock { log_time_us: now_us.max(log.log_time_us), ..log };
+        let mut scope = Self::new(shared, db, Moment { log, now }, now_us, Role::Reader);
+        if let Some(shard) = first {
+            scope.locks.push((shard, Guard::Read(shared.read(shard))));
+        }
+        scope
+    }
+
+    /// For the applier, and a command that only reads.
+    pub(crate) fn of_log(shared: &'a Shared, db: usize, state: &'a State, seed: u64) -> Self {
+        let moment = Moment { log: state.clock, now: state.clock };
+        Self::new(shared, db, moment, seed, Role::LogReader(state))
+    }
+
+    /// For the applier, and a command that may change keys.
+    pub(crate) fn of_writer(
+        shared: &'a Shared,
+        db: usize,
+        state: &'a mut State,
+        seed: u64,
+    ) -> Self {
+        let moment = Moment { log: state.clock, now: state.clock };
+        Self::new(shared, db, moment, seed, Role::Writer(state))
+    }
+
+    #[inline]
+    fn new(shared: &'a Shared, db: usize, moment: Moment, seed: u64, role: Role<'a>) -> Self {
+        let (hasher, order) = (shared.hasher(), shared.order());
+        let table = order.table(db);
+        Self {
+            shared,
+            hasher,
+            order,
+            db,
+            table,
+            touched: 1 << table,
+            moment,
+            seed,
+            first_due_us: Cell::new(u64::MAX),
+            budget: Budget::of(shared.work_max()),
+            may_take_long: false,
+            notification: Notification::NONE,
+            is_scripted: false,
+            has_changed: false,
+            loaded: None,
+            role,
+            locks: Locks::default(),
+        }
+    }
+
+    pub(crate) fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
+        self.hasher.key(bytes)
+    }
+
+    /// The clock of the log, if this command is in the log.
+    pub(crate) const fn decided_clock(&self) -> Option<Clock> {
+        match self.role {
+            Role::Reader => None,
+            Role::LogReader(_) | Role::Writer(_) => Some(self.moment.log),
+        }
+    }
+
+    /// Log time in milliseconds, rounded up: what a relative time to live starts from, so that
+    /// no key expires early.
+    pub(crate) const fn now_ms(&self) -> u64 {
+        self.moment.log.log_time_us.div_ceil(MICROSECONDS)
+    }
+
+    /// Whether the data takes far more memory than it may.
+    pub(crate) fn is_overfull(&self) -> bool {
+        matches!(&self.role, Role::Writer(state) if state.is_overfull())
+    }
+
+    /// Whether disks are full, or the data takes as much as it may and nothing is evicted.
+    pub(crate) fn lacks_room(&self) -> bool {
+        let state = self.state();
+        state.lacks_room
+            || state.is_overfull()
+            || (state.is_full() && state.settings.eviction == Policy::None)
+    }
+
+    /// How many keys are there.
+    pub(crate) fn keys(&self) -> Result<u64, CommandError> {
+        if matches!(self.role, Role::Reader) {
+            let keys = self.shared.keys(self.table);
+            let is_due = self.moment.now.log_time_us >= self.shared.first_due_us(self.table);
+            return if is_due { Err(CommandError::Undecided) } else { Ok(keys) };
+        }
+        let db_stats = &self.state().stats.databases[self.table];
+        Ok(db_stats.keys - db_stats.deadlines.due(self.moment.log) as u64)
+    }
+
+    /// The applier's own part of the state, for a command in the log.
+    pub(crate) fn state(&self) -> &State {
+        match &self.role {
+            Role::LogReader(state) => state,
+            Role::Writer(state) => state,
+            Role::Reader => unreachable!("only commands in the log see what readers cannot"),
+        }
+    }
+
+    /// The item of `key`, if it is there.
+    #[inline]
+    pub(crate) fn get(&mut self, key: Key<'_>) -> Result<Option<&Item>, CommandError> {
+        let shard = self.lock(self.hasher.shard(key.hash))?;
+        let item = match self.locks[shard].1.tables[self.table].find(self.hasher, key) {
+            Some(Cow::Borrowed(item)) => item,
+            Some(Cow::Owned(item)) => {
+                self.loaded = Some(item);
+                self.loaded.as_ref().expect("it was just put there")
+            }
+            None => return Ok(None),
+        };
+        let is_there = self.sees(item.deadline())?;
+        let expires_first = |deadline| self.moment.now.is_due(deadline);
+        if matches!(self.role, Role::Reader)
+            && item.first_field_deadline().is_some_and(expires_first)
+        {
+            return Err(CommandError::Undecided);
+        }
+        Ok(Some(item).filter(|_| is_there && !item.is_over(self.moment.log)))
+    }
+
+    /// What `key` holds, if it is there; an error if that is of another type.
+    #[inline]
+    pub(crate) fn view<'s, V: View<'s>>(
+        &'s mut self,
+        key: Key<'_>,
+    ) -> Result<Option<V>, CommandError> {
+        let (hasher, log) = (self.hasher, self.moment.log);
+        let item = self.of_kind(key, V::NEW.kind())?;
+        Ok(item.map(|item| V::of(item.encoding(), item.value(), hasher).at(log)))
+    }
+
+    /// The same for who needs it for longer than it is locked. What is large costs no more.
+    pub(crate) fn copy<V: View<'static>>(
+        &mut self,
+        key: Key<'_>,
+    ) -> Result<Option<V>, CommandError> {
+        let (hasher, log) = (self.hasher, self.moment.log);
+        let item = self.of_kind(key, V::NEW.kind())?;
+        Ok(item.map(|item| V::of(item.encoding(), item.value().into_owned(), hasher).at(log)))
+    }
+
+    /// The string that `key` holds, if it is there.
+    #[inline]
+    pub(crate) fn string(&mut self, key: Key<'_>) -> Result<Option<Text<'_>>, CommandError> {
+        self.view(key)
+    }
+
+    /// The item of `key`, if it is there; an error if it is of another type.
+    #[inline]
+    pub(crate) fn of_kind(
+        &mut self,
+        key: Key<'_>,
+        kind: Kind,
+    ) -> Result<Option<&Item>, CommandError> {
+        match self.get(key)? {
+            Some(item) if item.kind() != kind => Err(CommandError::WrongType),
+            item => Ok(item),
+        }
+    }
+
+    /// Has a command hold up nobody any more, once it has copies of all that it needs. Nobody but
+    /// the applier changes anything meanwhile.
+    pub(crate) fn release(&mut self) -> Result<(), CommandError> {
+        if !self.is_consistent() {
+            return Err(CommandError::Contended(self.first_lock()));
+        }
+        if !self.has_changed {
+            self.locks.clear();
+        }
+        Ok(())
+    }
+
+    /// Takes into account that the command is about to look at so many elements, or does what costs
+    /// as much. That depends on the state and the words only, so all replicas refuse the same.
+    pub(crate) fn work(&mut self, amount: u64) -> Result<(), CommandError> {
+        self.note_work(amount);
+        if self.is_exhausted() && !mutant!(AnyAmountOfWork) {
+            return Err(TOO_MUCH);
+        }
+        let is_long = self.budget.spent > SHORT_READ && !self.locks.is_empty();
+        if is_long { self.take_long() } else { Ok(()) }
+    }
+
+    /// The same for elements that are about to be copied, of which `each` costs so much unless it
+    /// is long. It goes through no more of them than the step may work on.
+    pub(crate) fn work_on<'e>(
+        &mut self,
+        mut elements: impl Iterator<Item = &'e [u8]>,
+        each: u64,
+    ) -> Result<(), CommandError> {
+        elements.try_for_each(|element| self.work(each.max(element.len() as u64 / ELEMENT_BYTES)))
+    }
+
+    /// A reader is about to hold up the applier.
+    fn take_long(&self) -> Result<(), CommandError> {
+        let is_announced = self.may_take_long || !matches!(self.role, Role::Reader);
+        if is_announced { Ok(()) } else { Err(CommandError::Long) }
+    }
+
+    /// The same for what has a limit of its own: only those behind it are refused.
+    pub(crate) const fn note_work(&mut self, amount: u64) {
+        self.budget.spent = self.budget.spent.saturating_add(amount);
+    }
+
+    pub(crate) const fn is_exhausted(&self) -> bool {
+        self.budget.spent > self.budget.most
+    }
+
+    /// Where the next random choice comes from.
+    pub(crate) fn chance(&mut self) -> u64 {
+        if matches!(self.role, Role::Reader) {
+            // Many commands come at one time.
+            let draw = self.shared.draws.fetch_add(1, Ordering::Relaxed);
+            self.seed ^= draw.wrapping_mul(ODD).rotate_left(u64::BITS / 2);
+        }
+        self.seed
+    }
+
+    /// A random number below `end`, which is not 0.
+    pub(crate) fn draw(&mut self, end: u64) -> u64 {
+        self.seed = self.chance().wrapping_add(ODD);
+        let drawn = self.hasher.hash(&self.seed.to_le_bytes());
+        let product = u128::from(drawn) * u128::from(end);
+        u64::try_from(product >> u64::BITS).expect("the upper half")
+    }
+
+    /// Goes on in another database.
+    pub(crate) fn select(&mut self, db: usize) {
+        (self.db, self.table) = (db, self.order.table(db));
+        self.touched |= 1 << self.table;
+    }
+
+    /// Does something in another database, and comes back.
+    pub(crate) fn within<T>(&mut self, db: usize, act: impl FnOnce(&mut Self) -> T) -> T {
+        let own = self.db;
+        self.select(db);
+        let result = act(self);
+        self.select(own);
+        result
+    }
+
+    /// Goes on in the database that has this table.
+    pub(crate) fn select_table(&mut self, table: usize) {
+        self.select(self.order.database(table));
+    }
+
+    /// Whether a key with this deadline is there.
+    pub(crate) fn sees(&self, deadline: Option<Deadline>) -> Result<bool, CommandError> {
+        match self.moment.presence(deadline) {
+            Presence::Absent => Ok(false),
+            Presence::Undecided => Err(CommandError::Undecided),
+            Presence::Present => {
+                let due_us = deadline.map_or(u64::MAX, |it| self.moment.log.due_us(it));
+                self.first_due_us.set(self.first_due_us.get().min(due_us));
+                Ok(true)
+            }
+        }
+    }
+
+    /// The deadline of `key`, if it is there and has one.
+    pub(crate) fn deadline(&mut self, key: Key<'_>) -> Result<Option<Deadline>, CommandError> {
+        Ok(self.get(key)?.and_then(Item::deadline))
+    }
+
+    /// Locks every shard, which takes a while also if there is nothing in them.
+    pub(crate) fn lock_all(&mut self) -> Result<(), CommandError> {
+        self.take_long()?;
+        self.note_work(self.shared.shards() as u64);
+        (0..self.shared.shards()).try_for_each(|shard| self.lock(shard).map(|_| ()))
+    }
+
+    /// All keys, there or due, in the order of their bytes, if the back end has them so. None comes
+    /// or goes for the rest of the command.
+    pub(crate) fn index(&mut self) -> Result<Option<Tree>, CommandError> {
+        if !self.shared.has_index {
+            return Ok(None);
+        }
+        let lock = self.lock(0)?;
+        Ok(self.locks[lock].1.tables[self.table].index().cloned())
+    }
+
+    /// Whether a key may have expired and not be removed yet.
+    pub(crate) fn is_any_due(&self) -> bool {
+        let now_us = self.moment.now.log_time_us.max(self.shared.clock().log_time_us);
+        self.has_changed || now_us >= self.shared.first_due_us(self.table)
+    }
+
+    /// Whether replicas may answer this command differently: no other one executes it.
+    pub(crate) const fn is_outside_log(&self) -> bool {
+        matches!(self.role, Role::Reader)
+    }
+
+    /// All items, there or due, in the order of their hashes. Every shard is locked.
+    pub(crate) fn all_items(&self) -> impl Iterator<Item = Cow<'_, Item>> {
+        (0..self.locks.len()).flat_map(|shard| self.items(shard, 0)).map(|(_, item)| item)
+    }
+
+    /// The items of a locked shard with a hash of at least `from`, there or due, in that order.
+    pub(crate) fn items(
+        &self,
+        shard: usize,
+        from: u64,
+    ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
+        let lock = self.locks.binary_search_by_key(&shard, |(locked, _)| *locked);
+        let table = &self.locks[lock.expect("the shard is locked")].1.tables[self.table];
+        let hasher = self.hasher;
+        let mut next = Some(if hasher.shard(from) == shard { from } else { 0 });
+        let pages = std::iter::from_fn(move || {
+            let page = table.page(hasher, shard, next?);
+            next = page.next;
+            Some(page.items)
+        });
+        pages.flatten()
+    }
+
+    /// Whether all that was seen was there at one moment. Log time does not wait for readers: a
+    /// key may have expired before another one, that was locked later, became what was seen.
+    pub(crate) fn is_consistent(&self) -> bool {
+        if !matches!(self.role, Role::Reader) {
+            return true;
+        }
+        let first = self.first_due_us.get();
+        let clock = self.shared.clock();
+        let had_one_moment = first == u64::MAX
+            || self.locks.len() < 2
+            || (clock.log_time_us < first && clock.date_ahead_us == self.moment.log.date_ahead_us);
+        // The database is still the one that was meant.
+        had_one_moment && self.shared.order() == self.order
+    }
+
+    /// The first shard that was touched, in their order.
+    pub(crate) fn first_lock(&self) -> usize {
+        self.locks.first().map_or(0, |(shard, _)| *shard)
+    }
+
+    /// Locks a shard, unless it is locked; says where the lock is.
+    #[inline]
+    pub(crate) fn lock(&mut self, shard: usize) -> Result<usize, CommandError> {
+        // Most commands touch one shard.
+        let guard = match (&self.locks[..], &self.role) {
+            ([(only, _)], _) if *only == shard => return Ok(0),
+            ([], Role::Writer(_)) => Guard::Write(self.shared.write(shard)),
+            ([], _) => Guard::Read(self.shared.read(shard)),
+            _ => return self.lock_another(shard),
+        };
+        self.locks.push((shard, guard));
+        Ok(0)
+    }
+
+    fn lock_another(&mut self, shard: usize) -> Result<usize, CommandError> {
+        let place = match self.locks.binary_search_by_key(&shard, |(locked, _)| *locked) {
+            Ok(place) => return Ok(place),
+            Err(place) => place,
+        };
+        let guard = match &self.role {
+            Role::Writer(_) => Guard::Write(self.shared.write(shard)),
+            Role::Reader => {
+                let free = self.shared.try_read(shard);
+                Guard::Read(free.ok_or(CommandError::Contended(shard))?)
+            }
+            Role::LogReader(_) => Guard::Read(self.shared.read(shard)),
+        };
+        self.locks.insert(place, (shard, guard));
+        Ok(place)
+    }
+}
+
+impl Drop for Scope<'_> {
+    /// Publishes the counters; the locks are released after this, as fields are.
+    fn drop(&mut self) {
+        if let Role::Writer(state) = &self.role {
+            let mut touched = self.touched;
+            while touched != 0 {
+                self.shared.publish_stats(touched.trailing_zeros() as usize, state);
+                touched &= touched - 1;
+            }
+        }
+    }
+}
+
+/// The shards that a command has touched, in ascending order. Most touch one, and
+/// perhaps that of an index; those on locks touch four.
+type Locks<'a> = SmallVec<[(usize, Guard<'a>); 4]>;
+
+#[derive(Debug)]
+enum Guard<'a> {
+    Read(RwLockReadGuard<'a, Shard>),
+    Write(RwLockWriteGuard<'a, Shard>),
+}
+
+impl Deref for Guard<'_> {
+    type Target = Shard;
+
+    fn deref(&self) -> &Shard {
+        match self {
+            Self::Read(shard) => shard,
+            Self::Write(shard) => shard,
+        }
+    }
+}
+
+impl DerefMut for Guard<'_> {
+    fn deref_mut(&mut self) -> &mut Shard {
+        match self {
+            Self::Read(_) => unreachable!("{WRITER}"),
+            Self::Write(shard) => shard,
+        }
+    }
+}
+
+const WRITER: &str = "only the applier changes keys, in commands that may";

@@ -1,0 +1,296 @@
+//! What the applier and the readers share. Counters are published before the locks of the command
+//! that changed them are released.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use prefetch_index::prefetch_index;
+use warlock_resp::Request;
+
+use crate::base::deadline::Clock;
+use crate::base::limits::{
+    MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
+};
+use crate::base::placement::{Hasher, Order};
+use crate::commands::legacy::Version;
+use crate::commands::table::{CommandSpec, check, check_version, lookup};
+use crate::features::clients::ClientCounts;
+use crate::features::settings::Settings;
+use crate::keyspace::state::State;
+use crate::storage::redis::{RedisBackend, RedisFault};
+use crate::storage::{Backend, Shard, Storage};
+
+/// Where a replica stands: what its state is a function of.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Checkpoint {
+    /// The first slot that is not applied.
+    pub next_slot: u64,
+    /// Log time of the last applied batch, in microseconds since the Unix epoch; 0 before it.
+    pub log_time_us: u64,
+    /// By how many microseconds the date of that batch was ahead of its log time.
+    pub date_ahead_us: i64,
+    /// Equal on two replicas with the same `next_slot` if and only if their states are equal, but
+    /// for a chance of 2^-64.
+    pub digest: u64,
+}
+
+impl Checkpoint {
+    pub(crate) const fn clock(self) -> Clock {
+        Clock { log_time_us: self.log_time_us, date_ahead_us: self.date_ahead_us }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    /// Of the hash that places keys.
+    seed: AtomicU64,
+    shard_bits: u32,
+    pub(crate) storage: Arc<dyn Storage>,
+    /// Its tables have an index of their keys, or their data in an engine.
+    pub(crate) has_index: bool,
+    pub(crate) has_engine: bool,
+    /// What holds the keys in their place, if the back end is `redis`.
+    pub(crate) redis: Option<Arc<RedisBackend>>,
+    shards: Box<[RwLock<Shard>]>,
+    /// Of the batch being applied: readers must not see a key that the applier already ignores.
+    log_time_us: AtomicU64,
+    date_ahead_us: AtomicI64,
+    next_slot: AtomicU64,
+    checkpoint: RwLock<Checkpoint>,
+    counters: [Counters; TABLES],
+    used_bytes: AtomicU64,
+    /// The work that one step may do; it follows from the state.
+    work_max: AtomicU64,
+    /// The feature version in force.
+    version: AtomicU32,
+    /// Which table each database has.
+    order: AtomicU64,
+    pub(crate) settings: RwLock<Settings>,
+    client_counts: RwLock<ClientCounts>,
+    /// Keys that were evicted since the start; no part of the state.
+    pub(crate) evicted: AtomicU64,
+    /// Random choices that readers made; no part of the state.
+    pub(crate) draws: AtomicU64,
+    /// Bytes of the longest reply to a read; no part of the state.
+    pub(crate) reply_max: AtomicUsize,
+    /// Held by readers that hold locks for long.
+    pub(crate) long_reads: RwLock<()>,
+}
+
+/// A copy of a [`DatabaseStats`](crate::keyspace::stats::DatabaseStats) for readers.
+#[derive(Debug, Default)]
+struct Counters {
+    keys: AtomicU64,
+    volatile: AtomicU64,
+    long: AtomicU64,
+    /// The log time at which the next key is due; `u64::MAX` when none is volatile.
+    first_due_us: AtomicU64,
+}
+
+impl Shared {
+    pub(crate) fn new(shard_bits: u32, checkpoint: Checkpoint, backend: Backend) -> Self {
+        let redis =
+            if let Backend::Redis(redis) = &backend { Some(Arc::clone(redis)) } else { None };
+        let storage = backend.into_storage();
+        let shards = Shard::all(&*storage, 1 << shard_bits);
+        let shared = Self {
+            seed: AtomicU64::new(0),
+            shard_bits,
+            has_index: shards[0].tables[0].index().is_some(),
+            has_engine: storage.disk().is_some(),
+            shards: shards.into_iter().map(RwLock::new).collect(),
+            storage,
+            redis,
+            log_time_us: AtomicU64::new(checkpoint.log_time_us),
+            date_ahead_us: AtomicI64::new(checkpoint.date_ahead_us),
+            next_slot: AtomicU64::new(checkpoint.next_slot),
+            checkpoint: RwLock::new(checkpoint),
+            counters: Default::default(),
+            used_bytes: AtomicU64::new(0),
+            order: AtomicU64::new(Order::default().0),
+            work_max: AtomicU64::new(STEP_WORK_MAX),
+            version: AtomicU32::new(Version::FIRST.0),
+            settings: RwLock::default(),
+            client_counts: RwLock::default(),
+            evicted: AtomicU64::new(0),
+            draws: AtomicU64::new(0),
+            long_reads: RwLock::new(()),
+            reply_max: AtomicUsize::new(REPLY_LENGTH_MAX),
+        };
+        for counters in &shared.counters {
+            counters.first_due_us.store(u64::MAX, Ordering::Relaxed);
+        }
+        shared
+    }
+
+    /// The command called `name`: of the table, or of a module of the backing Redis.
+    #[inline]
+    pub(crate) fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
+        self.redis.as_ref().map_or_else(|| lookup(name), |redis| redis.catalog.lookup(name))
+    }
+
+    /// Like [`check`], with the commands of the feature version in force and of the backing Redis.
+    #[inline]
+    pub(crate) fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
+        check_version(self.version(), request)?;
+        self.check_newest(request)
+    }
+
+    /// The same with the commands of the newest feature version: not for entries of the log.
+    #[inline]
+    pub(crate) fn check_newest(
+        &self,
+        request: &Request<'_>,
+    ) -> Result<&'static CommandSpec, String> {
+        self.redis.as_ref().map_or_else(|| check(request), |redis| redis.catalog.check(request))
+    }
+
+    /// The same for an entry of the log, which another node may have found good.
+    #[inline]
+    pub(crate) fn check_decided(
+        &self,
+        request: &Request<'_>,
+    ) -> Result<&'static CommandSpec, String> {
+        self.check(request).inspect_err(|_| {
+            if let Some(redis) = self.redis.as_ref().filter(|it| it.catalog.lacks(request.name())) {
+                let name = request.name().escape_ascii();
+                redis.give_up(RedisFault::Unfit(format!("it lacks '{name}', which the log has")));
+            }
+        })
+    }
+
+    /// Whether a backing Redis executes this command.
+    #[inline]
+    pub(crate) fn proxies(&self, spec: &CommandSpec) -> bool {
+        self.redis.is_some() && spec.is_proxied()
+    }
+
+    /// How keys are placed. It changes once, while there is no key yet.
+    pub(crate) fn hasher(&self) -> Hasher {
+        Hasher { seed: self.seed.load(Ordering::Acquire), shard_bits: self.shard_bits }
+    }
+
+    pub(crate) fn set_seed(&self, seed: u64) {
+        self.seed.store(seed, Ordering::Release);
+    }
+
+    pub(crate) fn shards(&self) -> usize {
+        self.shards.len()
+    }
+
+    pub(crate) fn read(&self, shard: usize) -> RwLockReadGuard<'_, Shard> {
+        self.shards[shard].read()
+    }
+
+    /// Gets the lock of a shard on its way from memory, with the first table beside it.
+    pub(crate) fn prefetch(&self, shard: usize) {
+        prefetch_index(&self.shards, shard);
+    }
+
+    pub(crate) fn write(&self, shard: usize) -> RwLockWriteGuard<'_, Shard> {
+        self.shards[shard].write()
+    }
+
+    pub(crate) fn try_read(&self, shard: usize) -> Option<RwLockReadGuard<'_, Shard>> {
+        self.shards[shard].try_read()
+    }
+
+    /// Bytes of the longest reply to a read.
+    pub(crate) fn reply_max(&self) -> usize {
+        self.reply_max.load(Ordering::Relaxed)
+    }
+
+    /// The feature version in force.
+    #[inline]
+    pub(crate) fn version(&self) -> Version {
+        Version(self.version.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn publish_version(&self, version: Version) {
+        self.version.store(version.0, Ordering::Release);
+    }
+
+    pub(crate) fn work_max(&self) -> u64 {
+        self.work_max.load(Ordering::Relaxed)
+    }
+
+    /// Has steps do no more than fits beside data of so many bytes.
+    pub(crate) fn limit_work(&self, memory_max: Option<u64>) {
+        let fitting = memory_max.unwrap_or(u64::MAX) / MEMORY_PER_WORK;
+        self.work_max.store(fitting.clamp(TRANSACTION_WORK_MAX, STEP_WORK_MAX), Ordering::Relaxed);
+    }
+
+    pub(crate) fn clock(&self) -> Clock {
+        Clock {
+            log_time_us: self.log_time_us.load(Ordering::Acquire),
+            date_ahead_us: self.date_ahead_us.load(Ordering::Acquire),
+        }
+    }
+
+    pub(crate) fn next_slot(&self) -> u64 {
+        self.next_slot.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
+        *self.checkpoint.read()
+    }
+
+    pub(crate) fn order(&self) -> Order {
+        Order(self.order.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn keys(&self, db: usize) -> u64 {
+        self.counters[db].keys.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn volatile(&self, db: usize) -> u64 {
+        self.counters[db].volatile.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn long(&self, db: usize) -> u64 {
+        self.counters[db].long.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn first_due_us(&self, db: usize) -> u64 {
+        self.counters[db].first_due_us.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn used_bytes(&self) -> u64 {
+        self.used_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn client_counts(&self) -> ClientCounts {
+        *self.client_counts.read()
+    }
+
+    pub(crate) fn publish_client_counts(&self, client_counts: ClientCounts) {
+        *self.client_counts.write() = client_counts;
+    }
+
+    /// Lets readers know that the log clock has come this far, before anything is done then.
+    pub(crate) fn publish_clock(&self, clock: Clock) {
+        self.date_ahead_us.store(clock.date_ahead_us, Ordering::Release);
+        self.log_time_us.store(clock.log_time_us, Ordering::Release);
+    }
+
+    pub(crate) fn publish_checkpoint(&self, checkpoint: Checkpoint) {
+        *self.checkpoint.write() = checkpoint;
+        self.publish_clock(checkpoint.clock());
+        self.next_slot.store(checkpoint.next_slot, Ordering::Release);
+    }
+
+    pub(crate) fn publish_stats(&self, db: usize, state: &State) {
+        let State { stats, clock, order, .. } = state;
+        let db_stats = &stats.databases[db];
+        let counters = &self.counters[db];
+        let first = db_stats.deadlines.first(*clock);
+        let first = first.map_or(u64::MAX, |(deadline, _)| clock.due_us(deadline));
+        counters.keys.store(db_stats.keys, Ordering::Release);
+        counters.volatile.store(db_stats.volatile, Ordering::Release);
+        counters.long.store(db_stats.long, Ordering::Relaxed);
+        counters.first_due_us.store(first, Ordering::Release);
+        self.used_bytes.store(stats.used_bytes, Ordering::Relaxed);
+        self.order.store(order.0, Ordering::Release);
+    }
+}

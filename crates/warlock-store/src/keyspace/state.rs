@@ -1,0 +1,161 @@
+//! The part of the state that only the applier looks at.
+
+use std::sync::Arc;
+
+use warlock_resp::mutant;
+
+use crate::apply::transaction::Touched;
+use crate::base::deadline::Clock;
+use crate::base::placement::{Key, Order};
+use crate::commands::script_host::Scripts;
+use crate::features::clients::Clients;
+use crate::features::locks::LockSummary;
+use crate::features::settings::Settings;
+use crate::keyspace::events::Events;
+use crate::keyspace::image::{Image, Past};
+use crate::keyspace::stats::{DatabaseStats, KeyspaceStats};
+use crate::log::entry::{Caller, ConnectionId};
+use crate::storage::Holder;
+use crate::storage::disk::WriteBack;
+use crate::storage::redis::Pipeline;
+use crate::value::item::Item;
+
+/// The applier's own part of the state: what readers never look at.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) stats: KeyspaceStats,
+    pub(crate) order: Order,
+    /// When keys were touched last.
+    pub(crate) touched: Touched,
+    /// That of the batch being applied.
+    pub(crate) slot: u64,
+    /// What it is for the batch being applied.
+    pub(crate) clock: Clock,
+    /// Bytes that the data may take, if the log has said that.
+    pub(crate) memory_max: Option<u64>,
+    /// Nodes refuse commands that need room. Of those in scripts they cannot know.
+    pub(crate) lacks_room: bool,
+    pub(crate) settings: Settings,
+    /// The last batch has evicted keys, and too few.
+    pub(crate) is_evicting: bool,
+    /// Who waits and listens.
+    pub(crate) clients: Clients,
+    /// What the locks were like after the last batch.
+    pub(crate) locks: LockSummary,
+    pub(crate) scripts: Scripts,
+    /// What is under way with the backing Redis, if there is one.
+    pub(crate) passing: Pipeline,
+    /// Who sent the entry being applied, if it says that.
+    pub(crate) caller: Option<Caller>,
+    /// The connection of this node whose command is executed, if its entry names it.
+    pub(crate) author: Option<ConnectionId>,
+    /// What the clients of this node have not been told yet.
+    pub(crate) events: Events,
+    /// The snapshot under way.
+    pub(crate) image: Option<Arc<Image>>,
+    /// How many there were, with this one.
+    pub(crate) images: u64,
+    /// The newest one, if the back end has an engine.
+    pub(crate) write_back: Option<WriteBack>,
+    /// By how much values have grown since, or how large new ones are, in bytes.
+    pub(crate) grown_bytes: u64,
+    /// How to take back what the running transaction has done.
+    pub(crate) undo: Option<Undo>,
+    /// For the next one: empty, and kept for its memory.
+    pub(crate) spare: Past,
+    /// What `FLUSHALL` and `FLUSHDB` took out of the state.
+    pub(crate) replaced: Option<Replaced>,
+}
+
+/// What the state was when a transaction began.
+#[derive(Debug)]
+pub(crate) struct Undo {
+    pub(crate) order: Order,
+    /// How many events there were.
+    pub(crate) events: usize,
+    /// Keys that were changed, before their database was emptied if it was.
+    pub(crate) keys: Past,
+    /// Each database once. A snapshot gets them when the transaction has ended: until then all
+    /// shards are locked.
+    pub(crate) flushed: Vec<Flushed>,
+}
+
+impl Undo {
+    fn has_flushed(&self, table: usize) -> bool {
+        self.flushed.iter().any(|flushed| flushed.table == table)
+    }
+}
+
+/// What a database held when it was emptied.
+#[derive(Debug)]
+pub(crate) struct Flushed {
+    pub(crate) table: usize,
+    /// One for each shard.
+    pub(crate) parts: Vec<Holder>,
+    pub(crate) db_stats: DatabaseStats,
+}
+
+/// What was part of the state. To drop it frees every item, so that is best done where nobody
+/// waits.
+#[derive(Debug, Default)]
+pub struct Replaced {
+    pub(crate) tables: Vec<Holder>,
+    pub(crate) stats: Vec<DatabaseStats>,
+}
+
+impl State {
+    /// Whether the data takes as much memory as it may.
+    pub(crate) fn is_full(&self) -> bool {
+        self.memory_max.is_some_and(|most| self.stats.used_bytes >= most)
+    }
+
+    /// Whether the data takes far more memory than it may. Who sends a command refuses it at the
+    /// limit; this is for those that were on their way, of which each may add a lot.
+    pub(crate) fn is_overfull(&self) -> bool {
+        let limit = |most: u64| most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE));
+        self.memory_max.is_some_and(|most| self.stats.used_bytes >= limit(most))
+    }
+
+    /// Whether anybody needs to know what keys were.
+    pub(crate) const fn keeps(&self) -> bool {
+        self.image.is_some() || self.undo.is_some()
+    }
+
+    /// Lets the transaction and the snapshot under way keep what `key` is, which is about to
+    /// change. The caller has locked `shard` for writing.
+    pub(crate) fn keep(&mut self, shard: usize, db: usize, key: Key<'_>, item: Option<&Item>) {
+        match &mut self.undo {
+            Some(undo) if undo.has_flushed(db) => return,
+            Some(undo) => undo.keys.keep_first(db, key, item),
+            None => {}
+        }
+        let Some(image) = &self.image else { return };
+        if image.is_closed() {
+            self.image = None;
+        } else if !item.is_some_and(|item| item.is_kept_for(self.images)) {
+            image.keep(shard, db, key, item);
+        }
+    }
+
+    /// The same for a whole database. The caller has locked all shards for writing.
+    pub(crate) fn keep_flushed(&mut self, flushed: Flushed) {
+        if let Some(undo) = &mut self.undo {
+            if !undo.has_flushed(flushed.table) && !mutant!(FlushStays) {
+                undo.flushed.push(flushed);
+            }
+            return;
+        }
+        let replaced = self.replaced.get_or_insert_default();
+        replaced.stats.push(flushed.db_stats);
+        for (shard, part) in flushed.parts.into_iter().enumerate() {
+            replaced.tables.extend(match &self.image {
+                Some(image) => image.keep_table(shard, flushed.table, part),
+                None => Some(part),
+            });
+        }
+    }
+}
+
+/// The data may be beyond the limit by one part in so many, or by so many bytes if that is more.
+const EXCESS_SHARE: u64 = 8;
+const EXCESS_BYTES: u64 = 64 * 1024 * 1024;

@@ -1,0 +1,248 @@
+//! What must be known about the keys without looking at them: numbers, digest, deadlines.
+
+use std::collections::BTreeSet;
+
+use crate::base::deadline::{Clock, Deadline};
+use crate::base::limits::{SHORT_VALUE, TABLES};
+use crate::base::placement::Hasher;
+use crate::conformance::state_kinds;
+use crate::storage::Table;
+use crate::value::item::{Item, Stub};
+
+/// Kept in step with the tables by whoever changes them.
+#[derive(Debug, Default)]
+pub(crate) struct KeyspaceStats {
+    pub(crate) databases: [DatabaseStats; TABLES],
+    /// What all items take in memory.
+    pub(crate) used_bytes: u64,
+}
+
+/// The account of one database.
+#[derive(Debug, Default)]
+pub(crate) struct DatabaseStats {
+    pub(crate) keys: u64,
+    pub(crate) volatile: u64,
+    /// Keys whose values are [long](Item::is_long).
+    pub(crate) long: u64,
+    /// Sum of the items' digests: independent of their order, and kept without looking at others.
+    pub(crate) digest: u64,
+    pub(crate) deadlines: Deadlines,
+    /// Of each hash with fields that expire, the deadline of the first one.
+    fields: Deadlines,
+    /// What the items of this database take in memory.
+    used_bytes: u64,
+}
+
+/// Deadline and hash of each volatile key. Keys that share both share one element;
+/// [`Table::find_hash`] finds them all.
+#[derive(Debug, Default)]
+pub(crate) struct Deadlines {
+    /// First of keys that may be evicted, then of pinned ones; of each what goes by log time, and
+    /// what goes by the date.
+    sets: [[BTreeSet<(Deadline, u64)>; 2]; 2],
+}
+
+/// A deadline, the hash of its key, and whether that is pinned.
+pub(crate) type Volatile = (Deadline, u64, bool);
+
+impl Deadlines {
+    /// What is due first.
+    pub(crate) fn first(&self, clock: Clock) -> Option<(Deadline, u64)> {
+        let firsts = self.sets.as_flattened().iter().filter_map(BTreeSet::first);
+        firsts.min_by_key(|(deadline, _)| clock.due_us(*deadline)).copied()
+    }
+
+    /// How many are due.
+    pub(crate) fn due(&self, clock: Clock) -> usize {
+        let due = |of_clock: &BTreeSet<(Deadline, u64)>| {
+            of_clock.iter().take_while(|(deadline, _)| clock.is_due(*deadline)).count()
+        };
+        self.sets.as_flattened().iter().map(due).sum()
+    }
+
+    /// The hash of a key that has this deadline.
+    pub(crate) fn any_at(&self, deadline: Deadline) -> Option<u64> {
+        let sets = self.sets.iter().map(|sets| &sets[usize::from(deadline.is_date())]);
+        sets.flat_map(|set| set.range((deadline, 0)..=(deadline, u64::MAX))).next().map(|it| it.1)
+    }
+
+    /// Those of keys that are not pinned, for each of the two clocks.
+    pub(crate) const fn unpinned(&self) -> &[BTreeSet<(Deadline, u64)>; 2] {
+        &self.sets[0]
+    }
+
+    fn insert(&mut self, (deadline, hash, is_pinned): Volatile) {
+        self.sets[usize::from(is_pinned)][usize::from(deadline.is_date())].insert((deadline, hash));
+    }
+
+    fn remove(&mut self, (deadline, hash, is_pinned): Volatile) {
+        let set = &mut self.sets[usize::from(is_pinned)][usize::from(deadline.is_date())];
+        set.remove(&(deadline, hash));
+    }
+}
+
+impl FromIterator<Volatile> for Deadlines {
+    fn from_iter<I: IntoIterator<Item = Volatile>>(deadlines: I) -> Self {
+        let mut lists: [[Vec<_>; 2]; 2] = Default::default();
+        for (deadline, hash, is_pinned) in deadlines {
+            lists[usize::from(is_pinned)][usize::from(deadline.is_date())].push((deadline, hash));
+        }
+        Self { sets: lists.map(|lists| lists.map(BTreeSet::from_iter)) }
+    }
+}
+
+/// What an item contributes to the accounts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Contribution {
+    pub(crate) digest: u64,
+    pub(crate) bytes: u64,
+    is_long: bool,
+    is_pinned: bool,
+    deadline: Option<Deadline>,
+    fields: Option<Deadline>,
+}
+
+impl Contribution {
+    pub(crate) fn of(item: &Item, db: usize) -> Self {
+        debug_assert!(state_kinds::is_listed(db, item), "list this kind in state_kinds.rs");
+        Self {
+            digest: item.digest(db),
+            bytes: item.footprint(),
+            is_long: item.is_long(),
+            is_pinned: item.is_pinned(),
+            deadline: item.deadline(),
+            fields: item.first_field_deadline(),
+        }
+    }
+
+    /// That of the item that `stub` stands for.
+    pub(crate) fn of_stub(stub: &Stub, db: usize) -> Self {
+        let is_long = stub.length as usize > SHORT_VALUE;
+        Self {
+            digest: stub.digest(db),
+            bytes: stub.footprint(),
+            is_long,
+            ..Self::of(&stub.item, db)
+        }
+    }
+}
+
+impl DatabaseStats {
+    /// Of so many keys, and long ones, with this sum of digests, which take these bytes and have
+    /// these deadlines.
+    pub(crate) fn of(
+        [keys, long]: [u64; 2],
+        digest: u64,
+        used_bytes: u64,
+        deadlines: Vec<Volatile>,
+        fields: Vec<Volatile>,
+    ) -> Self {
+        let volatile = deadlines.len() as u64;
+        let (deadlines, fields) = (deadlines.into_iter().collect(), fields.into_iter().collect());
+        Self { keys, volatile, long, digest, deadlines, fields, used_bytes }
+    }
+
+    /// How many keys and long ones there are, the sum of their digests, and what they take.
+    pub(crate) const fn totals(&self) -> [u64; 4] {
+        [self.keys, self.long, self.digest, self.used_bytes]
+    }
+
+    /// What is due first, be it a key or a field.
+    fn first_deadline(&self, clock: Clock) -> Option<(Deadline, u64)> {
+        let firsts = [self.deadlines.first(clock), self.fields.first(clock)].into_iter().flatten();
+        firsts.min_by_key(|(deadline, _)| clock.due_us(*deadline))
+    }
+}
+
+impl KeyspaceStats {
+    /// The accounts of all databases.
+    pub(crate) fn of(databases: [DatabaseStats; TABLES]) -> Self {
+        let used_bytes = databases.iter().map(|db_stats| db_stats.used_bytes).sum();
+        Self { databases, used_bytes }
+    }
+
+    /// An item with key hash `hash` is now in database `db`.
+    pub(crate) fn added(&mut self, db: usize, hash: u64, share: Contribution) {
+        let db_stats = &mut self.databases[db];
+        db_stats.keys += 1;
+        db_stats.long += u64::from(share.is_long);
+        db_stats.digest = db_stats.digest.wrapping_add(share.digest);
+        db_stats.used_bytes += share.bytes;
+        self.used_bytes += share.bytes;
+        if let Some(deadline) = share.deadline {
+            db_stats.volatile += 1;
+            db_stats.deadlines.insert((deadline, hash, share.is_pinned));
+        }
+        if let Some(deadline) = share.fields {
+            db_stats.fields.insert((deadline, hash, false));
+        }
+    }
+
+    /// An item with key hash `hash` is no longer in `table` of database `db`, or no longer so.
+    pub(crate) fn removed(
+        &mut self,
+        db: usize,
+        hash: u64,
+        share: Contribution,
+        table: &dyn Table,
+        hasher: Hasher,
+    ) {
+        let db_stats = &mut self.databases[db];
+        db_stats.keys -= 1;
+        db_stats.long -= u64::from(share.is_long);
+        db_stats.digest = db_stats.digest.wrapping_sub(share.digest);
+        db_stats.used_bytes -= share.bytes;
+        self.used_bytes -= share.bytes;
+        if let Some(deadline) = share.deadline {
+            db_stats.volatile -= 1;
+            let is_so = |item: &Item| {
+                item.deadline() == Some(deadline) && item.is_pinned() == share.is_pinned
+            };
+            if table.find_hash(hasher, hash, &is_so).is_none() {
+                db_stats.deadlines.remove((deadline, hash, share.is_pinned));
+            }
+        }
+        if let Some(deadline) = share.fields {
+            let is_so = |item: &Item| item.first_field_deadline() == Some(deadline);
+            if table.find_hash(hasher, hash, &is_so).is_none() {
+                db_stats.fields.remove((deadline, hash, false));
+            }
+        }
+    }
+
+    /// Database `db` has other keys altogether; gives what its account was.
+    pub(crate) fn replace(&mut self, db: usize, new: DatabaseStats) -> DatabaseStats {
+        self.used_bytes = self.used_bytes - self.databases[db].used_bytes + new.used_bytes;
+        std::mem::replace(&mut self.databases[db], new)
+    }
+
+    /// The sum over all databases; each item's digest already depends on its database.
+    pub(crate) fn digest(&self) -> u64 {
+        let digests = self.databases.iter().map(|db_stats| db_stats.digest);
+        digests.fold(0, u64::wrapping_add)
+    }
+
+    /// Number of keys in all databases.
+    pub(crate) fn keys(&self) -> u64 {
+        self.databases.iter().map(|db_stats| db_stats.keys).sum()
+    }
+
+    /// The first date at which a key is due, with its database and hash.
+    pub(crate) fn first_date(&self) -> Option<(Deadline, usize, u64)> {
+        let firsts = self.databases.iter().enumerate().flat_map(|(db, db_stats)| {
+            let firsts = db_stats.deadlines.sets.iter().filter_map(|[_, dates]| dates.first());
+            firsts.map(move |(deadline, hash)| (*deadline, db, *hash))
+        });
+        firsts.min()
+    }
+
+    /// What is due first, with the database and hash of its key.
+    pub(crate) fn first_deadline(&self, clock: Clock) -> Option<(Deadline, usize, u64)> {
+        let firsts = self.databases.iter().enumerate().filter_map(|(db, db_stats)| {
+            let (deadline, hash) =
+                Some(db_stats).filter(|it| it.keys > 0)?.first_deadline(clock)?;
+            Some((deadline, db, hash))
+        });
+        firsts.min_by_key(|(deadline, _, _)| clock.due_us(*deadline))
+    }
+}

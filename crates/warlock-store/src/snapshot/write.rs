@@ -1,0 +1,432 @@
+//! An image of the state at one slot, written while later slots are applied.
+//!
+//! Taking one costs nothing. The stream then walks the shards in small steps, each under the read
+//! lock of its shard, and copies the items; what the applier changes before the stream has passed
+//! it, the applier keeps for the stream as it was (`image.rs`). Items come in the order of shard,
+//! database, hash and key. So two replicas write the same items in the same order for the same
+//! slot, however their tables are laid out.
+//!
+//! A snapshot is a sequence of chunks. The first byte of a chunk is its kind:
+//!
+//! ```text
+//! 'H' version (2 bytes) header      first; see `Header`
+//! 'D' (kind (1) length (4) record (length))*      any number, in any order
+//! 'R' offset (8) bytes              the RDB of a backing Redis; an empty part marks its end
+//! 'E' number of items (8)           last
+//!
+//! kind of a record below 254: a small item of this database
+//! 255: number of a large value (8), which of its trees and whether that is sorted (1), where in
+//!      it (8), elements
+//! 254: number of a large value (8), database (1), small item with the lengths of trees (8 each)
+//! ```
+//!
+//! Integers are little-endian; items and elements are laid out as in memory. The digest in
+//! the header proves on restore that all items came through. The stream itself counts and sums what
+//! it gives, and ends without a last chunk if that is not the state that it was asked for.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use wincode::{SchemaRead, SchemaWrite};
+
+use crate::base::limits::{SNAPSHOT_CHUNK_LENGTH, SNAPSHOT_STEP_LENGTH, TABLES};
+use crate::base::placement::Hasher;
+use crate::keyspace::image::{Image, Part, Place};
+use crate::keyspace::shared::Shared;
+use crate::storage::Page;
+use crate::storage::redis::Saving;
+use crate::value::item::{Item, Large};
+use crate::value::packed;
+use crate::value::tree::Sequence;
+
+/// What a snapshot says about itself before its items.
+#[derive(Clone, Debug, PartialEq, Eq, SchemaRead, SchemaWrite)]
+pub(crate) struct Header {
+    pub(crate) next_slot: u64,
+    pub(crate) log_time_us: u64,
+    pub(crate) date_ahead_us: i64,
+    pub(crate) digest: u64,
+    pub(crate) items: u64,
+    /// Seed and shards of the hash order. Replicas must agree on them: `SCAN` cursors and the
+    /// order of expiry depend on both.
+    pub(crate) hash_seed: u64,
+    pub(crate) shard_bits: u32,
+    /// Which table each database has, 4 bits for each.
+    pub(crate) order: u64,
+    /// When keys were touched last.
+    pub(crate) touched: Vec<u64>,
+}
+
+impl Header {
+    pub(crate) const fn hasher(&self) -> Hasher {
+        Hasher { seed: self.hash_seed, shard_bits: self.shard_bits }
+    }
+}
+
+/// What one step of a [`SnapshotStream`] came to.
+#[derive(Debug, PartialEq, Eq)]
+pub enum SnapshotStep {
+    /// The next chunk, about [`SNAPSHOT_CHUNK_LENGTH`] long; longer if it is the single item of
+    /// a larger value.
+    Chunk(Vec<u8>),
+    /// Something was done, but no chunk is full yet.
+    More,
+    /// All chunks were given.
+    End,
+    /// What was given is not the state that the snapshot says it is: it must not be kept.
+    Inexact,
+    /// The backing Redis has not given all its data, for this reason; another try may do.
+    Failed(String),
+}
+
+/// The chunks of one snapshot. Independent of the applier; may be read on another thread.
+///
+/// Dropping it early abandons the snapshot, which then lacks its last chunk and cannot be
+/// restored.
+#[derive(Debug)]
+pub struct SnapshotStream {
+    shared: Arc<Shared>,
+    image: Arc<Image>,
+    header: Option<Header>,
+    next_slot: u64,
+    /// How many items the image has, and the sum of their digests.
+    expected: (u64, u64),
+    /// The same of the items given so far.
+    given: (u64, u64),
+    /// The shard to walk next.
+    shard: usize,
+    /// The large item that is being given.
+    large: Option<Elements>,
+    /// Items that the walk has taken and that wait behind a large one, with their databases.
+    waiting: VecDeque<(usize, Item)>,
+    /// How many large items there were.
+    large_count: u64,
+    chunks: Chunks,
+    /// The data of the backing Redis, and how many bytes of it were given, until that is all.
+    rdb: Option<(Saving, u64)>,
+    is_finished: bool,
+}
+
+impl SnapshotStream {
+    /// The image of a state that this header describes, with this sum of digests and so many bytes
+    /// of items.
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        image: Arc<Image>,
+        header: Header,
+        sum: u64,
+        bytes: u64,
+    ) -> Self {
+        Self {
+            rdb: shared.redis.as_ref().map(|redis| (redis.save(), 0)),
+            shared,
+            image,
+            next_slot: header.next_slot,
+            expected: (header.items, sum),
+            given: (0, 0),
+            chunks: Chunks::new(bytes.saturating_add(header.items * RECORD_HEADER as u64)),
+            header: Some(header),
+            shard: 0,
+            large: None,
+            waiting: VecDeque::new(),
+            large_count: 0,
+            is_finished: false,
+        }
+    }
+
+    /// The first slot that the snapshot does not cover.
+    #[must_use]
+    pub fn next_slot(&self) -> u64 {
+        self.next_slot
+    }
+
+    /// Whether somebody waits for it: one of an engine is taken only for who does, and a side
+    /// server keeps a second process for as long as it is read from.
+    #[must_use]
+    pub fn is_urgent(&self) -> bool {
+        self.shared.has_engine || self.rdb.is_some()
+    }
+
+    /// How many items were given so far, and how many there are.
+    #[must_use]
+    pub fn progress(&self) -> (u64, u64) {
+        (self.given.0, self.expected.0)
+    }
+
+    /// Does a little: holds no lock for longer than it takes to copy a few hundred items.
+    pub fn step(&mut self) -> SnapshotStep {
+        if let Some(header) = self.header.take() {
+            return SnapshotStep::Chunk(encode_header(&header));
+        }
+        if let Some((saving, given)) = &mut self.rdb {
+            let mut chunk = [&[RDB][..], &given.to_le_bytes()].concat();
+            match saving.read(SNAPSHOT_CHUNK_LENGTH, &mut chunk) {
+                Ok(0) => self.rdb = None,
+                Ok(length) => *given += length as u64,
+                Err(error) => return SnapshotStep::Failed(format!("the side server: {error}")),
+            }
+            return SnapshotStep::Chunk(chunk);
+        }
+        if let Some(chunk) = self.chunks.full.pop_front() {
+            return SnapshotStep::Chunk(chunk);
+        }
+        if self.large.is_some() || !self.waiting.is_empty() {
+            self.give_some();
+            return SnapshotStep::More;
+        }
+        if self.shard < self.shared.shards() {
+            self.walk_some();
+            return SnapshotStep::More;
+        }
+        if let Some(chunk) = self.chunks.take_open() {
+            return SnapshotStep::Chunk(chunk);
+        }
+        self.image.close();
+        if self.given != self.expected {
+            return SnapshotStep::Inexact;
+        }
+        if std::mem::replace(&mut self.is_finished, true) {
+            return SnapshotStep::End;
+        }
+        let mut chunk = vec![END];
+        chunk.extend_from_slice(&self.given.0.to_le_bytes());
+        SnapshotStep::Chunk(chunk)
+    }
+
+    /// The next chunk; `None` after the last.
+    pub fn next_chunk(&mut self) -> Option<Vec<u8>> {
+        loop {
+            match self.step() {
+                SnapshotStep::Chunk(chunk) => return Some(chunk),
+                SnapshotStep::More => {}
+                SnapshotStep::End | SnapshotStep::Inexact | SnapshotStep::Failed(_) => return None,
+            }
+        }
+    }
+
+    /// Gives items that the walk has taken until it is enough for one step: whoever takes a
+    /// snapshot rests after each, for longer than a few elements take.
+    fn give_some(&mut self) {
+        let mut bytes = 0;
+        while bytes < SNAPSHOT_STEP_LENGTH / 4 {
+            if let Some(large) = &mut self.large {
+                match large.pour(&mut self.chunks) {
+                    Some(length) => bytes += length,
+                    None => self.large = None,
+                }
+                continue;
+            }
+            match self.waiting.pop_front() {
+                Some((db, Item::Small(item))) => self.chunks.push(to_byte(db), &[&item]),
+                Some((db, Item::Large(large))) => {
+                    self.large_count += 1;
+                    self.large = Some(Elements::new(self.large_count, db, *large));
+                }
+                None => return,
+            }
+        }
+    }
+
+    /// Goes on through the shards until enough is copied for one step.
+    fn walk_some(&mut self) {
+        let until = self.shared.shards().min(self.shard + SHARDS_PER_STEP);
+        let mut bytes = 0;
+        while self.shard < until && bytes < SNAPSHOT_STEP_LENGTH / 2 && self.waiting.is_empty() {
+            bytes += self.walk();
+        }
+    }
+
+    /// Copies some items of the current shard, or goes on to the next one; says how many bytes.
+    fn walk(&mut self) -> usize {
+        let shard = self.shared.read(self.shard);
+        let mut part = self.image.part(self.shard);
+        let Some(place) = part.next_filled(&shard) else {
+            part.next = (TABLES, 0);
+            let _emptied = part.pass_taken();
+            self.shard += 1;
+            return 0;
+        };
+        let (db, _) = place;
+        let table = part.taken(db).unwrap_or(&*shard.tables[db]);
+        let Page { items, next } = table.page(self.shared.hasher(), self.shard, place.1);
+        let next = next.map_or((db + 1, 0), |hash| (db, hash));
+        let items = as_they_were(items, &part, place..next);
+        let (mut bytes, mut last) = (0, place);
+        let mut reached = next;
+        for (hash, item) in items {
+            // Items of one hash go together, because the place is a hash.
+            if bytes >= SNAPSHOT_STEP_LENGTH && (db, hash) != last {
+                reached = (db, hash);
+                break;
+            }
+            last = (db, hash);
+            bytes += item.head().len();
+            self.given.0 += 1;
+            self.given.1 = self.given.1.wrapping_add(item.digest(db));
+            match &*item {
+                Item::Small(bytes) if self.waiting.is_empty() => {
+                    self.chunks.push(to_byte(db), &[bytes]);
+                }
+                // The copy of a large one shares its elements.
+                Item::Small(_) | Item::Large(_) => self.waiting.push_back((db, item.into_owned())),
+            }
+        }
+        part.next = reached;
+        let passed = part.before.take_before(reached);
+        let emptied = part.pass_taken();
+        drop(part);
+        drop(shard);
+        // Nobody needs to wait until this is freed.
+        drop((passed, emptied));
+        bytes
+    }
+}
+
+/// Shards that one step goes through at most, if they hold little.
+const SHARDS_PER_STEP: usize = 64;
+
+/// The items of a range of places, those that changed as they were before; in the order of hash
+/// and key.
+fn as_they_were<'a>(
+    mut items: Vec<(u64, Cow<'a, Item>)>,
+    part: &'a Part,
+    range: Range<Place>,
+) -> Vec<(u64, Cow<'a, Item>)> {
+    let (db, _) = range.start;
+    let mut changed = part.before.within(range).peekable();
+    if changed.peek().is_none() {
+        return items;
+    }
+    items.retain(|(hash, item)| !part.before.has((db, *hash), item.key()));
+    items
+        .extend(changed.filter_map(|before| Some((before.place.1, Cow::Borrowed(before.item()?)))));
+    items.sort_unstable_by(|(a, one), (b, two)| (a, one.key()).cmp(&(b, two.key())));
+    items
+}
+
+impl Iterator for SnapshotStream {
+    type Item = Vec<u8>;
+
+    fn next(&mut self) -> Option<Vec<u8>> {
+        self.next_chunk()
+    }
+}
+
+impl Drop for SnapshotStream {
+    fn drop(&mut self) {
+        self.image.close();
+    }
+}
+
+/// A large item on its way out, as it was when the walk came to it. No lock is held for it.
+#[derive(Debug)]
+struct Elements {
+    number: u64,
+    db: usize,
+    item: Large,
+    /// The next element: of which tree, and where in it.
+    next: (usize, u64),
+}
+
+impl Elements {
+    const fn new(number: u64, db: usize, item: Large) -> Self {
+        Self { number, db, item, next: (0, 0) }
+    }
+
+    /// Adds some elements to the chunks and says how many bytes, or at the end the item itself.
+    fn pour(&mut self, chunks: &mut Chunks) -> Option<usize> {
+        let number = self.number.to_le_bytes();
+        let (tree, first) = self.next;
+        let Some(elements) = self.item.trees.get(tree) else {
+            let lengths = self.item.trees.iter().flat_map(|it| it.summary().count.to_le_bytes());
+            let item = self.item.with_value(&lengths.collect::<Vec<_>>());
+            chunks.push(LARGE, &[&number, &[to_byte(self.db)], &item]);
+            return None;
+        };
+        let (mut packed, mut count) = (Vec::new(), 0);
+        elements.visit(first, |element| {
+            if count > 0 && packed.len() + element.len() > SNAPSHOT_STEP_LENGTH / 2 {
+                return ControlFlow::Break(());
+            }
+            packed::append(element, &mut packed);
+            count += 1;
+            ControlFlow::Continue(())
+        });
+        let is_end = first + count == elements.summary().count;
+        self.next = if is_end { (tree + 1, 0) } else { (tree, first + count) };
+        if count > 0 {
+            let is_sorted = elements.summary().sequence() == Sequence::Sorted;
+            let tree = to_byte(tree) | if is_sorted { SORTED } else { 0 };
+            chunks.push(ELEMENTS, &[&number, &[tree], &first.to_le_bytes(), &packed]);
+        }
+        Some(packed.len())
+    }
+}
+
+/// Databases and the trees of a value are few.
+fn to_byte(number: usize) -> u8 {
+    u8::try_from(number).expect("a small number")
+}
+
+/// Collects items into chunks of bounded length.
+#[derive(Debug)]
+struct Chunks {
+    full: VecDeque<Vec<u8>>,
+    open: Vec<u8>,
+    /// What to reserve for a chunk.
+    capacity: usize,
+}
+
+impl Chunks {
+    /// For items of so many bytes in all.
+    fn new(bytes: u64) -> Self {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX).saturating_add(1);
+        let capacity = bytes.min(SNAPSHOT_CHUNK_LENGTH);
+        Self { full: VecDeque::new(), open: Vec::new(), capacity }
+    }
+
+    /// Adds a record that consists of these parts.
+    fn push(&mut self, kind: u8, parts: &[&[u8]]) {
+        let length: usize = parts.iter().map(|part| part.len()).sum();
+        if !self.open.is_empty() && self.open.len() + RECORD_HEADER + length > SNAPSHOT_CHUNK_LENGTH
+        {
+            self.full.push_back(std::mem::take(&mut self.open));
+        }
+        if self.open.is_empty() {
+            self.open.reserve(self.capacity);
+            self.open.push(DATA);
+        }
+        self.open.push(kind);
+        let length = u32::try_from(length).expect("limits keep records below 4 GiB");
+        self.open.extend_from_slice(&length.to_le_bytes());
+        parts.iter().for_each(|part| self.open.extend_from_slice(part));
+    }
+
+    fn take_open(&mut self) -> Option<Vec<u8>> {
+        (!self.open.is_empty()).then(|| std::mem::take(&mut self.open))
+    }
+}
+
+fn encode_header(header: &Header) -> Vec<u8> {
+    let mut chunk = vec![HEADER];
+    chunk.extend_from_slice(&SNAPSHOT_VERSION.to_le_bytes());
+    chunk.extend(wincode::serialize(header).expect("every header has an encoding"));
+    chunk
+}
+
+/// Version of the snapshot encoding, the layout of items included.
+pub const SNAPSHOT_VERSION: u16 = 1;
+
+pub(crate) const HEADER: u8 = b'H';
+pub(crate) const DATA: u8 = b'D';
+pub(crate) const RDB: u8 = b'R';
+pub(crate) const END: u8 = b'E';
+/// Kinds of records that are not the number of a database.
+pub(crate) const ELEMENTS: u8 = 255;
+pub(crate) const LARGE: u8 = 254;
+/// Set in the number of a tree whose elements are in the order of their bytes.
+pub(crate) const SORTED: u8 = 0x80;
+/// Kind and length before a record.
+pub(crate) const RECORD_HEADER: usize = 5;

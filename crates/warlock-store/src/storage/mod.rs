@@ -1,0 +1,177 @@
+//! What a back end has to offer: somewhere to keep keys.
+//!
+//! Everything else is above this seam and alike for all of them: commands, transactions, expiry,
+//! digests, the memory account, snapshots. Nodes with different back ends share one log, so a table
+//! lists its keys in the order of their keyed hash, however it keeps them.
+//!
+//! Whoever calls a table has locked its shard, and gives references back before the lock.
+
+pub(crate) mod disk;
+pub(crate) mod engine;
+pub(crate) mod memory;
+mod ordered;
+pub(crate) mod redis;
+
+use std::borrow::Cow;
+use std::fmt::Debug;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use self::disk::{Disk, DiskOptions, DiskTable};
+use self::memory::{Memory, Segments};
+use self::ordered::Ordered;
+use crate::base::limits::TABLES;
+use crate::base::placement::{Hasher, Key};
+use crate::storage::redis::RedisBackend;
+use crate::value::item::{Item, Stub};
+use crate::value::tree::Tree;
+
+/// What keeps the data of a replica. Those of one cluster may differ.
+#[derive(Clone, Debug, Default)]
+pub enum Backend {
+    /// Hash tables in memory.
+    #[default]
+    Memory,
+    /// The same with an index of the keys, in the order of their bytes.
+    Ordered,
+    /// An engine on disk.
+    Disk(DiskOptions),
+    /// A Redis or Valkey beside the node, which is emptied. All replicas have one, or none.
+    Redis(Arc<RedisBackend>),
+}
+
+impl Backend {
+    pub(crate) fn into_storage(self) -> Arc<dyn Storage> {
+        match self {
+            Self::Memory | Self::Redis(_) => Arc::new(Memory),
+            Self::Ordered => Arc::new(Ordered),
+            Self::Disk(options) => Disk::new(options),
+        }
+    }
+}
+
+/// Makes empty tables.
+pub(crate) trait Storage: Debug + Send + Sync {
+    /// As settings say it.
+    fn name(&self) -> &'static str;
+
+    /// One for each shard, for the database that has this place among the tables.
+    fn database(&self, table: usize, shards: usize) -> Vec<Holder>;
+
+    /// Where they write their changes back to, if they do.
+    fn disk(&self) -> Option<Arc<Disk>> {
+        None
+    }
+}
+
+/// A table where it is needed. One in memory stands there itself: to look for it elsewhere would
+/// cost each command 4 %.
+#[derive(Debug)]
+pub(crate) enum Holder {
+    Memory(Segments),
+    Disk(Box<DiskTable>),
+    Other(Box<dyn Table>),
+}
+
+impl Deref for Holder {
+    type Target = dyn Table;
+
+    fn deref(&self) -> &(dyn Table + 'static) {
+        match self {
+            Self::Memory(table) => table,
+            Self::Disk(table) => &**table,
+            Self::Other(table) => &**table,
+        }
+    }
+}
+
+impl DerefMut for Holder {
+    fn deref_mut(&mut self) -> &mut (dyn Table + 'static) {
+        match self {
+            Self::Memory(table) => table,
+            Self::Disk(table) => &mut **table,
+            Self::Other(table) => &mut **table,
+        }
+    }
+}
+
+/// The keys of one database in one shard, due or not.
+pub(crate) trait Table: Debug + Send + Sync {
+    /// Whether it is known to have none.
+    fn is_empty(&self) -> bool;
+
+    fn find(&self, hasher: Hasher, key: Key<'_>) -> Option<Cow<'_, Item>>;
+
+    /// The item, to be changed in place; not its key.
+    fn find_mut(&mut self, hasher: Hasher, key: Key<'_>) -> Option<&mut Item>;
+
+    /// Has a stub stand for the item of `key`, if that saves reading it, and gives that stub. The
+    /// caller replaces the item before anybody else sees it.
+    fn stub(&mut self, _key: Key<'_>) -> Option<Stub> {
+        None
+    }
+
+    /// An item with this hash that `is_it` holds of. Several keys may share a hash.
+    fn find_hash(&self, hasher: Hasher, hash: u64, is_it: Test<'_>) -> Option<Cow<'_, Item>>;
+
+    /// Puts `item` in; returns the item of the same key that it replaces.
+    fn put(&mut self, hasher: Hasher, hash: u64, item: Item) -> Option<Item>;
+
+    fn remove(&mut self, hasher: Hasher, key: Key<'_>) -> Option<Item>;
+
+    /// The first keys with a hash of at least `from`, up to some hundred, in ascending order of
+    /// hash, then key. All keys of one hash come together. The table belongs to `shard`.
+    fn page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_>;
+
+    /// Makes room for so many further keys at once.
+    fn reserve(&mut self, _hasher: Hasher, _keys: usize) {}
+
+    /// Gets what leads to a key on its way from memory, a step for each call. The last one gives
+    /// what is probably its item.
+    fn prefetch(&self, _hasher: Hasher, _hash: u64, _step: usize) -> Option<&Item> {
+        None
+    }
+
+    /// The keys of the database in all shards, if this table is the place for such an index.
+    /// Whoever puts or removes a key keeps it true.
+    fn index(&self) -> Option<&Tree> {
+        None
+    }
+
+    fn index_mut(&mut self) -> Option<&mut Tree> {
+        None
+    }
+}
+
+/// Says whether an item is the one that is looked for.
+pub(crate) type Test<'a> = &'a dyn Fn(&Item) -> bool;
+
+/// Keys that follow each other in a table.
+#[derive(Debug)]
+pub(crate) struct Page<'a> {
+    /// Each with its hash.
+    pub(crate) items: Vec<(u64, Cow<'a, Item>)>,
+    /// The hash from which on there may be more; none at the end of the table.
+    pub(crate) next: Option<u64>,
+}
+
+/// Everything that one lock guards.
+#[derive(Debug)]
+pub(crate) struct Shard {
+    pub(crate) tables: [Holder; TABLES],
+}
+
+impl Shard {
+    /// So many empty ones.
+    pub(crate) fn all(storage: &dyn Storage, shards: usize) -> Vec<Self> {
+        Self::all_of((0..TABLES).map(|table| storage.database(table, shards)).collect())
+    }
+
+    /// Those that have the tables of all these databases.
+    pub(crate) fn all_of(databases: Vec<Vec<Holder>>) -> Vec<Self> {
+        let shards = databases[0].len();
+        let mut parts: Vec<_> = databases.into_iter().map(Vec::into_iter).collect();
+        let mut next = |table: usize| parts[table].next().expect("each has one for each shard");
+        (0..shards).map(|_| Self { tables: std::array::from_fn(&mut next) }).collect()
+    }
+}

@@ -1,0 +1,238 @@
+//! The back end `redis`: a real Redis or Valkey beside the node holds the keys and executes the
+//! commands on them.
+//!
+//! That *backing Redis* is a cache of snapshot and log, and is trusted with nothing. It is filled
+//! anew at each start, and each exchange with it proves that nobody else has changed it; if that
+//! fails, the node [gives up](RedisFault) and starts again. Locks, sessions, scripts, subscriptions
+//! and blocked clients stay in this store.
+//!
+//! *Expiry.* The backing Redis never lets a key expire by its own clock: its deadlines are those of
+//! the log, [`FAR_MS`] later. So it still knows best which commands keep, move or clear one. Each
+//! volatile key has a *shadow* here, an empty string with the true deadline; when that is due, a
+//! batch removes the key.
+
+pub(crate) mod exchange;
+
+use std::fmt::{self, Debug};
+use std::io::{self, Read};
+use std::sync::{Arc, Weak};
+
+use parking_lot::{ArcMutexGuard, Mutex, MutexGuard, RawMutex};
+use warlock_resp::{Frames, Protocol};
+
+pub(crate) use self::exchange::{Answers, Exchange, integer};
+pub(crate) use crate::commands::proxy::catalog::Catalog;
+pub(crate) use crate::commands::proxy::pipeline::{Pipeline, Run, deadline_of};
+
+use self::exchange::{Line, field};
+use crate::base::limits::DATABASES;
+
+/// A connection with a backing Redis that speaks RESP2, has 17 databases, and saves or evicts
+/// nothing by itself. Every call may wait for as long as the server does not answer.
+pub trait RedisConnection: Debug + Send {
+    /// Sends requests, and returns the next `count` replies.
+    ///
+    /// # Errors
+    /// The connection is of no use any more.
+    fn ask(&mut self, requests: &[u8], count: usize) -> io::Result<Vec<u8>>;
+
+    /// The data as it is when this returns, in the RDB format.
+    ///
+    /// # Errors
+    /// There is no snapshot this time.
+    fn save(&mut self) -> io::Result<Box<dyn Read + Send>>;
+
+    /// Replaces the data by the RDB that these are the parts of, and leaves the server a replica,
+    /// which nobody can write to.
+    ///
+    /// # Errors
+    /// The server may hold anything. [`Unsupported`](io::ErrorKind::Unsupported) if it would fail
+    /// again.
+    fn load(&mut self, rdb: &[Vec<u8>]) -> io::Result<()>;
+}
+
+/// Why a node cannot go on with its backing Redis. Nothing of the step at hand was acknowledged.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RedisFault {
+    /// What it holds is unknown. A new start of the node puts that right.
+    Lost(String),
+    /// It cannot do what the log asks for, until an operator has seen to it.
+    Unfit(String),
+}
+
+/// A backing Redis in use.
+#[derive(Debug)]
+pub struct RedisBackend {
+    pub(crate) catalog: Catalog,
+    /// Held by the applier for a batch, and by others for an exchange: nobody sees half a step.
+    gate: Arc<Mutex<()>>,
+    line: Mutex<Line>,
+    /// To be done before the next exchange, in this order. Who asks for them must not wait.
+    tasks: Mutex<Vec<Task>>,
+    pub(crate) usage: Mutex<Usage>,
+    give_up: fn(RedisFault) -> !,
+}
+
+#[derive(Debug)]
+enum Task {
+    Empty,
+    Load(Vec<Vec<u8>>),
+    Save(Weak<Mutex<Option<Saved>>>),
+}
+
+/// What the backing Redis held when it was last [inspected](RedisBackend::inspect).
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Usage {
+    pub(crate) used_bytes: u64,
+    pub(crate) keys: [u64; DATABASES],
+}
+
+impl RedisBackend {
+    /// Finds out what `server` can do. `give_up` is called on any thread, and ends the node.
+    ///
+    /// # Errors
+    /// The server does not say that.
+    pub fn open(
+        mut server: Box<dyn RedisConnection>,
+        give_up: fn(RedisFault) -> !,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            catalog: Catalog::ask(&mut *server)?,
+            gate: Arc::default(),
+            line: Mutex::new(Line::new(server)),
+            tasks: Mutex::default(),
+            usage: Mutex::default(),
+            give_up,
+        })
+    }
+
+    /// `redis`, and `+` with the name of each module. It is the same on all nodes of a cluster.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        self.catalog.name
+    }
+
+    /// Looks whether the server is as it was left, and how much it holds. To be called a few times
+    /// a second, so that an idle node notices what a busy one would.
+    pub fn inspect(&self) {
+        let mut exchange = Exchange::default();
+        for section in ["memory", "keyspace"] {
+            exchange.push(0, Protocol::Resp2, [b"INFO", section.as_bytes()].into_iter());
+        }
+        let answers = self.read(exchange);
+        let [memory, keyspace] = [0, 1].map(|index| Frames::body(answers.get(index)));
+        if field(memory, "maxmemory:") != Some(0) {
+            self.give_up(RedisFault::Lost("somebody has set maxmemory".to_owned()));
+        }
+        *self.usage.lock() = Usage {
+            used_bytes: field(memory, "used_memory:").unwrap_or(0),
+            keys: std::array::from_fn(|db| field(keyspace, &format!("db{db}:keys=")).unwrap_or(0)),
+        };
+    }
+
+    pub(crate) fn close_gate(&self) -> ClosedGate {
+        ClosedGate(self.gate.lock_arc())
+    }
+
+    /// Has commands executed that change nothing, between two batches.
+    pub(crate) fn read(&self, exchange: Exchange) -> Answers {
+        let gate = self.close_gate();
+        let answers = self.execute(exchange);
+        gate.open();
+        answers
+    }
+
+    /// Has commands executed as one transaction, for who has closed the gate.
+    pub(crate) fn execute(&self, exchange: Exchange) -> Answers {
+        self.or_give_up(self.line().transact(exchange))
+    }
+
+    pub(crate) fn empty(&self) {
+        self.tasks.lock().push(Task::Empty);
+    }
+
+    pub(crate) fn load(&self, rdb: Vec<Vec<u8>>) {
+        self.tasks.lock().push(Task::Load(rdb));
+    }
+
+    /// The data as it is now.
+    pub(crate) fn save(self: &Arc<Self>) -> Saving {
+        let saved = Arc::default();
+        self.tasks.lock().push(Task::Save(Arc::downgrade(&saved)));
+        Saving { redis: Arc::clone(self), saved }
+    }
+
+    pub(crate) fn give_up(&self, fault: RedisFault) -> ! {
+        (self.give_up)(fault)
+    }
+
+    /// The connection, when the chores are done.
+    fn line(&self) -> MutexGuard<'_, Line> {
+        let mut line = self.line.lock();
+        let tasks = std::mem::take(&mut *self.tasks.lock());
+        for task in tasks {
+            self.or_give_up(match task {
+                Task::Empty => line.empty(),
+                Task::Load(rdb) => line.load(&rdb),
+                Task::Save(wanted) => wanted.upgrade().map_or(Ok(()), |saved| {
+                    line.save().map(|rdb| *saved.lock() = Some(Saved(rdb)))
+                }),
+            });
+        }
+        line
+    }
+
+    fn or_give_up<T>(&self, result: io::Result<T>) -> T {
+        result.unwrap_or_else(|error| match error.kind() == io::ErrorKind::Unsupported {
+            true => self.give_up(RedisFault::Unfit(error.to_string())),
+            false => self.give_up(RedisFault::Lost(error.to_string())),
+        })
+    }
+}
+
+/// Keeps all others from the backing Redis.
+pub(crate) struct ClosedGate(ArcMutexGuard<RawMutex, ()>);
+
+impl ClosedGate {
+    /// Who has waited comes next: neither reads nor batches starve the others.
+    pub(crate) fn open(self) {
+        ArcMutexGuard::unlock_fair(self.0);
+    }
+}
+
+impl Debug for ClosedGate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ClosedGate")
+    }
+}
+
+/// The data of a backing Redis on its way into a snapshot.
+#[derive(Debug)]
+pub(crate) struct Saving {
+    redis: Arc<RedisBackend>,
+    saved: Arc<Mutex<Option<Saved>>>,
+}
+
+struct Saved(io::Result<Box<dyn Read + Send>>);
+
+impl Saving {
+    /// Appends so many bytes of the RDB, or those that are left; says how many.
+    pub(crate) fn read(&self, most: usize, out: &mut Vec<u8>) -> io::Result<usize> {
+        if self.saved.lock().is_none() {
+            drop(self.redis.line());
+        }
+        match &mut self.saved.lock().as_mut().expect("the chores are done").0 {
+            Ok(rdb) => rdb.take(most as u64).read_to_end(out),
+            Err(error) => Err(io::Error::other(error.to_string())),
+        }
+    }
+}
+
+impl Debug for Saved {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Saved").field(&self.0.as_ref().err()).finish()
+    }
+}
+
+/// By how much the deadlines of a backing Redis are later than those of the log: 35,000 years.
+pub(crate) const FAR_MS: u64 = 1 << 50;

@@ -1,0 +1,250 @@
+//! Exchanges with a backing Redis: each is one transaction, and proves that nobody else has
+//! written.
+//!
+//! ```text
+//! MULTI
+//! SELECT 16, GET warlock:applied, INFO persistence      as the last exchange has left them?
+//! the commands, with SELECT and HELLO as they need
+//! SELECT 16, SET warlock:applied slot, INFO persistence
+//! EXEC
+//! ```
+//!
+//! `INFO` counts the changes that any client has made. The slot shows that the data was replaced,
+//! which that count does not.
+
+use std::io::{self, Read};
+use std::ops::Range;
+
+use warlock_resp::{Frames, Protocol, decimal, encode_request};
+
+use super::RedisConnection;
+use crate::base::limits::DATABASES;
+
+/// Commands for the backing Redis.
+#[derive(Debug, Default)]
+pub(crate) struct Exchange {
+    bytes: Vec<u8>,
+    /// Where each request ends in them, `SELECT` and `HELLO` included.
+    ends: Vec<usize>,
+    /// Which of these each command is.
+    places: Vec<usize>,
+    db: Option<usize>,
+    protocol: Protocol,
+    /// The slot that it belongs to, if it may change something.
+    pub(crate) slot: Option<u64>,
+}
+
+impl Exchange {
+    /// Adds a command, and gives the index of its answer.
+    pub(crate) fn push<'w>(
+        &mut self,
+        db: usize,
+        protocol: Protocol,
+        words: impl ExactSizeIterator<Item = &'w [u8]>,
+    ) -> usize {
+        if self.db.replace(db) != Some(db) {
+            self.add([b"SELECT", db.to_string().as_bytes()].into_iter());
+        }
+        self.speak(protocol);
+        self.places.push(self.ends.len());
+        self.add(words);
+        self.places.len() - 1
+    }
+
+    /// The same for a command whose answer is an integer in any protocol.
+    pub(crate) fn push_plain(&mut self, db: usize, words: &[&[u8]]) -> usize {
+        self.push(db, self.protocol, words.iter().copied())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.places.is_empty()
+    }
+
+    fn speak(&mut self, protocol: Protocol) {
+        if std::mem::replace(&mut self.protocol, protocol) != protocol {
+            let version: &[u8] = if protocol == Protocol::Resp2 { b"2" } else { b"3" };
+            self.add([b"HELLO", version].into_iter());
+        }
+    }
+
+    fn add<'w>(&mut self, words: impl ExactSizeIterator<Item = &'w [u8]>) {
+        encode_request(words, &mut self.bytes);
+        self.ends.push(self.bytes.len());
+    }
+
+    /// All of it as it is sent, with a `PING` for each request that was refused.
+    fn encode(&self, refused: &[Refusal]) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.bytes.len() + 256);
+        encode(&["MULTI", SELECT_OWN, GET_SLOT, COUNT_CHANGES], &mut out);
+        let mut sent = 0;
+        for Refusal { place, .. } in refused {
+            out.extend_from_slice(&self.bytes[sent..self.ends[place - 1]]);
+            encode(&["PING"], &mut out);
+            sent = self.ends[*place];
+        }
+        out.extend_from_slice(&self.bytes[sent..]);
+        let set = self.slot.map(|slot| format!("SET warlock:applied {slot}"));
+        encode(&[SELECT_OWN, set.as_deref().unwrap_or("PING"), COUNT_CHANGES, "EXEC"], &mut out);
+        out
+    }
+}
+
+/// What a backing Redis has replied to the commands of an exchange.
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    bytes: Vec<u8>,
+    spans: Vec<Range<usize>>,
+}
+
+impl Answers {
+    pub(crate) fn get(&self, index: usize) -> &[u8] {
+        &self.bytes[self.spans[index].clone()]
+    }
+
+    /// The answer, if it is an integer.
+    pub(crate) fn integer(&self, index: usize) -> Option<i64> {
+        integer(self.get(index))
+    }
+}
+
+/// The number in a reply, if that is an integer.
+pub(crate) fn integer(reply: &[u8]) -> Option<i64> {
+    decimal::parse(reply.strip_prefix(b":")?.trim_ascii_end())
+}
+
+/// The one connection with a backing Redis.
+#[derive(Debug)]
+pub(super) struct Line {
+    server: Box<dyn RedisConnection>,
+    /// The applied slot and the count of changes as the last exchange has left them; `None` if the
+    /// data was just replaced.
+    left: Option<[Option<u64>; 2]>,
+}
+
+impl Line {
+    pub(super) const fn new(server: Box<dyn RedisConnection>) -> Self {
+        Self { server, left: None }
+    }
+
+    pub(super) fn empty(&mut self) -> io::Result<()> {
+        let mut exchange = Exchange { slot: Some(0), ..Exchange::default() };
+        exchange.push_plain(0, &[b"FLUSHALL"]);
+        self.left = None;
+        self.transact(exchange).map(drop)
+    }
+
+    pub(super) fn load(&mut self, rdb: &[Vec<u8>]) -> io::Result<()> {
+        self.server.load(rdb)?;
+        self.left = None;
+        self.transact(Exchange::default())?;
+        let mut request = Vec::new();
+        encode(&["REPLICAOF NO ONE"], &mut request);
+        let reply = self.server.ask(&request, 1)?;
+        if reply.starts_with(b"+") { Ok(()) } else { Err(unexpected(&reply)) }
+    }
+
+    /// The outer error is one of the line, the inner only of this snapshot.
+    pub(super) fn save(&mut self) -> io::Result<io::Result<Box<dyn Read + Send>>> {
+        let rdb = self.server.save();
+        // What others have written before it began would become the state.
+        self.transact(Exchange::default()).map(|_| rdb)
+    }
+
+    pub(super) fn transact(&mut self, mut exchange: Exchange) -> io::Result<Answers> {
+        exchange.speak(Protocol::Resp2);
+        let queued = 1 + AROUND + exchange.ends.len() + AROUND;
+        let mut bytes = self.server.ask(&exchange.encode(&[]), queued + 1)?;
+        // One command that is refused at once keeps all from being executed.
+        let (refused, mut start) = refusals(&bytes, queued, &exchange.places)?;
+        if !refused.is_empty() {
+            bytes = self.server.ask(&exchange.encode(&refused), queued + 1)?;
+            start = refusals(&bytes, queued, &[])?.1;
+        }
+        let results = Frames::body(&bytes[start..]);
+        let mut end = bytes.len() - results.len();
+        let mut spans: Vec<Range<usize>> = Vec::with_capacity(queued);
+        for result in Frames::split(results) {
+            spans.push(end..end + result.len());
+            end += result.len();
+        }
+        if spans.len() != queued - 1 {
+            return Err(unexpected(&bytes[start..]));
+        }
+        let number = |index: usize, name| field(Frames::body(&bytes[spans[index].clone()]), name);
+        let found = [number(1, ""), number(2, CHANGES)];
+        let left = [exchange.slot.or(found[0]), number(queued - 2, CHANGES)];
+        self.compare(found, left)?;
+        for Refusal { place, error } in refused {
+            spans[AROUND + place] = bytes.len()..bytes.len() + error.len();
+            bytes.extend(error);
+        }
+        let spans = exchange.places.iter().map(|place| spans[AROUND + place].clone()).collect();
+        Ok(Answers { bytes, spans })
+    }
+
+    fn compare(&mut self, found: [Option<u64>; 2], left: [Option<u64>; 2]) -> io::Result<()> {
+        let trouble = match self.left.replace(left) {
+            _ if left[1].is_none() => "INFO does not count its changes",
+            Some([slot, _]) if slot != found[0] => "it was emptied, or its data was replaced",
+            Some([_, changes]) if changes != found[1] => {
+                "another client has written to it, or has had it save"
+            }
+            Some(_) | None => return Ok(()),
+        };
+        Err(io::Error::other(trouble))
+    }
+}
+
+/// A request that was not taken into the transaction.
+struct Refusal {
+    place: usize,
+    error: Vec<u8>,
+}
+
+/// Those among the first so many replies, and where these end. Commands stand at `places`.
+fn refusals(bytes: &[u8], queued: usize, places: &[usize]) -> io::Result<(Vec<Refusal>, usize)> {
+    let (mut refused, mut end) = (Vec::new(), 0);
+    for (index, reply) in Frames::split(bytes).take(queued).enumerate() {
+        end += reply.len();
+        if reply.starts_with(b"+") {
+            continue;
+        }
+        // Other errors are about the state of this server, and its peers would not give them.
+        let place = index.checked_sub(1 + AROUND).filter(|_| reply.starts_with(b"-ERR "));
+        let place = place.filter(|place| places.binary_search(place).is_ok());
+        refused.push(Refusal {
+            place: place.ok_or_else(|| unexpected(reply))?,
+            error: reply.to_vec(),
+        });
+    }
+    Ok((refused, end))
+}
+
+/// The number behind `name` at the start of a line.
+pub(super) fn field(text: &[u8], name: &str) -> Option<u64> {
+    let mut lines = text.split(|byte| *byte == b'\n');
+    let rest = lines.find_map(|line| line.strip_prefix(name.as_bytes()))?;
+    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    decimal::parse(&rest[..digits]).map(i64::unsigned_abs)
+}
+
+/// Appends requests whose words are parted by spaces.
+pub(crate) fn encode(lines: &[&str], out: &mut Vec<u8>) {
+    for line in lines {
+        encode_request(line.split(' ').map(str::as_bytes).collect::<Vec<_>>().into_iter(), out);
+    }
+}
+
+pub(crate) fn unexpected(reply: &[u8]) -> io::Error {
+    let shown = reply[..reply.len().min(200)].trim_ascii_end().escape_ascii();
+    io::Error::other(format!("it says {shown}"))
+}
+
+/// Requests before the commands of a transaction, and behind them.
+const AROUND: usize = 3;
+
+const SELECT_OWN: &str = "SELECT 16";
+const _: () = assert!(DATABASES == 16, "no client can select it");
+const GET_SLOT: &str = "GET warlock:applied";
+const COUNT_CHANGES: &str = "INFO persistence";
+const CHANGES: &str = "rdb_changes_since_last_save:";
