@@ -28,7 +28,7 @@ impl Backup {
     pub fn read<F: DiskFile>(file: F) -> Result<Self, BackupError> {
         let mut reader = SnapshotReader::open(file, NAME)?;
         let meta = reader.meta().clone();
-        let known = FeatureVersion::new(warlock_store::RULES);
+        let known = FeatureVersion::new(warlock_store::FEATURE_VERSION);
         if meta.feature_version > known {
             return Err(BackupError::Newer(format!(
                 "{}, this program supports {known}",

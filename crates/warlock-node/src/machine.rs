@@ -146,9 +146,9 @@ impl Machine {
         if batch.as_bytes().len() >= bytes || self.executor.applier.is_crowded() {
             return true;
         }
-        let (has_parked, spans) = (self.executor.applier.has_parked(), &mut self.spans);
+        let (has_blocked, spans) = (self.executor.applier.has_blocked(), &mut self.spans);
         let mut proposals = batch.proposals().into_iter();
-        proposals.any(|proposal| warlock_store::is_heavy(&proposal.commands, has_parked, spans))
+        proposals.any(|proposal| warlock_store::is_heavy(&proposal.commands, has_blocked, spans))
     }
 
     /// Applies a decided batch (P5), answers the clients of this node, and counts the commands.

@@ -68,7 +68,7 @@ impl Host {
         // Before everything on disk is applied there is nothing that it could hold up.
         let is_applied = match self.recovered {
             // A side server may not answer for any time, or fail.
-            _ if self.shared.store.has_side() => false,
+            _ if self.shared.store.has_redis() => false,
             Some(_) => {
                 !is_long && work.run_with(Some(FUEL_PER_BYTE.saturating_mul(long_batch as u64)))
             }
@@ -105,7 +105,7 @@ impl Host {
     /// master decides no more than it applies, and those of its peers may be well.
     pub(super) fn give_way(&self, now: Instant, out: &mut Vec<Effect>) {
         let is_stuck = self.at_work.is_some_and(|since| now.since(since) > SIDE_PATIENCE);
-        if (is_stuck || self.replay_end.is_some()) && self.shared.store.has_side() {
+        if (is_stuck || self.replay_end.is_some()) && self.shared.store.has_redis() {
             out.push(Effect::Transfer(None));
         }
     }
@@ -117,7 +117,7 @@ impl Host {
         if let Some(since) = self.at_work.take() {
             let (took, store) = (now.since(since), &self.shared.store);
             // One that was handed over for the number of its commands is as quick to repeat as any.
-            let was_long = took > SLOW_BATCH || store.has_engine() || store.has_side();
+            let was_long = took > SLOW_BATCH || store.has_engine() || store.has_redis();
             let SnapshotPlan { worked, paced, .. } = &mut self.snapshots;
             let total = if was_long { worked } else { paced };
             *total = total.plus(took);
@@ -257,7 +257,7 @@ impl Host {
         self.machine().restored(meta.log_time);
         let machine = self.machine.as_mut().expect(AT_WORK);
         self.attendance.note_state(now, machine);
-        let parked = machine.applier().own_parked();
+        let parked = machine.applier().own_blocked();
         self.note_skipped(parked, out);
         self.tell_deadline(out);
         count(&self.shared.counters.snapshots);

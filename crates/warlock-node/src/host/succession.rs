@@ -42,7 +42,7 @@ impl Host {
         let Some((last, old)) = self.succession.master.replace((node, address.clone())) else {
             return;
         };
-        let has_subscribers = self.shared.store.audience().topics != [0; 3];
+        let has_subscribers = self.shared.store.client_counts().topics != [0; 3];
         if node != self.options.node || last == node || !has_subscribers {
             return;
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use tokio::sync::Notify;
-use warlock_store::{Side, SideFault};
+use warlock_store::{RedisBackend, RedisFault};
 use warlock_wal::IDENTITY_FILE;
 
 use self::link::{Link, Target};
@@ -37,7 +37,7 @@ const RETRIES_UNSAID: u32 = 40;
 const END_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The first thing that has gone wrong with the side server of this process.
-static FAULT: OnceLock<SideFault> = OnceLock::new();
+static FAULT: OnceLock<RedisFault> = OnceLock::new();
 static FAULTED: Notify = Notify::const_new();
 
 /// Returns when the side server that the settings name answers, if they name one. Nothing has been
@@ -72,7 +72,7 @@ pub(crate) fn pace(settings: &Settings, lasted: Duration) {
 ///
 /// # Errors
 /// What is wrong with it or with the data directory, and what to do.
-pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<Side>>, String> {
+pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<RedisBackend>>, String> {
     let directory = settings.data_dir.join(DIRECTORY);
     let is_wanted = settings.backend.kind == BackendKind::Redis;
     if settings.data_dir.join(IDENTITY_FILE).exists() && directory.exists() != is_wanted {
@@ -87,7 +87,7 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<Side>>, String> {
         let _ = fs::remove_dir_all(&directory);
         return Ok(None);
     }
-    let side = connect(settings).and_then(|link| Side::open(Box::new(link), give_up));
+    let side = connect(settings).and_then(|link| RedisBackend::open(Box::new(link), give_up));
     let side = Arc::new(side.map_err(|error| format!("{}: {error}", called(settings)))?);
     let watched = Arc::downgrade(&side);
     let watchdog = thread::Builder::new().name("side-watchdog".to_owned());
@@ -99,7 +99,7 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<Side>>, String> {
 ///
 /// # Errors
 /// As [`open`].
-pub(crate) fn open_for_migration(settings: &Settings) -> Result<Option<Arc<Side>>, String> {
+pub(crate) fn open_for_migration(settings: &Settings) -> Result<Option<Arc<RedisBackend>>, String> {
     if settings.backend.kind == BackendKind::Redis {
         make_directory(&settings.data_dir).map_err(|error| error.to_string())?;
     } else {
@@ -118,7 +118,7 @@ pub(crate) fn make_directory(data_dir: &Path) -> io::Result<PathBuf> {
 }
 
 /// Returns when the side server has failed.
-pub(crate) async fn fault() -> SideFault {
+pub(crate) async fn fault() -> RedisFault {
     FAULTED.notified().await;
     FAULT.get().expect("it was set before").clone()
 }
@@ -152,7 +152,7 @@ fn connect(settings: &Settings) -> io::Result<Link> {
     fs::write(record, address).map(|()| link)
 }
 
-fn watch(side: &Weak<Side>) {
+fn watch(side: &Weak<RedisBackend>) {
     loop {
         thread::sleep(INSPECTION);
         let Some(side) = side.upgrade() else { return };
@@ -161,8 +161,8 @@ fn watch(side: &Weak<Side>) {
 }
 
 /// Has the node end, and keeps this thread from going on meanwhile.
-fn give_up(fault: SideFault) -> ! {
-    let (SideFault::Lost(reason) | SideFault::Unfit(reason)) = FAULT.get_or_init(|| fault);
+fn give_up(fault: RedisFault) -> ! {
+    let (RedisFault::Lost(reason) | RedisFault::Unfit(reason)) = FAULT.get_or_init(|| fault);
     FAULTED.notify_one();
     thread::sleep(END_PATIENCE);
     let _ = writeln!(io::stderr(), "warlockd: the side server has failed: {reason}");

@@ -134,7 +134,7 @@ pub(crate) fn recovery_options(settings: &Settings) -> Result<RecoveryOptions<'_
         seed: Secret::new(random_bytes()?),
         entropy: u64::from_le_bytes(random_bytes()?),
         grant: timing(settings).grant(),
-        feature_version: FeatureVersion::new(warlock_store::RULES),
+        feature_version: FeatureVersion::new(warlock_store::FEATURE_VERSION),
         boot: boot(),
         syncs: settings.durability == Durability::Fsync,
         crew,

@@ -408,7 +408,7 @@ impl Hello {
     pub(super) fn new(identity: &LocalIdentity, to: NodeId, lane: Lane, life: BootReport) -> Self {
         let purpose = Purpose::Messages(lane);
         let identity = identity.clone();
-        let feature_version = warlock_store::RULES;
+        let feature_version = warlock_store::FEATURE_VERSION;
         Self { identity, to, purpose, life, record: None, worked_until: 0, feature_version }
     }
 

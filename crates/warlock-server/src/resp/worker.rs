@@ -82,7 +82,7 @@ impl Worker {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKE)?;
         let (queue, shared) = (Arc::new(AnswerQueue::new(waker)), Arc::clone(&turn.shared));
-        let has_side = shared.store.has_side();
+        let has_side = shared.store.has_redis();
         let passer = has_side.then(|| passer::start(shared, Arc::clone(&queue), asks.clone()));
         Ok(Self {
             poll,

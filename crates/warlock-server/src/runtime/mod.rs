@@ -37,7 +37,7 @@ use warlock_paxos::{
     Acceptor, BootReport, FeatureVersion, Incarnation, Instant, Leader, Membership, Message,
     NodeId, Replica, Slot, Span, Support, Timing,
 };
-use warlock_store::SideFault;
+use warlock_store::RedisFault;
 use warlock_wal::FsDisk;
 
 use self::applying::Ways;
@@ -286,13 +286,13 @@ fn outcome_of(fatal: Fatal, settings: &Settings, removed: Option<String>) -> Res
 }
 
 /// The result of a run whose backing Redis has failed.
-fn error_of(fault: SideFault, settings: &Settings) -> RunError {
+fn error_of(fault: RedisFault, settings: &Settings) -> RunError {
     match fault {
-        SideFault::Lost(reason) => {
+        RedisFault::Lost(reason) => {
             tracing::error!(%reason, "the side server has failed: restarting to refill it");
             RunError::Recompute
         }
-        SideFault::Unfit(reason) => RunError::Data {
+        RedisFault::Unfit(reason) => RunError::Data {
             path: settings.data_dir.clone(),
             reason: format!(
                 "{}: {reason}. Give it the version and the modules that it had, or that its \
@@ -520,7 +520,7 @@ fn host_options(
     HostOptions {
         node: settings.node_id,
         support: Support {
-            newest: FeatureVersion::new(warlock_store::RULES),
+            newest: FeatureVersion::new(warlock_store::FEATURE_VERSION),
             is_manual: settings.cluster.is_upgrade_manual,
         },
         request_timeout: span(settings.client.request_timeout),

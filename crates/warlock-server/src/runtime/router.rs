@@ -26,7 +26,7 @@ use crate::peer::{StartBook, Transport, Votes};
 use crate::process::clock;
 use crate::resp::AnswerQueue;
 
-const RULES: FeatureVersion = FeatureVersion::new(warlock_store::RULES);
+const RULES: FeatureVersion = FeatureVersion::new(warlock_store::FEATURE_VERSION);
 
 /// To apply a batch of so many bytes takes longer than to begin a sync.
 const YIELDING_BYTES: usize = 1024;

@@ -12,7 +12,7 @@ use super::site::Site;
 use super::weather::MILLISECOND;
 
 /// The feature version of today's program.
-pub(super) const NEWEST: FeatureVersion = FeatureVersion::new(warlock_store::RULES);
+pub(super) const NEWEST: FeatureVersion = FeatureVersion::new(warlock_store::FEATURE_VERSION);
 
 impl World {
     /// Takes the next step of an upgrade on a machine.

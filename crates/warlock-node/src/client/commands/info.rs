@@ -123,7 +123,7 @@ fn clients(turn: &Turn, page: &mut Page) {
     let standings: Vec<_> = turn.front.registry.all().iter().map(|it| it.standing()).collect();
     page.line("tracking_clients", standings.iter().filter(|it| it.redirection >= 0).count());
     page.line("pubsub_clients", standings.iter().filter(|it| it.is_subscribed()).count());
-    page.line("cluster_blocked_clients", turn.shared.store.audience().parked);
+    page.line("cluster_blocked_clients", turn.shared.store.client_counts().blocked);
 }
 
 fn memory(turn: &Turn, page: &mut Page) {
@@ -205,7 +205,7 @@ fn stats(turn: &Turn, page: &mut Page) {
     page.line("instantaneous_output_kbps", kilobytes(output));
     page.line("rejected_connections", front.refused.load(Ordering::Relaxed));
     page.line("evicted_keys", turn.shared.store.evicted());
-    let [channels, patterns, shard_channels] = turn.shared.store.audience().topics;
+    let [channels, patterns, shard_channels] = turn.shared.store.client_counts().topics;
     page.line("pubsub_channels", channels);
     page.line("pubsub_patterns", patterns);
     page.line("pubsubshard_channels", shard_channels);

@@ -637,7 +637,7 @@ impl Flow {
                 self.submit(spec, request, turn);
                 Step::Done
             }
-            Kind::Read if turn.shared.store.has_side() && self.pass(spec, request, turn) => {
+            Kind::Read if turn.shared.store.has_redis() && self.pass(spec, request, turn) => {
                 Step::Done
             }
             _ if self.passing.is_some() => Step::Blocked,
@@ -805,7 +805,7 @@ impl Flow {
         let is_next = self.in_flight.all() == 0 || self.passing == Some(turn.reads_number());
         // Its reply might come behind the news that the key has changed.
         let is_tracked = self.session.tracking.is_some();
-        if !is_next || is_tracked || !turn.shared.store.passes(spec, database, now_us) {
+        if !is_next || is_tracked || !turn.shared.store.proxies(spec, database, now_us) {
             return false;
         }
         self.session.note(spec, request);

@@ -308,7 +308,7 @@ impl Turn {
 
     /// Why a command that is right in itself is not executed now.
     pub(crate) fn refusal(&self, spec: &CommandSpec, request: &Request<'_>) -> Option<String> {
-        if self.feature_version < warlock_store::RULES
+        if self.feature_version < warlock_store::FEATURE_VERSION
             && let Some(refusal) = self.too_new(spec, request)
         {
             return Some(refusal);

@@ -51,7 +51,7 @@ impl Reads {
     /// The lease has ended meanwhile (L3): the core is to be asked this.
     pub fn run(self, shared: &Shared, clock: impl FnOnce() -> Instant) -> Result<Answer, Ask> {
         let (mut bytes, mut ends, mut calls) = (Vec::new(), Vec::new(), self.chunk.calls.iter());
-        shared.store.pass(&self.chunk.entries, self.now_us, |reply| {
+        shared.store.proxy(&self.chunk.entries, self.now_us, |reply| {
             match bytes.len() > REPLIED_MAX {
                 true => ReplyWriter::new(&mut bytes, Protocol::Resp2).error(TOO_MANY_REPLIES),
                 false => bytes.extend_from_slice(reply),

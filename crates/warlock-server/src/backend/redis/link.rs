@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rustix::net::sockopt::{self, Timeout};
 use warlock_resp::{Frames, encode_request};
-use warlock_store::SideServer;
+use warlock_store::RedisConnection;
 
 use super::own::OwnServer;
 
@@ -176,7 +176,7 @@ impl Link {
     }
 }
 
-impl SideServer for Link {
+impl RedisConnection for Link {
     fn ask(&mut self, requests: &[u8], count: usize) -> io::Result<Vec<u8>> {
         self.socket.ask(requests, count)
     }

@@ -18,6 +18,8 @@ fn a_side_server_conforms() {
         directories.lock().push(directory);
         let mut link = Link::open(target, Some(server)).unwrap();
         link.set_up().unwrap();
-        Backend::Redis(Arc::new(Side::open(Box::new(link), |fault| panic!("{fault:?}")).unwrap()))
+        Backend::Redis(Arc::new(
+            RedisBackend::open(Box::new(link), |fault| panic!("{fault:?}")).unwrap(),
+        ))
     });
 }

@@ -63,7 +63,7 @@ impl Flow {
     pub(crate) fn head(&mut self, kind: Kind, bond: Option<Bond>, turn: &mut Turn) -> Head {
         let skips_own = self.session.tracking.as_ref().is_some_and(|it| it.skips_own);
         // All side servers are to answer in the protocol of the client.
-        let is_named = bond.is_some() || skips_own || turn.shared.store.has_side();
+        let is_named = bond.is_some() || skips_own || turn.shared.store.has_redis();
         let caller = is_named.then(|| self.caller());
         if let Some(bond) = bond {
             self.bind(
