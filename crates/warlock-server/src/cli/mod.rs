@@ -277,7 +277,7 @@ pub fn main() -> ExitCode {
             let _ = io::stdout().write_all(&manual::completions(command(), shell));
             ExitCode::SUCCESS
         }
-        Some(Action::Man { directory }) => match manual::write_pages(command(), &directory) {
+        Some(Action::Man { directory }) => match manual::write_pages(command(), "8", &directory) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => failed(&format!("cannot write into {}: {error}", directory.display())),
         },
@@ -686,7 +686,7 @@ mod tests {
     #[test]
     fn pages_and_completions_name_every_command_and_setting() {
         let directory = tempfile::tempdir().unwrap();
-        manual::write_pages(command(), directory.path()).unwrap();
+        manual::write_pages(command(), "8", directory.path()).unwrap();
         let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).unwrap();
         let page = read("warlockd.8").replace('\\', "");
         assert!(page.contains("\n.SH EXAMPLES\n.nf\n"), "{page}");
@@ -703,6 +703,15 @@ mod tests {
             assert!(page.contains(&format!("--{}", key.flag())), "{page}");
             assert!(scripts.iter().all(|script| script.contains(key.flag())), "{}", key.path);
         }
+    }
+
+    #[test]
+    fn command_reference_is_current() {
+        let intro = "Every [setting](settings.md) is also a flag. This page is generated from the \
+                     program. Do not edit it;\nrun `UPDATE=1 cargo test --package warlock-server \
+                     reference`.";
+        let page = manual::reference::markdown(command(), intro, Some("Settings"));
+        manual::reference::check("warlockd.md", &page);
     }
 
     #[test]
