@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
+use warlock_paxos::SplitMix64;
 
 use crate::{Result, error::Context as _};
 
@@ -202,7 +203,7 @@ pub struct Operation {
 /// Draws operations of a workload, reproducibly.
 #[derive(Debug)]
 pub struct OperationSource {
-    random: SplitMix,
+    random: SplitMix64,
     sequence: u64,
     keys: u64,
     reads_percent: u8,
@@ -213,7 +214,7 @@ impl OperationSource {
     /// The operations of `workload`, from the first.
     pub fn new(workload: &Workload) -> Self {
         Self {
-            random: SplitMix { state: workload.seed },
+            random: SplitMix64::new(workload.seed),
             sequence: 0,
             keys: workload.keys.max(1),
             reads_percent: workload.reads_percent,
@@ -224,14 +225,14 @@ impl OperationSource {
     /// The next operation.
     pub fn next_operation(&mut self) -> Operation {
         let number = match self.order {
-            KeyOrder::Uniform => self.random.below(self.keys),
+            KeyOrder::Uniform => below(&mut self.random, self.keys),
             KeyOrder::Sequential => self.sequence % self.keys,
         };
         self.sequence += 1;
         let read = match self.reads_percent {
             0 => false,
             100.. => true,
-            percent => self.random.below(100) < u64::from(percent),
+            percent => below(&mut self.random, 100) < u64::from(percent),
         };
         Operation { key: key(number), read }
     }
@@ -248,7 +249,7 @@ impl OperationSource {
 
     /// Appends a random number of [`SCORE_LENGTH`] digits.
     pub fn append_score(&mut self, out: &mut Vec<u8>) {
-        let number = self.random.below(SCORES);
+        let number = below(&mut self.random, SCORES);
         out.extend_from_slice(format!("{number:0SCORE_LENGTH$}").as_bytes());
     }
 }
@@ -273,26 +274,10 @@ fn process_cpu() -> Duration {
     Duration::new(seconds, nanoseconds)
 }
 
-/// Splitmix64: eight bytes of value for a handful of instructions, which is what keeps random
-/// values from costing more than sending them.
-#[derive(Debug)]
-struct SplitMix {
-    state: u64,
-}
-
-impl SplitMix {
-    fn next_u64(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.state;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, bound: u64) -> u64 {
-        let product = u128::from(self.next_u64()) * u128::from(bound);
-        u64::try_from(product >> 64).unwrap_or(u64::MAX)
-    }
+/// Draws a number below `bound`, with a multiplication where a division would cost more.
+fn below(random: &mut SplitMix64, bound: u64) -> u64 {
+    let product = u128::from(random.next_u64()) * u128::from(bound);
+    u64::try_from(product >> 64).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

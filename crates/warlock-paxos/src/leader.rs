@@ -24,7 +24,7 @@ use crate::log_clock::LogClock;
 use crate::membership::Membership;
 use crate::message::{Message, Shortage, Standing};
 use crate::output::{Mastership, Output, Tell};
-use crate::random::Random;
+use crate::random::SplitMix64;
 use crate::route::Input;
 use crate::time::{Instant, LogTime};
 use crate::timing::Timing;
@@ -67,7 +67,7 @@ pub struct Leader {
     ballot_seen: Ballot,
     surroundings: Surroundings,
     clock: LogClock,
-    random: Random,
+    random: SplitMix64,
     applied: Slot,
     /// A batch is being applied that takes long.
     is_applying: bool,
@@ -114,10 +114,10 @@ impl Leader {
         now: Instant,
     ) -> Self {
         let surroundings = Surroundings::new(node, &membership, timing.patience());
-        let mut random = Random::new(state.seed);
+        let mut random = SplitMix64::new(state.seed);
         // An answer to an earlier process of this node must not pass for one to a round of this
         // process.
-        let round = if mutant!(RoundsStartAtZero) { 0 } else { random.next() >> 1 };
+        let round = if mutant!(RoundsStartAtZero) { 0 } else { random.next_u64() >> 1 };
         let retired = membership != Membership::unknown() && !membership.is_member(node);
         Self {
             node,

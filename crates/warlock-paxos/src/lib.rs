@@ -75,6 +75,7 @@ pub use message::{
 };
 pub use node::{Node, NodeEffect, NodeState};
 pub use output::{Adopted, Event, Fate, Mastership, Notice, Output, Reason, Tell};
+pub use random::SplitMix64;
 pub use record::{PValue, Record};
 pub use replica::{Replica, ReplicaState};
 pub use route::{Input, RoleName, addressee, route_message};

@@ -1,6 +1,8 @@
 //! The only source of chance: xoshiro256** seeded by SplitMix64, so that a seed means the same run
 //! on every machine and in every version of every dependency.
 
+use warlock_paxos::SplitMix64;
+
 /// A deterministic generator of 64-bit numbers.
 #[derive(Clone, Debug)]
 pub(crate) struct Random {
@@ -10,14 +12,8 @@ pub(crate) struct Random {
 impl Random {
     /// The generator that `seed` names.
     pub(crate) fn new(seed: u64) -> Self {
-        let mut split = seed;
-        let mut next = || {
-            split = split.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            let mixed = (split ^ (split >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-            let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-            mixed ^ (mixed >> 31)
-        };
-        Self { state: [next(), next(), next(), next()] }
+        let mut seeder = SplitMix64::new(seed);
+        Self { state: [(); 4].map(|()| seeder.next_u64()) }
     }
 
     /// Sixty-four random bits.

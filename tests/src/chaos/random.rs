@@ -1,22 +1,20 @@
 //! Numbers that look random and all come from one seed.
 
-/// A stream of numbers that depends on its seed alone (splitmix64).
+use warlock_paxos::SplitMix64;
+
+/// A stream of numbers that depends on its seed alone.
 #[derive(Clone, Debug)]
-pub(super) struct Random(u64);
+pub(super) struct Random(SplitMix64);
 
 impl Random {
     /// The stream number `stream` of `seed`: streams do not disturb each other.
     pub(super) const fn new(seed: u64, stream: u64) -> Self {
-        Self(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93))
+        Self(SplitMix64::new(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93)))
     }
 
     /// Any number.
     pub(super) const fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.next_u64()
     }
 
     /// A number from `from` to `to`, both possible.

@@ -244,6 +244,6 @@ impl Leader {
         let feature_version =
             self.lead().map_or(FeatureVersion::FIRST, |lead| lead.feature_version);
         let log_time = self.clock.now(now).unwrap_or(self.clock.applied());
-        Stamp { log_time, seed: self.random.next(), feature_version }
+        Stamp { log_time, seed: self.random.next_u64(), feature_version }
     }
 }

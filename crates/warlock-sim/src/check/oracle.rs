@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use warlock_paxos::NodeId;
+use warlock_paxos::{NodeId, SplitMix64};
 
 use crate::history::{ClientId, Command, History, Key, OpId, Operation, Outcome, Reply, Value};
 
@@ -101,25 +101,6 @@ fn same(history: &History, told: &Reply, reply: &Plain) -> bool {
     }
 }
 
-/// Numbers drawn from a seed (S. Vigna, "splitmix64").
-#[derive(Debug)]
-pub(crate) struct Draw(pub(crate) u64);
-
-impl Draw {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut bits = self.0;
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        bits ^ (bits >> 31)
-    }
-
-    /// A number below `end`.
-    pub(crate) fn below(&mut self, end: u64) -> u64 {
-        self.next() % end
-    }
-}
-
 /// What kind of histories to generate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
@@ -134,7 +115,7 @@ pub(crate) struct Plan {
 
 /// A history that happened: a plain store, asked at one moment between invocation and response.
 pub(crate) fn honest(seed: u64, plan: Plan) -> History {
-    let mut draw = Draw(seed);
+    let mut draw = SplitMix64::new(seed);
     let mut history = History::new();
     let mut store = Store::new();
     let mut free_at = vec![0; usize::try_from(plan.clients).unwrap()];
@@ -180,7 +161,7 @@ pub(crate) fn honest(seed: u64, plan: Plan) -> History {
     history
 }
 
-fn command(history: &mut History, draw: &mut Draw, plan: Plan, serial: u64) -> Command {
+fn command(history: &mut History, draw: &mut SplitMix64, plan: Plan, serial: u64) -> Command {
     let number = draw.below(plan.keys);
     let key = history.key(format!("k{number}").as_bytes());
     let kind = if plan.mixed { draw.below(10) } else { 10 + number % 3 };
@@ -227,14 +208,14 @@ fn told(history: &mut History, command: &Command, reply: Plain) -> Reply {
 
 /// The same history with one answer changed: another value of the history, or another number.
 pub(crate) fn mutated(history: &History, seed: u64) -> History {
-    let mut draw = Draw(seed ^ 0x5eed);
+    let mut draw = SplitMix64::new(seed ^ 0x5eed);
     let mut changed = History::new();
     let victims: Vec<usize> = history
         .iter()
         .filter(|(_, it)| !matches!(it.reply(), None | Some(Reply::Done)))
         .map(|(id, _)| id.index())
         .collect();
-    let victim = victims.get(usize::try_from(draw.next() >> 1).unwrap() % victims.len().max(1));
+    let victim = victims.get(usize::try_from(draw.next_u64() >> 1).unwrap() % victims.len().max(1));
     let shown: Vec<Option<Value>> = history
         .operations()
         .iter()
@@ -242,7 +223,7 @@ pub(crate) fn mutated(history: &History, seed: u64) -> History {
         .map(|(_, value)| Some(value))
         .chain([None])
         .collect();
-    let other = shown[usize::try_from(draw.next() >> 1).unwrap() % shown.len()];
+    let other = shown[usize::try_from(draw.next_u64() >> 1).unwrap() % shown.len()];
     // Words must keep their numbers.
     changed.clone_from(history);
     let mut operations = history.operations().to_vec();

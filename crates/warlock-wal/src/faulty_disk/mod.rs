@@ -2,17 +2,17 @@
 
 mod faults;
 mod pages;
-mod random;
 mod state;
 
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use warlock_paxos::SplitMix64;
+
 use crate::disk::{Disk, DiskFile};
 
 pub use faults::{Failure, Outcome};
 
-use random::Random;
 use state::{FileId, State};
 
 /// A disk in memory that loses power, tears and reorders writes, fails and rots on demand.
@@ -44,7 +44,7 @@ impl FaultyDisk {
     /// An empty disk without faults.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self { shared: Arc::new(Mutex::new(State::new(Random::new(seed)))), start: 0 }
+        Self { shared: Arc::new(Mutex::new(State::new(SplitMix64::new(seed)))), start: 0 }
     }
 
     /// How many steps there were.
@@ -121,7 +121,7 @@ impl FaultyDisk {
     #[must_use]
     pub fn from_image(image: &DiskImage, seed: u64) -> Self {
         let mut state = image.0.clone();
-        state.random = Random::new(seed);
+        state.random = SplitMix64::new(seed);
         state.restart(Outcome::Kept);
         let start = state.start;
         Self { shared: Arc::new(Mutex::new(state)), start }
@@ -165,11 +165,11 @@ impl FaultyDisk {
     /// If the file is not so long.
     pub fn garble(&self, name: &str, offset: u64, length: u64) {
         let mut state = self.state();
-        let mut random = state.random.fork();
+        let mut random = SplitMix64::new(state.random.next_u64());
         state.damage(name, offset, length, |bytes| {
             for byte in bytes {
                 // Never zero, so that noise is told from what was never written.
-                *byte = random.byte() | 1;
+                *byte = random.next_u64().to_le_bytes()[7] | 1;
             }
         });
     }

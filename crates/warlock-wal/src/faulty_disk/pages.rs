@@ -101,19 +101,20 @@ fn put_in_page(page: &mut Option<Arc<[u8]>>, within: usize, part: &[u8]) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::faulty_disk::random::Random;
+    use warlock_paxos::SplitMix64;
 
-    fn below(random: &mut Random, bound: usize) -> usize {
+    use super::*;
+
+    fn below(random: &mut SplitMix64, bound: usize) -> usize {
         usize::try_from(random.below(bound as u64)).unwrap()
     }
 
     /// Does anything to both; they must stay equal.
-    fn change(pages: &mut Pages, plain: &mut Vec<u8>, random: &mut Random) {
+    fn change(pages: &mut Pages, plain: &mut Vec<u8>, random: &mut SplitMix64) {
         let (offset, length) = (below(random, 3 * PAGE), below(random, 2 * PAGE + 1));
         let offset = if random.coin() { offset / PAGE * PAGE } else { offset };
         let length = if random.coin() { length / PAGE * PAGE } else { length };
-        let byte = if random.coin() { 0 } else { random.byte() };
+        let byte = if random.coin() { 0 } else { random.next_u64().to_le_bytes()[7] };
         match random.below(4) {
             0 => {
                 pages.grow(offset);
@@ -133,7 +134,7 @@ mod tests {
 
     #[test]
     fn pages_hold_what_plain_bytes_hold() {
-        let mut random = Random::new(1);
+        let mut random = SplitMix64::new(1);
         for _ in 0..200 {
             let (mut pages, mut plain) = (Pages::default(), Vec::new());
             for _ in 0..20 {
@@ -152,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_change_of_a_copy_is_not_seen_in_the_other() {
-        let mut random = Random::new(2);
+        let mut random = SplitMix64::new(2);
         for _ in 0..200 {
             let (mut pages, mut plain) = (Pages::default(), Vec::new());
             for _ in 0..10 {

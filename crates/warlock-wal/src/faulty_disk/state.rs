@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 
+use warlock_paxos::SplitMix64;
+
 use super::faults::{Failure, Outcome};
 use super::pages::Pages;
-use super::random::Random;
 use crate::disk::removed;
 use crate::limits::SECTOR;
 use crate::segment::TEMPORARY_SUFFIX;
@@ -15,7 +16,7 @@ pub(super) struct FileId(u64);
 
 #[derive(Clone, Debug)]
 pub(super) struct State {
-    pub(super) random: Random,
+    pub(super) random: SplitMix64,
     pub(super) steps: u64,
     pub(super) crash_at: Option<u64>,
     pub(super) is_crashed: bool,
@@ -80,7 +81,7 @@ enum Step {
 }
 
 impl State {
-    pub(super) fn new(random: Random) -> Self {
+    pub(super) fn new(random: SplitMix64) -> Self {
         Self {
             random,
             steps: 0,
@@ -325,7 +326,7 @@ impl State {
             Some(Interrupted::Write(file, write)) => self.content(file).pending.push(write),
             Some(Interrupted::Change(change)) => self.changes.push(change),
         }
-        let mut random = self.random.fork();
+        let mut random = SplitMix64::new(self.random.next_u64());
         for content in self.files.values_mut() {
             content.lose_power(outcome, &mut random);
         }
@@ -449,7 +450,7 @@ impl Content {
         self.is_parted = false;
     }
 
-    fn lose_power(&mut self, outcome: Outcome, random: &mut Random) {
+    fn lose_power(&mut self, outcome: Outcome, random: &mut SplitMix64) {
         let pending = std::mem::take(&mut self.pending);
         let whole = random.below(pending.len() as u64 + 1);
         for (index, write) in (0..).zip(pending) {
@@ -484,7 +485,7 @@ impl Write {
     }
 
     /// Applies any of the sectors.
-    fn apply_in_part(&self, content: &mut Pages, random: &mut Random) {
+    fn apply_in_part(&self, content: &mut Pages, random: &mut SplitMix64) {
         match self {
             Self::Bytes { offset, bytes } => {
                 let mut start = 0;

@@ -1,20 +1,18 @@
-//! The numbers of one seed (SplitMix64).
+//! Seeded random choices for tests.
+
+use warlock_paxos::SplitMix64;
 
 /// A stream of numbers that its seed determines.
 #[derive(Clone, Debug)]
-pub(crate) struct Random(u64);
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0xd129_0d3f_6c9d_a5a7) ^ 0x5851_f42d_4c95_7f2d)
+        Self(SplitMix64::new(seed.wrapping_mul(0xd129_0d3f_6c9d_a5a7) ^ 0x5851_f42d_4c95_7f2d))
     }
 
     pub(crate) fn bits(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.next_u64()
     }
 
     /// From 0 to below `limit`, which must not be 0.
