@@ -1,7 +1,5 @@
 //! What can go wrong, and what to do then.
 
-use std::error::Error;
-use std::fmt;
 use std::io;
 
 use rustix::io::Errno;
@@ -9,7 +7,8 @@ use rustix::io::Errno;
 use crate::snapshot::SnapshotError;
 
 /// An operation of the disk failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {doing} {file}: {source}")]
 pub struct IoError {
     /// What was to be done, as a verb: "write", "sync".
     pub doing: &'static str,
@@ -17,12 +16,6 @@ pub struct IoError {
     pub file: String,
     /// What the disk said.
     pub source: io::Error,
-}
-
-impl fmt::Display for IoError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot {} {}: {}", self.doing, self.file, self.source)
-    }
 }
 
 impl IoError {
@@ -39,12 +32,6 @@ impl IoError {
     }
 }
 
-impl Error for IoError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        Some(&self.source)
-    }
-}
-
 /// Adds to a disk error what was to be done with which file.
 pub(crate) trait Doing<T> {
     fn doing(self, doing: &'static str, file: &str) -> Result<T, IoError>;
@@ -57,17 +44,21 @@ impl<T> Doing<T> for io::Result<T> {
 }
 
 /// Why the log cannot be opened or go on. All but [`Full`](Self::Full) stop the node.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WalError {
     /// The disk failed. The log takes nothing any more (P8).
-    Io(IoError),
+    #[error(transparent)]
+    Io(#[from] IoError),
     /// The disk has no room for the next file. Nothing that counts was written: the same call can
     /// be made again when there is some.
+    #[error(transparent)]
     Full(IoError),
     /// An earlier call failed; only a restart, which reads everything again, can go on (P8).
+    #[error("the log stopped after an earlier disk error: restart")]
     Poisoned,
     /// A later version of the program wrote this file.
+    #[error("{file} has format version {version}, this program knows up to {known}: upgrade it")]
     NewerVersion {
         /// The file.
         file: String,
@@ -77,56 +68,21 @@ pub enum WalError {
         known: u32,
     },
     /// The snapshots cannot be looked through.
-    Snapshot(SnapshotError),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
     /// The membership is gone, or older than the log says: what was accepted or decided of it is
     /// lost (P6, P7).
+    #[error(
+        "the membership of this data directory is gone or damaged: remove the member with \
+         `warlock-admin remove`, and start with an empty directory and --join. If no majority is \
+         left that could do that, keep it, and see `warlockd recover`"
+    )]
     MembershipLost,
-}
-
-impl fmt::Display for WalError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) | Self::Full(error) => error.fmt(f),
-            Self::Poisoned => f.write_str("the log stopped after an earlier disk error: restart"),
-            Self::Snapshot(error) => error.fmt(f),
-            Self::NewerVersion { file, version, known } => write!(
-                f,
-                "{file} has format version {version}, this program knows up to {known}: upgrade it"
-            ),
-            Self::MembershipLost => f.write_str(
-                "the membership of this data directory is gone or damaged: remove the member with \
-                 `warlock-admin remove`, and start with an empty directory and --join. If no \
-                 majority is left that could do that, keep it, and see `warlockd recover`",
-            ),
-        }
-    }
-}
-
-impl Error for WalError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match self {
-            Self::Io(error) | Self::Full(error) => Some(&error.source),
-            Self::Snapshot(error) => error.source(),
-            Self::Poisoned | Self::NewerVersion { .. } | Self::MembershipLost => None,
-        }
-    }
-}
-
-impl From<SnapshotError> for WalError {
-    fn from(error: SnapshotError) -> Self {
-        Self::Snapshot(error)
-    }
 }
 
 impl WalError {
     /// Why a new file could not be made.
     pub(crate) fn of_new_file(error: IoError) -> Self {
         if error.is_full() { Self::Full(error) } else { Self::Io(error) }
-    }
-}
-
-impl From<IoError> for WalError {
-    fn from(error: IoError) -> Self {
-        Self::Io(error)
     }
 }

@@ -1,8 +1,6 @@
 //! The identity of a data directory (P7). See `docs/internals/format-identity.md`.
 
 use std::collections::BTreeMap;
-use std::error::Error;
-use std::fmt;
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, BufMut};
@@ -470,18 +468,30 @@ impl<D: Disk> Identity<D> {
 }
 
 /// Why a data directory cannot be used by this node.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum IdentityError {
     /// The disk failed.
-    Io(IoError),
+    #[error(transparent)]
+    Io(#[from] IoError),
     /// The file is missing or unreadable although the directory is in use (P7).
+    #[error(
+        "the identity of this data directory is damaged or missing: remove the member with \
+         `warlock-admin remove`, and start with an empty directory and --join. If no majority is \
+         left that could do that, run `warlockd recover` on another node"
+    )]
     Damaged,
     /// The state of a backup was being put into the directory, and not all of it came.
+    #[error(
+        "a backup was being restored here, and not all of it came: run `warlockd restore` again, \
+         or empty the directory"
+    )]
     Unfounded,
     /// A later version of the program wrote the file.
+    #[error("{FILE} has format version {0}, this program knows up to {VERSION}: upgrade it")]
     NewerVersion(u32),
     /// The directory belongs to another cluster.
+    #[error("the data directory belongs to cluster {found:?}, and cluster.name is {expected:?}")]
     OtherCluster {
         /// The cluster that it belongs to.
         found: String,
@@ -489,64 +499,16 @@ pub enum IdentityError {
         expected: String,
     },
     /// The directory belongs to another node.
+    #[error(
+        "the data directory belongs to node {found}, and node_id is {expected}: correct node_id or \
+         data_dir"
+    )]
     OtherNode {
         /// The node that it belongs to.
         found: NodeId,
         /// The node of the settings.
         expected: NodeId,
     },
-}
-
-impl fmt::Display for IdentityError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) => error.fmt(f),
-            Self::Damaged => f.write_str(
-                "the identity of this data directory is damaged or missing: remove the member with \
-                 `warlock-admin remove`, and start with an empty directory and --join. If no \
-                 majority is left that could do that, run `warlockd recover` on another node",
-            ),
-            Self::Unfounded => f.write_str(
-                "a backup was being restored here, and not all of it came: run `warlockd restore` \
-                 again, or empty the directory",
-            ),
-            Self::NewerVersion(version) => write!(
-                f,
-                "{FILE} has format version {version}, this program knows up to {VERSION}: \
-                 upgrade it"
-            ),
-            Self::OtherCluster { found, expected } => write!(
-                f,
-                "the data directory belongs to cluster {found:?}, and cluster.name is {expected:?}"
-            ),
-            Self::OtherNode { found, expected } => {
-                write!(
-                    f,
-                    "the data directory belongs to node {found}, and node_id is {expected}: \
-                     correct node_id or data_dir"
-                )
-            }
-        }
-    }
-}
-
-impl Error for IdentityError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(&error.source),
-            Self::Damaged
-            | Self::Unfounded
-            | Self::NewerVersion(_)
-            | Self::OtherCluster { .. }
-            | Self::OtherNode { .. } => None,
-        }
-    }
-}
-
-impl From<IoError> for IdentityError {
-    fn from(error: IoError) -> Self {
-        Self::Io(error)
-    }
 }
 
 fn put_met(block: &mut Vec<u8>, node: NodeId, (start, memory): &(Boot, Durable)) {

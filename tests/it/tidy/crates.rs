@@ -81,7 +81,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("warlock-paxos", &["bytes", "wincode"]),
-    ("warlock-resp", &["bytes"]),
+    ("warlock-resp", &["bytes", "thiserror"]),
     (
         "warlock-server",
         &[
@@ -146,7 +146,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "xxhash-rust",
         ],
     ),
-    ("warlock-wal", &["bytes", "crc32c", "rustix", "sha2", "warlock-paxos"]),
+    ("warlock-wal", &["bytes", "crc32c", "rustix", "sha2", "thiserror", "warlock-paxos"]),
 ];
 
 /// What an artefact must not reach through others either: (crate, forbidden, because).

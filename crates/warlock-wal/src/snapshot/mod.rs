@@ -5,8 +5,6 @@ mod read;
 mod verify;
 mod write;
 
-use std::error::Error;
-use std::fmt;
 use std::io;
 
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, mutant};
@@ -304,12 +302,14 @@ impl<D: Disk> Snapshots<D> {
 }
 
 /// Why a snapshot cannot be written, read or received.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
     /// The disk failed. The snapshot is absent; the log is not affected.
-    Io(IoError),
+    #[error(transparent)]
+    Io(#[from] IoError),
     /// The file is not what was written.
+    #[error("{file} is damaged at byte {offset}")]
     Damaged {
         /// The file.
         file: String,
@@ -317,6 +317,10 @@ pub enum SnapshotError {
         offset: u64,
     },
     /// A later version of the program wrote the file.
+    #[error(
+        "{file} has format version {version}, this program knows up to {}: upgrade it",
+        format::VERSION
+    )]
     NewerVersion {
         /// The file.
         file: String,
@@ -324,53 +328,19 @@ pub enum SnapshotError {
         version: u32,
     },
     /// There is no such snapshot, any more or yet.
+    #[error("there is no {file}")]
     Absent {
         /// The file that it would be in.
         file: String,
     },
     /// A received part does not follow the one before.
+    #[error("snapshot part at byte {came} came, {due} is due")]
     OutOfOrder {
         /// The position of the part that is due.
         due: u64,
         /// The position of the part that came.
         came: u64,
     },
-}
-
-impl fmt::Display for SnapshotError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) => error.fmt(f),
-            Self::Damaged { file, offset } => write!(f, "{file} is damaged at byte {offset}"),
-            Self::NewerVersion { file, version } => write!(
-                f,
-                "{file} has format version {version}, this program knows up to {}: upgrade it",
-                format::VERSION
-            ),
-            Self::Absent { file } => write!(f, "there is no {file}"),
-            Self::OutOfOrder { due, came } => {
-                write!(f, "snapshot part at byte {came} came, {due} is due")
-            }
-        }
-    }
-}
-
-impl Error for SnapshotError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(&error.source),
-            Self::Damaged { .. }
-            | Self::NewerVersion { .. }
-            | Self::Absent { .. }
-            | Self::OutOfOrder { .. } => None,
-        }
-    }
-}
-
-impl From<IoError> for SnapshotError {
-    fn from(error: IoError) -> Self {
-        Self::Io(error)
-    }
 }
 
 /// Suffix of files that are not what was written.
