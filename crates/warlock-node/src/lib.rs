@@ -8,45 +8,28 @@
 //! a clock, draws a random number, opens a socket or starts a thread: time and entropy are inputs,
 //! and what is to be done is returned.
 
-pub mod backlog;
-mod backup;
+pub mod api;
+pub mod apply;
 pub mod client;
-mod date;
-mod founding;
+mod cluster;
+mod health;
 mod host;
-mod ledger;
-pub mod limits;
-mod machine;
-mod memory;
-pub mod operations;
-mod overview;
-mod proof;
-mod recovery;
-mod refounding;
-mod reminder;
-mod reserve;
-mod room;
-pub mod seam;
-mod shared;
-mod snapshots;
-mod starts;
-pub mod status;
-mod transfers;
-mod uploads;
+mod snapshot;
+mod util;
 
-pub use backup::{Backup, BackupError};
-pub use date::Date;
-pub use founding::{Answer, Founding, Statement};
-pub use host::{Effect, Fatal, Host, HostOptions, JoinReply, JoinWish, LogUse, TICK};
-pub use machine::{Machine, ReplyLimits, Work};
-pub use overview::{Overview, PeerFacts};
-pub use proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
-pub use recovery::{Recovery, RecoveryOptions, RoleStates, outdated};
-pub use refounding::{Survivor, lineage_after, restore};
-pub use reminder::Reminder;
-pub use room::Room;
-pub use shared::{
+pub use api::shared::{
     Counters, Freshness, LeaseCell, LeaseHeld, LogClockCell, Shared, SnapshotHistory,
 };
-pub use snapshots::{Reader, SnapshotDesk, SnapshotEvent, SnapshotJob};
-pub use starts::{Misfit, Rejection, StartRegister};
+pub use apply::machine::{Machine, ReplyLimits, Work};
+pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement};
+pub use cluster::disaster::{Survivor, lineage_after, restore};
+pub use cluster::proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
+pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates, outdated};
+pub use cluster::starts::{Rejection, StartRegister, StartRejection};
+pub use health::overview::{Overview, PeerFacts};
+pub use host::{Effect, Fatal, Host, HostOptions, JoinReply, JoinRequest, LogUse, TICK};
+pub use snapshot::backup::{Backup, BackupError};
+pub use snapshot::worker::{Downloader, SnapshotEvent, SnapshotJob, SnapshotWorker};
+pub use util::date::Date;
+pub use util::throttle::LogThrottle;
+pub use util::window::SendWindow;

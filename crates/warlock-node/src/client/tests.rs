@@ -16,9 +16,9 @@ use super::limits::{
     CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, LATE_ANSWER, SPARE_MAX, TURN_MAX,
 };
 use super::*;
-use crate::seam::{Ask, ConnectionId};
-use crate::shared::Shared;
-use crate::status::Status;
+use crate::api::shared::Shared;
+use crate::api::status::Status;
+use crate::api::worker::{ConnectionId, WorkerRequest};
 
 const KIB: usize = 1024;
 
@@ -52,7 +52,7 @@ struct Desk {
     turn: Turn,
     connection: Connection,
     spans: RequestSpans,
-    asks: Vec<Ask>,
+    asks: Vec<WorkerRequest>,
     applier: warlock_store::Applier,
 }
 
@@ -100,7 +100,7 @@ impl Desk {
     }
 
     /// Ends the turn, and gives what it asked.
-    fn finish(&mut self) -> &[Ask] {
+    fn finish(&mut self) -> &[WorkerRequest] {
         let connection = &mut self.connection;
         self.turn.finish(|_, ticket| connection.cover(ticket));
         self.asks = self.turn.take_asks().collect();
@@ -115,7 +115,7 @@ impl Desk {
 
     fn execute_asked(&mut self) {
         for ask in mem::take(&mut self.asks) {
-            let Ask::Write(chunk) = ask else { panic!("{ask:?}") };
+            let WorkerRequest::Write(chunk) = ask else { panic!("{ask:?}") };
             let slot = self.turn.shared.store.next_slot();
             self.applier.begin_batch(slot, 0, slot);
             let (mut entries, mut spans) = (Entries::new(&chunk.entries), RequestSpans::default());
@@ -168,7 +168,7 @@ fn a_lease_that_ends_within_a_turn_ends_local_reads_at_once() {
     desk.clock.set(100);
     desk.receive("GET k\r\n");
     assert_eq!(desk.replies(), "", "the turn began before the lease ended, the read did not");
-    assert!(matches!(desk.finish(), [Ask::Index { worker: 0, ticket: 1 }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { worker: 0, ticket: 1 }]));
     assert_eq!(desk.turn.redeem(1, true), [ConnectionId(1)]);
     desk.connection.flow.on_indexed(1, true, &mut desk.turn);
     assert_eq!(desk.replies(), "$-1\r\n");
@@ -178,7 +178,7 @@ fn a_lease_that_ends_within_a_turn_ends_local_reads_at_once() {
 fn a_ticket_that_is_refused_means_that_nothing_ran() {
     let mut desk = Desk::new();
     desk.receive("GET k\r\nPING\r\n");
-    assert!(matches!(desk.finish(), [Ask::Index { ticket: 1, .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
     desk.connection.flow.on_indexed(1, false, &mut desk.turn);
     assert_eq!(desk.replies(), "-CLUSTERDOWN no master with a quorum can be reached\r\n+PONG\r\n");
 }
@@ -191,7 +191,7 @@ fn reads_that_may_be_old_ask_once_in_a_while() {
     desk.turn.begin();
     desk.receive("READONLY\r\nGET k\r\n");
     assert_eq!(desk.replies(), "+OK\r\n", "nobody has confirmed anything yet");
-    assert!(matches!(desk.finish(), [Ask::Index { ticket: 1, .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
     assert_eq!(desk.turn.redeem(1, true), [ConnectionId(1)]);
     desk.connection.flow.on_indexed(1, true, &mut desk.turn);
     assert_eq!(desk.replies(), "$-1\r\n");
@@ -201,7 +201,7 @@ fn reads_that_may_be_old_ask_once_in_a_while() {
     desk.clock.set(1_001 + bound);
     desk.receive("GET k\r\n");
     assert_eq!(desk.replies(), "");
-    assert!(matches!(desk.finish(), [Ask::Index { ticket: 2, .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 2, .. }]));
     assert_eq!(desk.turn.redeem(2, false), [ConnectionId(1)]);
     desk.connection.flow.on_indexed(2, false, &mut desk.turn);
     assert_eq!(desk.replies(), "-CLUSTERDOWN no master with a quorum can be reached\r\n");
@@ -214,7 +214,9 @@ fn reads_that_may_be_old_ask_once_in_a_while() {
         desk.replies();
         desk.receive("GET k\r\n");
         assert_eq!(desk.replies(), "", "linearizable again after {word:?}");
-        let [Ask::Index { ticket, .. }] = *desk.finish() else { panic!("nothing was asked") };
+        let [WorkerRequest::Index { ticket, .. }] = *desk.finish() else {
+            panic!("nothing was asked")
+        };
         assert_eq!(desk.turn.redeem(ticket, false), [ConnectionId(1)]);
         desk.connection.flow.on_indexed(ticket, false, &mut desk.turn);
         desk.replies();
@@ -229,7 +231,7 @@ fn requests_mean_the_same_wherever_their_bytes_are_cut() {
         desk.receive(&input[..cut]);
         desk.receive(&input[cut..]);
         assert_eq!(desk.replies(), "+PONG\r\n$3\r\na\rb\r\n$-1\r\n", "cut at {cut}");
-        let [Ask::Write(chunk)] = desk.finish() else { panic!("{:?}", desk.asks) };
+        let [WorkerRequest::Write(chunk)] = desk.finish() else { panic!("{:?}", desk.asks) };
         assert_eq!(chunk.calls.len(), 1, "cut at {cut}");
         desk.connection.flow.on_reply(b"+OK\r\n", &mut desk.turn);
         desk.connection.advance(&mut desk.turn);
@@ -241,7 +243,7 @@ fn requests_mean_the_same_wherever_their_bytes_are_cut() {
 fn a_wait_is_taken_back_when_its_connection_closes() {
     let mut desk = Desk::with_lease_until(u64::MAX);
     desk.receive("WAIT 2 0\r\n");
-    let [Ask::Wait { connection: ConnectionId(1), replicas: 2, deadline: None, .. }] =
+    let [WorkerRequest::Wait { connection: ConnectionId(1), replicas: 2, deadline: None, .. }] =
         desk.finish()
     else {
         panic!("{:?}", desk.asks)
@@ -249,7 +251,7 @@ fn a_wait_is_taken_back_when_its_connection_closes() {
     desk.connection.end(&mut desk.turn);
     assert!(desk.connection.is_done(&desk.turn), "nobody will ever read the answer");
     desk.connection.abandon(&mut desk.turn);
-    assert!(matches!(desk.finish(), [Ask::Forget { connection: ConnectionId(1), .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Forget { connection: ConnectionId(1), .. }]));
 }
 
 #[test]
@@ -308,7 +310,11 @@ fn the_core_hears_of_any_hang_up_behind_the_commands_of_that_client() {
         let mut desk = Desk::new();
         desk.receive("SET lock gone\r\n");
         hang_up(&mut desk.connection, &mut desk.turn);
-        assert!(matches!(desk.finish(), [Ask::Write(_), Ask::HungUp { .. }]), "{:?}", desk.asks);
+        assert!(
+            matches!(desk.finish(), [WorkerRequest::Write(_), WorkerRequest::HungUp { .. }]),
+            "{:?}",
+            desk.asks
+        );
     }
 }
 
@@ -327,15 +333,18 @@ fn a_pause_of_writes_holds_no_transaction_that_only_reads() {
 fn writes_that_return_long_values_take_turns() {
     let mut desk = Desk::new();
     desk.receive("GETEX k\r\nGETEX k\r\n");
-    assert!(matches!(desk.finish(), [Ask::Write(chunk)] if chunk.calls.len() == 2), "short ones");
+    assert!(
+        matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 2),
+        "short ones"
+    );
     let mut desk = Desk::new();
     // Nobody knows yet how long the value is then.
     desk.receive(format!("SET k {}\r\nGETEX k\r\nSET k x GET\r\n", "x".repeat(20 * KIB)));
-    assert!(matches!(desk.finish(), [Ask::Write(chunk)] if chunk.calls.len() == 1));
+    assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 1));
     desk.turn.answered(1);
     desk.connection.flow.on_reply(b"+OK\r\n", &mut desk.turn);
     desk.connection.advance(&mut desk.turn);
-    assert!(matches!(desk.finish(), [Ask::Write(chunk)] if chunk.calls.len() == 2));
+    assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 2));
 }
 
 #[test]
@@ -379,7 +388,7 @@ fn a_long_turn_sends_chunks_of_limited_length() {
     turn.finish(|_, _| false);
     let mut calls = 0;
     for ask in turn.take_asks() {
-        let Ask::Write(chunk) = ask else { panic!("{ask:?}") };
+        let WorkerRequest::Write(chunk) = ask else { panic!("{ask:?}") };
         assert!(chunk.entries.len() < CHUNK_LENGTH + input.len() + 16);
         for call in chunk.calls {
             assert_eq!(call.connection, ConnectionId(calls), "the order is kept");
@@ -393,12 +402,12 @@ fn a_long_turn_sends_chunks_of_limited_length() {
 fn commands_wait_for_the_answers_to_those_before() {
     let mut desk = Desk::new();
     desk.receive("SET k 1\r\n");
-    assert!(matches!(desk.finish(), [Ask::Write(_)]), "nothing to wait for");
+    assert!(matches!(desk.finish(), [WorkerRequest::Write(_)]), "nothing to wait for");
     desk.receive("SET k 2\r\n");
     assert!(desk.finish().is_empty(), "they would pay for a slot of their own");
     desk.receive("SET k 3\r\n");
     desk.turn.answered(1);
-    let [Ask::Write(chunk)] = desk.finish() else { panic!("{:?}", desk.asks) };
+    let [WorkerRequest::Write(chunk)] = desk.finish() else { panic!("{:?}", desk.asks) };
     assert_eq!(chunk.calls.len(), 2, "those that waited leave with those that came");
 }
 
@@ -415,7 +424,7 @@ fn commands_wait_for_a_bounded_time_only() {
     assert!(desk.finish().is_empty());
     desk.clock.set(until.nanos());
     desk.turn.begin();
-    assert!(matches!(desk.finish(), [Ask::Write(_)]), "a slow disk is not waited for");
+    assert!(matches!(desk.finish(), [WorkerRequest::Write(_)]), "a slow disk is not waited for");
     assert_eq!(desk.turn.held_until(), None, "nothing is left to wait");
 }
 
@@ -462,7 +471,7 @@ fn a_pipeline_of_long_replies_waits_for_a_client_that_reads() {
     desk.applier.end_batch();
     // No lease: all of them wait for one answer.
     desk.receive("GET k\r\n".repeat(30));
-    assert!(matches!(desk.finish(), [Ask::Index { ticket: 1, .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
     assert_eq!(desk.turn.redeem(1, true), [ConnectionId(1)]);
     desk.connection.flow.on_indexed(1, true, &mut desk.turn);
     let mut replies = 0;
@@ -519,7 +528,9 @@ fn pops_take_turns_for_long_elements_and_not_for_many() {
         desk.receive(format!("RPUSH k{elements}\r\n"));
         desk.execute();
         desk.receive("RPOP k\r\nRPOPLPUSH k k\r\nLPOP k\r\n");
-        assert!(matches!(desk.finish(), [Ask::Write(chunk)] if chunk.calls.len() == together));
+        assert!(
+            matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == together)
+        );
     }
 }
 
@@ -628,7 +639,7 @@ fn keys_are_watched_as_a_read_would_see_them() {
     let mut desk = Desk::new();
     desk.receive("WATCH k\r\nMULTI\r\n");
     assert_eq!(desk.replies(), "", "this node may lack what was acknowledged before");
-    assert!(matches!(desk.finish(), [Ask::Index { ticket: 1, .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
     desk.connection.flow.on_indexed(1, true, &mut desk.turn);
     assert_eq!(desk.replies(), "+OK\r\n+OK\r\n");
     desk.receive("DISCARD\r\nWATCH k\r\n");

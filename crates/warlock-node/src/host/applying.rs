@@ -9,9 +9,9 @@ use warlock_wal::SnapshotMeta;
 
 use super::log_plan::LogPlan;
 use super::{Effect, Fatal, Host, NOT_EXECUTED, SnapshotPlan, UNKNOWN, count, refuse};
-use crate::machine::{Decided, Machine, Work};
-use crate::recovery::outdated;
-use crate::snapshots::SnapshotJob;
+use crate::apply::machine::{Decided, Machine, Work};
+use crate::cluster::recovery::outdated;
+use crate::snapshot::worker::SnapshotJob;
 
 /// The states of all replicas are compared at the first slot of each such span of log time, which
 /// is the same slot for all, in microseconds; and where an idle log ends.

@@ -12,8 +12,8 @@ use warlock_paxos::{Instant, Slot, SnapshotChunk};
 
 use super::operating::{Client, answer};
 use super::{Effect, Host};
-use crate::limits::{BACKUP_TIME_MAX, BACKUPS_MAX, SNAPSHOT_STREAM_IDLE};
-use crate::snapshots::{Reader, SnapshotJob};
+use crate::api::limits::{BACKUP_TIME_MAX, BACKUPS_MAX, SNAPSHOT_STREAM_IDLE};
+use crate::snapshot::worker::{Downloader, SnapshotJob};
 
 /// The backups under way.
 #[derive(Debug, Default)]
@@ -186,11 +186,11 @@ impl Host {
 }
 
 const fn close((worker, connection): Client) -> Effect {
-    Effect::Snapshot(SnapshotJob::Close(Reader::Client(worker, connection)))
+    Effect::Snapshot(SnapshotJob::Close(Downloader::Client(worker, connection)))
 }
 
 const fn read((worker, connection): Client, slot: Slot, offset: u64) -> Effect {
-    let to = Reader::Client(worker, connection);
+    let to = Downloader::Client(worker, connection);
     Effect::Snapshot(SnapshotJob::Read { to, slot: Some(slot), offset })
 }
 
@@ -201,7 +201,7 @@ mod tests {
     use warlock_paxos::Span;
 
     use super::*;
-    use crate::seam::ConnectionId;
+    use crate::api::worker::ConnectionId;
 
     fn client(number: u64) -> Client {
         (0, ConnectionId(number))

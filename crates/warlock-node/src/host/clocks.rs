@@ -3,8 +3,8 @@
 use warlock_paxos::{Instant, LogTime, NodeId};
 
 use super::Host;
-use crate::date::Date;
-use crate::machine::Machine;
+use crate::apply::machine::Machine;
+use crate::util::date::Date;
 
 impl Host {
     /// Has clients see the log clock as it is now.

@@ -4,7 +4,7 @@
 use warlock_paxos::{Fault, Instant, Span};
 
 use super::Effect;
-use crate::snapshots::{SnapshotEvent, SnapshotJob};
+use crate::snapshot::worker::{SnapshotEvent, SnapshotJob};
 
 /// From one probe to the next.
 const PAUSE: Span = Span::from_millis(10_000);

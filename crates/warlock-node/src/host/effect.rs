@@ -8,9 +8,9 @@ use warlock_paxos::{
 
 #[cfg(doc)]
 use super::Host;
-use crate::machine::Work;
-use crate::seam::Answer;
-use crate::snapshots::SnapshotJob;
+use crate::api::worker::Answer;
+use crate::apply::machine::Work;
+use crate::snapshot::worker::SnapshotJob;
 
 /// Why a node ends before it is asked to.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub enum Fatal {
 
 /// A node that wants to belong to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JoinWish {
+pub struct JoinRequest {
     /// The id that it wishes for, if any.
     pub node: Option<NodeId>,
     /// Its data directory (P7).
@@ -48,7 +48,7 @@ pub struct JoinWish {
     pub observer: bool,
 }
 
-/// The answer to a [`JoinWish`].
+/// The answer to a [`JoinRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JoinReply {
     /// The node is part of this membership; if it has no vote and wants one, it must ask again.
@@ -101,7 +101,7 @@ pub enum Effect {
     Fault(Option<(Fault, Instant)>),
     /// The owner must tell the leader what this node has too little of.
     Shortage(Option<Shortage>),
-    /// The owner must give the job to the [`SnapshotDesk`](crate::SnapshotDesk), let that make its
+    /// The owner must give the job to the [`SnapshotWorker`](crate::SnapshotWorker), let that make its
     /// steps beside everything else, and give what comes of them to
     /// [`Host::handle_snapshot_event`].
     Snapshot(SnapshotJob),

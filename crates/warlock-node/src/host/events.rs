@@ -3,7 +3,7 @@
 use warlock_paxos::{Event, NodeId, Reason};
 
 use super::clocks;
-use crate::machine::Machine;
+use crate::apply::machine::Machine;
 
 /// What keeps the voters from electing a master, nothing that did any more, or `None` if `event` is
 /// about something else.

@@ -8,8 +8,8 @@ use warlock_resp::RequestSpans;
 use warlock_store::Directive;
 use warlock_store::entry::{self, Entries};
 
-use crate::seam::{Chunk, ConnectionId};
-use crate::uploads::NAME_LENGTH;
+use crate::api::worker::{Chunk, ConnectionId};
+use crate::apply::uploads::NAME_LENGTH;
 
 /// No part has this name, so a command that consists of it is not executed.
 const NO_PART: [u8; NAME_LENGTH] = [0; NAME_LENGTH];

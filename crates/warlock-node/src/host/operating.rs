@@ -14,9 +14,9 @@ use warlock_paxos::{
 use warlock_store::Directive;
 use warlock_store::limits::RESETS_APART_MS;
 
-use super::{Effect, Host, JoinReply, JoinWish, submit};
-use crate::operations::{Operation, Plan, Wish};
-use crate::seam::{Answer, Chunk, ConnectionId};
+use super::{Effect, Host, JoinReply, JoinRequest, submit};
+use crate::api::operations::{MembershipRequest, Operation, Plan};
+use crate::api::worker::{Answer, Chunk, ConnectionId};
 
 /// How long a node serves nobody and waits before it computes its state anew, unless it knows that
 /// this helps.
@@ -126,12 +126,12 @@ impl Host {
         &mut self,
         now: Instant,
         question: u64,
-        wish: JoinWish,
+        wish: JoinRequest,
         out: &mut Vec<Effect>,
     ) {
         let overview = &self.options.overview;
         let membership = overview.membership();
-        let JoinWish { node: wish, incarnation, address, observer } = wish;
+        let JoinRequest { node: wish, incarnation, address, observer } = wish;
         let known = membership.members().iter().find(|member| member.incarnation == incarnation);
         let namesake = membership.members().iter().find(|member| member.address == address);
         let change = match (known, namesake) {
@@ -198,10 +198,10 @@ impl Host {
     fn ask_for_change(
         &mut self,
         client: Client,
-        wish: Wish,
+        wish: MembershipRequest,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        let Wish { what, view, dry_run } = wish;
+        let MembershipRequest { what, view, dry_run } = wish;
         let before = self.options.overview.membership().clone();
         let change = what.change(self.options.node, &before)?;
         let request = ChangeRequest { view: view.unwrap_or(before.view()), change };

@@ -6,8 +6,8 @@ use warlock_paxos::{Instant, NodeId};
 use warlock_store::entry::{self, Head};
 
 use super::{Effect, Host};
+use crate::api::worker::{Bulletin, Chunk, Maintenance};
 use crate::client::split_address;
-use crate::seam::{Bulletin, Chunk, Maintenance};
 
 /// What clients were told of the master.
 #[derive(Debug, Default)]

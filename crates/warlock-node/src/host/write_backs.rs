@@ -7,9 +7,9 @@ use warlock_paxos::{Ballot, Instant, Slot, Span, mutant};
 use warlock_store::{Pressure, WriteBack};
 
 use super::{Effect, Host, LogUse};
-use crate::limits::SNAPSHOT_REST;
-use crate::recovery::label;
-use crate::snapshots::SnapshotJob;
+use crate::api::limits::SNAPSHOT_REST;
+use crate::cluster::recovery::label;
+use crate::snapshot::worker::SnapshotJob;
 
 /// For how long the log is kept behind a new snapshot, until who wanted it has begun to fetch it.
 /// However long the log is by then: else each snapshot could be too old before anybody asks again.

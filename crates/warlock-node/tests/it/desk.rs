@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_node::Shared;
+use warlock_node::api::status::Status;
+use warlock_node::api::worker::{Answer, Chunk, ConnectionId, Replies, Undelivered, WorkerRequest};
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
-use warlock_node::seam::{Answer, Ask, Chunk, ConnectionId, Replies, Undelivered};
-use warlock_node::status::Status;
 use warlock_paxos::{Instant, LogTime};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::{Applier, entry};
@@ -76,7 +76,7 @@ impl Desk {
             }
             let connection = &mut self.connection;
             self.turn.finish(|_, ticket| connection.cover(ticket));
-            let asks: Vec<Ask> = self.turn.take_asks().collect();
+            let asks: Vec<WorkerRequest> = self.turn.take_asks().collect();
             if asks.is_empty() && self.connection.unsent() == 0 {
                 return;
             }
@@ -90,16 +90,18 @@ impl Desk {
         (self.replies, is_done)
     }
 
-    fn answer(&mut self, ask: Ask) {
+    fn answer(&mut self, ask: WorkerRequest) {
         let answer = match ask {
-            Ask::Write(chunk) => self.apply(&chunk),
-            Ask::Index { ticket, .. } => Answer::Indexed { ticket, allowed: true },
-            Ask::Wait { connection, .. } => Answer::Held { connection, replicas: 0 },
-            Ask::Operate { connection, operation, .. } => {
+            WorkerRequest::Write(chunk) => self.apply(&chunk),
+            WorkerRequest::Index { ticket, .. } => Answer::Indexed { ticket, allowed: true },
+            WorkerRequest::Wait { connection, .. } => Answer::Held { connection, replicas: 0 },
+            WorkerRequest::Operate { connection, operation, .. } => {
                 Answer::Operated { connection, outcome: Ok(format!("{operation:?}").into()) }
             }
-            Ask::Tell(bulletins) => Answer::Told(bulletins.into()),
-            Ask::HungUp { .. } | Ask::Forget { .. } | Ask::Cancel(_) => return,
+            WorkerRequest::Tell(bulletins) => Answer::Told(bulletins.into()),
+            WorkerRequest::HungUp { .. }
+            | WorkerRequest::Forget { .. }
+            | WorkerRequest::Cancel(_) => return,
         };
         self.turn.take_answer(answer, &mut self.connection);
         self.connection.advance(&mut self.turn);

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use warlock_node::operations::Operation;
-use warlock_node::seam::{Answer, ConnectionId};
+use warlock_node::api::operations::Operation;
+use warlock_node::api::worker::{Answer, ConnectionId};
 use warlock_node::{Effect, Host, HostOptions, Machine, Overview, PeerFacts, Recovery, Shared};
 use warlock_paxos::{
     Ack, Ballot, Batch, FeatureVersion, Heartbeat, Incarnation, Instant, LogTime, Membership,

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use warlock_node::api::worker::{Answer, ConnectionId};
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
-use warlock_node::seam::{Answer, ConnectionId};
 use warlock_node::{
     Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery,
-    RecoveryOptions, Shared, SnapshotDesk, SnapshotJob, TICK, Work,
+    RecoveryOptions, Shared, SnapshotJob, SnapshotWorker, TICK, Work,
 };
 use warlock_paxos::{
     Acceptor, Ballot, ChangeRequest, Fault, FeatureVersion, Incarnation, Instant, Leader, LogTime,
@@ -60,7 +60,7 @@ pub(crate) struct Rig {
     pub(crate) fatal: Option<Fatal>,
     clock: Clock,
     wal: Wal<FaultyDisk>,
-    desk: SnapshotDesk<FaultyDisk>,
+    desk: SnapshotWorker<FaultyDisk>,
     node: Node,
     host: Host,
     ballot: Ballot,
@@ -127,7 +127,7 @@ impl Rig {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let client = front.enter(address, address, 3, now);
         let connection = Connection::new(ConnectionId(1), client, &turn);
-        let (desk, spans) = (SnapshotDesk::new(snapshots), RequestSpans::default());
+        let (desk, spans) = (SnapshotWorker::new(snapshots), RequestSpans::default());
         let mut rig = Self {
             disk,
             incarnation,

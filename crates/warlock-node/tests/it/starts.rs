@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use warlock_node::{Misfit, Rejection, StartRegister};
+use warlock_node::{Rejection, StartRegister, StartRejection};
 use warlock_paxos::{
     Ballot, Boot, BootReport, Boots, Durable, Instant, LogTime, Membership, Message, NodeId, P2b,
     Slot, Span, View,
@@ -109,7 +109,7 @@ impl Scene {
     }
 
     /// Why `at` would refuse whoever runs at `from`.
-    fn misfit(&self, at: &str, from: &str) -> Option<Misfit> {
+    fn misfit(&self, at: &str, from: &str) -> Option<StartRejection> {
         let (id, register) = &self.running[from];
         let judged = self.running[at].1.judge(self.now, *id, &register.life());
         judged.err().map(|rejection| rejection.misfit)
@@ -157,7 +157,7 @@ fn a_machine_that_was_set_back_is_refused_however_often_it_starts() {
     for _ in 0..5 {
         copy = scene.start("a", 1, copy);
         let refused = scene.meet("b", "a").unwrap_err();
-        assert_eq!(refused, Rejection { misfit: Misfit::OlderCopy, is_final: true });
+        assert_eq!(refused, Rejection { misfit: StartRejection::OlderCopy, is_final: true });
         scene.mingle(&["a", "b"]);
         assert!(!scene.takes("b", "a"));
         copy = scene.end("a", copy);
@@ -205,7 +205,7 @@ fn what_a_start_had_on_disk_is_missing_in_a_copy_made_while_it_ran() {
     let mut image = scene.end("a", a);
     image.memory = Durable { ballot, slot: Slot::new(6) };
     let set_back = scene.start("a", 1, image.clone());
-    assert_eq!(scene.meet("b", "a").unwrap_err().misfit, Misfit::OlderCopy);
+    assert_eq!(scene.meet("b", "a").unwrap_err().misfit, StartRejection::OlderCopy);
     scene.end("a", set_back);
     image.memory.slot = Slot::new(7);
     scene.start("a", 1, image);
@@ -240,7 +240,7 @@ fn what_members_had_on_disk_is_written_down_as_it_grows() {
     let mut image = scene.end("a", a);
     image.memory = Durable { slot: Slot::new(6), ..had };
     scene.start("a", 1, image);
-    assert_eq!(scene.meet("b", "a").unwrap_err().misfit, Misfit::OlderCopy);
+    assert_eq!(scene.meet("b", "a").unwrap_err().misfit, StartRejection::OlderCopy);
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn who_was_set_back_hears_of_it_through_others() {
     assert!(!scene.takes("b", "a"));
     scene.talk(&["a", "b"]);
     let register = &scene.running["a"].1;
-    assert_eq!((register.misfit(), register.is_barred()), (Some(&Misfit::OlderCopy), true));
+    assert_eq!((register.misfit(), register.is_barred()), (Some(&StartRejection::OlderCopy), true));
 }
 
 #[test]
@@ -283,7 +283,7 @@ fn memory_that_falls_within_one_start_was_set_back() {
     scene.meet("b", "a").unwrap();
     scene.meet("b", "a").unwrap();
     scene.running.get_mut("a").unwrap().1.own_memory().slot = Slot::new(8);
-    assert_eq!(scene.meet("b", "a").unwrap_err().misfit, Misfit::OlderCopy);
+    assert_eq!(scene.meet("b", "a").unwrap_err().misfit, StartRejection::OlderCopy);
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn a_second_copy_is_told_where_the_first_one_runs() {
     scene.start("a", 1, a.clone());
     scene.mingle(&["a", "b", "c"]);
     scene.start("copy", 1, a);
-    let second = Some(Misfit::SecondCopy("a".to_owned()));
+    let second = Some(StartRejection::SecondCopy("a".to_owned()));
     assert_eq!(scene.misfit("b", "copy"), second);
     assert_eq!(scene.misfit("c", "copy"), second);
     assert!(scene.takes("b", "a") && scene.misfit("b", "a").is_none());

@@ -1,13 +1,13 @@
 //! Snapshots are taken while writes go on, and travel from one data directory to another; the
 //! power fails at every step of it.
 
-use warlock_node::{Reader, SnapshotDesk, SnapshotEvent, SnapshotJob};
+use warlock_node::{Downloader, SnapshotEvent, SnapshotJob, SnapshotWorker};
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot};
 use warlock_store::conformance::Replica;
 use warlock_store::{Applier, Checkpoint};
 use warlock_wal::{FaultyDisk, Outcome, SnapshotMeta, Snapshots};
 
-const PEER: Reader = Reader::Peer(NodeId::new(2));
+const PEER: Downloader = Downloader::Peer(NodeId::new(2));
 
 const SHARDS: usize = 16;
 
@@ -26,12 +26,12 @@ fn write(replica: &mut Replica, key: u32, word: &str) {
     replica.apply(&[b"SET", key.as_bytes(), value.as_bytes()]);
 }
 
-fn desk(disk: &FaultyDisk) -> SnapshotDesk<FaultyDisk> {
-    SnapshotDesk::new(Snapshots::new(disk.clone()))
+fn desk(disk: &FaultyDisk) -> SnapshotWorker<FaultyDisk> {
+    SnapshotWorker::new(Snapshots::new(disk.clone()))
 }
 
 /// Begins a snapshot of a state; says what that is.
-fn begin(desk: &mut SnapshotDesk<FaultyDisk>, replica: &mut Replica) -> Checkpoint {
+fn begin(desk: &mut SnapshotWorker<FaultyDisk>, replica: &mut Replica) -> Checkpoint {
     let then = replica.reader.checkpoint();
     let meta = SnapshotMeta {
         cluster: "north".to_owned(),
@@ -47,7 +47,7 @@ fn begin(desk: &mut SnapshotDesk<FaultyDisk>, replica: &mut Replica) -> Checkpoi
 }
 
 /// Does everything that a desk has to do; the last thing that it tells.
-fn run(desk: &mut SnapshotDesk<FaultyDisk>) -> Option<SnapshotEvent> {
+fn run(desk: &mut SnapshotWorker<FaultyDisk>) -> Option<SnapshotEvent> {
     let mut last = None;
     while !desk.is_idle() {
         last = desk.step().or(last);
@@ -56,7 +56,7 @@ fn run(desk: &mut SnapshotDesk<FaultyDisk>) -> Option<SnapshotEvent> {
 }
 
 /// A data directory with a snapshot of some keys, which changed while it was taken.
-fn source(keys: u32) -> (SnapshotDesk<FaultyDisk>, Checkpoint) {
+fn source(keys: u32) -> (SnapshotWorker<FaultyDisk>, Checkpoint) {
     let (mut desk, mut replica) = (desk(&FaultyDisk::new(1)), filled(keys));
     let then = begin(&mut desk, &mut replica);
     let mut steps = 0;
@@ -75,8 +75,8 @@ fn source(keys: u32) -> (SnapshotDesk<FaultyDisk>, Checkpoint) {
 
 /// Sends the newest snapshot of one desk to another, up to its end or the first failure.
 fn send(
-    from: &mut SnapshotDesk<FaultyDisk>,
-    to: &mut SnapshotDesk<FaultyDisk>,
+    from: &mut SnapshotWorker<FaultyDisk>,
+    to: &mut SnapshotWorker<FaultyDisk>,
     applier: &Applier,
 ) -> Option<SnapshotEvent> {
     let mut offset = 0;

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval};
-use warlock_node::{Answer, Fatal, Founding, Statement};
+use warlock_node::{Bootstrap, BootstrapReply, Fatal, Statement};
 use warlock_paxos::{InForce, Membership, Message, NodeId};
 use warlock_wal::{FsDisk, Identity};
 
@@ -20,14 +20,14 @@ use crate::runtime::router::Router;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// What another founder says, and who waits for the answer.
-pub(crate) type Said = (Statement, oneshot::Sender<Answer>);
+pub(crate) type Said = (Statement, oneshot::Sender<BootstrapReply>);
 
 /// The answer of another founder, or why there is none.
-type Answered = (NodeId, Result<Answer, String>);
+type Answered = (NodeId, Result<BootstrapReply, String>);
 
 /// The part of this node, with what it needs for it.
 pub(crate) struct Founder {
-    founding: Founding,
+    founding: Bootstrap,
     local: LocalIdentity,
     identity: Arc<Mutex<Identity<FsDisk>>>,
     router: Rc<Router>,
@@ -40,7 +40,7 @@ pub(crate) struct Founder {
 
 impl Founder {
     pub(crate) fn new(
-        founding: Founding,
+        founding: Bootstrap,
         local: LocalIdentity,
         identity: Arc<Mutex<Identity<FsDisk>>>,
         router: Rc<Router>,
@@ -90,7 +90,7 @@ impl Founder {
         if let Some(key) = self.identity.lock().key()
             && !self.founding.has_recorded()
         {
-            self.founding = Founding::over(key.id);
+            self.founding = Bootstrap::over(key.id);
         }
         if let Some(caller) = self.router.transport.sought_by().filter(|_| !self.belongs()) {
             // Once it is down nobody calls, and this node may have been started again.

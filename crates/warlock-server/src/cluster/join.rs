@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
-use warlock_node::{Fatal, Founding, JoinReply, JoinWish, WRONG_CLUSTER};
+use warlock_node::{Bootstrap, Fatal, JoinReply, JoinRequest, WRONG_CLUSTER};
 use warlock_paxos::{InForce, Incarnation, Member, Membership, Message, NodeId, Seat};
 use warlock_wal::{FsDisk, Identity};
 
@@ -34,7 +34,7 @@ pub(crate) fn beginning(
     settings: &Settings,
     found: &Found,
     identity: &Identity<FsDisk>,
-) -> Result<(Membership, Founding), RunError> {
+) -> Result<(Membership, Bootstrap), RunError> {
     let refuse = |reason: String| RunError::Data { path: settings.data_dir.clone(), reason };
     let start = &settings.cluster.start;
     let founders = match start {
@@ -60,7 +60,7 @@ pub(crate) fn beginning(
         None => {}
     }
     let founding =
-        Founding::resumed(settings.node_id, founders, identity, found.membership.is_some());
+        Bootstrap::resumed(settings.node_id, founders, identity, found.membership.is_some());
     Ok((found.membership.clone().unwrap_or_else(Membership::unknown), founding))
 }
 
@@ -238,9 +238,9 @@ impl Newcomer {
         }
     }
 
-    fn wish(&self, observer: bool) -> JoinWish {
+    fn wish(&self, observer: bool) -> JoinRequest {
         let LocalIdentity { node, incarnation, .. } = self.local;
-        JoinWish { node: Some(node), incarnation, address: self.address.clone(), observer }
+        JoinRequest { node: Some(node), incarnation, address: self.address.clone(), observer }
     }
 
     /// Asks members until one says that this node is what it wants to be.
@@ -250,7 +250,7 @@ impl Newcomer {
     async fn join(
         &self,
         router: &Rc<Router>,
-        wish: &JoinWish,
+        wish: &JoinRequest,
         address: &str,
     ) -> Result<(), String> {
         let is_joining = |is| router.with_host(|host, now, _| host.note_joining(now, is));
@@ -262,7 +262,7 @@ impl Newcomer {
             let missed = router.transport.missed_voters();
             // With a vote, it would be missing in majorities that need more votes than before.
             let observer = wish.observer || !missed.is_empty();
-            let asked = JoinWish { observer, ..wish.clone() };
+            let asked = JoinRequest { observer, ..wish.clone() };
             let why = match peer::ask_to_join(&target, &self.local, &asked, &seed).await {
                 _ if target == self.address => ITSELF.to_owned(),
                 Ok((JoinReply::Member(membership), key)) => {
@@ -366,7 +366,7 @@ const ITSELF: &str =
     "that is this node itself; name another member in cluster.join, or with warlock-admin join";
 
 /// Whether the node is what it wants to be.
-fn is_settled(membership: &Membership, wish: &JoinWish) -> bool {
+fn is_settled(membership: &Membership, wish: &JoinRequest) -> bool {
     let known = membership.node_of(wish.incarnation).and_then(|node| membership.member(node));
     let seat = known.map(|member| member.seat);
     match wish.observer {
@@ -415,7 +415,7 @@ mod tests {
             &self,
             flags: &[(&str, &str)],
             membership: Option<&Membership>,
-        ) -> Result<(Membership, Founding), String> {
+        ) -> Result<(Membership, Bootstrap), String> {
             let incarnation = self.identity.incarnation();
             let found = Found { membership: membership.cloned(), incarnation };
             beginning(&settings(flags), &found, &self.identity).map_err(|error| error.to_string())
@@ -477,7 +477,7 @@ mod tests {
 
     #[test]
     fn a_wish_is_settled_by_the_seat_it_asked_for() {
-        let wish = |observer| JoinWish {
+        let wish = |observer| JoinRequest {
             node: None,
             incarnation: Incarnation::new(4),
             address: "d:1".into(),

@@ -11,7 +11,7 @@ mod files;
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
-use warlock_node::{Answer, Date};
+use warlock_node::{BootstrapReply, Date};
 use warlock_paxos::Incarnation;
 use warlock_wal::{FsDisk, IDENTITY_FILE, Lineage, Rivals};
 
@@ -169,7 +169,7 @@ impl Inspected<'_> {
         let local = crate::runtime::local_identity(settings, Incarnation::new(1));
         for address in others {
             match block_on(peer::call(address, &local))? {
-                Ok(Answer::Taken) => {
+                Ok(BootstrapReply::Taken) => {
                     return Ok(Some(format!(
                         "the node at {address} already belongs to a cluster. If it was migrated, \
                          add --join {address}. If that cluster is unrelated"

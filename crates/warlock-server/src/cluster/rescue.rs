@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::time::{MissedTickBehavior, interval};
 use warlock_node::{
-    Answer, Backup, Date, Fatal, Misfit, RecoveryOptions, Rejection, Reminder, Shared, Survivor,
-    WRONG_CLUSTER, lineage_after, restore as restore_into,
+    Backup, BootstrapReply, Date, Fatal, LogThrottle, RecoveryOptions, Rejection, Shared,
+    StartRejection, Survivor, WRONG_CLUSTER, lineage_after, restore as restore_into,
 };
 use warlock_paxos::{Incarnation, Member, Membership, NodeId, Seat, Slot};
 use warlock_store::RestoreError;
@@ -429,7 +429,9 @@ fn refuse_beside_others(
     block_on(async {
         for address in places(settings, lineage).into_iter().filter(|_| !is_copy) {
             match peer::call(address, &local).await {
-                Ok(Answer::Taken) => return Err(beside(&format!("a node at {address} runs"))),
+                Ok(BootstrapReply::Taken) => {
+                    return Err(beside(&format!("a node at {address} runs")));
+                }
                 Err(why) if peer::may_run(&why) => {
                     return Err(format!("{}, say --force", perhaps_alive(&why)));
                 }
@@ -462,7 +464,7 @@ async fn occupied<'a>(
 ) -> BTreeSet<&'a str> {
     for place in places.clone() {
         let is_named = settings.places_of_others().contains(place);
-        if !is_named && !matches!(peer::call(place, local).await, Ok(Answer::Taken)) {
+        if !is_named && !matches!(peer::call(place, local).await, Ok(BootstrapReply::Taken)) {
             places.remove(place);
         }
     }
@@ -668,7 +670,7 @@ pub(crate) fn watch_former(
     tokio::task::spawn_local(async move {
         let mut ticks = interval(LOOK_AGAIN);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut reminder = Reminder::default();
+        let mut reminder = LogThrottle::default();
         loop {
             ticks.tick().await;
             let membership = shared.membership.lock().clone();
@@ -696,7 +698,10 @@ pub(crate) fn watch_former(
                 let knows = Membership::from_record(original.record.clone())
                     .is_ok_and(|it| it.is_member(local.node));
                 let is_over = is_in_place && (knows || !is_alone) && !original.went_on_after(since);
-                is_over.then(|| Rejection { misfit: Misfit::Ended(own.clone()), is_final: true })
+                is_over.then(|| Rejection {
+                    misfit: StartRejection::Ended(own.clone()),
+                    is_final: true,
+                })
             };
             let mut reason = None;
             for former in lineage.ends() {

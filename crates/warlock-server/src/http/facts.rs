@@ -12,7 +12,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use warlock_node::Shared;
-use warlock_node::status::{State, Status};
+use warlock_node::api::status::{State, Status};
 use warlock_paxos::Instant;
 
 use crate::process::clock;

@@ -8,7 +8,7 @@ use warlock_paxos::{Instant, NodeId};
 use super::facts::Totals;
 use super::limited::CONNECTIONS_MAX;
 use super::*;
-use warlock_node::status::{NodeStatus, Role, State as NodeState, Status};
+use warlock_node::api::status::{NodeStatus, Role, State as NodeState, Status};
 
 /// When everything is asked.
 const NOW: Instant = Instant::from_nanos(5_000_000_000);

@@ -12,7 +12,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
-use warlock_node::{Answer, JoinReply, JoinWish, Misfit, Rejection, WRONG_CLUSTER};
+use warlock_node::{
+    BootstrapReply, JoinReply, JoinRequest, Rejection, StartRejection, WRONG_CLUSTER,
+};
 use warlock_paxos::{Boot, Incarnation, MembershipRecord, Message, NodeId};
 use warlock_wal::ClusterKey;
 
@@ -300,7 +302,7 @@ impl Door {
             }
             let alone = self.context.membership.lock().has_only_had(self.context.local.node);
             let ends = self.context.starts.ends(&hello, alone);
-            let misfit = Misfit::Ended(self.context.address());
+            let misfit = StartRejection::Ended(self.context.address());
             let rejection = Some(Rejection { misfit, is_final: true }).filter(|_| ends);
             let reason = if ends { reason } else { GIVES_WAY.to_owned() };
             let refusal = Reply::Refuse { reason, rejection, record: None };
@@ -365,7 +367,7 @@ impl Door {
                     return Ok(Reply::Join(JoinReply::Later(reason, None), None));
                 }
                 let node = Some(node).filter(|node| node.number() > 0);
-                let wish = JoinWish { node, incarnation, address, observer };
+                let wish = JoinRequest { node, incarnation, address, observer };
                 let (reply, answer) = oneshot::channel();
                 let asked = self.context.inbox.send(PeerEvent::Join { wish, reply });
                 asked.map_err(|_| stopping)?;
@@ -380,8 +382,8 @@ impl Door {
                 Ok(Reply::Found(answer.await.map_err(|_| stopping)?))
             }
             Purpose::Call => Ok(Reply::Found(match self.context.key() {
-                Some(_) => Answer::Taken,
-                None => Answer::Heard(self.context.local.incarnation),
+                Some(_) => BootstrapReply::Taken,
+                None => BootstrapReply::Heard(self.context.local.incarnation),
             })),
             Purpose::Messages(_) => Err("a stranger has no messages".to_owned()),
         }
@@ -395,7 +397,7 @@ impl Door {
             return Ok(());
         }
         let why = match dial::call(address, &self.context.local).await {
-            Ok(Answer::Heard(heard)) if heard == incarnation => return Ok(()),
+            Ok(BootstrapReply::Heard(heard)) if heard == incarnation => return Ok(()),
             Ok(_) => "another node listens there".to_owned(),
             Err(reason) => reason,
         };

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout, timeout_at};
-use warlock_node::{Answer, JoinReply, WRONG_CLUSTER};
+use warlock_node::{BootstrapReply, JoinReply, WRONG_CLUSTER};
 use warlock_paxos::NodeId;
 use warlock_wal::{ClusterId, ClusterKey};
 
@@ -77,7 +77,7 @@ impl Callers {
                 self.heir = Some(from);
                 refusal("this node gives way, and does not serve yet")
             }
-            (Some(_), None, Purpose::Call) => Reply::Found(Answer::Taken),
+            (Some(_), None, Purpose::Call) => Reply::Found(BootstrapReply::Taken),
             (Some(_), None, Purpose::Join { .. }) => {
                 let reason = "the node there has just started".to_owned();
                 Reply::Join(JoinReply::Later(reason, None), None)

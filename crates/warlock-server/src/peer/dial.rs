@@ -11,7 +11,8 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use warlock_node::{
-    Answer, JoinReply, JoinWish, Misfit, NO_CLUSTER, PeerFacts, Rejection, Statement,
+    BootstrapReply, JoinReply, JoinRequest, NO_CLUSTER, PeerFacts, Rejection, StartRejection,
+    Statement,
 };
 use warlock_paxos::{BootReport, Incarnation};
 use warlock_wal::{ClusterKey, Secret};
@@ -259,7 +260,7 @@ async fn converse(
     }
     // Who knows the end of the cluster may say that, and nothing else.
     let Reply::Refuse { reason, rejection, .. } = reply else { return Err(MALFORMED.to_owned()) };
-    let rejection = rejection.filter(|it| matches!(it.misfit, Misfit::Ended(_)));
+    let rejection = rejection.filter(|it| matches!(it.misfit, StartRejection::Ended(_)));
     Ok((Reply::Refuse { reason, rejection, record: None }, version))
 }
 
@@ -291,7 +292,7 @@ pub(crate) fn may_run(why: &str) -> bool {
 ///
 /// # Errors
 /// Why there was no answer.
-pub(crate) async fn call(address: &str, local: &LocalIdentity) -> Result<Answer, String> {
+pub(crate) async fn call(address: &str, local: &LocalIdentity) -> Result<BootstrapReply, String> {
     found(ask(address, local, None, Purpose::Call, CALL_TIME_MAX).await?)
 }
 
@@ -375,10 +376,10 @@ pub(crate) async fn ask_former(
 pub(crate) async fn ask_to_join(
     address: &str,
     local: &LocalIdentity,
-    wish: &JoinWish,
+    wish: &JoinRequest,
     seed: &Secret,
 ) -> Result<(JoinReply, Option<Admission>), String> {
-    let JoinWish { address: own, observer, .. } = wish.clone();
+    let JoinRequest { address: own, observer, .. } = wish.clone();
     let purpose = Purpose::Join { address: own, observer, seed: seed.clone() };
     match ask(address, local, None, purpose, JOIN_TIME_MAX).await? {
         Reply::Join(reply, key) => Ok((reply, key)),
@@ -395,11 +396,11 @@ pub(crate) async fn state(
     address: &str,
     local: &LocalIdentity,
     statement: Statement,
-) -> Result<Answer, String> {
+) -> Result<BootstrapReply, String> {
     found(ask(address, local, None, Purpose::Found(statement), JOIN_TIME_MAX).await?)
 }
 
-fn found(reply: Reply) -> Result<Answer, String> {
+fn found(reply: Reply) -> Result<BootstrapReply, String> {
     match reply {
         Reply::Found(answer) => Ok(answer),
         Reply::Refuse { reason, .. } => Err(reason),

@@ -44,7 +44,7 @@ use std::io;
 use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use warlock_node::{
-    Answer, JoinReply, Rejection, Statement, Transcript, compare_clusters, incarnation_of,
+    BootstrapReply, JoinReply, Rejection, Statement, Transcript, compare_clusters, incarnation_of,
 };
 use warlock_paxos::{
     BootReport, Boots, Durable, Incarnation, Membership, MembershipRecord, NodeId, Span,
@@ -181,7 +181,7 @@ pub(super) enum Reply {
     /// To [`Purpose::Join`], with the key of the cluster once the dialler is part of it.
     Join(JoinReply, Option<Admission>),
     /// To [`Purpose::Found`] and [`Purpose::Call`].
-    Found(Answer),
+    Found(BootstrapReply),
     /// To a node that has begun a cluster with the state of this one.
     GoesOn(Original),
 }
@@ -679,27 +679,27 @@ fn take_statement(body: &mut &[u8], node: NodeId, incarnation: Incarnation) -> O
     Some(Statement { node, incarnation, founders, share, recorded })
 }
 
-fn put_answer(body: &mut Vec<u8>, answer: &Answer) {
+fn put_answer(body: &mut Vec<u8>, answer: &BootstrapReply) {
     match answer {
-        Answer::Heard(incarnation) => {
+        BootstrapReply::Heard(incarnation) => {
             body.put_u8(0);
             body.put_u128_le(incarnation.bits());
         }
-        Answer::InForce => body.put_u8(1),
-        Answer::Differs(reason) => {
+        BootstrapReply::InForce => body.put_u8(1),
+        BootstrapReply::Differs(reason) => {
             body.put_u8(2);
             put_string(body, reason);
         }
-        Answer::Taken => body.put_u8(3),
+        BootstrapReply::Taken => body.put_u8(3),
     }
 }
 
-fn take_answer(body: &mut &[u8]) -> Option<Answer> {
+fn take_answer(body: &mut &[u8]) -> Option<BootstrapReply> {
     Some(match body.try_get_u8().ok()? {
-        0 => Answer::Heard(Incarnation::new(body.try_get_u128_le().ok()?)),
-        1 => Answer::InForce,
-        2 => Answer::Differs(take_string(body)?),
-        3 => Answer::Taken,
+        0 => BootstrapReply::Heard(Incarnation::new(body.try_get_u128_le().ok()?)),
+        1 => BootstrapReply::InForce,
+        2 => BootstrapReply::Differs(take_string(body)?),
+        3 => BootstrapReply::Taken,
         _ => return None,
     })
 }
@@ -860,10 +860,10 @@ mod tests {
             Reply::Join(later(Some(membership)), Some(Admission { key, lineage: Lineage::NONE })),
             Reply::Join(later(None), None),
             Reply::Join(JoinReply::Refused("no".into()), None),
-            Reply::Found(Answer::Heard(Incarnation::new(5))),
-            Reply::Found(Answer::InForce),
-            Reply::Found(Answer::Differs("in this".into())),
-            Reply::Found(Answer::Taken),
+            Reply::Found(BootstrapReply::Heard(Incarnation::new(5))),
+            Reply::Found(BootstrapReply::InForce),
+            Reply::Found(BootstrapReply::Differs("in this".into())),
+            Reply::Found(BootstrapReply::Taken),
         ]
     }
 

@@ -1,7 +1,7 @@
 //! What the handshake says of the starts of data directories, as bytes.
 
 use bytes::{Buf, BufMut};
-use warlock_node::{Misfit, Rejection};
+use warlock_node::{Rejection, StartRejection};
 use warlock_paxos::{Ballot, BootReport, Boots, Durable, NodeId, Slot, View};
 
 use super::handshake::{put_string, take_string};
@@ -33,12 +33,12 @@ pub(super) fn take_life(body: &mut &[u8]) -> Option<BootReport> {
 pub(super) fn put_rejection(body: &mut Vec<u8>, rejection: Option<&Rejection>) {
     let Some(Rejection { misfit, is_final }) = rejection else { return body.put_u8(0) };
     match misfit {
-        Misfit::OlderCopy | Misfit::Barred => body.put_u8(1),
-        Misfit::SecondCopy(address) => {
+        StartRejection::OlderCopy | StartRejection::Barred => body.put_u8(1),
+        StartRejection::SecondCopy(address) => {
             body.put_u8(2);
             put_string(body, address);
         }
-        Misfit::Ended(address) => {
+        StartRejection::Ended(address) => {
             body.put_u8(3);
             put_string(body, address);
         }
@@ -51,9 +51,9 @@ pub(super) fn put_rejection(body: &mut Vec<u8>, rejection: Option<&Rejection>) {
 pub(super) fn take_rejection(body: &mut &[u8]) -> Option<Option<Rejection>> {
     let misfit = match body.try_get_u8().ok()? {
         0 => return Some(None),
-        1 => Misfit::OlderCopy,
-        2 => Misfit::SecondCopy(take_string(body)?),
-        3 => Misfit::Ended(take_string(body)?),
+        1 => StartRejection::OlderCopy,
+        2 => StartRejection::SecondCopy(take_string(body)?),
+        3 => StartRejection::Ended(take_string(body)?),
         _ => return None,
     };
     Some(Some(Rejection { misfit, is_final: body.try_get_u8().ok()? != 0 }))
@@ -76,8 +76,9 @@ mod tests {
         put_life(&mut body, &life);
         assert_eq!(take_life(&mut &body[..]), Some(life));
         assert_eq!(take_life(&mut &body[..body.len() - 1]), None);
-        let (second, ended) = (Misfit::SecondCopy("a:1".into()), Misfit::Ended("a:1".into()));
-        for misfit in [None, Some(Misfit::OlderCopy), Some(second), Some(ended)] {
+        let (second, ended) =
+            (StartRejection::SecondCopy("a:1".into()), StartRejection::Ended("a:1".into()));
+        for misfit in [None, Some(StartRejection::OlderCopy), Some(second), Some(ended)] {
             let rejection = misfit.map(|misfit| Rejection { misfit, is_final: true });
             let mut body = Vec::new();
             put_rejection(&mut body, rejection.as_ref());

@@ -9,7 +9,7 @@
 //! So no heartbeat waits in a queue of this node, or in a buffer of the system, behind content. But
 //! a network has queues too, and a stream fills them until something is lost: at 10 Mbit/s half a
 //! second of content is an ordinary queue. So the system gets no more content at a time than leaves
-//! the round trips of heartbeats as they are (`Room`).
+//! the round trips of heartbeats as they are (`SendWindow`).
 //!
 //! Messages may be lost,
 //! because a queue is full or a connection breaks, and never repeated or mixed: what waits for a
@@ -42,7 +42,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
-use warlock_node::{Answer, JoinReply, JoinWish, PeerFacts, Statement};
+use warlock_node::{BootstrapReply, JoinReply, JoinRequest, PeerFacts, Statement};
 use warlock_paxos::{
     Boot, Durable, InForce, Incarnation, MESSAGE_VERSION, Membership, MembershipRecord, Message,
     NodeId,
@@ -100,12 +100,12 @@ pub(crate) enum PeerEvent {
         /// What it says.
         statement: Statement,
         /// Takes the answer.
-        reply: oneshot::Sender<Answer>,
+        reply: oneshot::Sender<BootstrapReply>,
     },
     /// A node wants to belong to the cluster. Whoever waits for the answer does not for long.
     Join {
         /// Who, and as what.
-        wish: JoinWish,
+        wish: JoinRequest,
         /// Takes the answer.
         reply: oneshot::Sender<JoinReply>,
     },

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
-use warlock_node::Room;
+use warlock_node::SendWindow;
 use warlock_paxos::Span;
 
 use super::frame;
@@ -57,7 +57,7 @@ struct State {
     /// When a filler was last sent ahead of one.
     filler: Option<Instant>,
     /// What the system may hold of this lane.
-    room: Room,
+    room: SendWindow,
     /// Until when the frames in the queue wait for more, if none of them is in a hurry.
     held_until: Option<Instant>,
 }
@@ -72,7 +72,7 @@ impl Default for State {
             asked: VecDeque::new(),
             filler: None,
             held_until: None,
-            room: Room::new(BUFFER_LENGTH_MIN, BUFFER_LENGTH, BUFFER_LENGTH_MAX),
+            room: SendWindow::new(BUFFER_LENGTH_MIN, BUFFER_LENGTH, BUFFER_LENGTH_MAX),
         }
     }
 }

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use warlock_node::status::{Role, Status};
+use warlock_node::api::status::{Role, Status};
 use warlock_paxos::{Instant, Span};
 
 use crate::http::{Facts, unready};

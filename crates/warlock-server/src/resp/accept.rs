@@ -17,7 +17,7 @@ use rustix::net::sockopt;
 
 use crate::process::clock;
 use crate::resp::AnswerQueue;
-use warlock_node::{Reminder, Shared};
+use warlock_node::{LogThrottle, Shared};
 
 use warlock_node::client::Front;
 use warlock_node::client::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
@@ -87,7 +87,7 @@ pub(super) struct Acceptor {
     /// The worker that gets the next connection.
     next: usize,
     /// That all connections are taken.
-    crowded: Reminder,
+    crowded: LogThrottle,
 }
 
 impl Acceptor {
@@ -109,7 +109,7 @@ impl Acceptor {
             poll.registry().register(&mut listener, Token(index), Interest::READABLE)?;
             registered.push(listener);
         }
-        let crowded = Reminder::default();
+        let crowded = LogThrottle::default();
         let listeners = registered;
         Ok(Self { poll, waker, listeners, front, halt, shared, inboxes, next: 0, crowded })
     }

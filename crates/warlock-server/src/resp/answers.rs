@@ -1,7 +1,7 @@
 //! The queue of answers from the core to one worker.
 
 use parking_lot::Mutex;
-use warlock_node::seam::Answer;
+use warlock_node::api::worker::Answer;
 
 /// Answers on their way to one worker.
 pub(crate) struct AnswerQueue {

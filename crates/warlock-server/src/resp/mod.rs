@@ -33,9 +33,9 @@ use std::thread::JoinHandle;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::Shared;
+use warlock_node::api::worker::WorkerRequest;
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{Front, Identity, Turn};
-use warlock_node::seam::Ask;
 use warlock_paxos::{Instant, Span};
 
 use crate::process::clock;
@@ -92,7 +92,7 @@ impl Halt {
 pub(crate) fn start(
     options: FrontOptions,
     shared: Arc<Shared>,
-    asks: UnboundedSender<Ask>,
+    asks: UnboundedSender<WorkerRequest>,
 ) -> io::Result<FrontHandle> {
     let FrontOptions { listeners, workers, mut limits, identity } = options;
     let addresses: Vec<_> =

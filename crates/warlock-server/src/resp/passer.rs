@@ -7,8 +7,8 @@ use std::thread;
 
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::Shared;
+use warlock_node::api::worker::WorkerRequest;
 use warlock_node::client::Reads;
-use warlock_node::seam::Ask;
 
 use super::answers::AnswerQueue;
 
@@ -16,7 +16,7 @@ use super::answers::AnswerQueue;
 pub(super) fn start(
     shared: Arc<Shared>,
     queue: Arc<AnswerQueue>,
-    asks: UnboundedSender<Ask>,
+    asks: UnboundedSender<WorkerRequest>,
 ) -> io::Result<Sender<Reads>> {
     let (sender, all) = channel::<Reads>();
     thread::Builder::new().name("side-reader".to_owned()).spawn(move || {

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
+use warlock_node::api::worker::{Answer, ConnectionId, WorkerRequest};
 use warlock_node::client::{Admission, Connection, Connections, Polling, Reads, Turn};
-use warlock_node::seam::{Answer, Ask, ConnectionId};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 
@@ -44,7 +44,7 @@ pub(super) struct Worker {
     poll: Poll,
     inbox: Arc<Inbox>,
     halt: Arc<Halt>,
-    asks: UnboundedSender<Ask>,
+    asks: UnboundedSender<WorkerRequest>,
     /// Where reads go that a side server answers, if there is one.
     passer: Option<Sender<Reads>>,
     sockets: Vec<Option<Box<Socket>>>,
@@ -78,7 +78,11 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn new(turn: Turn, halt: Arc<Halt>, asks: UnboundedSender<Ask>) -> io::Result<Self> {
+    pub(super) fn new(
+        turn: Turn,
+        halt: Arc<Halt>,
+        asks: UnboundedSender<WorkerRequest>,
+    ) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKE)?;
         let (queue, shared) = (Arc::new(AnswerQueue::new(waker)), Arc::clone(&turn.shared));

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant as StdInstant};
 
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
-use warlock_node::{Reader, Reminder, SnapshotDesk, SnapshotEvent, SnapshotJob};
+use warlock_node::{Downloader, LogThrottle, SnapshotEvent, SnapshotJob, SnapshotWorker};
 use warlock_paxos::{NodeId, Record, Slot, SnapshotChunk};
 use warlock_wal::{FsDisk, Snapshots, Wal, WalError};
 
@@ -104,7 +104,7 @@ fn run_log(
     events: &UnboundedSender<DiskEvent>,
     metrics: &SharedMetrics,
 ) -> Result<(), WalError> {
-    let mut reminder = Reminder::default();
+    let mut reminder = LogThrottle::default();
     while let Ok(first) = queue.recv() {
         let (began, before) = (StdInstant::now(), wal.stats().syncs);
         let mut group = Group::default();
@@ -212,13 +212,13 @@ pub(crate) fn start_snapshots(
     chunks: ChunkSender,
 ) -> std::io::Result<SnapshotHandle> {
     let (takes, queue) = channel();
-    let (desk, disk) = (SnapshotDesk::new(snapshots.clone()), snapshots.disk().clone());
+    let (desk, disk) = (SnapshotWorker::new(snapshots.clone()), snapshots.disk().clone());
     let (to, sender) = (events.clone(), chunks.clone());
     std::thread::Builder::new()
         .name("snapshots".to_owned())
         .spawn(move || run_desk(desk, &queue, &to, &sender, Some(&disk)))?;
     let (others, queue) = channel();
-    let desk = SnapshotDesk::new(snapshots);
+    let desk = SnapshotWorker::new(snapshots);
     std::thread::Builder::new().name("transfers".to_owned()).spawn(move || {
         crate::process::priority::lower();
         run_desk(desk, &queue, &events, &chunks, None);
@@ -227,7 +227,7 @@ pub(crate) fn start_snapshots(
 }
 
 fn run_desk(
-    mut desk: SnapshotDesk<FsDisk>,
+    mut desk: SnapshotWorker<FsDisk>,
     queue: &Receiver<SnapshotJob>,
     events: &UnboundedSender<DiskEvent>,
     chunks: &ChunkSender,
@@ -238,11 +238,11 @@ fn run_desk(
         if let Some(event) = desk.step() {
             let _ = events.send(match event {
                 // The core need not carry the bytes.
-                SnapshotEvent::Read(Reader::Peer(to), chunk) => {
+                SnapshotEvent::Read(Downloader::Peer(to), chunk) => {
                     chunks.send(to, chunk.clone());
                     DiskEvent::Sent(to, chunk)
                 }
-                event @ (SnapshotEvent::Read(Reader::Client(..), _)
+                event @ (SnapshotEvent::Read(Downloader::Client(..), _)
                 | SnapshotEvent::Taken(_)
                 | SnapshotEvent::Failed(_)
                 | SnapshotEvent::WrittenBack { .. }
@@ -271,7 +271,7 @@ fn run_desk(
 
 /// Takes over what waits, and waits if there is nothing to do. False when nothing more comes.
 fn take_jobs(
-    desk: &mut SnapshotDesk<FsDisk>,
+    desk: &mut SnapshotWorker<FsDisk>,
     queue: &Receiver<SnapshotJob>,
     frees: Option<&FsDisk>,
 ) -> bool {

@@ -25,10 +25,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rustix::io::Errno;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use warlock_node::api::limits::{LONG_BATCH, LONG_COMMAND};
+use warlock_node::api::worker::WorkerRequest;
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
-use warlock_node::limits::{LONG_BATCH, LONG_COMMAND};
-use warlock_node::seam::Ask;
 use warlock_node::{
     Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery, ReplyLimits,
     RoleStates, Shared, StartRegister, TICK,
@@ -587,7 +587,7 @@ fn start_front(
     listener: TcpListener,
     shared: &Arc<Shared>,
     incarnation: Incarnation,
-    asks: UnboundedSender<Ask>,
+    asks: UnboundedSender<WorkerRequest>,
 ) -> Result<FrontHandle, RunError> {
     let shown = front_identity(settings, settings_file, incarnation);
     let options = front_options(settings, listener, shown);
@@ -662,7 +662,7 @@ fn spawn_roles(
 }
 
 /// Takes what workers ask.
-async fn run_gateway(router: Rc<Router>, mut asks: UnboundedReceiver<Ask>) {
+async fn run_gateway(router: Rc<Router>, mut asks: UnboundedReceiver<WorkerRequest>) {
     while let Some(ask) = asks.recv().await {
         router.with_host(|host, now, out| host.handle_ask(now, ask, out));
     }

@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
-use warlock_node::backlog::{takes_in, vote_delay};
-use warlock_node::{Effect, Fatal, Host, JoinReply, JoinWish, Reminder, Work, outdated};
+use warlock_node::apply::backlog::{takes_in, vote_delay};
+use warlock_node::{Effect, Fatal, Host, JoinReply, JoinRequest, LogThrottle, Work, outdated};
 use warlock_paxos::{
     Ballot, Batch, Change, ChangeRequest, Commander, Durable, Fault, FeatureVersion, Input,
     Instant, LogTime, Membership, Message, NodeId, Notice, Output, P1b, P2b, PValue, Record,
@@ -135,7 +135,7 @@ pub(crate) struct Router {
     /// The thread of the log was given records, and may not have run since.
     has_woken_log: Cell<bool>,
     /// That somebody sends what this program does not know.
-    unknown: RefCell<Reminder>,
+    unknown: RefCell<LogThrottle>,
     /// What will be on disk when everything that was handed to the log is.
     written: Cell<Durable>,
     waiting: RefCell<VecDeque<Waiting>>,
@@ -290,7 +290,7 @@ impl Router {
     }
 
     /// Has the host say whether a node may join.
-    pub(crate) fn ask_to_join(&self, wish: JoinWish, reply: oneshot::Sender<JoinReply>) {
+    pub(crate) fn ask_to_join(&self, wish: JoinRequest, reply: oneshot::Sender<JoinReply>) {
         let question = self.next_newcomer.get();
         self.next_newcomer.set(question + 1);
         let mut newcomers = self.newcomers.borrow_mut();

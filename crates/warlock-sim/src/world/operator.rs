@@ -5,8 +5,8 @@
 //! while every membership that may come into force tolerates it.
 
 use warlock_node::Effect;
-use warlock_node::operations::Operation;
-use warlock_node::seam::ConnectionId;
+use warlock_node::api::operations::Operation;
+use warlock_node::api::worker::ConnectionId;
 use warlock_paxos::{
     Change, ChangeRequest, Incarnation, Membership, MembershipRecord, NodeId, Refusal, Seat, Slot,
     Verdict, View,

@@ -11,7 +11,7 @@ pub(super) mod start;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use warlock_node::{Founding, Host, Shared, SnapshotDesk, StartRegister, Work};
+use warlock_node::{Bootstrap, Host, Shared, SnapshotWorker, StartRegister, Work};
 use warlock_paxos::{
     Ballot, FeatureVersion, Incarnation, Instant, LogTime, Node, NodeId, Run, Slot,
 };
@@ -104,9 +104,9 @@ pub(super) struct Process {
     pub(super) host: Host,
     pub(super) shared: Arc<Shared>,
     pub(super) wal: Wal<FaultyDisk>,
-    pub(super) desk: SnapshotDesk<FaultyDisk>,
+    pub(super) desk: SnapshotWorker<FaultyDisk>,
     pub(super) identity: Identity<FaultyDisk>,
-    pub(super) founding: Founding,
+    pub(super) founding: Bootstrap,
     /// Whose messages it takes.
     pub(super) starts: StartRegister,
     pub(super) front: Front,

@@ -8,11 +8,11 @@ use std::fmt::Write as _;
 use warlock_resp::{ReplyWriter, Request};
 use warlock_store::{CommandSpec, key_slot};
 
+use crate::api::status::{NodeStatus, Role, State, Status};
 use crate::client::Pose;
 use crate::client::commands::topology::{integer, split_address, status};
 use crate::client::connection::state::Session;
 use crate::client::worker::Turn;
-use crate::status::{NodeStatus, Role, State, Status};
 
 /// Answers `SENTINEL`. Whatever name a client asks for means this cluster.
 pub(crate) fn sentinel(

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use warlock_paxos::Instant;
 use warlock_resp::{ReplyWriter, Request};
 
-use crate::status::{NodeStatus, State};
+use crate::api::status::{NodeStatus, State};
 
 use crate::client::commands::topology;
 use crate::client::connection::state::DATABASES;

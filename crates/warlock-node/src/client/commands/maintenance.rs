@@ -4,12 +4,12 @@ use std::sync::atomic::Ordering;
 
 use warlock_resp::{ReplyWriter, Request};
 
+use crate::api::status::{Role, State};
+use crate::api::worker::{ConnectionId, Maintenance};
 use crate::client::Pose;
 use crate::client::commands::topology::{integer, status};
 use crate::client::connection::state::Session;
 use crate::client::worker::Turn;
-use crate::seam::{ConnectionId, Maintenance};
-use crate::status::{Role, State};
 
 /// Answers the command.
 pub(crate) fn ask(session: &Session, turn: &mut Turn, request: Request<'_>) -> Result<(), String> {

@@ -2,7 +2,7 @@
 
 use warlock_resp::{ReplyWriter, Request};
 
-use crate::status::NodeStatus;
+use crate::api::status::NodeStatus;
 
 use crate::client::commands::topology::{self, integer};
 use crate::client::connection::state::DATABASES;

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use warlock_resp::{ReplyWriter, Request};
 
-use crate::operations::MembershipFacts;
-use crate::seam::{Bulletin, Maintenance};
-use crate::status::{NodeStatus, State, Status};
+use crate::api::operations::MembershipFacts;
+use crate::api::status::{NodeStatus, State, Status};
+use crate::api::worker::{Bulletin, Maintenance};
 
 use crate::client::Pose;
 use crate::client::worker::Turn;

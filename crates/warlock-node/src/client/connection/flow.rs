@@ -15,12 +15,13 @@ use warlock_resp::{ReplyWriter, Request, glance, looks_like_http};
 use warlock_store::entry::Kind as EntryKind;
 use warlock_store::{Class, CommandSpec, ConnectionCommand, ReadOutcome};
 
+use crate::api::operations::Operation;
+use crate::api::shared::{LeaseHeld, Shared};
+use crate::api::worker::ConnectionId;
 use crate::host::UNKNOWN;
-use crate::operations::Operation;
-use crate::seam::ConnectionId;
-use crate::shared::{LeaseHeld, Shared};
 
 use self::bonds::Bonds;
+use crate::api::limits::WEIGHT_MAX;
 use crate::client::Front;
 use crate::client::Pose;
 use crate::client::commands::config as parameters;
@@ -32,7 +33,6 @@ use crate::client::connection::state::{self as session, After, ReadLevel, Sessio
 use crate::client::limits::{READS_THROUGH_LOG, TOO_MANY_CONNECTIONS};
 use crate::client::worker::Turn;
 use crate::client::worker::registry::Client;
-use crate::limits::WEIGHT_MAX;
 
 /// Commands and replies of one connection.
 #[derive(Debug)]
@@ -1011,7 +1011,7 @@ fn length(request: Request<'_>) -> usize {
 }
 
 /// By what a command of `length` may hold others up that looks at values of so many bytes, as in
-/// [`Chunk`](crate::seam::Chunk): 0 if that is little.
+/// [`Chunk`](crate::api::worker::Chunk): 0 if that is little.
 fn weight(length: usize, values: usize, turn: &Turn) -> usize {
     let limit = turn.front.limits.long_command;
     let is_little = length < limit && values < limit * VALUES_PER_COMMAND;

@@ -17,7 +17,7 @@ use warlock_resp::{Progress, ProtocolError, RequestParser, RequestSpans};
 use warlock_store::Fetch;
 use warlock_store::limits::LOOKED_AHEAD;
 
-use crate::seam::ConnectionId;
+use crate::api::worker::ConnectionId;
 
 use crate::client::connection::flow::{Flow, Waiting};
 use crate::client::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SENDS_FIRST_MIN, SPARE_MAX};

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request};
 
+use crate::api::worker::ConnectionId;
 use crate::client::commands::topology::integer;
 use crate::client::connection::state::{self as session, Session};
 use crate::client::limits::{PREFIX_LENGTH_MAX, PREFIXES_MAX, TRACKED_MAX};
 use crate::client::worker::Turn;
 use crate::client::worker::registry::Client;
-use crate::seam::ConnectionId;
 
 /// How one connection tracks keys.
 #[derive(Debug, Default)]

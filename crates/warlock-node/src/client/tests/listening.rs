@@ -4,8 +4,8 @@ use warlock_store::limits::SHORT_VALUE;
 use warlock_store::{Event, Process};
 
 use super::*;
+use crate::api::worker::{Answer, Bulletin, Events, Replies, Undelivered};
 use crate::client::limits::{PREFIX_LENGTH_MAX, PREFIXES_MAX, SUBSCRIBER_OUTPUT_MAX};
-use crate::seam::{Answer, Bulletin, Events, Replies, Undelivered};
 
 const OWN: ConnectionId = ConnectionId(1);
 
@@ -35,7 +35,7 @@ impl Desk {
     }
 
     fn cancels(&mut self) -> bool {
-        self.finish().iter().any(|ask| matches!(ask, Ask::Cancel(OWN)))
+        self.finish().iter().any(|ask| matches!(ask, WorkerRequest::Cancel(OWN)))
     }
 }
 
@@ -51,7 +51,7 @@ fn what_comes_behind_a_parked_command_waits() {
     assert!(desk.finish().is_empty() && desk.connection.is_parked());
     desk.tell(vec![Event::Woken { connection: OWN, reply: b"+woken\r\n".to_vec() }]);
     assert_eq!(desk.replies(), "+woken\r\n_\r\n");
-    assert!(matches!(desk.finish(), [Ask::Write(_)]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Write(_)]));
 }
 
 #[test]
@@ -172,6 +172,9 @@ fn pops_of_long_elements_are_in_the_log_one_at_a_time_however_they_get_there() {
         let mut desk = Desk::after(&fill);
         desk.receive(pipeline);
         let asks = desk.finish();
-        assert!(matches!(asks, [Ask::Write(chunk)] if chunk.calls.len() == 1), "{pipeline}");
+        assert!(
+            matches!(asks, [WorkerRequest::Write(chunk)] if chunk.calls.len() == 1),
+            "{pipeline}"
+        );
     }
 }

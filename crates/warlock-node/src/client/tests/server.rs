@@ -1,7 +1,7 @@
 //! Commands that clients expect of a Redis server, in its words.
 
 use super::*;
-use crate::operations::Operation;
+use crate::api::operations::Operation;
 
 impl Desk {
     /// Sends these lines in a turn of their own, and gives the replies.
@@ -130,7 +130,7 @@ fn memory_usage_is_a_read_and_the_rest_of_its_family_is_not() {
     assert!(desk.ask("MEMORY STATS").starts_with("*18\r\n$14\r\npeak.allocated\r\n:0\r\n"));
     let mut desk = Desk::new();
     assert_eq!(desk.ask("MEMORY USAGE k\r\nMEMORY PURGE"), "", "nobody has confirmed the read");
-    assert!(matches!(desk.finish(), [Ask::Index { ticket: 1, .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
     let mut desk = Desk::new();
     desk.ask("SET k v");
     desk.execute();
@@ -144,7 +144,7 @@ fn memory_usage_is_a_read_and_the_rest_of_its_family_is_not() {
 fn save_is_answered_when_the_snapshot_is_complete() {
     let mut desk = Desk::new();
     assert_eq!(desk.ask("SAVE\r\nPING"), "");
-    let [Ask::Operate { operation: Operation::Save, .. }] = desk.finish() else {
+    let [WorkerRequest::Operate { operation: Operation::Save, .. }] = desk.finish() else {
         panic!("{:?}", desk.asks)
     };
     desk.connection.flow.on_operated(Ok(Bytes::new()), &mut desk.turn);
@@ -170,7 +170,7 @@ fn bgsave_has_a_snapshot_taken_and_says_if_there_is_one_already() {
 fn waitaof_counts_disks() {
     let mut desk = Desk::new();
     assert_eq!(desk.ask("WAITAOF 1 2 0"), "");
-    assert!(matches!(desk.finish(), [Ask::Wait { replicas: 2, deadline: None, .. }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Wait { replicas: 2, deadline: None, .. }]));
     desk.connection.flow.on_held(2, &mut desk.turn);
     assert_eq!(desk.replies(), "*2\r\n:1\r\n:2\r\n");
     for (words, error) in [

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use warlock_store::Event;
 
+use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
 use crate::client::connection::Connection;
 use crate::client::worker::Turn;
-use crate::seam::{Answer, Bulletin, ConnectionId, Delivery};
 
 /// The connections of one worker, wherever its host keeps them.
 pub trait Connections {

@@ -19,12 +19,12 @@ use warlock_resp::{Request, RequestSpans};
 use warlock_store::entry::{self, Head};
 use warlock_store::{Class, CommandSpec};
 
-use crate::operations::Operation;
-use crate::reminder::Reminder;
-use crate::room::Room;
-use crate::seam::{Ask, Bulletin, Caller, Chunk, ConnectionId};
-use crate::shared::Shared;
-use crate::status::NodeStatus;
+use crate::api::operations::Operation;
+use crate::api::shared::Shared;
+use crate::api::status::NodeStatus;
+use crate::api::worker::{Bulletin, Caller, Chunk, ConnectionId, WorkerRequest};
+use crate::util::throttle::LogThrottle;
+use crate::util::window::SendWindow;
 
 use crate::client::Front;
 use crate::client::connection::tracking::Tracked;
@@ -72,7 +72,7 @@ pub struct Turn {
     pub(crate) held_spans: RequestSpans,
     worker: usize,
     /// What is to be asked of the core, in order.
-    asks: Vec<Ask>,
+    asks: Vec<WorkerRequest>,
     entries: Vec<u8>,
     calls: Vec<Caller>,
     /// How many of them nobody is in a hurry for.
@@ -95,7 +95,7 @@ pub struct Turn {
     /// What a client that is alone in the log has the worker wait for, and since when.
     awaited: Option<(Awaited, Instant)>,
     /// What one connection may have in the log, in bytes.
-    room: Room,
+    room: SendWindow,
     /// A connection has more to say than there is room for.
     is_full: Cell<bool>,
     /// When a chunk left, and after how many further answers it is answered.
@@ -106,7 +106,7 @@ pub struct Turn {
     /// What commands were and cost.
     pub(crate) tally: Tally,
     /// That clients send more than they may.
-    oversized: Reminder,
+    oversized: LogThrottle,
     /// Orders that this worker's connections follow.
     orders: u64,
     /// Commands on data wait.
@@ -123,7 +123,7 @@ pub struct Turn {
     /// What all workers are to be told.
     bulletins: Vec<Bulletin>,
     /// That clients would have missed messages.
-    dismissals: Reminder,
+    dismissals: LogThrottle,
 }
 
 /// A question to the core on which reads wait.
@@ -140,7 +140,7 @@ impl Turn {
     pub fn new(worker: usize, front: Arc<Front>, shared: Arc<Shared>) -> Self {
         let most = front.limits.pipeline_bytes;
         Self {
-            room: Room::new(PIPELINE_BYTES_MIN.min(most), PIPELINE_BYTES.min(most), most),
+            room: SendWindow::new(PIPELINE_BYTES_MIN.min(most), PIPELINE_BYTES.min(most), most),
             is_full: Cell::new(false),
             probe: None,
             now: front.now(),
@@ -176,7 +176,7 @@ impl Turn {
             input: 0,
             output: 0,
             tally: Tally::default(),
-            oversized: Reminder::default(),
+            oversized: LogThrottle::default(),
             orders: 0,
             pause: None,
             bound: BTreeSet::new(),
@@ -185,7 +185,7 @@ impl Turn {
             tracked: Tracked::default(),
             push_room: usize::MAX,
             bulletins: Vec::new(),
-            dismissals: Reminder::default(),
+            dismissals: LogThrottle::default(),
         }
     }
 
@@ -438,7 +438,7 @@ impl Turn {
 
     /// Takes a connection out of the state, behind all that it has sent.
     pub(crate) fn cancel(&mut self, connection: ConnectionId) {
-        self.ask_behind_commands(Ask::Cancel(connection));
+        self.ask_behind_commands(WorkerRequest::Cancel(connection));
     }
 
     /// Has all workers told something, this one included.
@@ -458,7 +458,7 @@ impl Turn {
         self.awaited
     }
 
-    /// Notes that the core answered this many commands of [`Ask::Write`], whoever is left to hear
+    /// Notes that the core answered this many commands of [`WorkerRequest::Write`], whoever is left to hear
     /// it.
     ///
     /// # Panics
@@ -558,7 +558,7 @@ impl Turn {
     ) {
         self.front.blocked.fetch_add(1, Ordering::Relaxed);
         self.tally.ran(spec);
-        self.ask(Ask::Wait { worker: self.worker, connection, replicas, deadline });
+        self.ask(WorkerRequest::Wait { worker: self.worker, connection, replicas, deadline });
     }
 
     /// Asks the core to do what an operator wants.
@@ -570,7 +570,7 @@ impl Turn {
     ) {
         self.front.blocked.fetch_add(1, Ordering::Relaxed);
         self.tally.ran(spec);
-        self.ask(Ask::Operate { worker: self.worker, connection, operation });
+        self.ask(WorkerRequest::Operate { worker: self.worker, connection, operation });
     }
 
     /// Notes that a connection is parked no more, or has the answer that it has asked the core for.
@@ -581,18 +581,18 @@ impl Turn {
     /// Tells that the client of `connection` sends nothing more, while commands of it wait for the
     /// log. The core remembers that only for commands that it has.
     pub(crate) fn tell_hung_up(&mut self, connection: ConnectionId) {
-        self.ask_behind_commands(Ask::HungUp { worker: self.worker, connection });
+        self.ask_behind_commands(WorkerRequest::HungUp { worker: self.worker, connection });
     }
 
     /// Tells that nobody waits for the long command of `connection` any more.
     pub(crate) fn forget_long(&mut self, connection: ConnectionId) {
-        self.ask(Ask::Forget { worker: self.worker, connection });
+        self.ask(WorkerRequest::Forget { worker: self.worker, connection });
     }
 
     /// Takes back [`Self::ask_wait`] or [`Self::ask_operation`].
     pub(crate) fn forget_wait(&mut self, connection: ConnectionId) {
         self.end_wait();
-        self.ask(Ask::Forget { worker: self.worker, connection });
+        self.ask(WorkerRequest::Forget { worker: self.worker, connection });
     }
 
     /// The connections whose reads wait for `ticket`, which was answered; if they are `allowed`,
@@ -639,9 +639,9 @@ impl Turn {
 
     /// What the core is to be asked, in order. To be taken after [`Self::finish`] and after a
     /// connection closed; may be taken earlier.
-    pub fn take_asks(&mut self) -> impl Iterator<Item = Ask> {
+    pub fn take_asks(&mut self) -> impl Iterator<Item = WorkerRequest> {
         if !self.bulletins.is_empty() {
-            self.asks.push(Ask::Tell(mem::take(&mut self.bulletins)));
+            self.asks.push(WorkerRequest::Tell(mem::take(&mut self.bulletins)));
         }
         self.asks.drain(..)
     }
@@ -662,7 +662,7 @@ impl Turn {
         self.awaited = is_lone.then_some((Awaited::Answer, self.now));
         (self.sent, self.unhurried) = (self.now, 0);
         self.probe.get_or_insert((self.now, self.unanswered));
-        self.ask(Ask::Write(chunk));
+        self.ask(WorkerRequest::Write(chunk));
     }
 
     /// A ticket is always a new one: an answer to an earlier question may have been computed
@@ -679,18 +679,18 @@ impl Turn {
         }
         self.next_ticket += 1;
         self.tickets.push(Ticket { number, asked: self.now, connections });
-        self.ask(Ask::Index { worker: self.worker, ticket: number });
+        self.ask(WorkerRequest::Index { worker: self.worker, ticket: number });
     }
 
     /// Asks for something that must not overtake the commands that have gathered.
-    fn ask_behind_commands(&mut self, ask: Ask) {
+    fn ask_behind_commands(&mut self, ask: WorkerRequest) {
         if !self.calls.is_empty() {
             self.send_chunk(0);
         }
         self.ask(ask);
     }
 
-    fn ask(&mut self, ask: Ask) {
+    fn ask(&mut self, ask: WorkerRequest) {
         self.asks.push(ask);
     }
 }

@@ -8,9 +8,9 @@ use warlock_paxos::Instant;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::entry::{self, Head, Kind};
 
-use crate::machine::TOO_MANY_REPLIES;
-use crate::seam::{Answer, Ask, Caller, Chunk, Replies, Undelivered};
-use crate::shared::Shared;
+use crate::api::shared::Shared;
+use crate::api::worker::{Answer, Caller, Chunk, Replies, Undelivered, WorkerRequest};
+use crate::apply::machine::TOO_MANY_REPLIES;
 
 /// The reads of one turn of a worker.
 #[derive(Debug)]
@@ -49,7 +49,11 @@ impl Reads {
     ///
     /// # Errors
     /// The lease has ended meanwhile (L3): the core is to be asked this.
-    pub fn run(self, shared: &Shared, clock: impl FnOnce() -> Instant) -> Result<Answer, Ask> {
+    pub fn run(
+        self,
+        shared: &Shared,
+        clock: impl FnOnce() -> Instant,
+    ) -> Result<Answer, WorkerRequest> {
         let (mut bytes, mut ends, mut calls) = (Vec::new(), Vec::new(), self.chunk.calls.iter());
         shared.store.proxy(&self.chunk.entries, self.now_us, |reply| {
             match bytes.len() > REPLIED_MAX {
@@ -60,7 +64,7 @@ impl Reads {
             ends.extend(calls.next().map(|call| (call.connection, end)));
         });
         if self.needs_lease && shared.lease.held(clock).is_none() {
-            return Err(Ask::Write(self.chunk));
+            return Err(WorkerRequest::Write(self.chunk));
         }
         Ok(Answer::Replies(Replies::new(bytes, ends, &Undelivered::default())))
     }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use warlock_paxos::Instant;
 use warlock_resp::Protocol;
 
-use crate::seam::ConnectionId;
+use crate::api::worker::ConnectionId;
 
 /// What others may know of one connection.
 #[derive(Debug)]

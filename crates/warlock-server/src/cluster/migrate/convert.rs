@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use warlock_node::{Founding, RecoveryOptions, incarnation_of};
+use warlock_node::{Bootstrap, RecoveryOptions, incarnation_of};
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, Slot};
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::entry::Head;
@@ -48,7 +48,8 @@ pub(super) fn found(
         feature_version: FeatureVersion::FIRST,
         membership: Vec::new(),
     };
-    let mut founding = Founding::new(node, [(node, settings.peer.advertise.clone())].into(), &seed);
+    let mut founding =
+        Bootstrap::new(node, [(node, settings.peer.advertise.clone())].into(), &seed);
     founding.listened();
     let (key, first) = founding.due().ok_or("F1: one node founds a cluster alone")?;
     progress("writing the snapshot");

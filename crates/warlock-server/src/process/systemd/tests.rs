@@ -3,7 +3,7 @@ use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use warlock_node::status::{NodeStatus, State as NodeState};
+use warlock_node::api::status::{NodeStatus, State as NodeState};
 
 use super::*;
 use crate::http::Totals;

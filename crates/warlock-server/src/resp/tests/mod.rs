@@ -28,10 +28,10 @@ use warlock_store::{Applier, Reader, entry};
 use crate::process::clock;
 use crate::resp::AnswerQueue;
 use warlock_node::Shared;
+use warlock_node::api::status::{NodeStatus, Role, State, Status};
+use warlock_node::api::worker::{Answer, Chunk, Replies, Undelivered, WorkerRequest};
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
-use warlock_node::seam::{Answer, Ask, Chunk, Replies, Undelivered};
-use warlock_node::status::{NodeStatus, Role, State, Status};
 
 use super::{FrontHandle, FrontOptions, start};
 
@@ -50,7 +50,7 @@ struct Core {
     hold_waits: bool,
     /// Answers to reads without a lease.
     allowed: bool,
-    held: Vec<Ask>,
+    held: Vec<WorkerRequest>,
     chunks: usize,
     commands: usize,
     /// Worker and number of every ticket.
@@ -60,46 +60,53 @@ struct Core {
 }
 
 impl Core {
-    fn take(&mut self, ask: Ask) {
+    fn take(&mut self, ask: WorkerRequest) {
         match &ask {
-            Ask::Write(chunk) => {
+            WorkerRequest::Write(chunk) => {
                 self.chunks += 1;
                 self.commands += chunk.calls.len();
             }
-            &Ask::Index { worker, ticket } => {
+            &WorkerRequest::Index { worker, ticket } => {
                 assert!(!self.tickets.contains(&(worker, ticket)), "a ticket was used twice");
                 self.tickets.push((worker, ticket));
             }
-            Ask::Wait { .. } => self.waits += 1,
-            Ask::Operate { .. } | Ask::HungUp { .. } => {}
-            Ask::Cancel(_) | Ask::Tell(_) | Ask::Forget { .. } => self.forgotten += 1,
+            WorkerRequest::Wait { .. } => self.waits += 1,
+            WorkerRequest::Operate { .. } | WorkerRequest::HungUp { .. } => {}
+            WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) | WorkerRequest::Forget { .. } => {
+                self.forgotten += 1
+            }
         }
         let hold = match &ask {
-            Ask::Write(_) => self.hold_writes,
-            Ask::Index { .. } => self.hold_tickets,
-            Ask::Wait { .. } => self.hold_waits,
-            Ask::Operate { .. } | Ask::HungUp { .. } | Ask::Forget { .. } => false,
-            Ask::Cancel(_) | Ask::Tell(_) => false,
+            WorkerRequest::Write(_) => self.hold_writes,
+            WorkerRequest::Index { .. } => self.hold_tickets,
+            WorkerRequest::Wait { .. } => self.hold_waits,
+            WorkerRequest::Operate { .. }
+            | WorkerRequest::HungUp { .. }
+            | WorkerRequest::Forget { .. } => false,
+            WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) => false,
         };
         if hold { self.held.push(ask) } else { self.answer(ask) }
     }
 
-    fn answer(&mut self, ask: Ask) {
+    fn answer(&mut self, ask: WorkerRequest) {
         match ask {
-            Ask::Write(chunk) => self.apply(&chunk),
-            Ask::Index { worker, ticket } => {
+            WorkerRequest::Write(chunk) => self.apply(&chunk),
+            WorkerRequest::Index { worker, ticket } => {
                 let allowed = self.allowed;
                 self.queues[worker].push(Answer::Indexed { ticket, allowed });
             }
-            Ask::Wait { worker, connection, replicas, .. } => {
+            WorkerRequest::Wait { worker, connection, replicas, .. } => {
                 let replicas = replicas.min(2);
                 self.queues[worker].push(Answer::Held { connection, replicas });
             }
-            Ask::Operate { worker, connection, operation } => {
+            WorkerRequest::Operate { worker, connection, operation } => {
                 let outcome = Ok(format!("{operation:?}").into());
                 self.queues[worker].push(Answer::Operated { connection, outcome });
             }
-            Ask::HungUp { .. } | Ask::Forget { .. } | Ask::Cancel(_) | Ask::Tell(_) => {}
+            WorkerRequest::HungUp { .. }
+            | WorkerRequest::Forget { .. }
+            | WorkerRequest::Cancel(_)
+            | WorkerRequest::Tell(_) => {}
         }
     }
 
@@ -283,7 +290,7 @@ impl Drop for Node {
     }
 }
 
-fn run_core(mut asks: UnboundedReceiver<Ask>, core: &Mutex<Core>, changed: &Condvar) {
+fn run_core(mut asks: UnboundedReceiver<WorkerRequest>, core: &Mutex<Core>, changed: &Condvar) {
     while let Some(ask) = asks.blocking_recv() {
         core.lock().take(ask);
         changed.notify_all();

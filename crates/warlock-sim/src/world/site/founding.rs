@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use warlock_node::{Founding, compare_clusters};
+use warlock_node::{Bootstrap, compare_clusters};
 use warlock_paxos::{InForce, Membership, Message, NodeId};
 use warlock_wal::Lineage;
 
@@ -190,7 +190,7 @@ impl World {
             self.stop_by_disk(newcomer);
             return false;
         }
-        process.founding = Founding::over(cluster);
+        process.founding = Bootstrap::over(cluster);
         let record = membership.record().clone();
         process.node.receive(id, Message::InForce(InForce { record }));
         self.settle(newcomer);

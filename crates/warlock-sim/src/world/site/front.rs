@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use warlock_node::Shared;
+use warlock_node::api::worker::{Answer, ConnectionId, WorkerRequest};
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{
     Connection, Connections, Front as Sessions, Identity, ProcessFacts, Surroundings, Turn,
 };
-use warlock_node::seam::{Answer, Ask, ConnectionId};
 use warlock_paxos::{Instant, LogTime};
 use warlock_resp::RequestSpans;
 
@@ -67,7 +67,7 @@ pub(in super::super) struct Front {
 /// What a turn led to.
 #[derive(Default)]
 struct Done {
-    asks: Vec<Ask>,
+    asks: Vec<WorkerRequest>,
     replies: Vec<(Name, Vec<u8>)>,
     /// Connections that the node closes.
     closed: Vec<Name>,
@@ -271,7 +271,7 @@ impl World {
             self.queue.push(at, Event::ClientClosed { client, connection });
         }
         for ask in asks {
-            let is_long = matches!(&ask, Ask::Write(chunk) if chunk.weight > 0);
+            let is_long = matches!(&ask, WorkerRequest::Write(chunk) if chunk.weight > 0);
             self.counters.long_commands += u64::from(is_long);
             let Some(process) = &mut self.sites[index].process else { return };
             let mut effects = Vec::new();

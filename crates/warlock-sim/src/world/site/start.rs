@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use warlock_node::client::limits::Limits;
 use warlock_node::{
-    Founding, Host, HostOptions, LogUse, Overview, PeerFacts, Recovery, RecoveryOptions, Shared,
-    SnapshotDesk, StartRegister,
+    Bootstrap, Host, HostOptions, LogUse, Overview, PeerFacts, Recovery, RecoveryOptions, Shared,
+    SnapshotWorker, StartRegister,
 };
 use warlock_paxos::limits::ACCEPTED_BYTES_MAX;
 use warlock_paxos::{
@@ -137,14 +137,14 @@ impl World {
         let started = Node::new(node, NodeState { acceptor, leader, replica }, now);
         let (listed, is_founded) =
             (self.sites[index].listed.clone(), recovery.membership.is_some());
-        let founding = Founding::resumed(node, listed, &identity, is_founded);
+        let founding = Bootstrap::resumed(node, listed, &identity, is_founded);
         self.sites[index].process = Some(Box::new(Process {
             node: started,
             front: Front::new(Arc::clone(&shared), node.number(), limits, now),
             host,
             shared,
             wal,
-            desk: SnapshotDesk::new(snapshots),
+            desk: SnapshotWorker::new(snapshots),
             identity,
             founding,
             starts,

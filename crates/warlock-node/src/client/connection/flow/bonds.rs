@@ -12,12 +12,12 @@ use warlock_store::entry::{Caller, Head, Kind};
 use warlock_store::{Bond, Class, CommandSpec, ConnectionCommand, Directive};
 
 use super::Flow;
+use crate::api::worker::{Bulletin, ConnectionId};
 use crate::client::commands::monitor;
 use crate::client::connection::state::{Replies, Wish};
 use crate::client::connection::tracking::{Mode, Tracking};
 use crate::client::limits::SUBSCRIBER_OUTPUT_MAX;
 use crate::client::worker::Turn;
-use crate::seam::{Bulletin, ConnectionId};
 
 /// What a connection has to do with the state.
 #[derive(Debug, Default)]

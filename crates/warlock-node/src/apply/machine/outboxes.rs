@@ -10,9 +10,9 @@ use std::sync::Arc;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::{Class, Event, LOST_REPLY};
 
+use crate::api::worker::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
 use crate::client::limits::REPLY_ALWAYS;
 use crate::host::Effect;
-use crate::seam::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
 
 /// Replies of one batch that are handed to a worker at once, in bytes; a batch with more is
 /// answered in several parts, so that offsets fit.

@@ -2,7 +2,7 @@
 //! for each other, and long ones come part by part.
 //!
 //! Parts take their turn among the commands of all others, and no more of them are on their way
-//! than the links carry without delaying those ([`Room`]). The command itself gets into the log
+//! than the links carry without delaying those ([`SendWindow`]). The command itself gets into the log
 //! when all parts are there, as a word that names them. Until then it has certainly not been
 //! executed, whatever happens; and one that would take too long is refused as soon as that can be
 //! seen. The slowest link sets the pace, as clients behind it wait for all that is in the log.
@@ -12,17 +12,17 @@ use std::collections::{BTreeMap, VecDeque};
 use warlock_paxos::{Instant, NodeId, Origin, Slot, Span};
 use warlock_store::Directive;
 
-use crate::limits::{
+use crate::api::limits::{
     BEHIND_PATIENCE, BEHIND_SLOTS_MAX, HELD_UP, PART_BYTES_MAX, PARTS_BEHIND_MAX,
     PARTS_IN_FLIGHT_MAX, RATE_KNOWN_AFTER, WEIGHT_MAX,
 };
-use crate::room::Room;
-use crate::seam::{Chunk, ConnectionId};
+use crate::api::worker::{Chunk, ConnectionId};
+use crate::util::window::SendWindow;
 
 /// The long commands of this node's clients, in the order in which they came.
 #[derive(Debug)]
 pub(crate) struct Uploads {
-    room: Room,
+    room: SendWindow,
     waiting: VecDeque<Upload>,
     /// Parts that the log has not taken yet, in their order.
     in_flight: VecDeque<Part>,
@@ -92,7 +92,7 @@ impl Uploads {
             running: VecDeque::new(),
             rests_until: Instant::from_nanos(0),
             long_command,
-            room: Room::new(part_bytes, part_bytes, part_bytes.max(PARTS_IN_FLIGHT_MAX)),
+            room: SendWindow::new(part_bytes, part_bytes, part_bytes.max(PARTS_IN_FLIGHT_MAX)),
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
             trail: VecDeque::new(),
@@ -293,7 +293,7 @@ mod tests {
     use warlock_resp::Protocol;
 
     use super::*;
-    use crate::seam::Caller;
+    use crate::api::worker::Caller;
 
     const LENGTH: usize = 1000;
 

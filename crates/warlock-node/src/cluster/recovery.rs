@@ -11,7 +11,7 @@ use warlock_wal::{
     WalOptions,
 };
 
-use crate::proof::incarnation_of;
+use crate::cluster::proof::incarnation_of;
 
 /// Sequences of one start: far more than a process can propose in its life.
 pub(crate) const SEQUENCE_BITS: u32 = 40;

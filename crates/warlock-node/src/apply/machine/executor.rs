@@ -8,7 +8,7 @@ use warlock_resp::{ReplyWriter, Request, RequestSpans};
 use warlock_store::entry::{Entries, Head, Kind};
 use warlock_store::{Applier, Directive};
 
-use crate::uploads::{NAME_LENGTH, name_of};
+use crate::apply::uploads::{NAME_LENGTH, name_of};
 
 /// The reply to an entry that is no command. It comes from a node whose memory is damaged, or that
 /// lies. It does nothing, on all nodes alike, and ends none of them.

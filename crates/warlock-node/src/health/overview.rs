@@ -7,7 +7,7 @@ use warlock_paxos::{
     Span, Support,
 };
 
-use crate::status::{NodeStatus, Role, State, Status, Trouble};
+use crate::api::status::{NodeStatus, Role, State, Status, Trouble};
 
 /// A node with more slots to catch up than this shows as recovering.
 const LAG_MAX: u64 = 10_000;
@@ -132,12 +132,12 @@ impl Overview {
     }
 
     /// The name of the cluster.
-    pub(super) fn cluster(&self) -> &str {
+    pub(crate) fn cluster(&self) -> &str {
         &self.cluster
     }
 
     /// Goes on with the nodes of a new membership; keeps what is known of those that stay.
-    pub(super) fn enter(&mut self, membership: &Membership) {
+    pub(crate) fn enter(&mut self, membership: &Membership) {
         if self.voters() == 0 {
             self.hindrance = None;
         }
@@ -170,25 +170,25 @@ impl Overview {
         self.membership = membership.clone();
     }
 
-    pub(super) const fn membership(&self) -> &Membership {
+    pub(crate) const fn membership(&self) -> &Membership {
         &self.membership
     }
 
     /// Whether the node is this one, or answers.
-    pub(super) fn answers(&self, now: Instant, node: NodeId) -> bool {
+    pub(crate) fn answers(&self, now: Instant, node: NodeId) -> bool {
         let member = self.members.get(&node);
         node == self.local || member.is_some_and(|member| self.is_up(now, member))
     }
 
     /// Takes note of what is wrong with a node that answers.
-    pub(super) fn note_fault(&mut self, node: NodeId, fault: Option<(Fault, Instant)>) {
+    pub(crate) fn note_fault(&mut self, node: NodeId, fault: Option<(Fault, Instant)>) {
         if let Some(member) = self.members.get_mut(&node) {
             member.fault = fault;
         }
     }
 
     /// What is wrong with a node, whether it answers or not.
-    pub(super) fn trouble(&self, now: Instant, node: NodeId) -> Option<Trouble> {
+    pub(crate) fn trouble(&self, now: Instant, node: NodeId) -> Option<Trouble> {
         let member = self.members.get(&node)?;
         let lasts = |since: Instant| Some(now.since(since).millis());
         if !self.answers(now, node) {
@@ -241,13 +241,13 @@ impl Overview {
     }
 
     /// Those who elect masters and do not answer now, each with the reason.
-    pub(super) fn absent(&self, now: Instant) -> String {
+    pub(crate) fn absent(&self, now: Instant) -> String {
         let absent = |&node: &NodeId| Some(format!("{node} ({})", self.absence(now, node)?));
         self.membership.electors().iter().filter_map(absent).collect::<Vec<_>>().join(", ")
     }
 
     /// Why there is no master; `None` if there is one.
-    pub(super) fn vacancy(&self, now: Instant) -> Option<String> {
+    pub(crate) fn vacancy(&self, now: Instant) -> Option<String> {
         if self.master.is_some() {
             return None;
         }
@@ -280,71 +280,71 @@ impl Overview {
     }
 
     /// Every slot below is on record as decided there, as the node said since it is connected.
-    pub(super) fn recorded(&self, node: NodeId) -> Slot {
+    pub(crate) fn recorded(&self, node: NodeId) -> Slot {
         self.members.get(&node).map_or(Slot::FIRST, |member| member.recorded)
     }
 
     /// Where the node's clients connect; empty if that is unknown.
-    pub(super) fn client_addr(&self, node: NodeId) -> &str {
+    pub(crate) fn client_addr(&self, node: NodeId) -> &str {
         self.members.get(&node).map_or("", |member| &member.facts.client_addr)
     }
 
     /// Where the node listens for peers; empty if that is unknown.
-    pub(super) fn peer_addr(&self, node: NodeId) -> &str {
+    pub(crate) fn peer_addr(&self, node: NodeId) -> &str {
         self.members.get(&node).map_or("", |member| &member.peer_addr)
     }
 
-    pub(super) fn voters(&self) -> usize {
+    pub(crate) fn voters(&self) -> usize {
         self.membership.voters().len()
     }
 
-    pub(super) const fn master(&self) -> Option<Ballot> {
+    pub(crate) const fn master(&self) -> Option<Ballot> {
         self.master
     }
 
-    pub(super) fn note_master(&mut self, master: Option<Ballot>) {
+    pub(crate) fn note_master(&mut self, master: Option<Ballot>) {
         self.master = master;
         if master.is_some() {
             self.hindrance = None;
         }
     }
 
-    pub(super) fn note_hindrance(&mut self, reason: Option<String>) {
+    pub(crate) fn note_hindrance(&mut self, reason: Option<String>) {
         self.hindrance = reason;
     }
 
     /// There is no connection with whoever is at the address of a member.
-    pub(super) fn note_refusal(&mut self, now: Instant, node: NodeId, reason: String) {
+    pub(crate) fn note_refusal(&mut self, now: Instant, node: NodeId, reason: String) {
         if let Some(member) = self.members.get_mut(&node) {
             member.refusal = Some((reason, now));
         }
     }
 
-    pub(super) fn note_state_lost(&mut self, now: Instant, node: NodeId) {
+    pub(crate) fn note_state_lost(&mut self, now: Instant, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             member.state_lost = Some(now);
         }
     }
 
     /// Whether this node takes part in nothing.
-    pub(super) const fn is_misfit(&self) -> bool {
+    pub(crate) const fn is_misfit(&self) -> bool {
         self.misfit.is_some()
     }
 
-    pub(super) fn note_misfit(&mut self, reason: Option<String>) {
+    pub(crate) fn note_misfit(&mut self, reason: Option<String>) {
         self.misfit = reason;
     }
 
-    pub(super) const fn note_work(&mut self, since: Option<Instant>) {
+    pub(crate) const fn note_work(&mut self, since: Option<Instant>) {
         self.at_work = since;
     }
 
-    pub(super) const fn note_lease(&mut self, end: Option<Instant>) {
+    pub(crate) const fn note_lease(&mut self, end: Option<Instant>) {
         self.lease_end = end;
     }
 
     /// Records a heartbeat that comes when this node has `applied` every slot below.
-    pub(super) fn note_heartbeat(
+    pub(crate) fn note_heartbeat(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -364,31 +364,31 @@ impl Overview {
         }
     }
 
-    pub(super) fn note_recorded(&mut self, from: NodeId, recorded: Slot) {
+    pub(crate) fn note_recorded(&mut self, from: NodeId, recorded: Slot) {
         if let Some(member) = self.members.get_mut(&from) {
             member.recorded = member.recorded.max(recorded);
         }
     }
 
     /// Takes note of the feature versions that this node supports.
-    pub(super) const fn note_support(&mut self, support: Support) {
+    pub(crate) const fn note_support(&mut self, support: Support) {
         self.own_support = Some(support);
     }
 
     /// The feature versions that a member supports, as far as is known.
-    pub(super) fn support(&self, node: NodeId) -> Option<Support> {
+    pub(crate) fn support(&self, node: NodeId) -> Option<Support> {
         if node == self.local { self.own_support } else { self.members.get(&node)?.support }
     }
 
     /// This node has too little of something, or not any more.
-    pub(super) fn note_shortage(&mut self, shortage: Option<Shortage>) {
+    pub(crate) fn note_shortage(&mut self, shortage: Option<Shortage>) {
         if let Some(own) = self.members.get_mut(&self.local) {
             own.shortage = shortage;
         }
     }
 
     /// Whether a write would need room on a disk or in memory that is nearly used up.
-    pub(super) fn lacks_room(&self, now: Instant) -> bool {
+    pub(crate) fn lacks_room(&self, now: Instant) -> bool {
         let is_full =
             |node: NodeId| self.members.get(&node).is_some_and(|it| it.shortage.is_some());
         let has_room = |node: NodeId| self.answers(now, node) && !is_full(node);
@@ -398,7 +398,7 @@ impl Overview {
 
     /// Records what the wall clock of a node shows when the log has the date `date`; both in
     /// microseconds since the Unix epoch. Says if it is far from it now, or is no longer.
-    pub(super) fn note_wall_clock(
+    pub(crate) fn note_wall_clock(
         &mut self,
         now: Instant,
         node: NodeId,
@@ -419,7 +419,7 @@ impl Overview {
     }
 
     /// A connection came up with these facts, or went down.
-    pub(super) fn note_peer(&mut self, now: Instant, node: NodeId, facts: Option<PeerFacts>) {
+    pub(crate) fn note_peer(&mut self, now: Instant, node: NodeId, facts: Option<PeerFacts>) {
         if let Some(member) = self.members.get_mut(&node) {
             member.connected = facts.is_some().then_some(now);
             if let Some(facts) = facts {
@@ -433,7 +433,7 @@ impl Overview {
 
     /// The first slot that a node needs from the log, of those that answer and are not so far
     /// behind that they need a snapshot anyway: at or above `start`.
-    pub(super) fn lowest_needed(&self, now: Instant, start: Slot) -> Option<Slot> {
+    pub(crate) fn lowest_needed(&self, now: Instant, start: Slot) -> Option<Slot> {
         let others = self.members.iter().filter(|(node, _)| **node != self.local);
         let answering = others.filter(|(_, member)| self.is_up(now, member));
         answering.map(|(_, member)| member.applied).filter(|applied| *applied >= start).min()

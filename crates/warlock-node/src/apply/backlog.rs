@@ -6,7 +6,7 @@
 
 use warlock_paxos::{Message, Span};
 
-use crate::limits::UNWRITTEN_BYTES_MAX;
+use crate::api::limits::UNWRITTEN_BYTES_MAX;
 
 /// Whether a node takes a message in while so many bytes wait for its disk and its state machine.
 ///

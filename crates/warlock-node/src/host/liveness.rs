@@ -13,8 +13,8 @@ use warlock_paxos::{Instant, NodeId, Span, mutant};
 use warlock_store::{Directive, Presence, Process};
 
 use super::{Effect, Host, submit};
-use crate::machine::Machine;
-use crate::seam::{Answer, Bulletin, Chunk, ConnectionId};
+use crate::api::worker::{Answer, Bulletin, Chunk, ConnectionId};
+use crate::apply::machine::Machine;
 
 /// What has had no effect after so long is said again.
 const REPEATED_AFTER: Span = Span::from_millis(300);
@@ -31,7 +31,7 @@ const SKIPPED: &str = "this node was so far behind that it has skipped a part of
 
 /// What a host knows of who waits and listens.
 #[derive(Debug)]
-pub(super) struct Attendance {
+pub(super) struct ClientLiveness {
     workers: usize,
     /// What the state said after the last batch.
     presences: Vec<Presence>,
@@ -48,7 +48,7 @@ pub(super) struct Attendance {
     in_touch: Option<Instant>,
 }
 
-impl Attendance {
+impl ClientLiveness {
     pub(super) const fn new(workers: usize) -> Self {
         Self {
             workers,
@@ -142,7 +142,7 @@ impl Host {
 
     /// Tells the leader whose clients wait for what others propose.
     fn name_listeners(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        let Attendance { presences, listening, .. } = &mut self.attendance;
+        let ClientLiveness { presences, listening, .. } = &mut self.attendance;
         let mut has_changed = false;
         for presence in presences.iter().filter(|presence| presence.has_clients) {
             has_changed |= listening.insert(NodeId::new(presence.process.node), now).is_none();

@@ -5,20 +5,20 @@
 
 use warlock_paxos::Instant;
 
-use crate::reminder::Reminder;
+use crate::util::throttle::LogThrottle;
 
 /// The limit of one node, and whether it is reached.
 #[derive(Debug)]
 pub(crate) struct Memory {
     most: u64,
     is_full: bool,
-    said: Reminder,
+    said: LogThrottle,
 }
 
 impl Memory {
     /// The data may take so many bytes.
     pub(crate) fn new(most: u64) -> Self {
-        Self { most, is_full: false, said: Reminder::default() }
+        Self { most, is_full: false, said: LogThrottle::default() }
     }
 
     /// Whether there is none left for more data.

@@ -8,7 +8,7 @@ use warlock_resp::Request;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Another membership.
-    Change(Wish),
+    Change(MembershipRequest),
     /// Another master: the node named, or the fittest.
     Transfer(Option<NodeId>),
     /// This node, which belongs to no cluster yet, shall join the one of which a member listens for
@@ -38,7 +38,7 @@ pub enum Operation {
 
 /// A change of the membership as it is asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wish {
+pub struct MembershipRequest {
     /// What shall be.
     pub what: What,
     /// The view that the asker saw; the one in force if it does not say.
@@ -134,7 +134,7 @@ fn change(verb: &[u8], rest: &[&[u8]]) -> Result<Operation, String> {
         }
     }
     let what = wanted(verb, &operands)?;
-    Ok(Operation::Change(Wish { what, view, dry_run }))
+    Ok(Operation::Change(MembershipRequest { what, view, dry_run }))
 }
 
 fn wanted(verb: &[u8], operands: &[&[u8]]) -> Result<What, String> {
@@ -346,7 +346,7 @@ mod tests {
     }
 
     fn wish(what: What) -> Option<Result<Operation, String>> {
-        Some(Ok(Operation::Change(Wish { what, view: None, dry_run: false })))
+        Some(Ok(Operation::Change(MembershipRequest { what, view: None, dry_run: false })))
     }
 
     #[test]
@@ -360,7 +360,7 @@ mod tests {
         assert_eq!(parse("WARLOCK READDRESS n4 [::1]:7"), wish(moved));
         let what = What::Remove(node(1));
         let view = Some(View::new(7));
-        let dry = Operation::Change(Wish { what, view, dry_run: true });
+        let dry = Operation::Change(MembershipRequest { what, view, dry_run: true });
         assert_eq!(parse("WARLOCK REMOVE 1 VIEW 7 DRYRUN"), Some(Ok(dry)));
         assert_eq!(parse("WARLOCK TRANSFER"), Some(Ok(Operation::Transfer(None))));
         assert_eq!(parse("WARLOCK TRANSFER 2"), Some(Ok(Operation::Transfer(Some(node(2))))));

@@ -7,7 +7,7 @@ use parking_lot::{Mutex, RwLock};
 use warlock_paxos::{Instant, LogTime, Membership, Run, Span, mutant};
 use warlock_store::Reader;
 
-use crate::status::Status;
+use crate::api::status::Status;
 
 /// The master lease as workers see it (L3).
 ///

@@ -38,7 +38,7 @@ const CLOCKS_PATIENCE: Span = Span::from_millis(500);
 
 /// Why a start of a data directory takes part in nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Misfit {
+pub enum StartRejection {
     /// Its cluster has met a later start, or more than the directory remembers.
     OlderCopy,
     /// It was found to be one or [the other](Self::Ended) before this start.
@@ -49,7 +49,7 @@ pub enum Misfit {
     Ended(String),
 }
 
-impl fmt::Display for Misfit {
+impl fmt::Display for StartRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OlderCopy => f.write_str(
@@ -81,7 +81,7 @@ impl fmt::Display for Misfit {
     }
 }
 
-impl Misfit {
+impl StartRejection {
     /// The same for those who refuse the node.
     #[must_use]
     pub fn told_by_others(&self) -> String {
@@ -102,7 +102,7 @@ impl Misfit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     /// What it is.
-    pub misfit: Misfit,
+    pub misfit: StartRejection,
     /// It stays so, whatever happens to others: the directory must never take part again.
     pub is_final: bool,
 }
@@ -278,7 +278,7 @@ impl StartRegister {
         let Some(known) = self.members.get(&node).filter(is_other) else { return Ok(()) };
         let is_alive = known.is_alive(now, self.patience);
         let running = |is_final| {
-            Err(Rejection { misfit: Misfit::SecondCopy(known.address.clone()), is_final })
+            Err(Rejection { misfit: StartRejection::SecondCopy(known.address.clone()), is_final })
         };
         match (life.starts.contains(known.start), is_alive) {
             // The process before it may just have lost its power.
@@ -521,11 +521,11 @@ impl StartRegister {
 
     /// Why this node takes part in nothing, if it does not.
     #[must_use]
-    pub fn misfit(&self) -> Option<&Misfit> {
+    pub fn misfit(&self) -> Option<&StartRejection> {
         let told = self.rejections.values().max_by_key(|(told, _)| told.is_final);
         match told {
             Some((rejection, _)) => Some(&rejection.misfit),
-            None => self.is_barred.then_some(&Misfit::Barred),
+            None => self.is_barred.then_some(&StartRejection::Barred),
         }
     }
 
@@ -640,7 +640,7 @@ fn is_far_beyond(told: &Durable, seen: &Durable) -> bool {
 }
 
 const fn older_copy() -> Rejection {
-    Rejection { misfit: Misfit::OlderCopy, is_final: true }
+    Rejection { misfit: StartRejection::OlderCopy, is_final: true }
 }
 
 /// The start that speaks.

@@ -7,7 +7,7 @@ use warlock_store::limits::SHARDS;
 use warlock_store::{Audit, Contents, RestoreError};
 use warlock_wal::{DiskFile, SnapshotError, SnapshotMeta, SnapshotReader};
 
-use crate::date::Date;
+use crate::util::date::Date;
 
 /// What is in a backup that is whole.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,13 +7,13 @@ const PAUSE: Span = Span::from_millis(60_000);
 
 /// Has one thing said when it begins, once a minute while it lasts, and when it ends.
 #[derive(Debug, Default)]
-pub struct Reminder {
+pub struct LogThrottle {
     said: Option<Instant>,
     /// It was said, and not yet that it is over.
     is_open: bool,
 }
 
-impl Reminder {
+impl LogThrottle {
     /// It is so: whether to say it.
     pub fn lasts(&mut self, now: Instant) -> bool {
         let is_due = self.said.is_none_or(|at| now.since(at) >= PAUSE);
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn what_comes_and_goes_is_said_twice_a_minute() {
-        let mut reminder = Reminder::default();
+        let mut reminder = LogThrottle::default();
         assert!(!reminder.ends(), "it never began");
         let mut said = (0, 0);
         for tenth in 0..1200 {

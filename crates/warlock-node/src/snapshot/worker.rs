@@ -14,16 +14,16 @@ use warlock_wal::{
     SnapshotReceiver, SnapshotWriter, Snapshots,
 };
 
-use crate::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
-use crate::recovery::outdated;
-use crate::seam::ConnectionId;
+use crate::api::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
+use crate::api::worker::ConnectionId;
+use crate::cluster::recovery::outdated;
 
 /// What a probe reads.
 const PROBE_BYTES: usize = 4096;
 
 /// Who copies a snapshot of this node, part by part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reader {
+pub enum Downloader {
     /// A node that is far behind.
     Peer(NodeId),
     /// A client that makes a backup: a connection of a worker.
@@ -52,7 +52,7 @@ pub enum SnapshotJob {
     /// Read a part.
     Read {
         /// Who asked.
-        to: Reader,
+        to: Downloader,
         /// Which snapshot; the newest with `None`.
         slot: Option<Slot>,
         /// First byte wanted.
@@ -66,7 +66,7 @@ pub enum SnapshotJob {
         from: Slot,
     },
     /// Forget what was opened for somebody who asks no more.
-    Close(Reader),
+    Close(Downloader),
     /// A snapshot of a peer will come.
     Begin {
         /// It covers every slot below.
@@ -123,12 +123,12 @@ pub enum SnapshotEvent {
     /// What was to be written is not the state that its digest tells: memory is damaged.
     Inexact,
     /// A part of a snapshot; empty if there is no such snapshot, so that a peer asks anew.
-    Read(Reader, SnapshotChunk),
+    Read(Downloader, SnapshotChunk),
     /// The snapshot that somebody asks for is damaged, which is news: it is offered no more, and
     /// needs a successor.
     Damaged {
         /// Who asked.
-        to: Reader,
+        to: Downloader,
         /// It covered every slot below.
         slot: Slot,
         /// What is wrong.
@@ -182,7 +182,7 @@ pub enum SnapshotEvent {
 
 /// Does the jobs; the daemon gives it a thread of its own, because every step blocks.
 #[derive(Debug)]
-pub struct SnapshotDesk<D: Disk> {
+pub struct SnapshotWorker<D: Disk> {
     snapshots: Snapshots<D>,
     jobs: VecDeque<SnapshotJob>,
     taking: Option<Taking<D>>,
@@ -192,7 +192,7 @@ pub struct SnapshotDesk<D: Disk> {
     /// It was refused, as the host knows; the rest of it may still come.
     is_refused: bool,
     /// What others are being sent. A file stays readable here when it is dropped from the disk.
-    serving: BTreeMap<Reader, Serving<D>>,
+    serving: BTreeMap<Downloader, Serving<D>>,
     /// The last step was part of a long job, so a short one is next.
     is_turn_of_short: bool,
     /// Why no space could be set aside, as the log said last.
@@ -220,7 +220,7 @@ struct Serving<D: Disk> {
     log: LogReader<D>,
 }
 
-impl<D: Disk> SnapshotDesk<D> {
+impl<D: Disk> SnapshotWorker<D> {
     /// A desk for the snapshots and the log of one data directory.
     #[must_use]
     pub const fn new(snapshots: Snapshots<D>) -> Self {
@@ -391,7 +391,7 @@ impl<D: Disk> SnapshotDesk<D> {
 
     /// A part for somebody. What cannot be read is as bad as what is damaged, but for a file that
     /// is not there any more.
-    fn read(&mut self, to: Reader, slot: Option<Slot>, offset: u64) -> SnapshotEvent {
+    fn read(&mut self, to: Downloader, slot: Option<Slot>, offset: u64) -> SnapshotEvent {
         let newest = || self.snapshots.slots().ok().and_then(|slots| slots.last().copied());
         let slot = slot.or_else(newest).unwrap_or(Slot::FIRST);
         let error = match self.read_part(to, slot, offset) {
@@ -413,7 +413,7 @@ impl<D: Disk> SnapshotDesk<D> {
 
     fn read_part(
         &mut self,
-        to: Reader,
+        to: Downloader,
         slot: Slot,
         offset: u64,
     ) -> Result<SnapshotChunk, SnapshotError> {
@@ -432,14 +432,14 @@ impl<D: Disk> SnapshotDesk<D> {
     }
 
     fn read_log(&mut self, to: NodeId, from: Slot) -> Vec<Batch> {
-        self.serving(Reader::Peer(to)).log.read(from, LEARNED_BYTES).unwrap_or_else(|error| {
+        self.serving(Downloader::Peer(to)).log.read(from, LEARNED_BYTES).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read the log for a peer");
             Vec::new()
         })
     }
 
     /// What is open for somebody. The host lets few in; should it forget one, another has to go.
-    fn serving(&mut self, reader: Reader) -> &mut Serving<D> {
+    fn serving(&mut self, reader: Downloader) -> &mut Serving<D> {
         let most = 2 * SNAPSHOT_STREAMS_MAX + BACKUPS_MAX;
         if self.serving.len() >= most && !self.serving.contains_key(&reader) {
             self.serving.pop_first();

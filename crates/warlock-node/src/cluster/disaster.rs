@@ -16,11 +16,11 @@ use warlock_wal::{
     Snapshots, WalOptions,
 };
 
-use crate::date::Date;
-use crate::founding::Founding;
-use crate::machine::{Decided, Machine};
-use crate::proof::incarnation_of;
-use crate::recovery::{RecoveryOptions, outdated, own_identity, read_state, wal_options};
+use crate::apply::machine::{Decided, Machine};
+use crate::cluster::bootstrap::Bootstrap;
+use crate::cluster::proof::incarnation_of;
+use crate::cluster::recovery::{RecoveryOptions, outdated, own_identity, read_state, wal_options};
+use crate::util::date::Date;
 
 /// Makes the beginning of a new cluster in the empty directory on `disk`, with the state of a
 /// backup. `address` is where other nodes reach this one. `claim` says who must
@@ -95,7 +95,7 @@ fn found<D: Disk>(
     let clocks = clocks.map(|it| it.in_run(Run::NONE));
     let meta = SnapshotMeta { cluster, ballot, log_time, membership: Vec::new(), ..meta };
     let seed = options.seed.clone();
-    let mut founding = Founding::new(node, [(node, address.to_owned())].into(), &seed);
+    let mut founding = Bootstrap::new(node, [(node, address.to_owned())].into(), &seed);
     // Whoever looks for a member here looks for one that is gone.
     founding.listened();
     let (key, first) = founding.due().ok_or("F1: one node founds a cluster alone")?;

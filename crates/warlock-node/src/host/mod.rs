@@ -5,13 +5,13 @@
 //! as [`Effect`]s, in the order in which they are to be carried out.
 
 mod applying;
-mod attendance;
 mod backups;
 mod clocks;
 mod disk_reads;
 mod effect;
 mod events;
 mod held_back;
+mod liveness;
 mod log_plan;
 mod operating;
 mod succession;
@@ -29,26 +29,26 @@ use warlock_paxos::{
 use warlock_store::Directive;
 use warlock_wal::SnapshotMeta;
 
-use crate::ledger::Ledger;
-use crate::limits::{
+use crate::api::limits::{
     LOG_IN_MEMORY_SHARE, LOG_KEPT_FACTOR, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX,
     SNAPSHOT_REST, WORK_REPEATED_MAX,
 };
-use crate::machine::{Machine, Outbox};
-use crate::memory::Memory;
-use crate::overview::{Overview, PeerFacts};
-use crate::reminder::Reminder;
-use crate::reserve::Reserve;
-use crate::seam::{Answer, Ask, Chunk, ConnectionId};
-use crate::shared::{Shared, SnapshotHistory};
-use crate::snapshots::{Reader, SnapshotEvent, SnapshotJob, nothing_of};
-use crate::transfers::Transfers;
-use crate::uploads::{Hopeless, Uploads};
-use attendance::Attendance;
+use crate::api::shared::{Shared, SnapshotHistory};
+use crate::api::worker::{Answer, Chunk, ConnectionId, WorkerRequest};
+use crate::apply::ledger::Ledger;
+use crate::apply::machine::{Machine, Outbox};
+use crate::apply::uploads::{Hopeless, Uploads};
+use crate::health::memory::Memory;
+use crate::health::overview::{Overview, PeerFacts};
+use crate::health::reserve::Reserve;
+use crate::snapshot::transfers::Transfers;
+use crate::snapshot::worker::{Downloader, SnapshotEvent, SnapshotJob, nothing_of};
+use crate::util::throttle::LogThrottle;
 use backups::Backups;
 use disk_reads::DiskReads;
-pub use effect::{Effect, Fatal, JoinReply, JoinWish};
+pub use effect::{Effect, Fatal, JoinReply, JoinRequest};
 use held_back::HeldBack;
+use liveness::ClientLiveness;
 use log_plan::LogPlan;
 use operating::{Client, Operations};
 use succession::Succession;
@@ -151,7 +151,7 @@ pub struct Host {
     /// It is stopping in order to forget its state, which a newer snapshot would prevent.
     is_resetting: bool,
     uploads: Uploads,
-    attendance: Attendance,
+    attendance: ClientLiveness,
     succession: Succession,
     waits: Vec<Wait>,
     operations: Operations,
@@ -174,13 +174,13 @@ pub struct Host {
     /// When the log was to say how much that is.
     limit_told: Option<Instant>,
     /// That the disk is full.
-    full: Reminder,
+    full: LogThrottle,
     /// That snapshots cannot be written.
-    unwritten: Reminder,
+    unwritten: LogThrottle,
     /// Snapshots of peers cannot be taken in.
-    unusable: Reminder,
+    unusable: LogThrottle,
     /// Changes of the membership are refused.
-    refused: Reminder,
+    refused: LogThrottle,
     /// Why there is no master, as the log said last, and when it did; before that nothing, and
     /// since when there is none.
     vacancy: Option<(String, Instant)>,
@@ -265,13 +265,13 @@ impl Host {
             memory: Memory::new(options.memory_max),
             slow_until: None,
             limit_told: None,
-            full: Reminder::default(),
-            unwritten: Reminder::default(),
-            unusable: Reminder::default(),
-            refused: Reminder::default(),
+            full: LogThrottle::default(),
+            unwritten: LogThrottle::default(),
+            unusable: LogThrottle::default(),
+            refused: LogThrottle::default(),
             options,
             uploads,
-            attendance: Attendance::new(machine.workers()),
+            attendance: ClientLiveness::new(machine.workers()),
             succession: Succession::default(),
             shared,
             machine: Some(Box::new(machine)),
@@ -314,16 +314,16 @@ impl Host {
     }
 
     /// Takes the wish of a worker.
-    pub fn handle_ask(&mut self, now: Instant, ask: Ask, out: &mut Vec<Effect>) {
+    pub fn handle_ask(&mut self, now: Instant, ask: WorkerRequest, out: &mut Vec<Effect>) {
         match ask {
-            Ask::Write(chunk) if chunk.weight > 0 => {
+            WorkerRequest::Write(chunk) if chunk.weight > 0 => {
                 self.uploads.begin(now, chunk);
                 self.pace_uploads(now, out);
             }
-            Ask::Write(chunk) => self.enqueue(now, chunk, out),
-            Ask::Cancel(connection) => self.cancel(now, connection, out),
-            Ask::Tell(bulletins) => self.tell_workers(bulletins, out),
-            Ask::Index { worker, ticket } => {
+            WorkerRequest::Write(chunk) => self.enqueue(now, chunk, out),
+            WorkerRequest::Cancel(connection) => self.cancel(now, connection, out),
+            WorkerRequest::Tell(bulletins) => self.tell_workers(bulletins, out),
+            WorkerRequest::Index { worker, ticket } => {
                 count(&self.shared.counters.reads_confirmed);
                 let read = self.next_read;
                 self.next_read += 1;
@@ -331,15 +331,15 @@ impl Host {
                 let deadline = now.after(self.options.request_timeout);
                 out.push(Effect::Read { ticket: read, deadline });
             }
-            Ask::Wait { worker, connection, replicas, deadline } => {
+            WorkerRequest::Wait { worker, connection, replicas, deadline } => {
                 let slot = self.applied;
                 self.waits.push(Wait { worker, connection, slot, replicas, deadline });
                 self.answer_waits(now, out);
             }
-            Ask::Operate { worker, connection, operation } => {
+            WorkerRequest::Operate { worker, connection, operation } => {
                 self.operate(now, (worker, connection), operation, out);
             }
-            Ask::Forget { worker, connection } => {
+            WorkerRequest::Forget { worker, connection } => {
                 self.operations.forget((worker, connection));
                 self.backups.forget((worker, connection), out);
                 if let Some(chunk) = self.uploads.forget(worker, connection) {
@@ -348,7 +348,7 @@ impl Host {
                 }
                 self.waits.retain(|wait| (wait.worker, wait.connection) != (worker, connection));
             }
-            Ask::HungUp { worker, connection } => {
+            WorkerRequest::HungUp { worker, connection } => {
                 if self.options.overview.master().is_some() {
                     return;
                 }
@@ -449,7 +449,7 @@ impl Host {
         }
     }
 
-    /// Does what follows from a step of the [`SnapshotDesk`](crate::SnapshotDesk).
+    /// Does what follows from a step of the [`SnapshotWorker`](crate::SnapshotWorker).
     pub fn handle_snapshot_event(
         &mut self,
         now: Instant,
@@ -562,13 +562,13 @@ impl Host {
     }
 
     /// Gives a part of a snapshot to whoever asked for it.
-    fn hand_on(&mut self, to: Reader, chunk: SnapshotChunk, out: &mut Vec<Effect>) {
+    fn hand_on(&mut self, to: Downloader, chunk: SnapshotChunk, out: &mut Vec<Effect>) {
         match to {
-            Reader::Peer(to) => {
+            Downloader::Peer(to) => {
                 self.note_sent(to, &chunk);
                 out.push(Effect::SendChunk { to, chunk });
             }
-            Reader::Client(worker, connection) => {
+            Downloader::Client(worker, connection) => {
                 self.answer_backup((worker, connection), chunk, out);
             }
         }
@@ -661,7 +661,7 @@ impl Host {
         self.refuse_hopeless(now, out);
         self.give_way(now, out);
         for node in self.transfers.expire(now) {
-            out.push(Effect::Snapshot(SnapshotJob::Close(Reader::Peer(node))));
+            out.push(Effect::Snapshot(SnapshotJob::Close(Downloader::Peer(node))));
         }
         self.backups.expire(now, self.reserve.is_short(), out);
         if self.transfers.give_up(now) {
@@ -814,7 +814,7 @@ impl Host {
         out: &mut Vec<Effect>,
     ) {
         if self.transfers.admit(now, to) {
-            let to = Reader::Peer(to);
+            let to = Downloader::Peer(to);
             out.push(Effect::Snapshot(SnapshotJob::Read { to, slot, offset }));
         } else {
             let chunk = nothing_of(slot.unwrap_or(Slot::FIRST));

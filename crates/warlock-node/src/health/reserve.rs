@@ -9,7 +9,7 @@
 
 use warlock_paxos::{Instant, Span};
 
-use crate::snapshots::SnapshotJob;
+use crate::snapshot::worker::SnapshotJob;
 
 /// How often to look whether there is room.
 const INTERVAL: Span = Span::from_millis(1_000);

@@ -15,7 +15,7 @@ const DELAY_MIN: Span = Span::from_millis(15);
 
 /// The room of one way, in bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct Room {
+pub struct SendWindow {
     least: usize,
     first: usize,
     most: usize,
@@ -25,7 +25,7 @@ pub struct Room {
     was_full: bool,
 }
 
-impl Room {
+impl SendWindow {
     /// Begins with room for `first`; there will never be room for less than `least`, nor for more
     /// than `most`.
     #[must_use]
@@ -75,11 +75,11 @@ mod tests {
 
     const QUICK: Span = Span::from_millis(3);
 
-    fn room() -> Room {
-        Room::new(16, 32, 1000)
+    fn room() -> SendWindow {
+        SendWindow::new(16, 32, 1000)
     }
 
-    fn full(room: &mut Room, took: Span, times: usize) -> usize {
+    fn full(room: &mut SendWindow, took: Span, times: usize) -> usize {
         for _ in 0..times {
             room.note_full();
             room.note_round_trip(took);

@@ -20,9 +20,9 @@ use self::executor::{Executor, MALFORMED};
 pub use self::outboxes::ReplyLimits;
 pub(crate) use self::outboxes::{Outbox, TOO_MANY_REPLIES};
 use self::outboxes::{Outboxes, Recipient};
+use crate::api::worker::Chunk;
+use crate::cluster::recovery::SEQUENCE_BITS;
 use crate::host::{Effect, Fatal};
-use crate::recovery::SEQUENCE_BITS;
-use crate::seam::Chunk;
 
 /// A decided batch, and who waits for it on this node.
 #[derive(Debug)]
@@ -345,8 +345,8 @@ mod tests {
     use warlock_store::{COMMANDS, Class, Transaction, entry};
 
     use super::*;
-    use crate::seam::{Caller, ConnectionId};
-    use crate::uploads::name_of;
+    use crate::api::worker::{Caller, ConnectionId};
+    use crate::apply::uploads::name_of;
 
     fn machine() -> (Machine, Reader) {
         let (applier, reader) = warlock_store::new(4);

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use warlock_paxos::{Incarnation, Membership, MembershipRecord, NodeId, View, mutant};
 use warlock_wal::{ClusterId, ClusterKey, Disk, Identity, Secret};
 
-use crate::proof::{derived, incarnation_of, leading};
+use crate::cluster::proof::{derived, incarnation_of, leading};
 
 /// What a founder says to each of the others, and to nobody else.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct Statement {
 
 /// What a node replies to a [`Statement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum BootstrapReply {
     /// It is noted; this is the data directory of whoever says so.
     Heard(Incarnation),
     /// What you have recorded is in force.
@@ -43,7 +43,7 @@ pub enum Answer {
 
 /// The part of one node in the founding of its cluster.
 #[derive(Debug)]
-pub struct Founding {
+pub struct Bootstrap {
     own: Option<Statement>,
     /// What others said last, or why it does not count.
     heard: BTreeMap<NodeId, Result<Statement, String>>,
@@ -72,7 +72,7 @@ enum Seekers {
     Some(String),
 }
 
-impl Founding {
+impl Bootstrap {
     /// The part of `node`, whose directory has this `identity` and knows a membership in force or
     /// does not. Only if it has recorded nothing it matters whom the settings name as `founders`;
     /// without any the node founds no cluster.
@@ -150,19 +150,25 @@ impl Founding {
     }
 
     /// Takes what somebody says who founds a cluster.
-    pub fn hear(&mut self, said: Statement) -> Answer {
+    pub fn hear(&mut self, said: Statement) -> BootstrapReply {
         if let Some(cluster) = self.cluster {
-            return if said.recorded == Some(cluster) { Answer::InForce } else { Answer::Taken };
+            return if said.recorded == Some(cluster) {
+                BootstrapReply::InForce
+            } else {
+                BootstrapReply::Taken
+            };
         }
         let Some(own) = &self.own else {
-            return Answer::Differs("this node founds no cluster by its settings".to_owned());
+            return BootstrapReply::Differs(
+                "this node founds no cluster by its settings".to_owned(),
+            );
         };
         if let Some(why) = self.mistaken(own, &said) {
-            return Answer::Differs(why);
+            return BootstrapReply::Differs(why);
         }
         let differs = difference(own, &said).or_else(|| self.has_changed(&said));
-        let heard = Answer::Heard(own.incarnation);
-        let (node, answer) = (said.node, differs.clone().map_or(heard, Answer::Differs));
+        let heard = BootstrapReply::Heard(own.incarnation);
+        let (node, answer) = (said.node, differs.clone().map_or(heard, BootstrapReply::Differs));
         self.heard.insert(node, differs.map_or(Ok(said), Err));
         answer
     }
@@ -171,7 +177,11 @@ impl Founding {
     ///
     /// # Errors
     /// What an operator has to do, if this node can never found a cluster.
-    pub fn answered(&mut self, by: NodeId, answer: Result<Answer, String>) -> Result<(), String> {
+    pub fn answered(
+        &mut self,
+        by: NodeId,
+        answer: Result<BootstrapReply, String>,
+    ) -> Result<(), String> {
         let Some(own) = &self.own else { return Ok(()) };
         let address = own.founders.get(&by).map_or("", String::as_str);
         match answer.is_ok() {
@@ -179,15 +189,17 @@ impl Founding {
             false => self.answering.remove(&by),
         };
         match answer {
-            Ok(Answer::Heard(incarnation)) => {
+            Ok(BootstrapReply::Heard(incarnation)) => {
                 self.met.insert(by, incarnation);
                 self.refused.remove(&by);
             }
-            Ok(Answer::InForce) => self.cluster = self.recorded.as_ref().map(|(key, _)| key.id),
-            Ok(Answer::Differs(why)) | Err(why) => {
+            Ok(BootstrapReply::InForce) => {
+                self.cluster = self.recorded.as_ref().map(|(key, _)| key.id)
+            }
+            Ok(BootstrapReply::Differs(why)) | Err(why) => {
                 self.refused.insert(by, why);
             }
-            Ok(Answer::Taken) => {
+            Ok(BootstrapReply::Taken) => {
                 return Err(format!(
                     "{by} at {address} belongs to a cluster already, which does not know this data \
                      directory. If the volume with the data of this node is not mounted, mount it \
@@ -425,24 +437,24 @@ mod tests {
         nodes.iter().map(|&number| (node(number), format!("host-{number}:1"))).collect()
     }
 
-    fn founder(number: u16, nodes: &[u16]) -> Founding {
-        Founding::new(node(number), list(nodes), &seed(u8::try_from(number).unwrap()))
+    fn founder(number: u16, nodes: &[u16]) -> Bootstrap {
+        Bootstrap::new(node(number), list(nodes), &seed(u8::try_from(number).unwrap()))
     }
 
     /// One for which nobody looks.
-    fn listener(number: u16, nodes: &[u16]) -> Founding {
+    fn listener(number: u16, nodes: &[u16]) -> Bootstrap {
         let mut founding = founder(number, nodes);
         founding.listened();
         founding
     }
 
     /// `from` says what it has to say to `to`.
-    fn tell(from: &mut Founding, to: &mut Founding, name: u16) -> Result<(), String> {
+    fn tell(from: &mut Bootstrap, to: &mut Bootstrap, name: u16) -> Result<(), String> {
         let Some(said) = from.statement().cloned() else { return Ok(()) };
         from.answered(node(name), Ok(to.hear(said)))
     }
 
-    fn record(founding: &mut Founding) -> Option<ClusterId> {
+    fn record(founding: &mut Bootstrap) -> Option<ClusterId> {
         let (key, first) = founding.due()?;
         let id = key.id;
         founding.recorded(key, Membership::from_record(first).unwrap());
@@ -468,7 +480,7 @@ mod tests {
     }
 
     /// Everybody says to everybody else what there is to say.
-    fn talk(all: &mut [Founding]) {
+    fn talk(all: &mut [Bootstrap]) {
         for from in 0..all.len() {
             for to in (0..all.len()).filter(|to| *to != from) {
                 let Some(said) = all[from].statement().cloned() else { continue };
@@ -513,9 +525,9 @@ mod tests {
     fn who_does_not_answer_at_the_address_is_not_heard() {
         let mut all = [1, 2].map(|number| listener(number, &[1, 2]));
         talk(&mut all);
-        let stranger = Founding::new(node(2), list(&[1, 2]), &seed(22));
+        let stranger = Bootstrap::new(node(2), list(&[1, 2]), &seed(22));
         let answer = all[0].hear(stranger.statement().unwrap().clone());
-        assert!(matches!(answer, Answer::Differs(why) if why.contains("correct node_id")));
+        assert!(matches!(answer, BootstrapReply::Differs(why) if why.contains("correct node_id")));
         assert!(all[0].due().is_some(), "the founder itself still counts");
     }
 
@@ -523,11 +535,11 @@ mod tests {
     fn one_id_on_two_nodes_is_named_once_and_for_all() {
         // The second machine was given the id of the first.
         let mut all = [1, 1, 3].map(|number| listener(number, &[1, 2, 3]));
-        all[1] = Founding::new(node(1), list(&[1, 2, 3]), &seed(2));
+        all[1] = Bootstrap::new(node(1), list(&[1, 2, 3]), &seed(2));
         let mut told = Vec::new();
         for _ in 0..4 {
             talk(&mut all);
-            told.push(all.each_ref().map(Founding::obstacle));
+            told.push(all.each_ref().map(Bootstrap::obstacle));
         }
         assert!(told[1].iter().all(Option::is_some) && told[1..].iter().all(|it| *it == told[1]));
         let why = told[1][0].as_ref().unwrap();
@@ -536,7 +548,7 @@ mod tests {
 
     #[test]
     fn an_empty_directory_beside_a_cluster_founds_nothing() {
-        let mut old = Founding::over(ClusterId::new(7));
+        let mut old = Bootstrap::over(ClusterId::new(7));
         let mut new = listener(2, &[1, 2, 3]);
         let why = tell(&mut new, &mut old, 1).unwrap_err();
         assert!(why.contains("n1 at host-1:1 belongs to a cluster already"), "{why}");
@@ -559,7 +571,7 @@ mod tests {
         let mut all = [1, 2, 3].map(|number| listener(number, &[1, 2, 3]));
         talk(&mut all);
         record(&mut all[0]).unwrap();
-        all[1] = Founding::new(node(2), list(&[1, 2, 3]), &seed(22));
+        all[1] = Bootstrap::new(node(2), list(&[1, 2, 3]), &seed(22));
         talk(&mut all);
         talk(&mut all);
         let why = all[0].obstacle().unwrap();

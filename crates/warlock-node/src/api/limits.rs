@@ -11,7 +11,7 @@ pub const LONG_BATCH: usize = 256 * 1024;
 /// 10 Mbit/s, which others behind it would wait for.
 pub const LONG_COMMAND: usize = 64 * 1024;
 
-/// So much may the commands [weigh](crate::seam::Chunk::weight) that one node has in the log at a
+/// So much may the commands [weigh](crate::api::worker::Chunk::weight) that one node has in the log at a
 /// time, unless it is one: about half a second of work.
 pub const WEIGHT_MAX: usize = 8 * 1024 * 1024;
 

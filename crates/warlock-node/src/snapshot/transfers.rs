@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{Instant, NodeId, Slot, SnapshotChunk};
 
-use crate::limits::{
+use crate::api::limits::{
     SNAPSHOT_RECEIVING_IDLE, SNAPSHOT_STREAM_IDLE, SNAPSHOT_STREAM_PAUSE, SNAPSHOT_STREAMS_MAX,
 };
-use crate::status::{SnapshotProgress, SnapshotStage};
+use crate::api::status::{SnapshotProgress, SnapshotStage};
 
 /// Snapshots on their way.
 #[derive(Debug)]

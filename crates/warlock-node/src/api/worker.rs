@@ -1,6 +1,6 @@
 //! What the I/O workers of the front end and the core of a node say to each other.
 //!
-//! A worker sends at most one [`Ask::Write`] and one [`Ask::Index`] per turn of its loop; the core
+//! A worker sends at most one [`WorkerRequest::Write`] and one [`WorkerRequest::Index`] per turn of its loop; the core
 //! answers with at most one [`Answer`] of each kind per worker and batch. So wakes are paid per
 //! batch.
 
@@ -14,7 +14,7 @@ use warlock_store::Directive;
 use warlock_store::Event;
 pub use warlock_store::entry::{Caller, ConnectionId};
 
-use crate::operations::Operation;
+use crate::api::operations::Operation;
 
 /// Commands for the log that one worker parsed in one turn, of any number of connections.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Chunk {
 
 /// What a worker asks of the core.
 #[derive(Debug)]
-pub enum Ask {
+pub enum WorkerRequest {
     /// Put these commands into the log, apply them, and answer each with its reply.
     Write(Chunk),
     /// Find a slot at which reads that the worker holds back are linearizable. The ticket is never
@@ -92,7 +92,7 @@ pub enum Ask {
     Cancel(ConnectionId),
     /// Tell all workers this: it is for connections that any of them may have.
     Tell(Vec<Bulletin>),
-    /// Forget a [`Ask::Wait`] or [`Ask::Operate`] of this connection: it closed.
+    /// Forget a [`WorkerRequest::Wait`] or [`WorkerRequest::Operate`] of this connection: it closed.
     Forget {
         /// Index of the asking worker.
         worker: usize,
@@ -104,11 +104,11 @@ pub enum Ask {
 /// What the core answers to a worker.
 #[derive(Debug)]
 pub enum Answer {
-    /// Answers [`Ask::Write`], and tells the events of the same steps.
+    /// Answers [`WorkerRequest::Write`], and tells the events of the same steps.
     Replies(Replies),
     /// News for all workers.
     Told(Arc<[Bulletin]>),
-    /// Answers [`Ask::Index`]. If `allowed`, the reads held back under the ticket may run now on
+    /// Answers [`WorkerRequest::Index`]. If `allowed`, the reads held back under the ticket may run now on
     /// the state that this node has applied; if not, they get `-CLUSTERDOWN`.
     Indexed {
         /// The ticket asked with.
@@ -116,14 +116,14 @@ pub enum Answer {
         /// Whether a master confirmed the read.
         allowed: bool,
     },
-    /// Answers [`Ask::Wait`].
+    /// Answers [`WorkerRequest::Wait`].
     Held {
         /// The connection that waits.
         connection: ConnectionId,
         /// How many followers hold it.
         replicas: u64,
     },
-    /// Answers [`Ask::Operate`].
+    /// Answers [`WorkerRequest::Operate`].
     Operated {
         /// The connection that waits.
         connection: ConnectionId,
@@ -166,7 +166,7 @@ pub enum Maintenance {
     Moving,
 }
 
-/// Replies to commands of [`Ask::Write`]; for one connection in the order of its commands.
+/// Replies to commands of [`WorkerRequest::Write`]; for one connection in the order of its commands.
 #[derive(Debug)]
 pub struct Replies {
     /// Encoded replies, one after the other.

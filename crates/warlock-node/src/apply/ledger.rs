@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::seam::Chunk;
+use crate::api::worker::Chunk;
 
 /// The submissions of this node whose fate is open, in their order.
 #[derive(Debug)]

@@ -1,0 +1,7 @@
+//! The data that the layers of a node exchange, and the limits that they share.
+
+pub mod limits;
+pub mod operations;
+pub mod shared;
+pub mod status;
+pub mod worker;

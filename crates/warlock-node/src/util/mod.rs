@@ -1,0 +1,5 @@
+//! Small helpers that depend on nothing else in this crate.
+
+pub(crate) mod date;
+pub(crate) mod throttle;
+pub(crate) mod window;
