@@ -24,7 +24,6 @@ pub mod conformance;
 mod features;
 mod keyspace;
 mod log;
-mod lua;
 mod rdb;
 mod snapshot;
 mod storage;

@@ -8,8 +8,14 @@ use std::process::Command;
 use super::{Findings, required, root};
 
 /// Crates that obey a law: pure, deterministic, and blind to the world around them.
-const LAW_CRATES: &[&str] =
-    &["warlock-node", "warlock-paxos", "warlock-resp", "warlock-store", "warlock-wal"];
+const LAW_CRATES: &[&str] = &[
+    "warlock-lua",
+    "warlock-node",
+    "warlock-paxos",
+    "warlock-resp",
+    "warlock-store",
+    "warlock-wal",
+];
 
 /// Law crates that do without an operating system altogether.
 const NO_STD_CRATES: &[&str] = &["warlock-errors", "warlock-paxos", "warlock-resp"];
@@ -62,6 +68,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("warlock-client", &["bytes", "getrandom", "rustix", "tokio", "warlock-resp"]),
     ("warlock-errors", &[]),
+    ("warlock-lua", &["itoa", "libm", "memchr", "xxhash-rust"]),
     (
         "warlock-node",
         &[
@@ -134,6 +141,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         &[
             "crc",
             "hashbrown",
+            "itoa",
             "libm",
             "memchr",
             "parking_lot",
@@ -141,6 +149,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "sha1",
             "siphasher",
             "smallvec",
+            "thiserror",
+            "warlock-lua",
             "warlock-resp",
             "wincode",
             "xxhash-rust",

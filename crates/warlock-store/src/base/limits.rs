@@ -122,7 +122,7 @@ pub(crate) const CROWD: u64 = 1000;
 pub(crate) const SEATS_PER_TRY: u64 = 8;
 
 /// Bytes of the source of a script, or of a library of functions.
-pub const SCRIPT_LENGTH_MAX: usize = 1024 * 1024;
+pub const SCRIPT_LENGTH_MAX: usize = warlock_lua::SOURCE_LENGTH_MAX;
 
 /// Scripts that stay known though only `EVAL` has brought them; the oldest is forgotten first.
 pub const EVALUATED_KEPT: u64 = 1000;
@@ -137,9 +137,6 @@ pub(crate) const FUEL_ALWAYS: u64 = 100_000;
 
 /// What it costs a script that a command looks at an element.
 pub(crate) const FUEL_PER_WORK: u64 = 32;
-
-/// What it costs to compile a byte.
-pub(crate) const COMPILING_FUEL: usize = 32;
 
 /// A script may hold so many bytes for each element that a step may look at: 32 to 128 MiB.
 pub(crate) const MEMORY_PER_SCRIPT_WORK: u64 = 16;

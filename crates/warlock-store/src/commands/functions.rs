@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use warlock_lua::Chunk;
 use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
@@ -15,8 +16,8 @@ use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::script_host::{Call, Sha};
 use crate::commands::table::{CommandSpec, write};
+use crate::features::scripts::{Flags, Invocation, is_name};
 use crate::keyspace::scope::Scope;
-use crate::lua::{Chunk, Flags, Invocation, is_name};
 use crate::rdb::{self, Room};
 use crate::value::hash::Hash;
 

@@ -60,7 +60,7 @@ fn add(step: &mut Step<'_, '_, '_>, amount: i64) -> Outcome {
         Some(Value::Trees(_)) => return Err(super::NOT_INTEGER),
     };
     let (sum, deadline) = (old.checked_add(amount).ok_or(OVERFLOW)?, item.and_then(Item::deadline));
-    step.scope.put_string(key, Digits::default().of(sum), deadline);
+    step.scope.put_string(key, itoa::Buffer::new().format(sum).as_bytes(), deadline);
     step.reply.integer(sum);
     Ok(())
 }
@@ -87,43 +87,4 @@ pub(super) fn parse_float(text: &[u8]) -> Result<LongDouble, CommandError> {
 fn is_infinite(text: &[u8]) -> bool {
     let text = text.strip_prefix(b"-").or_else(|| text.strip_prefix(b"+")).unwrap_or(text);
     text.eq_ignore_ascii_case(b"inf") || text.eq_ignore_ascii_case(b"infinity")
-}
-
-/// Room for an integer in decimal, so that counting allocates nothing but the item.
-#[derive(Default)]
-struct Digits {
-    bytes: [u8; 20],
-}
-
-impl Digits {
-    fn of(&mut self, value: i64) -> &[u8] {
-        let mut start = self.bytes.len();
-        let mut rest = value.unsigned_abs();
-        loop {
-            start -= 1;
-            let digit = u8::try_from(rest % 10).expect("a remainder of ten is one digit");
-            self.bytes[start] = b'0' + digit;
-            rest /= 10;
-            if rest == 0 {
-                break;
-            }
-        }
-        if value < 0 {
-            start -= 1;
-            self.bytes[start] = b'-';
-        }
-        &self.bytes[start..]
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn integers_are_written_in_full() {
-        for value in [0, 7, -7, 10, i64::MAX, i64::MIN] {
-            assert_eq!(Digits::default().of(value), value.to_string().as_bytes());
-        }
-    }
 }

@@ -11,24 +11,23 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
+use warlock_lua::{Allowance, COMPILING_FUEL, Chunk, Exhausted, compile};
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::apply::applier::Applier;
 use crate::apply::transaction::answer_here;
 use crate::base::limits::{
-    BATCH_FUEL, COMPILED_BYTES, COMPILING_FUEL, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH,
-    LOGGED_LINES, MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
+    BATCH_FUEL, COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
+    MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::ODD;
 use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check_version};
 use crate::commands::{CommandError, NO_ROOM, OVERFULL, Outcome, Step};
+use crate::features::scripts::{Dispatcher, Failure, Flags, Interpreter, Invocation, Registered};
 use crate::keyspace::events::Event;
 use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Head;
-use crate::lua::{
-    Allowance, Chunk, Exhausted, Failure, Flags, Host, Interpreter, Invocation, Registered, compile,
-};
 
 /// What a replica keeps for scripts. None of it is part of the state.
 #[derive(Debug, Default)]
@@ -200,7 +199,7 @@ impl Step<'_, '_, '_> {
         run: impl FnOnce(
             &mut Interpreter,
             &mut Allowance,
-            &mut dyn Host,
+            &mut dyn Dispatcher,
             &mut ReplyWriter<'_>,
         ) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
@@ -293,7 +292,7 @@ impl Commands<'_, '_> {
     }
 }
 
-impl Host for Commands<'_, '_> {
+impl Dispatcher for Commands<'_, '_> {
     fn call(
         &mut self,
         request: Request<'_>,
@@ -325,6 +324,10 @@ impl Host for Commands<'_, '_> {
             return Err(Exhausted::Fuel);
         }
         Ok((self.scope.budget.spent() + WORK_PER_COMMAND + request.len() as u64) * FUEL_PER_WORK)
+    }
+
+    fn has_command(&self, name: &[u8]) -> bool {
+        super::table::lookup(name).is_some()
     }
 
     fn log(&mut self, line: &[u8]) {

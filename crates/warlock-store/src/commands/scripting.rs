@@ -6,13 +6,14 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use warlock_lua::Chunk;
 
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS};
 use crate::base::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
 use crate::commands::script_host::{Call, Known, Sha};
 use crate::commands::table::{CommandSpec, write};
+use crate::features::scripts::{Flags, Invocation, sha1_hex};
 use crate::keyspace::scope::Scope;
-use crate::lua::{Chunk, Flags, Invocation, sha1_hex};
 use crate::value::hash::Hash;
 use crate::value::sorted::SortedSet;
 

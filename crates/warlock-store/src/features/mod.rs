@@ -4,4 +4,5 @@ pub(crate) mod clients;
 pub(crate) mod eviction;
 pub(crate) mod locks;
 pub(crate) mod parts;
+pub(crate) mod scripts;
 pub(crate) mod settings;

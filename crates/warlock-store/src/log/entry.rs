@@ -10,7 +10,7 @@
 //! Entries follow each other without a gap. Every node reads each of them twice, and to find the
 //! arguments costs a third of what it costs in RESP.
 
-use std::{fmt, mem};
+use std::mem;
 
 use warlock_resp::{Protocol, Request, RequestSpans};
 use wincode::{SchemaRead, SchemaWrite};
@@ -216,16 +216,9 @@ fn find_arguments(entries: &[u8], spans: &mut RequestSpans) -> Option<(Head, usi
 }
 
 /// The bytes of a batch are not entries: a bug or corruption that a checksum did not catch.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("a batch holds bytes that are not an entry")]
 pub struct MalformedEntry(());
-
-impl fmt::Display for MalformedEntry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a batch holds bytes that are not an entry")
-    }
-}
-
-impl std::error::Error for MalformedEntry {}
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,6 @@
 //! Reading a snapshot back: checked whole before any of it takes effect.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -25,49 +24,34 @@ use crate::value::item::{self, Item};
 use crate::value::tree::{Leaves, Sequence, Tree};
 use crate::value::{Value, packed};
 
-/// Why a snapshot was refused. The state is as it was before the restore began.
-#[derive(Clone, PartialEq, Eq, Debug)]
+/// Why a snapshot was rejected. The state is as it was before the restore began.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The snapshot was written in another version of the format.
+    /// The snapshot has another format version.
+    #[error("snapshot version {0}, this node reads {SNAPSHOT_VERSION}: upgrade the older")]
     Version(u16),
-    /// The bytes do not hold together; says what is wrong with them.
+    /// The bytes are inconsistent, for this reason.
+    #[error("malformed snapshot: {0}")]
     Malformed(&'static str),
     /// It comes from a replica with another hash seed or another number of shards.
+    #[error("snapshot of a cluster with another hash seed")]
     Foreign,
-    /// It comes from a replica with a backing Redis and is for one without, or the other way round.
+    /// Only one of its source and this replica has a backing Redis.
+    #[error(
+        "a snapshot of the back end redis is of no use to another one, nor the other way round: \
+         set backend.kind to redis only if it was that"
+    )]
     OtherKind,
     /// It ends before its last chunk.
+    #[error("snapshot ends before its last chunk")]
     Incomplete,
     /// The items are not those that were saved.
+    #[error("snapshot does not have the digest that it claims")]
     Digest,
-    /// The engine could not take them; says why.
+    /// The engine could not store the items, for this reason.
+    #[error("the engine cannot take the snapshot: {0}. Make room, and start again")]
     Engine(String),
 }
-
-impl fmt::Display for RestoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Version(version) => write!(
-                f,
-                "snapshot version {version}, this node reads {SNAPSHOT_VERSION}: upgrade the older"
-            ),
-            Self::Malformed(what) => write!(f, "malformed snapshot: {what}"),
-            Self::Engine(error) => write!(
-                f,
-                "the engine cannot take the snapshot: {error}. Make room, and start again"
-            ),
-            Self::Foreign => f.write_str("snapshot of a cluster with another hash seed"),
-            Self::OtherKind => f.write_str(
-                "a snapshot of the back end redis is of no use to another one, nor the other way \
-                 round: set backend.kind to redis only if it was that",
-            ),
-            Self::Incomplete => f.write_str("snapshot ends before its last chunk"),
-            Self::Digest => f.write_str("snapshot does not have the digest that it claims"),
-        }
-    }
-}
-
-impl std::error::Error for RestoreError {}
 
 impl From<std::io::Error> for RestoreError {
     fn from(error: std::io::Error) -> Self {
