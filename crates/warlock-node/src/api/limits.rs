@@ -86,3 +86,6 @@ pub const LOG_IN_MEMORY_SHARE: u64 = 8;
 /// Bytes of content that may wait for the disk or the state machine. A node that is slower than the
 /// others would otherwise gather in memory what they write, for as long as that lasts.
 pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// A reply of up to this many bytes is started however much memory other connections hold.
+pub const REPLY_ALWAYS: usize = 1024 * 1024;

@@ -2,6 +2,7 @@
 
 pub mod limits;
 pub mod operations;
+pub(crate) mod replies;
 pub mod shared;
 pub mod status;
 pub mod worker;

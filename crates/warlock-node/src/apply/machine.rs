@@ -17,8 +17,8 @@ use warlock_store::limits::LOOKED_AHEAD;
 use warlock_store::{Applier, Directive, Event, Fetch, Pressure, Process, Reader, WriteBack};
 
 use self::executor::{Executor, MALFORMED};
+pub(crate) use self::outboxes::Outbox;
 pub use self::outboxes::ReplyLimits;
-pub(crate) use self::outboxes::{Outbox, TOO_MANY_REPLIES};
 use self::outboxes::{Outboxes, Recipient};
 use crate::api::worker::Chunk;
 use crate::cluster::recovery::SEQUENCE_BITS;

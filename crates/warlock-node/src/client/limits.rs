@@ -178,9 +178,6 @@ pub const TURN_MAX: Span = Span::from_millis(5);
 /// To write a reply of so many bytes may take long.
 pub const HEAVY_REPLY: usize = 64 * 1024;
 
-/// A reply of so many bytes is begun however much memory other connections hold.
-pub const REPLY_ALWAYS: usize = MIB;
-
 /// For so long after a reply that did not fit into memory, no long one is begun.
 pub const ROOM_PAUSE: Span = Span::from_millis(100);
 

@@ -25,7 +25,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use warlock_paxos::{Instant, LogTime};
 
-pub(crate) use commands::topology::split_address;
 pub use connection::Connection;
 pub use worker::Turn;
 pub use worker::admission::Admission;

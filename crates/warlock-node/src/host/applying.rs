@@ -8,7 +8,8 @@ use warlock_store::Restored;
 use warlock_wal::SnapshotMeta;
 
 use super::log_plan::LogPlan;
-use super::{Effect, Fatal, Host, NOT_EXECUTED, SnapshotPlan, UNKNOWN, count, refuse};
+use super::{Effect, Fatal, Host, NOT_EXECUTED, SnapshotPlan, count, refuse};
+use crate::api::replies::UNKNOWN;
 use crate::apply::machine::{Decided, Machine, Work};
 use crate::cluster::recovery::outdated;
 use crate::snapshot::worker::SnapshotJob;

@@ -71,10 +71,6 @@ const VACANCY_PAUSE: Span = Span::from_millis(1000);
 const NOT_EXECUTED: &str =
     "CLUSTERDOWN no master with a quorum could be reached in time; the command was not executed";
 
-/// The reply to a command whose fate is open.
-pub(crate) const UNKNOWN: &str = "UNKNOWN the command was proposed but not confirmed in time; it \
-    may or may not take effect";
-
 /// The reply to a command that waited for its turn in vain.
 const NO_TURN: &str = "ERR commands that take long are to be done before this one, which may too: \
                        it was not executed (client.request_timeout_ms)";

@@ -236,7 +236,7 @@ impl Host {
                 Some(node) => {
                     format!("NOTMASTER {node} {}", self.options.overview.client_addr(*node))
                 }
-                None => "CLUSTERDOWN no master with a quorum can be reached".to_owned(),
+                None => crate::api::replies::NO_MASTER.to_owned(),
             };
         }
         if matches!(refusal, Refusal::WouldLoseQuorum { .. } | Refusal::NotRunning { .. }) {

@@ -7,7 +7,7 @@ use warlock_store::entry::{self, Head};
 
 use super::{Effect, Host};
 use crate::api::worker::{Bulletin, Chunk, Maintenance};
-use crate::client::split_address;
+use crate::util::address::split_address;
 
 /// What clients were told of the master.
 #[derive(Debug, Default)]

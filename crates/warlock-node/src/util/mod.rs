@@ -1,5 +1,6 @@
 //! Small helpers that depend on nothing else in this crate.
 
+pub(crate) mod address;
 pub(crate) mod date;
 pub(crate) mod throttle;
 pub(crate) mod window;

@@ -10,15 +10,14 @@ use std::sync::Arc;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::{Class, Event, LOST_REPLY};
 
+use crate::api::limits::REPLY_ALWAYS;
+use crate::api::replies::TOO_MANY_REPLIES;
 use crate::api::worker::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
-use crate::client::limits::REPLY_ALWAYS;
 use crate::host::Effect;
 
 /// Replies of one batch that are handed to a worker at once, in bytes; a batch with more is
 /// answered in several parts, so that offsets fit.
 const REPLIES_BYTES: usize = 4 * 1024 * 1024;
-
-pub(crate) const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
 
 /// How much memory a node spends on replies from the log.
 #[derive(Clone, Copy, Debug)]

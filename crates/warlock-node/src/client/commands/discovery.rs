@@ -10,9 +10,10 @@ use warlock_store::{CommandSpec, key_slot};
 
 use crate::api::status::{NodeStatus, Role, State, Status};
 use crate::client::Pose;
-use crate::client::commands::topology::{integer, split_address, status};
+use crate::client::commands::topology::{integer, status};
 use crate::client::connection::state::Session;
 use crate::client::worker::Turn;
+use crate::util::address::split_address;
 
 /// Answers `SENTINEL`. Whatever name a client asks for means this cluster.
 pub(crate) fn sentinel(

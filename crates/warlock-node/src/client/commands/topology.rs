@@ -9,6 +9,7 @@ use warlock_resp::{ReplyWriter, Request};
 use crate::api::operations::MembershipFacts;
 use crate::api::status::{NodeStatus, State, Status};
 use crate::api::worker::{Bulletin, Maintenance};
+use crate::util::address::split_address;
 
 use crate::client::Pose;
 use crate::client::worker::Turn;
@@ -131,25 +132,5 @@ fn json(value: &impl Serialize, reply: &mut ReplyWriter<'_>) {
     match serde_json::to_vec(value) {
         Ok(text) => reply.bulk(&text),
         Err(error) => reply.error(&format!("ERR cannot describe the cluster: {error}")),
-    }
-}
-
-/// Host and port of `address`; an IPv6 host loses its brackets, as Redis clients expect.
-pub(crate) fn split_address(address: &str) -> (&str, u16) {
-    let Some((host, port)) = address.rsplit_once(':') else { return (address, 0) };
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    (host, port.parse().unwrap_or(0))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_of_every_kind_are_split() {
-        assert_eq!(split_address("10.0.0.1:7001"), ("10.0.0.1", 7001));
-        assert_eq!(split_address("[::1]:7001"), ("::1", 7001));
-        assert_eq!(split_address("node.example:1"), ("node.example", 1));
-        assert_eq!(split_address(""), ("", 0));
     }
 }

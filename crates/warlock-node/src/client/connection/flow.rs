@@ -16,9 +16,9 @@ use warlock_store::entry::Kind as EntryKind;
 use warlock_store::{Class, CommandSpec, ConnectionCommand, ReadOutcome};
 
 use crate::api::operations::Operation;
+use crate::api::replies::UNKNOWN;
 use crate::api::shared::{LeaseHeld, Shared};
 use crate::api::worker::ConnectionId;
-use crate::host::UNKNOWN;
 
 use self::bonds::Bonds;
 use crate::api::limits::WEIGHT_MAX;

@@ -19,6 +19,7 @@ use warlock_resp::{Request, RequestSpans};
 use warlock_store::entry::{self, Head};
 use warlock_store::{Class, CommandSpec};
 
+use crate::api::limits::REPLY_ALWAYS;
 use crate::api::operations::Operation;
 use crate::api::shared::Shared;
 use crate::api::status::NodeStatus;
@@ -31,7 +32,7 @@ use crate::client::connection::tracking::Tracked;
 use crate::client::limits::{
     ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, BUFFER_RETAINED, CHUNK_COMMANDS,
     CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, HEAVY_REPLY, PIPELINE_BYTES,
-    PIPELINE_BYTES_MIN, POLLED_COMMANDS_MAX, REPLY_ALWAYS, ROOM_PAUSE, TICKETS_IN_FLIGHT, TURN_MAX,
+    PIPELINE_BYTES_MIN, POLLED_COMMANDS_MAX, ROOM_PAUSE, TICKETS_IN_FLIGHT, TURN_MAX,
     UNHURRIED_HELD_MAX,
 };
 use crate::client::worker::orders::Pause;

@@ -8,9 +8,9 @@ use warlock_paxos::Instant;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::entry::{self, Head, Kind};
 
+use crate::api::replies::TOO_MANY_REPLIES;
 use crate::api::shared::Shared;
 use crate::api::worker::{Answer, Caller, Chunk, Replies, Undelivered, WorkerRequest};
-use crate::apply::machine::TOO_MANY_REPLIES;
 
 /// The reads of one turn of a worker.
 #[derive(Debug)]
