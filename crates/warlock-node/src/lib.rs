@@ -10,6 +10,7 @@
 
 pub mod api;
 pub mod apply;
+pub mod assembly;
 pub mod client;
 mod cluster;
 mod health;
@@ -17,6 +18,7 @@ mod host;
 mod snapshot;
 mod util;
 
+pub use api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
 pub use api::shared::{
     Counters, Freshness, LeaseCell, LeaseHeld, LogClockCell, Shared, SnapshotHistory,
 };
@@ -27,7 +29,7 @@ pub use cluster::proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters
 pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates, outdated};
 pub use cluster::starts::{Rejection, StartRegister, StartRejection};
 pub use health::overview::{Overview, PeerFacts};
-pub use host::{Effect, Fatal, Host, HostOptions, JoinReply, JoinRequest, LogUse, TICK};
+pub use host::{Control, Effect, Fatal, Host, HostOptions, JoinReply, JoinRequest, LogUse, TICK};
 pub use snapshot::backup::{Backup, BackupError};
 pub use snapshot::worker::{Downloader, SnapshotEvent, SnapshotJob, SnapshotWorker};
 pub use util::date::Date;

@@ -5,6 +5,7 @@
 mod backend;
 pub mod cli;
 mod cluster;
+mod daemon;
 mod first_release;
 mod http;
 mod metrics;

@@ -3,6 +3,7 @@
 pub mod limits;
 pub mod operations;
 pub(crate) mod replies;
+pub mod roles;
 pub mod shared;
 pub mod status;
 pub mod worker;

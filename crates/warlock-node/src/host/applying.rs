@@ -10,6 +10,7 @@ use warlock_wal::SnapshotMeta;
 use super::log_plan::LogPlan;
 use super::{Effect, Fatal, Host, NOT_EXECUTED, SnapshotPlan, count, refuse};
 use crate::api::replies::UNKNOWN;
+use crate::api::roles::{ToLeader, ToReplica};
 use crate::apply::machine::{Decided, Machine, Work};
 use crate::cluster::recovery::outdated;
 use crate::snapshot::worker::SnapshotJob;
@@ -107,7 +108,7 @@ impl Host {
     pub(super) fn give_way(&self, now: Instant, out: &mut Vec<Effect>) {
         let is_stuck = self.at_work.is_some_and(|since| now.since(since) > SIDE_PATIENCE);
         if (is_stuck || self.replay_end.is_some()) && self.shared.store.has_redis() {
-            out.push(Effect::Transfer(None));
+            out.push(Effect::Leader(ToLeader::Transfer(None)));
         }
     }
 
@@ -162,14 +163,14 @@ impl Host {
         let deadline = self.machine().applier().next_deadline_us();
         if deadline != self.deadline_told {
             self.deadline_told = deadline;
-            out.push(Effect::Expiry(deadline.map(LogTime::from_micros)));
+            out.push(Effect::Leader(ToLeader::Expiry(deadline.map(LogTime::from_micros))));
         }
     }
 
     /// Tells the leader the state as it is between two batches.
     pub(super) fn tell_digest(&mut self, out: &mut Vec<Effect>) {
         self.comparison.told = Some(self.applied);
-        out.push(Effect::Digest(self.applied, self.shared.store.digest()));
+        out.push(Effect::Leader(ToLeader::Digest(self.applied, self.shared.store.digest())));
     }
 
     /// Goes on with long commands whose parts the log has taken.
@@ -241,7 +242,7 @@ impl Host {
         let covered = restored.checkpoint().next_slot;
         if covered != meta.slot.position() {
             tracing::error!(slot = %meta.slot, covered, "a snapshot contradicts itself");
-            out.push(Effect::Refused);
+            out.push(Effect::Replica(ToReplica::SnapshotRefused));
             return;
         }
         // Before anything is recorded on top of it.

@@ -4,6 +4,7 @@
 use warlock_paxos::{Fault, Instant, Span};
 
 use super::Effect;
+use crate::api::roles::ToAcceptor;
 use crate::snapshot::worker::{SnapshotEvent, SnapshotJob};
 
 /// From one probe to the next.
@@ -28,7 +29,7 @@ impl DiskReads {
         match self.last {
             Some((at, false)) if now.since(at) > PATIENCE && !self.is_told => {
                 self.is_told = true;
-                out.push(Effect::Fault(Some((Fault::Reads, at))));
+                out.push(Effect::Acceptor(ToAcceptor::Fault(Some((Fault::Reads, at)))));
             }
             Some((at, true)) if now.since(at) < PAUSE => {}
             Some((_, false)) => {}
@@ -75,7 +76,9 @@ impl DiskReads {
         self.is_gone = !answer.unwrap_or(!self.is_gone);
         if self.is_gone != self.is_told {
             self.is_told = self.is_gone;
-            out.push(Effect::Fault(self.is_gone.then_some((Fault::Reads, now))));
+            out.push(Effect::Acceptor(ToAcceptor::Fault(
+                self.is_gone.then_some((Fault::Reads, now)),
+            )));
         }
     }
 }
@@ -97,10 +100,12 @@ mod tests {
         assert!(out.is_empty());
         reads.handle_tick(at(12), &mut out);
         reads.handle_tick(at(13), &mut out);
-        assert!(matches!(out[..], [Effect::Fault(Some((Fault::Reads, since)))] if since == at(1)));
+        assert!(
+            matches!(out[..], [Effect::Acceptor(ToAcceptor::Fault(Some((Fault::Reads, since))))] if since == at(1))
+        );
         out.clear();
         reads.note_work(at(14), Some(true), &mut out);
-        assert!(matches!(out[..], [Effect::Fault(None)]));
+        assert!(matches!(out[..], [Effect::Acceptor(ToAcceptor::Fault(None))]));
         out.clear();
         reads.handle_tick(at(14), &mut out);
         assert!(matches!(out[..], [Effect::Snapshot(SnapshotJob::Probe)]));
@@ -117,18 +122,18 @@ mod tests {
         }
         assert!(out.is_empty());
         reads.handle_tick(at(70), &mut out);
-        assert!(matches!(out[..], [Effect::Fault(Some((Fault::Reads, _)))]));
+        assert!(matches!(out[..], [Effect::Acceptor(ToAcceptor::Fault(Some((Fault::Reads, _))))]));
     }
 
     #[test]
     fn a_directory_that_is_gone_is_told_until_it_is_back() {
         let (mut reads, mut out) = (DiskReads::default(), Vec::new());
         reads.note_work(at(1), Some(false), &mut out);
-        assert!(matches!(out[..], [Effect::Fault(Some((Fault::Reads, _)))]));
+        assert!(matches!(out[..], [Effect::Acceptor(ToAcceptor::Fault(Some((Fault::Reads, _))))]));
         reads.note_work(at(2), None, &mut out);
         reads.note_work(at(3), Some(false), &mut out);
         assert_eq!(out.len(), 1);
         reads.note_work(at(4), Some(true), &mut out);
-        assert!(matches!(out[..], [_, Effect::Fault(None)]));
+        assert!(matches!(out[..], [_, Effect::Acceptor(ToAcceptor::Fault(None))]));
     }
 }

@@ -1,37 +1,35 @@
-//! What a host asks of its owner.
+//! The effects that the host returns. [`route_effect`](crate::assembly::route_effect) carries them
+//! out.
 
-use bytes::Bytes;
-use warlock_paxos::{
-    Batch, ChangeRequest, Fault, Incarnation, Instant, LogTime, Membership, NodeId, Shortage, Slot,
-    SnapshotChunk,
-};
+use warlock_paxos::{Incarnation, LogTime, Membership, NodeId, Slot, SnapshotChunk};
+use warlock_wal::WalError;
 
-#[cfg(doc)]
-use super::Host;
+use crate::api::roles::{ToAcceptor, ToLeader, ToReplica};
 use crate::api::worker::Answer;
 use crate::apply::machine::Work;
 use crate::snapshot::worker::SnapshotJob;
 
-/// Why a node ends before it is asked to.
-#[derive(Clone, Debug)]
+/// Why a node stops without being asked to.
+#[derive(Debug)]
 pub enum Fatal {
-    /// Writing or syncing failed; the node must not go on (P8).
-    Disk(String),
-    /// The engine cannot be written, and memory holds no more changes; says why.
+    /// Writing or syncing the log failed; the node must not continue (P8).
+    Disk(WalError),
+    /// The storage engine cannot be written, and no more changes fit in memory.
     Engine(String),
-    /// The log has something for which this program is too old; says what to do.
+    /// The log needs a newer feature version than this program has. The text gives the remedy.
     Outdated(String),
-    /// The node is no member any more.
+    /// The node is no longer a member.
     Retired,
-    /// The cluster gave the node another name than it runs under: it must start again.
+    /// The cluster assigned another node id: restart under that id.
     Renamed,
-    /// No cluster takes the node.
+    /// No cluster admits the node.
     NotAdmitted(String),
-    /// Another cluster goes on with what this one began with; says what to do.
+    /// Another cluster continues from the same state. The text gives the remedy.
     Contested(String),
-    /// The node is to forget its state below this slot, and to get it from its peers.
+    /// Restart after [`Recovery::forget`](crate::Recovery::forget) has dropped the state below this
+    /// slot, and fetch that state from the peers.
     Reset(Slot),
-    /// The node is to compute its state anew, from what is on its disk.
+    /// The state in memory is damaged: restart and rebuild it from disk.
     Recompute,
 }
 
@@ -61,119 +59,65 @@ pub enum JoinReply {
     Refused(String),
 }
 
-/// What the owner of a [`Host`] has to do.
+/// A change in this node's relation to its cluster.
+#[derive(Debug)]
+pub enum Control {
+    /// A new membership is in force: connect to its nodes and no others.
+    Members(Membership),
+    /// This node is not in the membership in force. Stop serving clients, and exit once a quorum of
+    /// that membership knows that it is in force: until then the others may need this node's vote.
+    Retired(Membership),
+    /// Join a cluster. This node is not a member of any.
+    Join {
+        /// The peer address of a member.
+        address: String,
+        /// Join without a vote.
+        observer: bool,
+    },
+    /// Answer the join request with this ticket.
+    Joined(u64, JoinReply),
+    /// The leadership transfer is complete: a node that is stopping may exit.
+    HandedOver,
+}
+
+/// Something that the host needs done.
 #[derive(Debug)]
 pub enum Effect {
-    /// The owner must hand the answer to the worker; for one worker in order.
+    /// Deliver a request to the acceptor.
+    Acceptor(ToAcceptor),
+    /// Deliver a request to the leader.
+    Leader(ToLeader),
+    /// Deliver a request to the replica.
+    Replica(ToReplica),
+    /// Pass an answer to a worker.
     Answer {
-        /// Index of the worker.
+        /// The index of the worker.
         worker: usize,
         /// The answer.
         answer: Answer,
     },
-    /// The owner must give the commands to the replica.
-    Submit {
-        /// Names the submission until it is applied or failed.
-        ticket: u64,
-        /// Encoded with `warlock_store::entry`.
-        commands: Bytes,
-        /// When the replica gives up.
-        deadline: Instant,
-    },
-    /// The owner must give a wish to read linearizably to the replica.
-    Read {
-        /// Repeated in the answer.
-        ticket: u64,
-        /// When the replica gives up.
-        deadline: Instant,
-    },
-    /// The owner must run the work on a thread of its own, and then give it to
-    /// [`Host::handle_applied`]. Until then nothing that the replica wants done after the batch may
-    /// be done.
+    /// Apply a long batch in the background.
     Apply(Box<Work>),
-    /// The owner must tell the leader the earliest expiry of a key, which changed.
-    Expiry(Option<LogTime>),
-    /// The owner must tell the leader the nodes whose clients wait or listen, which changed.
-    Listeners(Vec<NodeId>),
-    /// The owner must tell the leader the digest of the state before the slot.
-    Digest(Slot, u64),
-    /// The owner must tell the acceptor what is wrong with this node, since that instant.
-    Fault(Option<(Fault, Instant)>),
-    /// The owner must tell the leader what this node has too little of.
-    Shortage(Option<Shortage>),
-    /// The owner must give the job to the [`SnapshotWorker`](crate::SnapshotWorker), let that make its
-    /// steps beside everything else, and give what comes of them to
-    /// [`Host::handle_snapshot_event`].
+    /// Run a job on the snapshot files in the background.
     Snapshot(SnapshotJob),
-    /// The owner must tell the replica that a snapshot of everything below the slot is stored.
-    Stored(Slot),
-    /// The owner must have log files dropped that hold only slots below this one, and tell the
-    /// replica that the log on disk begins there.
+    /// Remove the log files that hold only slots below this one.
     Truncate(Slot),
-    /// The owner must tell the replica that a snapshot of a peer is written up to a position.
-    Written(Slot, u64),
-    /// The owner must tell the replica what the log on disk has for a peer.
-    LogRead {
-        /// Who asked.
-        to: NodeId,
-        /// The first slot wanted.
-        from: Slot,
-        /// Decided batches from there on.
-        batches: Vec<Batch>,
-    },
-    /// The owner must tell the replica that a snapshot of a peer is the state now.
+    /// A snapshot from a peer has replaced the state.
     Installed {
-        /// It covers every slot below.
+        /// The snapshot covers every slot below this one.
         slot: Slot,
-        /// Log time of the state.
+        /// The log time of the state.
         log_time: LogTime,
     },
-    /// The owner must tell the replica that a snapshot of a peer could not be installed.
-    Refused,
-    /// The owner must send a part of a snapshot to the node.
+    /// Send a chunk of a snapshot to a peer.
     SendChunk {
-        /// Who asked.
+        /// The peer.
         to: NodeId,
-        /// The part.
+        /// The chunk.
         chunk: SnapshotChunk,
     },
-    /// The owner must have the leader handle the wish for another membership or, for a `dry_run`,
-    /// have it judged and give the outcome to [`Host::handle_judged`].
-    Change {
-        /// Names the wish until it is answered.
-        ticket: u64,
-        /// The wish.
-        request: ChangeRequest,
-        /// Only judge it.
-        dry_run: bool,
-    },
-    /// The owner must have the leader, which is master, hand over to the node, or to the fittest.
-    Transfer(Option<NodeId>),
-    /// Have the leader ask for the newest feature version that every member supports.
-    FinishUpgrade,
-    /// The owner must have this node, which is no member of anything, join a cluster.
-    Join {
-        /// A member's address for peers.
-        address: String,
-        /// Without a vote.
-        observer: bool,
-    },
-    /// The owner must end the node in order, and start it again after
-    /// [`Recovery::forget`](crate::Recovery::forget) with this slot.
-    Reset(Slot),
-    /// The owner must end the node in order, and start it again: its memory is damaged, and what is
-    /// on its disk is not.
-    Recompute,
-    /// The owner must answer a node that wants to join; names who asked.
-    Joined(u64, JoinReply),
-    /// The membership in force is another: the owner must connect with its nodes and no others.
-    Members(Membership),
-    /// This node is not part of the membership in force: the owner must serve no clients any more,
-    /// and end the node once a quorum of that membership knows that it is in force. Until then the
-    /// others may need its word.
-    Retired(Membership),
-    /// The owner must stop the node.
+    /// Act on a change in this node's relation to its cluster.
+    Control(Control),
+    /// Stop the node.
     Fatal(Fatal),
-    /// The orderly hand-over is complete: an owner that is stopping may exit.
-    HandedOver,
 }

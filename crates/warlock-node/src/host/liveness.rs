@@ -13,6 +13,7 @@ use warlock_paxos::{Instant, NodeId, Span, mutant};
 use warlock_store::{Directive, Presence, Process};
 
 use super::{Effect, Host, submit};
+use crate::api::roles::ToLeader;
 use crate::api::worker::{Answer, Bulletin, Chunk, ConnectionId};
 use crate::apply::machine::Machine;
 
@@ -150,7 +151,7 @@ impl Host {
         let before = listening.len();
         listening.retain(|_, seen| now.since(*seen) < LISTENING_LASTS);
         if has_changed || listening.len() < before {
-            out.push(Effect::Listeners(listening.keys().copied().collect()));
+            out.push(Effect::Leader(ToLeader::Listeners(listening.keys().copied().collect())));
         }
     }
 

@@ -33,6 +33,7 @@ use crate::api::limits::{
     LOG_IN_MEMORY_SHARE, LOG_KEPT_FACTOR, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX,
     SNAPSHOT_REST, WORK_REPEATED_MAX,
 };
+use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::shared::{Shared, SnapshotHistory};
 use crate::api::worker::{Answer, Chunk, ConnectionId, WorkerRequest};
 use crate::apply::ledger::Ledger;
@@ -46,7 +47,7 @@ use crate::snapshot::worker::{Downloader, SnapshotEvent, SnapshotJob, nothing_of
 use crate::util::throttle::LogThrottle;
 use backups::Backups;
 use disk_reads::DiskReads;
-pub use effect::{Effect, Fatal, JoinReply, JoinRequest};
+pub use effect::{Control, Effect, Fatal, JoinReply, JoinRequest};
 use held_back::HeldBack;
 use liveness::ClientLiveness;
 use log_plan::LogPlan;
@@ -325,7 +326,7 @@ impl Host {
                 self.next_read += 1;
                 self.reads.insert(read, (worker, ticket));
                 let deadline = now.after(self.options.request_timeout);
-                out.push(Effect::Read { ticket: read, deadline });
+                out.push(Effect::Replica(ToReplica::Read { ticket: read, deadline }));
             }
             WorkerRequest::Wait { worker, connection, replicas, deadline } => {
                 let slot = self.applied;
@@ -404,7 +405,7 @@ impl Host {
             }
             Notice::Diverged { fault, right } => self.handle_diverged(now, fault, right, out),
             Notice::Fault { node, fault } => self.handle_fault(now, node, fault),
-            Notice::HandedOver => out.push(Effect::HandedOver),
+            Notice::HandedOver => out.push(Effect::Control(Control::HandedOver)),
             Notice::ChangeAnswered { ticket, verdict } => {
                 self.handle_verdict(now, ticket, &verdict, out);
             }
@@ -418,7 +419,7 @@ impl Host {
                 self.options.overview.enter(&membership);
                 self.publish_membership(&membership);
                 self.publish_status(now);
-                out.push(Effect::Members(membership));
+                out.push(Effect::Control(Control::Members(membership)));
             }
             Notice::Retired => self.retire(now, out),
             Notice::Log(event) => self.handle_event(&event),
@@ -433,7 +434,7 @@ impl Host {
         self.note_misfit(now, Some(reason));
         self.admit(now, out);
         self.shared.stopping.store(true, Ordering::Release);
-        out.push(Effect::Retired(self.options.overview.membership().clone()));
+        out.push(Effect::Control(Control::Retired(self.options.overview.membership().clone())));
     }
 
     /// Tells operators what a role told.
@@ -485,11 +486,13 @@ impl Host {
             SnapshotEvent::LogRead { to, from, batches } => {
                 let bytes: usize = batches.iter().map(|batch| batch.as_bytes().len()).sum();
                 counters.log_sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-                out.push(Effect::LogRead { to, from, batches });
+                out.push(Effect::Replica(ToReplica::LogRead { to, from, batches }));
             }
             SnapshotEvent::Probed { .. } => {}
             SnapshotEvent::Alone { slot, is_good } => self.note_alone(slot, is_good, out),
-            SnapshotEvent::Written { slot, end } => out.push(Effect::Written(slot, end)),
+            SnapshotEvent::Written { slot, end } => {
+                out.push(Effect::Replica(ToReplica::SnapshotWritten(slot, end)));
+            }
             SnapshotEvent::Received { meta, restored } => self.install(now, &meta, *restored, out),
             SnapshotEvent::Reserved { wanted, held } => {
                 let is_news = self.reserve.note(wanted, held);
@@ -500,7 +503,7 @@ impl Host {
             }
             SnapshotEvent::Refused(error) => {
                 self.note_unusable(now, &error);
-                out.push(Effect::Refused);
+                out.push(Effect::Replica(ToReplica::SnapshotRefused));
             }
         }
     }
@@ -517,7 +520,7 @@ impl Host {
         }
         drop(history);
         tracing::info!(%slot, "took a snapshot");
-        out.push(Effect::Stored(slot));
+        out.push(Effect::Replica(ToReplica::SnapshotStored(slot)));
         if self.shared.store.has_engine() {
             // Who has asked meanwhile gets this one.
             self.snapshots.wanted = false;
@@ -796,7 +799,7 @@ impl Host {
         out.push(if from >= self.log.start {
             Effect::Snapshot(SnapshotJob::ReadLog { to, from })
         } else {
-            Effect::LogRead { to, from, batches: Vec::new() }
+            Effect::Replica(ToReplica::LogRead { to, from, batches: Vec::new() })
         });
     }
 
@@ -971,7 +974,7 @@ impl Host {
         let disk = self.reserve.is_short().then_some(Shortage::Disk);
         let shortage = disk.or_else(|| self.memory.is_full().then_some(Shortage::Memory));
         self.options.overview.note_shortage(shortage);
-        out.push(Effect::Shortage(shortage));
+        out.push(Effect::Leader(ToLeader::Shortage(shortage)));
         self.publish_status(now);
     }
 
@@ -1094,7 +1097,7 @@ impl Host {
 /// Has the replica propose the commands of `chunk`; gives the ticket.
 fn submit(ledger: &mut Ledger, chunk: Chunk, deadline: Instant, out: &mut Vec<Effect>) -> u64 {
     let (ticket, commands) = ledger.enter(chunk);
-    out.push(Effect::Submit { ticket, commands: commands.into(), deadline });
+    out.push(Effect::Replica(ToReplica::Submit { ticket, commands: commands.into(), deadline }));
     ticket
 }
 

@@ -14,8 +14,9 @@ use warlock_paxos::{
 use warlock_store::Directive;
 use warlock_store::limits::RESETS_APART_MS;
 
-use super::{Effect, Host, JoinReply, JoinRequest, submit};
+use super::{Control, Effect, Fatal, Host, JoinReply, JoinRequest, submit};
 use crate::api::operations::{MembershipRequest, Operation, Plan};
+use crate::api::roles::ToLeader;
 use crate::api::worker::{Answer, Chunk, ConnectionId};
 
 /// How long a node serves nobody and waits before it computes its state anew, unless it knows that
@@ -102,7 +103,7 @@ impl Host {
         answer(client, outcome.map(Bytes::from), out);
     }
 
-    /// Takes what the leader said to [`Effect::Change`] with `dry_run`.
+    /// Takes what the leader said to [`ToLeader::Change`] with `dry_run`.
     pub fn handle_judged(
         &mut self,
         now: Instant,
@@ -120,7 +121,7 @@ impl Host {
         answer(client, outcome.map(Bytes::from), out);
     }
 
-    /// Takes the wish of a node to belong to the cluster; answers with [`Effect::Joined`], now or
+    /// Takes the wish of a node to belong to the cluster; answers with [`Control::Joined`], now or
     /// later. `question` is repeated there.
     pub fn handle_join(
         &mut self,
@@ -140,7 +141,7 @@ impl Host {
             }
             (Some(_), _) => {
                 let reply = JoinReply::Member(membership.clone());
-                return out.push(Effect::Joined(question, reply));
+                return out.push(Effect::Control(Control::Joined(question, reply)));
             }
             (None, None) => Change::AddObserver { wish, address, incarnation },
             // Nobody counts on an observer. One that is gone must not bar its successor.
@@ -153,12 +154,12 @@ impl Host {
             (None, Some(member)) => {
                 let runs = overview.answers(now, member.node);
                 let reply = JoinReply::Later(without_data(member, runs), None);
-                return out.push(Effect::Joined(question, reply));
+                return out.push(Effect::Control(Control::Joined(question, reply)));
             }
         };
         let request = ChangeRequest { view: membership.view(), change };
         let ticket = self.operations.add(Asker::Newcomer(incarnation, question));
-        out.push(Effect::Change { ticket, request, dry_run: false });
+        out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run: false }));
     }
 
     pub(super) fn handle_verdict(
@@ -185,7 +186,10 @@ impl Host {
                 answer(client, outcome.map(Bytes::from), out);
             }
             Some(Asker::Newcomer(incarnation, question)) => {
-                out.push(Effect::Joined(question, self.join_reply(incarnation, verdict)));
+                out.push(Effect::Control(Control::Joined(
+                    question,
+                    self.join_reply(incarnation, verdict),
+                )));
             }
         }
     }
@@ -206,7 +210,7 @@ impl Host {
         let change = what.change(self.options.node, &before)?;
         let request = ChangeRequest { view: view.unwrap_or(before.view()), change };
         let ticket = self.operations.add(Asker::Client { client, before });
-        out.push(Effect::Change { ticket, request, dry_run });
+        out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run }));
         Ok(())
     }
 
@@ -305,7 +309,7 @@ impl Host {
                 }
             }
         }
-        out.push(Effect::Transfer(to));
+        out.push(Effect::Leader(ToLeader::Transfer(to)));
         Ok(r#"{"transfer":"begun"}"#.to_owned())
     }
 
@@ -372,7 +376,7 @@ impl Host {
             return Err("TRYAGAIN this node or the other voters have not caught up".to_owned());
         }
         self.is_resetting = true;
-        out.push(Effect::Reset(below));
+        out.push(Effect::Fatal(Fatal::Reset(below)));
         Ok(r#"{"reset":"begun"}"#.to_owned())
     }
 
@@ -447,7 +451,7 @@ impl Host {
         self.shared.recovered.store(false, Ordering::Release);
         if !std::mem::replace(&mut self.comparison.is_ended, true) {
             tracing::error!("{why}: this node starts again and computes its state anew");
-            out.push(Effect::Recompute);
+            out.push(Effect::Fatal(Fatal::Recompute));
         }
     }
 
@@ -464,7 +468,7 @@ impl Host {
                  data directory can join"
             ));
         }
-        out.push(Effect::Join { address, observer });
+        out.push(Effect::Control(Control::Join { address, observer }));
         Ok(r#"{"join":"begun"}"#.to_owned())
     }
 }

@@ -3,6 +3,7 @@
 use warlock_paxos::{Instant, Refusal};
 
 use super::{Effect, Host};
+use crate::api::roles::ToLeader;
 
 impl Host {
     /// Has the leader ask for the newest feature version of this program, if every member supports
@@ -33,7 +34,7 @@ impl Host {
                 return Err(format!("REFUSED {node} supports only {supported}: upgrade it first"));
             }
         }
-        out.push(Effect::FinishUpgrade);
+        out.push(Effect::Leader(ToLeader::FinishUpgrade));
         Ok(r#"{"upgrade":"begun"}"#.to_owned())
     }
 }

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use warlock_node::ToReplica;
 use warlock_node::api::operations::Operation;
 use warlock_node::api::worker::{Answer, ConnectionId};
-use warlock_node::{Effect, Host, HostOptions, Machine, Overview, PeerFacts, Recovery, Shared};
+use warlock_node::{
+    Effect, Fatal, Host, HostOptions, Machine, Overview, PeerFacts, Recovery, Shared,
+};
 use warlock_paxos::{
     Ack, Ballot, Batch, FeatureVersion, Heartbeat, Incarnation, Instant, LogTime, Membership,
     NodeId, Notice, Origin, Proposal, Slot, Span, Stamp, Timing, View,
@@ -118,12 +121,12 @@ impl Follower {
     fn reset(&mut self) -> Result<u64, String> {
         let mut out = Vec::new();
         self.host.operate(NOW, (0, ConnectionId(1)), Operation::Reset, &mut out);
-        if let [Effect::Submit { ticket, commands, .. }] = &out[..] {
+        if let [Effect::Replica(ToReplica::Submit { ticket, commands, .. })] = &out[..] {
             out = self.decide(1, commands.clone(), vec![(0, *ticket)]);
         }
         let (mut below, mut answer) = (None, None);
         for effect in out {
-            if let Effect::Reset(slot) = effect {
+            if let Effect::Fatal(Fatal::Reset(slot)) = effect {
                 below = Some(slot.position());
             } else if let Effect::Answer { answer: Answer::Operated { outcome, .. }, .. } = effect {
                 answer = Some(outcome);

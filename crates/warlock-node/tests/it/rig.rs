@@ -7,15 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use warlock_node::api::worker::{Answer, ConnectionId};
+use warlock_node::assembly::{self, Embedder};
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
 use warlock_node::{
-    Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery,
-    RecoveryOptions, Shared, SnapshotJob, SnapshotWorker, TICK, Work,
+    Control, Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery,
+    RecoveryOptions, Shared, SnapshotJob, SnapshotWorker, StartRegister, TICK, ToAcceptor,
+    ToLeader, ToReplica, Work,
 };
 use warlock_paxos::{
-    Acceptor, Ballot, ChangeRequest, Fault, FeatureVersion, Incarnation, Instant, Leader, LogTime,
-    Membership, Node, NodeEffect, NodeId, NodeState, Notice, Record, Replica, Span, Timing, View,
+    Ballot, Fault, FeatureVersion, Incarnation, Instant, LogTime, Membership, Node, NodeEffect,
+    NodeId, Notice, Record, Slot, SnapshotChunk, Span, Timing, View,
 };
 use warlock_resp::RequestSpans;
 use warlock_wal::{FaultyDisk, Secret, Wal, WalError};
@@ -92,7 +94,7 @@ impl Rig {
         let Recovery { wal, snapshots, applier, reader, roles, log_time, .. } = recovery;
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let shared = Arc::new(Shared::new(reader, overview().status(now, applied)));
-        let host = Host::new(
+        let (host, roles) = assembly::assemble(
             HostOptions {
                 node: NODE,
                 support: warlock_paxos::Support {
@@ -113,14 +115,11 @@ impl Rig {
             },
             Arc::clone(&shared),
             Machine::new(applier, log_time, 1),
-            applied,
-            roles.log_bytes(),
+            roles,
+            timing,
+            now,
         );
-        let acceptor = Acceptor::new(NODE, membership.clone(), timing, roles.acceptor, now);
-        let leader = Leader::new(NODE, membership.clone(), timing, roles.leader, now);
-        let mut replica = Replica::new(NODE, timing, roles.replica);
-        replica.note_log_start(log_start);
-        let node = Node::new(NODE, NodeState { acceptor, leader, replica }, now);
+        let node = Node::new(NODE, roles, now);
         let front = front(clock.clone());
         let mut turn = Turn::new(0, Arc::clone(&front), shared);
         turn.begin();
@@ -200,9 +199,7 @@ impl Rig {
 
     /// The log finds no room on the disk.
     pub(crate) fn log_waits(&mut self) {
-        let mut out = Vec::new();
-        self.host.handle_full(self.clock.now(), &mut out);
-        self.carry_out(out);
+        self.with_host(|host, now, out| host.handle_full(now, out));
     }
 
     /// What the host does from time to time.
@@ -213,9 +210,8 @@ impl Rig {
 
     fn keep_house(&mut self) {
         let log = LogUse { written: self.wal.stats().bytes_written, held: self.wal.bytes() };
-        let mut out = Vec::new();
-        self.host.handle_tick(self.clock.now(), log, self.ballot, &mut out);
-        self.carry_out(out);
+        let ballot = self.ballot;
+        self.with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
     }
 
     /// Lets time pass until a role wants to act.
@@ -240,11 +236,7 @@ impl Rig {
                         self.persist(record);
                         self.node.persisted(now, then);
                     }
-                    NodeEffect::Notify(notice) => {
-                        let mut out = Vec::new();
-                        self.host.handle_notice(now, notice, &mut out);
-                        self.carry_out(out);
-                    }
+                    NodeEffect::Notify(notice) => assembly::handle_notice(self, notice),
                 }
             }
         }
@@ -252,9 +244,7 @@ impl Rig {
 
     fn persist(&mut self, record: Option<Record>) {
         if let Some(record) = record {
-            if let Record::Promise { ballot } = record {
-                self.ballot = self.ballot.max(ballot);
-            }
+            self.ballot = assembly::highest_ballot(self.ballot, &record);
             self.wal.append(&record);
             let mut waits = 0..WAITS_MAX;
             while let Err(error) = self.wal.sync() {
@@ -267,116 +257,84 @@ impl Rig {
         }
     }
 
-    fn change(&mut self, ticket: u64, request: &ChangeRequest, dry_run: bool) {
-        let now = self.clock.now();
-        let mut judged = None;
-        self.node.with_leader(now, |leader, out| match dry_run {
-            true => judged = Some(leader.judge(now, request)),
-            false => leader.handle_change(now, ticket, request, out),
-        });
-        if let Some(judged) = judged {
-            let mut out = Vec::new();
-            self.host.handle_judged(now, ticket, judged, &mut out);
-            self.carry_out(out);
-        }
-    }
-
-    fn carry_out(&mut self, effects: Vec<Effect>) {
-        let now = self.clock.now();
-        for effect in effects {
-            match effect {
-                Effect::Answer { answer, .. } => self.answer(answer),
-                Effect::Submit { ticket, commands, deadline } => {
-                    self.node.with_replica(|replica, out| {
-                        replica.handle_submit(now, ticket, commands, deadline, out);
-                    });
-                }
-                Effect::Read { ticket, deadline } => {
-                    self.node.with_replica(|replica, out| {
-                        replica.handle_read(now, ticket, deadline, out);
-                    });
-                }
-                Effect::Apply(mut work) => {
-                    work.run();
-                    self.finish(*work);
-                }
-                Effect::Expiry(at) => {
-                    self.node.with_leader(now, |leader, _| leader.note_deadline(at));
-                }
-                Effect::Listeners(nodes) => self.node.leader.note_listeners(nodes),
-                Effect::Fault(fault) => self.node.acceptor.note_fault(fault),
-                Effect::Digest(slot, digest) => {
-                    self.node.with_leader(now, |leader, _| leader.note_digest(slot, digest));
-                }
-                Effect::Shortage(shortage) => {
-                    self.node.with_leader(now, |leader, _| leader.note_shortage(shortage));
-                }
-                Effect::Snapshot(job) => {
-                    self.snapshots_begun += u64::from(matches!(job, SnapshotJob::Take { .. }));
-                    self.desk.give(job);
-                    while !self.desk.is_idle() {
-                        let Some(event) = self.desk.step() else { continue };
-                        let mut out = Vec::new();
-                        self.host.handle_snapshot_event(now, event, &mut out);
-                        self.carry_out(out);
-                    }
-                }
-                Effect::Stored(slot) => {
-                    self.snapshots += 1;
-                    self.node.with_replica(|replica, _| replica.note_snapshot(slot));
-                }
-                Effect::Truncate(slot) => {
-                    self.wal.truncate_below(slot).expect("the disk works");
-                    self.node.with_replica(|replica, _| replica.note_log_start(slot));
-                }
-                Effect::Installed { .. }
-                | Effect::Refused
-                | Effect::Written(..)
-                | Effect::LogRead { .. }
-                | Effect::SendChunk { .. } => panic!("there is no other node: {effect:?}"),
-                Effect::Change { ticket, request, dry_run } => {
-                    self.change(ticket, &request, dry_run);
-                }
-                Effect::Members(_) => {}
-                Effect::Fatal(fatal) => self.fatal = Some(fatal),
-                Effect::Transfer(_)
-                | Effect::FinishUpgrade
-                | Effect::Join { .. }
-                | Effect::Reset(_)
-                | Effect::Recompute
-                | Effect::Joined(..)
-                | Effect::Retired(_)
-                | Effect::HandedOver => panic!("nobody asked for {effect:?}"),
-            }
-        }
-    }
-
-    /// A long batch is applied.
-    fn finish(&mut self, work: Work) {
-        self.clock.0.fetch_add(self.work_takes.nanos(), Ordering::Relaxed);
-        self.keep_house();
-        let mut out = Vec::new();
-        self.host.handle_applied(self.clock.now(), work, &mut out);
-        self.carry_out(out);
-    }
-
-    fn answer(&mut self, answer: Answer) {
-        let Self { connection, turn, .. } = self;
-        turn.take_answer(answer, connection);
-        connection.advance(turn);
-        self.ask();
-    }
-
     /// Ends the turn of the worker.
     fn ask(&mut self) {
         let connection = &mut self.connection;
         self.turn.finish(|_, ticket| connection.cover(ticket));
         let asks: Vec<_> = self.turn.take_asks().collect();
         for ask in asks {
-            let mut out = Vec::new();
-            self.host.handle_ask(self.clock.now(), ask, &mut out);
-            self.carry_out(out);
+            self.with_host(|host, now, out| host.handle_ask(now, ask, out));
         }
+    }
+}
+
+/// All I/O is done at once. The node has no peers.
+impl Embedder for Rig {
+    fn with_host(&mut self, act: impl FnOnce(&mut Host, Instant, &mut Vec<Effect>)) {
+        let mut effects = Vec::new();
+        act(&mut self.host, self.clock.now(), &mut effects);
+        effects.into_iter().for_each(|effect| assembly::route_effect(self, effect));
+    }
+
+    fn with_starts<T>(&mut self, _act: impl FnOnce(&mut StartRegister) -> T) -> Option<T> {
+        None
+    }
+
+    fn tell_acceptor(&mut self, request: ToAcceptor) {
+        request.deliver(&mut self.node.acceptor);
+    }
+
+    fn tell_leader(&mut self, request: ToLeader) {
+        let (now, mut dry_run) = (self.clock.now(), None);
+        self.node.with_leader(now, |leader, out| dry_run = request.deliver(leader, now, out));
+        if let Some(dry_run) = dry_run {
+            assembly::handle_dry_run(self, dry_run);
+        }
+    }
+
+    fn tell_replica(&mut self, request: ToReplica) {
+        self.snapshots += u64::from(matches!(request, ToReplica::SnapshotStored(_)));
+        let now = self.clock.now();
+        self.node.with_replica(|replica, out| request.deliver(replica, now, out));
+    }
+
+    fn answer(&mut self, _worker: usize, answer: Answer) {
+        let Self { connection, turn, .. } = self;
+        turn.take_answer(answer, connection);
+        connection.advance(turn);
+        self.ask();
+    }
+
+    fn apply(&mut self, mut work: Box<Work>) {
+        work.run();
+        self.clock.0.fetch_add(self.work_takes.nanos(), Ordering::Relaxed);
+        self.keep_house();
+        assembly::handle_applied(self, *work);
+    }
+
+    fn run_snapshot_job(&mut self, job: SnapshotJob) {
+        self.snapshots_begun += u64::from(matches!(job, SnapshotJob::Take { .. }));
+        self.desk.give(job);
+        while !self.desk.is_idle() {
+            let Some(event) = self.desk.step() else { continue };
+            self.with_host(|host, now, out| host.handle_snapshot_event(now, event, out));
+        }
+    }
+
+    fn truncate_log(&mut self, below: Slot) {
+        self.wal.truncate_below(below).expect("the disk works");
+    }
+
+    fn send_chunk(&mut self, to: NodeId, _chunk: SnapshotChunk) {
+        panic!("there is no {to}");
+    }
+
+    fn control(&mut self, control: Control) {
+        assert!(matches!(control, Control::Members(_)), "no test asks for {control:?}");
+    }
+
+    fn stop(&mut self, fatal: Fatal) {
+        self.fatal = Some(fatal);
     }
 }
 

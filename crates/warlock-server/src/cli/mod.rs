@@ -25,11 +25,12 @@ use warlock_wal::holds_membership;
 use self::dev::{DevError, DevOptions};
 use crate::cluster::migrate::{Migration, follow_join_file, is_migrating};
 use crate::cluster::rescue::{Rescue, restore};
+use crate::daemon;
 use crate::first_release::is_first_release;
 use crate::process::log::Log;
 use crate::process::program;
 use crate::process::watcher::{self, WATCH_FLAG, Watcher};
-use crate::runtime::{self, RunError, Start};
+use crate::runtime::{RunError, Start};
 use crate::settings::{ClusterStart, Key, Layers, Problems, RETIRED, Settings, counterpart, keys};
 
 /// The node failed while it started or ran.
@@ -391,7 +392,7 @@ fn run_node(
         return failed(&error);
     }
     let watcher = Watcher::default();
-    let outcome = runtime::run(settings, file, start, watcher.clone());
+    let outcome = daemon::run(settings, file, start, watcher.clone());
     let start_again = |below| {
         watcher.dismiss();
         start_again(below)

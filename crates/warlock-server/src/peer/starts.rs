@@ -9,10 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, mpsc, oneshot};
 use warlock_node::{Rejection, StartRegister};
-use warlock_paxos::{
-    Ballot, Boot, BootReport, Durable, Instant, LogTime, Membership, Message, Met, NodeId, Slot,
-    Span,
-};
+use warlock_paxos::{Boot, BootReport, Durable, Instant, Membership, Message, Met, NodeId, Span};
 use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Lineage};
 
 use super::PeerEvent;
@@ -261,13 +258,9 @@ impl StartBook {
         self.register.lock().handle_met(clock::now(), from, start, met);
     }
 
-    /// Gives the ballot of the lease that ends with a start.
-    pub(crate) fn handle_death(&self, node: NodeId, start: Boot) -> Option<Ballot> {
-        self.register.lock().handle_death(node, start)
-    }
-
-    pub(crate) fn handle_down(&self, node: NodeId) {
-        self.register.lock().handle_down(node);
+    /// Calls `act` with the register locked.
+    pub(crate) fn with_register<T>(&self, act: impl FnOnce(&mut StartRegister) -> T) -> T {
+        act(&mut self.register.lock())
     }
 
     /// What to tell a peer.
@@ -285,19 +278,8 @@ impl StartBook {
         (tells, misfit)
     }
 
-    /// The log clock shows this while the wall clock does that.
-    /// Takes note of what the clocks show; says whether that is on record, or can be soon.
-    pub(crate) fn note_clocks(&self, log: LogTime, wall_micros: u64) -> bool {
-        self.register.lock().note_clocks(clock::now(), log, wall_micros)
-    }
-
     /// So much is on this node's disk, and about to be told.
     pub(crate) fn note_durable(&self, memory: &Durable) {
         self.register.lock().own_memory().raise(memory);
-    }
-
-    /// This node has a snapshot of every slot below.
-    pub(crate) fn note_snapshot(&self, below: Slot) {
-        self.register.lock().own_memory().note_below(below);
     }
 }

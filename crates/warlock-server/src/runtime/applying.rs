@@ -1,43 +1,71 @@
-//! The thread that applies batches which may take long: elections, leases and the log go on beside
-//! it.
+//! The thread that applies long batches, so that elections, leases and the log are not held up.
 
-use std::io;
-use std::rc::Rc;
+use std::collections::VecDeque;
 use std::sync::mpsc::{Sender, channel};
-use std::thread;
+use std::{io, thread};
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use warlock_node::Work;
+use warlock_paxos::Output;
 use warlock_store::Reader;
 
-use super::router::Router;
+use crate::backend::fetchers;
 
-/// The ways to the thread and back.
-#[derive(Debug)]
-pub(super) struct Ways {
-    /// The thread ends when this is dropped.
-    pub(super) works: Sender<Box<Work>>,
-    pub(super) applied: UnboundedReceiver<Box<Work>>,
+/// Sends batches to the thread, and holds back the replica's outputs while one is there: they all
+/// assume that the batch is applied. Dropping it ends the thread.
+pub(crate) struct ApplyThread {
+    works: Sender<Box<Work>>,
+    is_busy: bool,
+    held: VecDeque<Output>,
+    /// Bytes of the batches in `held`.
+    held_bytes: usize,
 }
 
-/// Starts the thread.
-pub(super) fn start(store: &Reader) -> io::Result<Ways> {
-    let store = store.clone();
-    let (works, queue) = channel::<Box<Work>>();
-    let (done, applied) = unbounded_channel();
-    thread::Builder::new().name("applier".to_owned()).spawn(move || {
-        for mut work in queue {
-            work.fetch(&store).inspect(crate::backend::fetchers::run);
-            work.run();
-            let _ = done.send(work);
+impl ApplyThread {
+    /// Starts the thread. Applied batches come back through the receiver.
+    pub(crate) fn start(store: Reader) -> io::Result<(Self, UnboundedReceiver<Box<Work>>)> {
+        let (works, queue) = channel::<Box<Work>>();
+        let (done, applied) = unbounded_channel();
+        thread::Builder::new().name("applier".to_owned()).spawn(move || {
+            for mut work in queue {
+                work.fetch(&store).inspect(fetchers::run);
+                work.run();
+                let _ = done.send(work);
+            }
+        })?;
+        Ok((Self { works, is_busy: false, held: VecDeque::new(), held_bytes: 0 }, applied))
+    }
+
+    pub(super) fn begin(&mut self, work: Box<Work>) {
+        self.is_busy = true;
+        if self.works.send(work).is_err() {
+            tracing::error!("the applying thread is gone");
         }
-    })?;
-    Ok(Ways { works, applied })
-}
+    }
 
-/// Takes back what the thread has applied.
-pub(super) async fn run(router: Rc<Router>, mut done: UnboundedReceiver<Box<Work>>) {
-    while let Some(work) = done.recv().await {
-        router.applied(*work);
+    pub(super) const fn finish(&mut self) {
+        self.is_busy = false;
+    }
+
+    /// Returns an output of the replica, unless it has to wait.
+    pub(super) fn pass(&mut self, output: Output) -> Option<Output> {
+        if !self.is_busy {
+            return Some(output);
+        }
+        self.held_bytes += output.unapplied_bytes();
+        self.held.push_back(output);
+        None
+    }
+
+    /// Returns the oldest held output, unless the thread is busy again.
+    pub(super) fn release(&mut self) -> Option<Output> {
+        let output = self.held.pop_front_if(|_| !self.is_busy)?;
+        self.held_bytes -= output.unapplied_bytes();
+        Some(output)
+    }
+
+    /// Bytes of the decided batches that wait to be applied.
+    pub(super) const fn unapplied_bytes(&self) -> usize {
+        self.held_bytes
     }
 }

@@ -47,7 +47,7 @@ pub(crate) enum DiskEvent {
     /// The log waits for room on the disk.
     Full,
     /// Writing failed; nothing further will be durable (P8).
-    Failed(String),
+    Failed(WalError),
     /// What became of a snapshot job.
     Snapshot(SnapshotEvent),
     /// A part of a snapshot was sent to a peer.
@@ -91,7 +91,7 @@ pub(crate) fn start_log(
     let ((ops, queue), starts) = (channel(), Arc::clone(starts));
     std::thread::Builder::new().name("wal".to_owned()).spawn(move || {
         if let Err(error) = run_log(wal, &queue, &starts, &events, &metrics) {
-            let _ = events.send(DiskEvent::Failed(error.to_string()));
+            let _ = events.send(DiskEvent::Failed(error));
         }
     })?;
     Ok(LogHandle { ops })
@@ -186,8 +186,8 @@ pub(crate) struct SnapshotHandle {
 }
 
 impl SnapshotHandle {
-    /// Queues a job; false if its thread is gone.
-    pub(crate) fn order(&self, job: SnapshotJob) -> bool {
+    /// Queues a job for one of the two threads.
+    pub(crate) fn run(&self, job: SnapshotJob) {
         // Nobody waits for spare time to hear that the disk is full.
         let takes = matches!(
             job,
@@ -197,7 +197,9 @@ impl SnapshotHandle {
                 | SnapshotJob::Reserve { .. }
         );
         let jobs = if takes { &self.takes } else { &self.others };
-        jobs.send(job).is_ok()
+        if jobs.send(job).is_err() {
+            tracing::error!("the snapshot thread is gone");
+        }
     }
 }
 

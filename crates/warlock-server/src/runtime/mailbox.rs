@@ -1,8 +1,9 @@
-//! Mailboxes of role tasks: all on one thread, so that a hop is a queue push and a task wake.
+//! Mailboxes of the role tasks. All tasks share one thread, so a hop is a push and a wake.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
+use std::rc::Rc;
 use std::task::{Poll, Waker};
 
 use warlock_paxos::Instant;
@@ -72,5 +73,34 @@ impl<T> Mailbox<T> {
         if let Some(reader) = self.reader.borrow_mut().take() {
             reader.wake();
         }
+    }
+}
+
+/// The mailboxes of the running scouts or commanders.
+pub(super) struct Mailboxes<K, T>(RefCell<BTreeMap<K, Rc<Mailbox<T>>>>);
+
+impl<K, T> Default for Mailboxes<K, T> {
+    fn default() -> Self {
+        Self(RefCell::default())
+    }
+}
+
+impl<K: Ord, T> Mailboxes<K, T> {
+    pub(super) fn open(&self, key: K) -> Rc<Mailbox<T>> {
+        let mailbox = Rc::default();
+        self.0.borrow_mut().insert(key, Rc::clone(&mailbox));
+        mailbox
+    }
+
+    pub(super) fn close(&self, key: &K) {
+        self.0.borrow_mut().remove(key).inspect(|mailbox| mailbox.close());
+    }
+
+    pub(super) fn close_all(&self) {
+        self.0.borrow().values().for_each(|mailbox| mailbox.close());
+    }
+
+    pub(super) fn find(&self, key: &K) -> Option<Rc<Mailbox<T>>> {
+        self.0.borrow().get(key).cloned()
     }
 }

@@ -1,66 +1,97 @@
-//! One task for each role: takes from its mailbox, lets the state machine act, hands on what it
-//! returned. No task decides anything itself.
+//! One task for each role. A task takes items from its mailbox, calls the role and passes the
+//! outputs to the router. It makes no decision of its own.
 
 use std::rc::Rc;
 
-use warlock_paxos::{Acceptor, Commander, Leader, NodeId, P1b, P2b, Replica, Scout, Span};
+use tokio::task::spawn_local;
+use warlock_node::{DryRun, ToAcceptor, ToLeader, ToReplica, assembly};
+use warlock_paxos::{
+    Acceptor, Change, ChangeRequest, Commander, Input, Leader, NodeId, NodeState, P1b, P2b,
+    Refusal, Replica, Scout, Span,
+};
 
 use super::mailbox::Mailbox;
-use super::router::{AcceptorItem, LeaderItem, ReplicaItem, Router};
+use super::router::Router;
 use crate::process::clock;
 use crate::process::systemd::Reporter;
 
-pub(super) async fn run_acceptor(mut acceptor: Acceptor, router: Rc<Router>) {
+/// While slots are decided within this time, only the quorum that decides them is asked at once.
+const QUICK_SLOT: Span = Span::from_millis(2);
+
+/// An item in the acceptor's mailbox.
+#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
+pub(super) enum AcceptorItem {
+    Input(Input),
+    Request(ToAcceptor),
+    /// This many more records are durable.
+    Synced(u64),
+}
+
+/// An item in the leader's mailbox.
+#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
+pub(super) enum LeaderItem {
+    Input(Input),
+    Request(ToLeader),
+    /// A [`ToLeader::Change`] of a node's address, where the new address is not verified yet.
+    Readdress {
+        ticket: u64,
+        request: ChangeRequest,
+        dry_run: bool,
+    },
+}
+
+/// An item in the replica's mailbox.
+#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
+pub(super) enum ReplicaItem {
+    Input(Input),
+    Request(ToReplica),
+    /// Tell the service manager that this task still runs.
+    Report,
+}
+
+/// Starts the tasks of the three permanent roles.
+pub(crate) fn spawn(router: &Rc<Router>, roles: NodeState, reporter: Reporter) {
+    spawn_local(run_replica(roles.replica, Rc::clone(router), reporter));
+    spawn_local(run_acceptor(roles.acceptor, Rc::clone(router)));
+    spawn_local(run_leader(roles.leader, Rc::clone(router)));
+}
+
+async fn run_acceptor(mut acceptor: Acceptor, router: Rc<Router>) {
     let mut out = Vec::new();
     while router.acceptor.wait(None).await {
         let now = clock::now();
         while let Some(item) = router.acceptor.pop() {
             match item {
                 AcceptorItem::Input(input) => acceptor.handle(now, input, &mut out),
+                AcceptorItem::Request(request) => request.deliver(&mut acceptor),
                 AcceptorItem::Synced(records) => acceptor.handle_synced(now, records),
-                AcceptorItem::Fault(fault) => acceptor.note_fault(fault),
             }
             router.carry_out(&mut out);
         }
     }
 }
 
-pub(super) async fn run_leader(mut leader: Leader, router: Rc<Router>) {
+async fn run_leader(mut leader: Leader, router: Rc<Router>) {
     let mut out = Vec::new();
     while router.leader.wait(leader.next_timeout()).await {
         while let Some(item) = router.leader.pop() {
-            // What is proposed late with an early time would expire early.
+            // Keys in a batch that is proposed with a stale time would expire early.
             let now = clock::now();
             match item {
                 LeaderItem::Input(input) => leader.handle(now, input, &mut out),
-                LeaderItem::PeerDown(node) => leader.handle_peer_down(now, node, &mut out),
-                LeaderItem::Died(ballot) => leader.handle_death(now, ballot, &mut out),
-                LeaderItem::Leave(to) => leader.handle_leave(now, to, &mut out),
-                LeaderItem::FinishUpgrade => leader.finish_upgrade(now),
-                LeaderItem::Deadline(deadline) => leader.note_deadline(deadline),
-                LeaderItem::Listeners(nodes) => leader.note_listeners(nodes),
-                LeaderItem::Applying(is_applying) => leader.note_applying(now, is_applying),
-                LeaderItem::ClocksNoted(are_noted) => leader.note_clocks_noted(are_noted),
-                LeaderItem::Digest(slot, digest) => leader.note_digest(slot, digest),
-                LeaderItem::Shortage(shortage) => leader.note_shortage(shortage),
-                LeaderItem::Readdress { ticket, request, dry_run } => {
-                    match leader.judge(now, &request) {
-                        // Who is alone need not be reached by anybody.
-                        Ok(next) if next.members().len() > 1 => {
-                            let look = Rc::clone(&router).look_for(ticket, request, dry_run);
-                            tokio::task::spawn_local(look);
-                        }
-                        Ok(_) | Err(_) => {
-                            router.leader.push(LeaderItem::Change { ticket, request, dry_run });
-                        }
+                LeaderItem::Request(request) => {
+                    if let Some(dry_run) = request.deliver(&mut leader, now, &mut out) {
+                        assembly::handle_dry_run(&mut &*router, dry_run);
                     }
                 }
-                LeaderItem::Change { ticket, request, dry_run: true } => {
-                    let judged = leader.judge(now, &request);
-                    router.with_host(|host, now, out| host.handle_judged(now, ticket, judged, out));
-                }
-                LeaderItem::Change { ticket, request, dry_run: false } => {
-                    leader.handle_change(now, ticket, &request, &mut out);
+                LeaderItem::Readdress { ticket, request, dry_run } => {
+                    // The only member of a cluster need not be reachable.
+                    if leader.judge(now, &request).is_ok_and(|next| next.members().len() > 1) {
+                        spawn_local(verify_address(Rc::clone(&router), ticket, request, dry_run));
+                    } else {
+                        let change = ToLeader::Change { ticket, request, dry_run };
+                        router.leader.push(LeaderItem::Request(change));
+                    }
                 }
             }
             router.carry_out(&mut out);
@@ -73,7 +104,27 @@ pub(super) async fn run_leader(mut leader: Leader, router: Rc<Router>) {
     }
 }
 
-pub(super) async fn run_replica(mut replica: Replica, router: Rc<Router>, mut reporter: Reporter) {
+/// Continues a change of address only if the node answers there: a wrong address would cost the
+/// cluster a member.
+async fn verify_address(router: Rc<Router>, ticket: u64, request: ChangeRequest, dry_run: bool) {
+    let Change::Readdress { node, address } = request.change.clone() else { return };
+    let obstacle = match node == router.node {
+        // No other node could become master to check it.
+        true if router.transport.is_only_voter() => None,
+        true => Some(
+            "the master cannot see itself as others do: transfer the mastership first".to_owned(),
+        ),
+        false => router.transport.look_for(node, &address).await.err(),
+    };
+    if let Some(found) = obstacle {
+        let outcome = Err(Refusal::NotThere { node, address, found });
+        assembly::handle_dry_run(&mut &*router, DryRun { ticket, outcome });
+    } else {
+        router.leader.push(LeaderItem::Request(ToLeader::Change { ticket, request, dry_run }));
+    }
+}
+
+async fn run_replica(mut replica: Replica, router: Rc<Router>, mut reporter: Reporter) {
     let mut out = Vec::new();
     while replica.start(clock::now(), &mut out) {
         router.carry_out_in_turn(&mut out);
@@ -85,26 +136,8 @@ pub(super) async fn run_replica(mut replica: Replica, router: Rc<Router>, mut re
         while let Some(item) = router.replica.pop() {
             match item {
                 ReplicaItem::Input(input) => replica.handle(now, input, &mut out),
-                ReplicaItem::Submit { ticket, commands, deadline } => {
-                    replica.handle_submit(now, ticket, commands, deadline, &mut out);
-                }
-                ReplicaItem::Read { ticket, deadline } => {
-                    replica.handle_read(now, ticket, deadline, &mut out);
-                }
-                ReplicaItem::Installed { slot, log_time } => {
-                    replica.handle_snapshot_installed(now, slot, log_time, &mut out);
-                }
-                ReplicaItem::Refused => replica.handle_snapshot_refused(),
-                ReplicaItem::Snapshot(slot) => replica.note_snapshot(slot),
-                ReplicaItem::Written(slot, end) => {
-                    replica.handle_snapshot_written(slot, end, &mut out);
-                }
-                ReplicaItem::LogRead { to, from, batches } => {
-                    replica.handle_log_read(to, from, batches, &mut out);
-                }
-                ReplicaItem::LogStart(slot) => replica.note_log_start(slot),
-                ReplicaItem::PeerDown(node) => replica.handle_peer_down(node),
-                ReplicaItem::Turn => reporter.turn(now),
+                ReplicaItem::Request(request) => request.deliver(&mut replica, now, &mut out),
+                ReplicaItem::Report => reporter.turn(now),
             }
             router.carry_out_in_turn(&mut out);
         }
@@ -140,7 +173,7 @@ pub(super) async fn run_commander(
     let (mut out, began) = (Vec::new(), clock::now());
     commander.start(began, &mut out);
     router.carry_out(&mut out);
-    // Who has answered, and until when that is in good time.
+    // The acceptors that have answered, and the time until which the slot counts as quick.
     let (mut quorum, mut quick_until) = (Vec::new(), Some(began.after(QUICK_SLOT)));
     while mailbox.wait(quick_until.or_else(|| commander.next_timeout())).await {
         if quick_until.take_if(|until| *until <= clock::now()).is_some() {
@@ -157,6 +190,3 @@ pub(super) async fn run_commander(
         router.carry_out(&mut out);
     }
 }
-
-/// As long as slots are decided within this time, only those who decide them are asked at once.
-const QUICK_SLOT: Span = Span::from_millis(2);

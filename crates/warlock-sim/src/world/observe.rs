@@ -1,6 +1,7 @@
 //! What the checkers are told, and what the column log shows.
 
 use warlock_node::RoleStates;
+use warlock_node::ToReplica;
 use warlock_paxos::limits::WALL_AHEAD_ERROR_MICROS;
 use warlock_paxos::{
     Ballot, Batch, Decision, Declined, Event, Heartbeat, Instant, LogTime, Message, NodeId, Notice,
@@ -276,8 +277,25 @@ impl World {
         self.note(equal);
     }
 
+    /// The replica of a node is about to get a request.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only some requests are checked or counted")]
+    pub(super) fn observe_request(&mut self, index: NodeIndex, request: &ToReplica) {
+        let Some(process) = &mut self.sites[index].process else { return };
+        match request {
+            ToReplica::Read { ticket, .. } => {
+                process.reads.insert(*ticket, self.checks.acknowledged.end());
+            }
+            ToReplica::SnapshotStored(_) => self.counters.snapshots += 1,
+            ToReplica::SnapshotInstalled(slot, _) => self.observe_installed(index, *slot),
+            ToReplica::LogRead { batches, .. } if !batches.is_empty() => {
+                self.counters.log_reads += 1;
+            }
+            _ => {}
+        }
+    }
+
     /// A node has replaced its state by a snapshot of a peer.
-    pub(super) fn observe_installed(&mut self, index: NodeIndex, slot: Slot) {
+    fn observe_installed(&mut self, index: NodeIndex, slot: Slot) {
         self.counters.snapshots_installed += 1;
         self.sites[index].wrong = None;
         let site = &self.sites[index];

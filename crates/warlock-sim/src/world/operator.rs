@@ -4,9 +4,10 @@
 //! membership in which those that never come back are no minority. So directories are lost only
 //! while every membership that may come into force tolerates it.
 
-use warlock_node::Effect;
 use warlock_node::api::operations::Operation;
 use warlock_node::api::worker::ConnectionId;
+use warlock_node::assembly::Embedder;
+use warlock_node::{Effect, ToLeader};
 use warlock_paxos::{
     Change, ChangeRequest, Incarnation, Membership, MembershipRecord, NodeId, Refusal, Seat, Slot,
     Verdict, View,
@@ -327,9 +328,7 @@ impl World {
     fn transfer(&mut self, index: NodeIndex, membership: &Membership) -> Option<Change> {
         let to = self.random.pick(membership.voters());
         self.counters.transfer += 1;
-        self.act(index, |node, now| {
-            node.with_leader(now.boot, |leader, out| leader.handle_leave(now.boot, Some(to), out));
-        });
+        self.ask_leader(index, ToLeader::Transfer(Some(to)));
         None
     }
 
@@ -358,13 +357,10 @@ impl World {
         if !self.sites[index].is_awake(self.time) {
             return None;
         }
-        let now = self.now(index).boot;
-        let process = self.sites[index].process.as_mut()?;
-        let mut effects = Vec::new();
-        let nobody = (0, ConnectionId(u64::MAX));
-        process.host.operate(now, nobody, Operation::Reset, &mut effects);
-        effects.retain(|effect| !matches!(effect, Effect::Answer { .. }));
-        self.carry_out_host(index, effects);
+        self.embedded(index).with_host(|host, now, out| {
+            host.operate(now, (0, ConnectionId(u64::MAX)), Operation::Reset, out);
+            out.retain(|effect| !matches!(effect, Effect::Answer { .. }));
+        });
         None
     }
 
@@ -446,11 +442,7 @@ impl World {
         self.operators.asked.push(Asked { ticket, change: change.clone(), is_rival });
         self.trace_site(index, || format!("is asked in {view} to {change}"));
         let request = ChangeRequest { view, change };
-        self.act(index, |node, now| {
-            node.with_leader(now.boot, |leader, out| {
-                leader.handle_change(now.boot, ticket, &request, out);
-            });
-        });
+        self.ask_leader(index, ToLeader::Change { ticket, request, dry_run: false });
     }
 
     /// An operator is told what became of what it asked for.

@@ -1,6 +1,7 @@
 //! One machine of the cluster: its clocks, its disk, and the process on it, if one runs.
 
 pub(super) mod effects;
+mod embedder;
 mod engine;
 mod founding;
 pub(super) mod front;
@@ -11,7 +12,8 @@ pub(super) mod start;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use warlock_node::{Bootstrap, Host, Shared, SnapshotWorker, StartRegister, Work};
+use warlock_node::assembly::Embedder;
+use warlock_node::{Bootstrap, Host, Shared, SnapshotWorker, StartRegister, ToLeader, Work};
 use warlock_paxos::{
     Ballot, FeatureVersion, Incarnation, Instant, LogTime, Node, NodeId, Run, Slot,
 };
@@ -150,12 +152,10 @@ impl Site {
 }
 
 impl World {
-    /// Lets the process of a node act: whatever its roles and its host want done follows.
-    pub(super) fn act(&mut self, index: usize, act: impl FnOnce(&mut Node, Now)) {
-        let now = self.now(index);
-        let Some(process) = &mut self.sites[index].process else { return };
-        act(&mut process.node, now);
-        self.settle(index);
+    /// Passes an operator's request to the leader of a running node, and does what follows.
+    pub(super) fn ask_leader(&mut self, index: usize, request: ToLeader) {
+        self.embedded(index).tell_leader(request);
+        self.settle_if_running(index);
     }
 
     /// The clocks of a node.

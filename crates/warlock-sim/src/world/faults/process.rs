@@ -1,5 +1,6 @@
 //! Faults of processes, machines and clocks.
 
+use warlock_node::ToLeader;
 use warlock_paxos::{NodeId, mutant};
 
 use super::super::World;
@@ -187,9 +188,7 @@ impl World {
         let index = serving.unwrap_or(index);
         let other = self.random.index(self.sites.len());
         let to: Option<NodeId> = self.random.chance(400).then(|| self.sites[other].id);
-        self.act(index, |node, now| {
-            node.with_leader(now.boot, |leader, out| leader.handle_leave(now.boot, to, out));
-        });
+        self.ask_leader(index, ToLeader::Transfer(to));
     }
 
     /// Moves a wall clock by up to ten years, or all of them if their common server of time errs.

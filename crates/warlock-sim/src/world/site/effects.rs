@@ -1,9 +1,7 @@
 //! Carries out what roles and host of a node want, until nothing is left to do at this moment.
 
-use warlock_node::{Effect, Fatal, SnapshotJob, Work};
-use warlock_paxos::{
-    Boot, Event as RoleEvent, LogTime, Node, NodeEffect, NodeId, Notice, PValue, Record, Slot,
-};
+use warlock_node::{Work, assembly};
+use warlock_paxos::{Boot, Event as RoleEvent, NodeEffect, NodeId, Notice};
 
 use super::super::World;
 use super::super::queue::{Event, NodeIndex};
@@ -40,6 +38,13 @@ impl World {
         }
         self.check_node(index);
         self.arm_timer(index);
+    }
+
+    /// Like [`settle`](Self::settle), but draws no random number if the process has ended.
+    pub(super) fn settle_if_running(&mut self, index: NodeIndex) {
+        if self.sites[index].process.is_some() {
+            self.settle(index);
+        }
     }
 
     /// Goes on with what the mailboxes hold.
@@ -104,10 +109,6 @@ impl World {
     fn notice(&mut self, index: NodeIndex, notice: Notice) {
         self.observe_notice(index, &notice);
         if let Notice::Clocks { log, wall_micros, at } = notice {
-            if let Some(process) = &mut self.sites[index].process {
-                let are_noted = process.starts.note_clocks(at, log, wall_micros);
-                process.node.leader.note_clocks_noted(are_noted);
-            }
             self.observe_log_time(index, log, at);
             self.observe_note(index, log, wall_micros);
         }
@@ -115,7 +116,6 @@ impl World {
             self.change_answered(index, *ticket, verdict);
         }
         let is_retired = matches!(notice, Notice::Retired);
-        let now = self.now(index);
         let Some(process) = &mut self.sites[index].process else { return };
         if let Notice::Serve(end) = &notice {
             process.serves = *end;
@@ -126,14 +126,7 @@ impl World {
         self.counters.masterships += u64::from(leads);
         let applied = if let Notice::Apply { slot, .. } = &notice { Some(*slot) } else { None };
         let given = self.corrupted(index, notice);
-        let mut effects = Vec::new();
-        let Some(process) = &mut self.sites[index].process else { return };
-        process.host.handle_notice(now.boot, given, &mut effects);
-        let is_applied = |slot: &Slot| process.host.applied() > *slot;
-        if let Some(slot) = applied.filter(is_applied) {
-            self.observe_applied(index, slot);
-        }
-        self.carry_out_host(index, effects);
+        assembly::handle_notice(&mut self.embedded(index).applying(applied), given);
         if applied.is_some() {
             self.go_on_behind_batch(index);
         }
@@ -151,7 +144,7 @@ impl World {
     }
 
     /// The applying thread begins with a long batch; meanwhile everything else goes on.
-    fn begin_work(&mut self, index: NodeIndex, mut work: Box<Work>) {
+    pub(super) fn begin_work(&mut self, index: NodeIndex, mut work: Box<Work>) {
         // What clients then wait for must not be that.
         let most = if self.is_calm { MILLISECOND } else { self.weather.applying };
         let at = self.time + self.random.below(most) + 1;
@@ -161,119 +154,23 @@ impl World {
         if is_early {
             work.run();
         }
-        let now = self.now(index).boot;
         let Some(process) = &mut self.sites[index].process else { return };
-        process.node.leader.note_applying(now, true);
         process.work = Some((work, is_early));
         self.queue.push(at, Event::Applied { node: index, start });
     }
 
     /// The applying thread is done with a long batch.
     pub(in super::super) fn applied(&mut self, index: NodeIndex) {
-        let now = self.now(index).boot;
         let Some(process) = &mut self.sites[index].process else { return };
         let Some((mut work, is_done)) = process.work.take() else { return };
-        process.node.leader.note_applying(now, false);
-        let mut effects = Vec::new();
         if !is_done {
             work.run();
         }
-        process.host.handle_applied(now, *work, &mut effects);
         let slot = process.host.applied();
         self.counters.applied_beside += 1;
-        self.observe_applied(index, Slot::new(slot.position() - 1));
-        self.carry_out_host(index, effects);
+        assembly::handle_applied(&mut self.embedded(index).applying(Some(slot)), *work);
         self.go_on_behind_batch(index);
         self.settle(index);
-    }
-
-    /// Carries out what the host wants done.
-    pub(in super::super) fn carry_out_host(&mut self, index: NodeIndex, effects: Vec<Effect>) {
-        for effect in effects {
-            let now = self.now(index).boot;
-            let (wrong, spares) = (self.sites[index].wrong, self.spares_snapshot(index));
-            let Some(process) = &mut self.sites[index].process else { return };
-            let node = &mut process.node;
-            match effect {
-                Effect::Answer { answer, .. } => self.answer(index, answer),
-                Effect::Submit { ticket, commands, deadline } => node.with_replica(|it, out| {
-                    it.handle_submit(now, ticket, commands, deadline, out);
-                }),
-                Effect::Read { ticket, deadline } => {
-                    process.reads.insert(ticket, self.checks.acknowledged.end());
-                    node.with_replica(|it, out| it.handle_read(now, ticket, deadline, out));
-                }
-                Effect::Apply(work) => self.begin_work(index, work),
-                Effect::Expiry(deadline) => node.leader.note_deadline(deadline),
-                Effect::Listeners(nodes) => node.leader.note_listeners(nodes),
-                Effect::Fault(fault) => node.acceptor.note_fault(fault),
-                Effect::Digest(slot, digest) => node.leader.note_digest(slot, digest),
-                Effect::Snapshot(SnapshotJob::Take { .. } | SnapshotJob::WriteBack { .. })
-                    if spares => {}
-                Effect::Shortage(shortage) => node.leader.note_shortage(shortage),
-                Effect::Snapshot(job) => self.order(index, job),
-                Effect::Stored(slot) => {
-                    self.counters.snapshots += 1;
-                    node.replica.note_snapshot(slot);
-                }
-                Effect::Truncate(slot) => {
-                    node.replica.note_log_start(slot);
-                    self.write_log(index, LogOp::Truncate(slot));
-                }
-                Effect::Written(slot, end) => node.with_replica(|it, out| {
-                    it.handle_snapshot_written(slot, end, out);
-                }),
-                Effect::LogRead { to, from, batches } => {
-                    self.counters.log_reads += u64::from(!batches.is_empty());
-                    node.with_replica(|it, out| it.handle_log_read(to, from, batches, out));
-                }
-                Effect::Installed { slot, log_time } => self.installed(index, slot, log_time),
-                Effect::Refused => node.replica.handle_snapshot_refused(),
-                Effect::SendChunk { chunk, .. } if wrong.is_some_and(|it| it < chunk.slot) => {}
-                Effect::SendChunk { to, chunk } => {
-                    self.send(index, to, &warlock_paxos::Message::SnapshotChunk(chunk));
-                }
-                Effect::Fatal(
-                    Fatal::Retired
-                    | Fatal::Renamed
-                    | Fatal::NotAdmitted(_)
-                    | Fatal::Contested(_)
-                    | Fatal::Reset(_)
-                    | Fatal::Recompute,
-                ) => {}
-                Effect::Fatal(Fatal::Outdated(reason)) => self.left_behind(index, &reason),
-                Effect::Fatal(Fatal::Disk(_) | Fatal::Engine(_)) => self.stop_by_disk(index),
-                Effect::Reset(below) => self.reset_node(index, below),
-                Effect::Recompute => self.recompute(index),
-                Effect::Members(membership) => self.enter_membership(index, &membership),
-                // Operators of simulated clusters speak with the leader itself.
-                Effect::Change { .. }
-                | Effect::Transfer(_)
-                | Effect::FinishUpgrade
-                | Effect::Join { .. }
-                | Effect::Joined(..)
-                | Effect::Retired(_)
-                | Effect::HandedOver => {}
-            }
-        }
-    }
-
-    fn installed(&mut self, index: NodeIndex, slot: Slot, log_time: LogTime) {
-        let now = self.now(index).boot;
-        let Some(process) = &mut self.sites[index].process else { return };
-        process.node.with_replica(|it, out| {
-            it.handle_snapshot_installed(now, slot, log_time, out);
-        });
-        process.starts.own_memory().note_below(slot);
-        self.observe_installed(index, slot);
-    }
-
-    /// Takes note of the ballot in a record that is about to be written.
-    pub(super) fn note_ballot(&mut self, index: NodeIndex, record: &Record) {
-        let Some(process) = &mut self.sites[index].process else { return };
-        if let Record::Promise { ballot } | Record::Accept(PValue { ballot, .. }) = record {
-            process.ballot = process.ballot.max(*ballot);
-        }
     }
 
     /// The watcher of a process says that it has ended. Some nodes never hear it, and some when the
@@ -291,27 +188,10 @@ impl World {
     }
 
     pub(in super::super) fn hear_obituary(&mut self, index: NodeIndex, dead: NodeId, start: Boot) {
-        let Some(process) = &mut self.sites[index].process else { return };
-        let Some(ballot) = process.starts.handle_death(dead, start) else { return };
-        self.counters.proven_deaths += 1;
-        self.trace_site(index, || format!("hears that {dead} has died"));
-        self.act(index, |node: &mut Node, now| {
-            node.with_leader(now.boot, |leader, out| leader.handle_death(now.boot, ballot, out));
-        });
-    }
-
-    /// Tells the roles that a connection with a peer is gone.
-    pub(in super::super) fn peer_down(&mut self, index: NodeIndex, peer: NodeId) {
-        let now = self.now(index).boot;
-        if let Some(process) = &mut self.sites[index].process {
-            let mut effects = Vec::new();
-            process.host.handle_peer_down(now, peer, &mut effects);
-            process.starts.handle_down(peer);
-            self.carry_out_host(index, effects);
+        if assembly::handle_death(&mut self.embedded(index), dead, start) {
+            self.counters.proven_deaths += 1;
+            self.trace_site(index, || format!("hears that {dead} has died"));
+            self.settle(index);
         }
-        self.act(index, |node: &mut Node, now| {
-            node.with_leader(now.boot, |leader, out| leader.handle_peer_down(now.boot, peer, out));
-            node.replica.handle_peer_down(peer);
-        });
     }
 }

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use warlock_node::Shared;
 use warlock_node::api::worker::{Answer, ConnectionId, WorkerRequest};
+use warlock_node::assembly::Embedder;
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{
     Connection, Connections, Front as Sessions, Identity, ProcessFacts, Surroundings, Turn,
@@ -273,10 +274,10 @@ impl World {
         for ask in asks {
             let is_long = matches!(&ask, WorkerRequest::Write(chunk) if chunk.weight > 0);
             self.counters.long_commands += u64::from(is_long);
-            let Some(process) = &mut self.sites[index].process else { return };
-            let mut effects = Vec::new();
-            process.host.handle_ask(now, ask, &mut effects);
-            self.carry_out_host(index, effects);
+            if self.sites[index].process.is_none() {
+                return;
+            }
+            self.embedded(index).with_host(|host, now, out| host.handle_ask(now, ask, out));
         }
         self.settle(index);
     }

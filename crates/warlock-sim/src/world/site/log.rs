@@ -2,6 +2,7 @@
 //! writes snapshots. Their work takes time, and a kill may come in the middle of it.
 
 use warlock_node::api::limits::SNAPSHOT_REST;
+use warlock_node::assembly::{self, Embedder};
 use warlock_node::{SnapshotEvent, SnapshotJob};
 use warlock_paxos::{Output, Record, Slot};
 use warlock_wal::WalError;
@@ -78,8 +79,8 @@ impl World {
                 return;
             }
             LogOp::Persist { record: Some(record), then } => {
+                process.ballot = assembly::highest_ballot(process.ballot, &record);
                 self.trace_record(index, &record);
-                self.note_ballot(index, &record);
                 self.queue_log(index, LogOp::Persist { record: Some(record), then });
             }
             op @ (LogOp::Persist { .. } | LogOp::Truncate(_)) => self.queue_log(index, op),
@@ -221,21 +222,20 @@ impl World {
 
     /// The snapshot thread has made a step.
     pub(in super::super) fn job_done(&mut self, index: NodeIndex) {
-        let (now, time) = (self.now(index).boot, self.time);
+        let time = self.time;
         let Some(process) = &mut self.sites[index].process else { return };
         // Of several events for one step, the first counts.
         if process.desk_at.is_none_or(|at| at > time) {
             return;
         }
         process.desk_at = None;
-        let mut effects = Vec::new();
         if let Some(event) = process.desk.step() {
-            let failure =
-                if let SnapshotEvent::Failed(error) = &event { Some(error.clone()) } else { None };
-            process.host.handle_snapshot_event(now, event, &mut effects);
-            failure.inspect(|error| self.observe_unwritten(index, error));
+            if let SnapshotEvent::Failed(error) = &event {
+                self.observe_unwritten(index, error);
+            }
+            let mut node = self.embedded(index);
+            node.with_host(|host, now, out| host.handle_snapshot_event(now, event, out));
         }
-        self.carry_out_host(index, effects);
         self.settle(index);
         let Some(process) = &self.sites[index].process else { return };
         if !process.desk.is_idle() && process.desk_at.is_none() {

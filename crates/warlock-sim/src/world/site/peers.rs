@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use warlock_node::api::status::{NodeStatus, State};
-use warlock_node::apply::backlog::{takes_in, vote_delay};
+use warlock_node::apply::backlog::vote_delay;
+use warlock_node::assembly::{self, Screening};
 use warlock_node::{StartRegister, outdated};
 use warlock_paxos::{Instant, Membership, Message, NodeId, decode, encode};
 
@@ -139,7 +140,8 @@ impl World {
         state.close();
         self.dial_later(link);
         let peer = self.sites[other].id;
-        self.peer_down(dialler, peer);
+        assembly::handle_peer_down(&mut self.embedded(dialler), peer);
+        self.settle_if_running(dialler);
     }
 
     /// Nothing was acknowledged for long: the system gives the connection up.
@@ -189,26 +191,21 @@ impl World {
             self.violate("copies take part in nothing", &[from], sentence);
             return;
         }
+        assembly::observe_message(&mut self.embedded(to), from, &message);
         let Some(process) = &mut self.sites[to].process else { return };
-        if let Message::Heartbeat(heartbeat) = &message {
-            process.host.note_heartbeat(now.boot, from, heartbeat);
-        }
-        if let Message::Remind(_) = &message {
-            process.host.note_state_lost(now.boot, from);
-        }
-        if let Message::Ack(ack) = &message {
-            process.host.note_ack(from, ack);
-        }
-        if message.feature_version() > feature_version {
-            let reason = outdated(message.feature_version(), feature_version);
-            return self.left_behind(to, &reason);
-        }
-        let waiting = || process.unwritten() + process.node.unapplied_bytes();
-        if takes_in(&message, if message.is_content() { waiting() * BACKLOG_SCALE } else { 0 }) {
-            process.node.receive(from, message);
-            self.settle(to);
-        } else {
-            self.counters.content_left_out += 1;
+        let backlog = match message.is_content() {
+            true => (process.unwritten() + process.node.unapplied_bytes()) * BACKLOG_SCALE,
+            false => 0,
+        };
+        match assembly::screen_message(&message, feature_version, backlog) {
+            Screening::Deliver => {
+                process.node.receive(from, message);
+                self.settle(to);
+            }
+            Screening::Overloaded => self.counters.content_left_out += 1,
+            Screening::TooNew => {
+                self.left_behind(to, &outdated(message.feature_version(), feature_version));
+            }
         }
     }
 

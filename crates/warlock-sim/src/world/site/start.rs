@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use warlock_node::assembly::{self, Embedder};
 use warlock_node::client::limits::Limits;
 use warlock_node::{
-    Bootstrap, Host, HostOptions, LogUse, Overview, PeerFacts, Recovery, RecoveryOptions, Shared,
+    Bootstrap, HostOptions, LogUse, Overview, PeerFacts, Recovery, RecoveryOptions, Shared,
     SnapshotWorker, StartRegister,
 };
 use warlock_paxos::limits::ACCEPTED_BYTES_MAX;
-use warlock_paxos::{
-    Acceptor, Leader, LeaderState, Membership, Node, NodeId, NodeState, Replica, Span, Timing,
-};
+use warlock_paxos::{Membership, Node, NodeId, Span, Timing};
 use warlock_store::Backend;
 use warlock_wal::{FaultyDisk, Outcome, Secret};
 
@@ -115,7 +114,6 @@ impl World {
         let status = overview.status(now, recovery.roles.leader.applied);
         let long_batch = self.long_batch();
         let options = self.host_options(index, &recovery, overview, long_batch);
-        let log_start = options.log_start;
         let Recovery { wal, snapshots, applier, reader, roles, identity, life, .. } = recovery;
         let patience = Self::TIMING.patience();
         let mut starts = StartRegister::new(node, life, identity.notes(), patience, now);
@@ -125,16 +123,12 @@ impl World {
         let shared = Arc::new(Shared::new(reader, status));
         let limits = Limits { long_command: options.long_command, ..Limits::DEFAULT };
         let machine = self.machine(applier, &shared.store, roles.leader.log_time);
-        let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
-        let host = Host::new(options, Arc::clone(&shared), machine, applied, roles.log_bytes());
-        let mut replica = Replica::new(node, Self::TIMING, roles.replica);
-        replica.note_log_start(log_start);
-        replica.limit_log(self.weather.log_kept, 16 * self.weather.log_kept);
-        let mut acceptor =
-            Acceptor::new(node, membership.clone(), Self::TIMING, roles.acceptor, now);
-        acceptor.limit_accepted(ACCEPTED_BYTES_MAX / BACKLOG_SCALE);
-        let leader = self.leader(index, membership, roles.leader);
-        let started = Node::new(node, NodeState { acceptor, leader, replica }, now);
+        let ballot = roles.leader.ballot;
+        let (host, mut roles) =
+            assembly::assemble(options, Arc::clone(&shared), machine, roles, Self::TIMING, now);
+        roles.replica.limit_log(self.weather.log_kept, 16 * self.weather.log_kept);
+        roles.acceptor.limit_accepted(ACCEPTED_BYTES_MAX / BACKLOG_SCALE);
+        let started = Node::new(node, roles, now);
         let (listed, is_founded) =
             (self.sites[index].listed.clone(), recovery.membership.is_some());
         let founding = Bootstrap::resumed(node, listed, &identity, is_founded);
@@ -171,15 +165,6 @@ impl World {
             process.node.wait_for_applying();
         }
         self.connect_all(index);
-    }
-
-    fn leader(&self, index: NodeIndex, membership: Membership, state: LeaderState) -> Leader {
-        let (now, node) = (self.now(index).boot, self.sites[index].id);
-        let mut leader = Leader::new(node, membership, Self::TIMING, state, now);
-        if self.support(index).is_manual {
-            leader.upgrade_manually();
-        }
-        leader
     }
 
     fn host_options(
@@ -227,10 +212,8 @@ impl World {
         let start = self.sites[index].start;
         let Some(process) = &mut self.sites[index].process else { return };
         let log = LogUse { written: process.wal.stats().bytes_written, held: process.wal.bytes() };
-        let mut effects = Vec::new();
-        process.host.handle_tick(now, log, process.ballot, &mut effects);
-        let tells = process.starts.handle_tick(now);
-        self.carry_out_host(index, effects);
+        let (tells, ballot) = (process.starts.handle_tick(now), process.ballot);
+        self.embedded(index).with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
         self.record_met(index);
         if tells {
             self.tell_met(index);

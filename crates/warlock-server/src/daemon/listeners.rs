@@ -1,0 +1,53 @@
+//! Opens the ports of a node.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
+
+use warlock_paxos::Span;
+
+use crate::http::HttpServer;
+use crate::peer;
+use crate::process::clock;
+use crate::runtime::RunError;
+use crate::settings::Settings;
+
+/// How long the previous process may take to release a port.
+const PORT_PATIENCE: Span = Span::from_millis(1000);
+
+/// Ports are opened before anything else, so that a wrong address changes nothing on disk.
+pub(super) struct Listeners {
+    pub(super) client: TcpListener,
+    pub(super) peer: tokio::net::TcpListener,
+    pub(super) http: HttpServer,
+}
+
+impl Listeners {
+    pub(super) async fn bind(settings: &Settings, http: HttpServer) -> Result<Self, RunError> {
+        let bind = async |address| TcpListener::bind(address);
+        let client = listen("client.listen", settings.client.listen, bind).await?;
+        let peer = listen("peer.listen", settings.peer.listen, peer::listen).await?;
+        Ok(Self { client, peer, http })
+    }
+}
+
+/// Opens the port of a setting. Retries briefly: a process that was just killed may still hold it.
+pub(super) async fn listen<T>(
+    setting: &'static str,
+    address: SocketAddr,
+    bind: impl AsyncFn(SocketAddr) -> io::Result<T>,
+) -> Result<T, RunError> {
+    let began = clock::now();
+    loop {
+        match bind(address).await {
+            Ok(listener) => return Ok(listener),
+            Err(error)
+                if error.kind() == io::ErrorKind::AddrInUse
+                    && clock::now().since(began) < PORT_PATIENCE => {}
+            Err(error) => {
+                return Err(RunError::Listen { setting, address: address.to_string(), error });
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}

@@ -1,0 +1,117 @@
+//! Converts the settings into the options of the host and the client front end.
+
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use warlock_node::api::limits::{LONG_BATCH, LONG_COMMAND};
+use warlock_node::client::Identity;
+use warlock_node::client::limits::Limits;
+use warlock_node::{HostOptions, Overview, PeerFacts, Recovery, ReplyLimits};
+use warlock_paxos::{FeatureVersion, Incarnation, Membership, NodeId, Span, Support};
+use warlock_wal::FsDisk;
+
+use crate::cluster::recovery;
+use crate::process::clock;
+use crate::resp::FrontOptions;
+use crate::runtime::{VERSION, timing};
+use crate::settings::Settings;
+
+pub(super) fn host_options(
+    settings: &Settings,
+    membership: &Membership,
+    recovery: &Recovery<FsDisk>,
+) -> HostOptions {
+    HostOptions {
+        node: settings.node_id,
+        support: Support {
+            newest: FeatureVersion::new(warlock_store::FEATURE_VERSION),
+            is_manual: settings.cluster.is_upgrade_manual,
+        },
+        request_timeout: span(settings.client.request_timeout),
+        long_command: LONG_COMMAND,
+        long_batch: LONG_BATCH,
+        snapshot_after_bytes: recovery::snapshot_after_bytes(settings),
+        memory_max: settings.backend.memory_max,
+        log_reserve_bytes: 2 * recovery::segment_bytes(settings, recovery.snapshots.disk()),
+        log_start: recovery.log_start,
+        fallback: recovery.fallback,
+        kept: recovery.kept,
+        incarnation: recovery.incarnation,
+        overview: overview(settings, membership),
+    }
+}
+
+pub(super) const fn reply_limits(settings: &Settings) -> ReplyLimits {
+    ReplyLimits { undelivered_bytes: settings.client.memory_max, ..ReplyLimits::DEFAULT }
+}
+
+pub(super) fn overview(settings: &Settings, membership: &Membership) -> Overview {
+    let own = PeerFacts {
+        backend: settings.backend.name.to_owned(),
+        version: VERSION.to_owned(),
+        client_addr: settings.client.advertise.clone(),
+    };
+    Overview::new(
+        settings.node_id,
+        settings.cluster.name.clone(),
+        membership,
+        settings.cluster.initial_members.clone(),
+        own,
+        timing(settings).patience(),
+    )
+}
+
+pub(super) fn other_members(settings: &Settings) -> impl Iterator<Item = NodeId> {
+    let members = settings.cluster.initial_members.keys().copied();
+    members.filter(|node| *node != settings.node_id)
+}
+
+pub(super) fn front_identity(
+    settings: &Settings,
+    settings_file: Option<PathBuf>,
+    incarnation: Incarnation,
+) -> Identity {
+    let started = clock::now();
+    Identity {
+        cluster: settings.cluster.name.clone(),
+        node: settings.node_id.number(),
+        version: VERSION.to_owned(),
+        data_dir: settings.data_dir.clone(),
+        settings_file,
+        run_id: format!("{incarnation}{:08x}", started.nanos() & 0xffff_ffff),
+        started,
+        pose: settings.client.pose,
+    }
+}
+
+pub(super) fn front_options(
+    settings: &Settings,
+    listener: TcpListener,
+    identity: Identity,
+) -> FrontOptions {
+    let (workers, limits) = (settings.client.workers, front_limits(settings));
+    FrontOptions { listeners: vec![listener], workers, limits, identity }
+}
+
+fn span(duration: Duration) -> Span {
+    Span::from_nanos(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
+}
+
+fn front_limits(settings: &Settings) -> Limits {
+    let client = &settings.client;
+    let mut limits = Limits::DEFAULT;
+    limits.connections = client.connections_max;
+    limits.pipeline_depth = client.pipeline_max;
+    limits.answer = span(client.request_timeout);
+    limits.idle = client.idle_timeout.map(span);
+    limits.polling = span(client.polling);
+    limits.data = settings.backend.memory_max;
+    limits.staleness = settings.consensus.lease;
+    limits.memory = client.memory_max;
+    limits.output_hard = client.output_bytes_max;
+    limits.output_soft = limits.output_soft.min(client.output_bytes_max);
+    limits.request.request_length = client.request_bytes_max;
+    limits.request.argument_length = client.request_bytes_max;
+    limits
+}

@@ -1,0 +1,217 @@
+//! Starts the threads and tasks of a recovered node, and stops them in order.
+
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::task::spawn_local;
+use warlock_node::assembly::{Embedder, assemble};
+use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToLeader};
+use warlock_paxos::{BootReport, Membership, Span};
+use warlock_wal::FsDisk;
+
+use super::listeners::Listeners;
+use super::options::{
+    front_identity, front_options, host_options, other_members, overview, reply_limits,
+};
+use crate::cluster::bootstrap::Founder;
+use crate::cluster::join::{self, Found, Newcomer};
+use crate::cluster::{recovery, rescue};
+use crate::http::HttpServer;
+use crate::metrics::{Metrics, SharedMetrics};
+use crate::peer::{PeerEvent, StartBook, Streams, Transport};
+use crate::process::clock;
+use crate::process::systemd::{Manager, Reporter, StartWatch, announce_readiness};
+use crate::resp::{self, FrontHandle};
+use crate::runtime::applying::ApplyThread;
+use crate::runtime::router::{Outlets, Router};
+use crate::runtime::{RunError, VERSION, disk, local_identity, roles, tasks, timing};
+use crate::settings::Settings;
+
+/// How long a stopping node waits for each step of its leadership transfer.
+const STOP_PATIENCE: Duration = Duration::from_millis(1000);
+
+/// How long a stopping node lets replies go out.
+const REPLY_PATIENCE: Span = Span::from_millis(100);
+
+/// How long closing the log may take. Without `durability.mode = fsync` it flushes a whole file
+/// system, and a log that was not closed counts as lost after a reboot.
+const CLOSE_PATIENCE: Duration = Duration::from_secs(8);
+
+/// A node whose tasks and threads run.
+pub(super) struct Running {
+    pub(super) shared: Arc<Shared>,
+    pub(super) router: Rc<Router>,
+    front: FrontHandle,
+    http: HttpServer,
+    pub(super) fatals: UnboundedReceiver<Fatal>,
+    hand_overs: UnboundedReceiver<()>,
+    /// Set if the node was removed before it started: the message for the operator.
+    pub(super) removed: Option<String>,
+    _watch: StartWatch,
+}
+
+impl Running {
+    pub(super) fn start(
+        settings: &Settings,
+        settings_file: Option<PathBuf>,
+        listeners: Listeners,
+        recovery: Recovery<FsDisk>,
+        manager: &Manager,
+    ) -> Result<Self, RunError> {
+        let (found, backend) = (found(&recovery), settings.backend.name);
+        let (membership, founding) = join::beginning(settings, &found, &recovery.identity)?;
+        let removed = join::removal(settings, &found, &membership);
+        let shared = Arc::new(shared(&recovery, settings, &membership));
+        let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
+        let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
+        let (peer_inbox, peer_events) = unbounded_channel();
+        let (disk_inbox, disk_events) = unbounded_channel();
+        let ((fatal, fatals), (founders, said)) = (unbounded_channel(), unbounded_channel());
+        let (handed_over, hand_overs) = unbounded_channel();
+        let options = host_options(settings, &membership, &recovery);
+        let incarnation = recovery.incarnation;
+        let Recovery { wal, snapshots, applier, roles, identity, life, .. } = recovery;
+        let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
+        let (identity, starts) = start_book(settings, life, identity, until, peer_inbox.clone());
+        let transport = Transport::start(
+            listeners.peer,
+            local_identity(settings, incarnation),
+            key,
+            peer_inbox,
+            Arc::clone(&starts),
+            &metrics,
+            Streams::start().map_err(RunError::System)?,
+            shared.store.clone(),
+        );
+        let log = disk::start_log(wal, &starts, disk_inbox.clone(), Arc::clone(&metrics))
+            .map_err(RunError::System)?;
+        let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())
+            .map_err(RunError::System)?;
+        let shown = front_identity(settings, settings_file, incarnation);
+        let front = front_options(settings, listeners.client, shown);
+        let front = resp::start(front, Arc::clone(&shared), asks).map_err(RunError::System)?;
+        let http = listeners.http;
+        http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
+        let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
+        machine.limit_replies(reply_limits(settings));
+        let (ballot, timing) = (roles.leader.ballot, timing(settings));
+        let (applying, applied) =
+            ApplyThread::start(shared.store.clone()).map_err(RunError::System)?;
+        let (host, roles) =
+            assemble(options, Arc::clone(&shared), machine, roles, timing, clock::now());
+        let queues = front.queues.clone();
+        let outlets = Outlets { queues, snapshots, fatal, handed_over, joins };
+        let router = Router::new(settings, host, transport, starts, log, ballot, applying, outlets);
+        let router = Rc::new(router);
+        enter(&router, &shared, &membership, removed.as_deref());
+        let _watch = recovery::watch_applying(manager, &shared).map_err(RunError::System)?;
+        let reporter = Reporter::new(manager.clone(), Arc::clone(&shared));
+        let newcomer = Newcomer::new(settings, Arc::clone(&identity), &membership);
+        let local = local_identity(settings, incarnation);
+        rescue::watch_former(settings, &identity, &router.starts, &shared, &router);
+        let founder = Founder::new(founding, local, identity, Rc::clone(&router));
+        roles::spawn(&router, roles, reporter);
+        spawn_local(newcomer.run(Rc::clone(&router), join_queue));
+        spawn_local(tasks::run_applied(Rc::clone(&router), applied));
+        spawn_local(tasks::run_requests(Rc::clone(&router), ask_queue));
+        spawn_local(founder.run(said));
+        spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, founders));
+        spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
+        spawn_local(tasks::run_ticks(Rc::clone(&router), metrics, manager.listens()));
+        let (clients, data) = (front.local_addr(), settings.data_dir.display());
+        tracing::info!(version = VERSION, %clients, %data, backend, "started");
+        spawn_local(announce_readiness(Arc::clone(&shared), clients));
+        Ok(Self { shared, router, front, http, fatals, hand_overs, removed, _watch })
+    }
+
+    /// Stops the node. If `orderly`, it first transfers leadership and sends pending replies.
+    pub(super) async fn stop(self, orderly: bool) {
+        let Self { shared, router, front, http, mut hand_overs, .. } = self;
+        // Answers to earlier transfers say nothing about the one that follows.
+        while hand_overs.try_recv().is_ok() {}
+        shared.stopping.store(true, Ordering::Release);
+        if orderly {
+            tracing::info!("stopping: handing over");
+            (&*router).tell_leader(ToLeader::Transfer(None));
+            let _ = tokio::time::timeout(STOP_PATIENCE, hand_overs.recv()).await;
+            let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;
+            let _ = tokio::time::timeout(STOP_PATIENCE, succession(&router)).await;
+            let _ = tokio::time::timeout(STOP_PATIENCE, drain(&router, &shared)).await;
+        }
+        shared.lease.publish(None);
+        // Role tasks still run meanwhile, so that commands already taken get their replies.
+        let stopped = tokio::task::spawn_blocking(move || front.stop(REPLY_PATIENCE)).await;
+        if let Err(error) = stopped {
+            tracing::error!(%error, "the front end did not stop");
+        }
+        router.close();
+        if orderly {
+            let _ = tokio::time::timeout(CLOSE_PATIENCE, router.starts.conclude()).await;
+            let _ = tokio::time::timeout(CLOSE_PATIENCE, router.close_log()).await;
+        }
+        drop(http);
+        tracing::info!("stopped");
+    }
+}
+
+/// Returns when another node leads. Until then this node's vote may be needed: of three nodes the
+/// third may just have been started, and be silent (L2).
+async fn succession(router: &Router) {
+    while !router.with_host(|host, _, _| host.is_succeeded()) {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+/// Returns when the clients that follow maintenance notifications have moved to other nodes.
+async fn drain(router: &Router, shared: &Shared) {
+    router.with_host(|host, _, out| host.drain(out));
+    while shared.notified.load(Ordering::Relaxed) > 0 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+fn found(recovery: &Recovery<FsDisk>) -> Found {
+    Found { membership: recovery.membership.clone(), incarnation: recovery.incarnation }
+}
+
+/// Connects to the members. A `removed` node does so only until they know of its removal.
+fn enter(mut router: &Router, shared: &Shared, membership: &Membership, removed: Option<&str>) {
+    if let Some(why) = removed {
+        tracing::warn!("{why}");
+        shared.stopping.store(true, Ordering::Release);
+        router.control(Control::Retired(membership.clone()));
+    } else if !membership.members().is_empty() {
+        router.control(Control::Members(membership.clone()));
+    }
+}
+
+/// The identity file of the data directory, and the register of starts that is kept in it.
+fn start_book(
+    settings: &Settings,
+    life: BootReport,
+    identity: warlock_wal::Identity<FsDisk>,
+    worked_until_micros: u64,
+    inbox: UnboundedSender<PeerEvent>,
+) -> (Arc<Mutex<warlock_wal::Identity<FsDisk>>>, Arc<StartBook>) {
+    let (patience, now) = (timing(settings).patience(), clock::now());
+    let register = StartRegister::new(settings.node_id, life, identity.notes(), patience, now);
+    let identity = Arc::new(Mutex::new(identity));
+    let own = timing(settings).grant();
+    let earlier_end = now.after(identity.lock().longest_grant()).after(own);
+    let starts = StartBook::new(register, Arc::clone(&identity), inbox).granting(own, earlier_end);
+    starts.note_work(Some(worked_until_micros));
+    (identity, Arc::new(starts))
+}
+
+fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Membership) -> Shared {
+    let status = overview(settings, membership).status(clock::now(), recovery.roles.leader.applied);
+    // A transaction's replies are built before a worker can check its memory budget.
+    let client = &settings.client;
+    recovery.reader.limit_replies(client.output_bytes_max.min(client.memory_max));
+    Shared::new(recovery.reader.clone(), status)
+}

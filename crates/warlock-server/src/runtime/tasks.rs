@@ -1,0 +1,154 @@
+//! The tasks that feed the router: worker requests, peer events, disk events, applied batches and
+//! the periodic tick.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
+use tokio::sync::oneshot;
+use warlock_node::api::worker::WorkerRequest;
+use warlock_node::assembly::{self, Embedder};
+use warlock_node::{BootstrapReply, Fatal, LogUse, Statement, TICK, ToReplica, Work};
+use warlock_paxos::{Input, Message, NodeId, Tell};
+
+use super::disk::DiskEvent;
+use super::roles::ReplicaItem;
+use super::router::Router;
+use crate::metrics::SharedMetrics;
+use crate::peer::PeerEvent;
+
+pub(crate) async fn run_requests(router: Rc<Router>, mut queue: UnboundedReceiver<WorkerRequest>) {
+    while let Some(request) = queue.recv().await {
+        router.with_host(|host, now, out| host.handle_ask(now, request, out));
+    }
+}
+
+pub(crate) async fn run_applied(router: Rc<Router>, mut applied: UnboundedReceiver<Box<Work>>) {
+    while let Some(work) = applied.recv().await {
+        router.handle_applied(*work);
+    }
+}
+
+/// Handles the events of peer connections. Bootstrap statements go on to `bootstrap`.
+pub(crate) async fn run_peers(
+    router: Rc<Router>,
+    mut events: UnboundedReceiver<PeerEvent>,
+    bootstrap: UnboundedSender<(Statement, oneshot::Sender<BootstrapReply>)>,
+) {
+    while let Some(event) = events.recv().await {
+        match event {
+            PeerEvent::Messages { from, start, mut messages } => {
+                if let Some(met) = router.starts.admit(from, start, &mut messages) {
+                    router.starts.handle_met(from, start, &met);
+                    write_starts(&router);
+                }
+                messages.into_iter().for_each(|message| receive(&router, from, message));
+            }
+            PeerEvent::InForce { from, told } => receive(&router, from, Message::InForce(told)),
+            PeerEvent::Met => router.transport.tell_met(),
+            PeerEvent::Join { wish, reply } => router.handle_join(wish, reply),
+            PeerEvent::Found { statement, reply } => {
+                // A peer that gets no answer repeats its statement.
+                let _ = bootstrap.send((statement, reply));
+            }
+            PeerEvent::Up { node, facts } => {
+                router.transport.send(node, &router.starts.met(node));
+                // Requests sent before the connection was up were dropped: do not wait for them.
+                (&*router).tell_replica(ToReplica::PeerDown(node));
+                router.with_host(|host, now, _| host.note_peer(now, node, facts));
+            }
+            PeerEvent::Refused { node, reason } => {
+                router.with_host(|host, now, _| host.note_refusal(now, node, reason));
+            }
+            PeerEvent::Died { node, start } => {
+                if assembly::handle_death(&mut &*router, node, start) {
+                    tracing::info!(%node, "the process of the master has ended: so has its lease");
+                }
+            }
+            PeerEvent::Down { node } => assembly::handle_peer_down(&mut &*router, node),
+        }
+    }
+}
+
+fn receive(mut router: &Router, from: NodeId, message: Message) {
+    if let Message::Heartbeat(heartbeat) = &message {
+        router.note_view(from, heartbeat.view);
+    } else if let Message::InForce(told) = &message {
+        router.note_view(from, told.record.view);
+    }
+    assembly::observe_message(&mut router, from, &message);
+    router.receive(from, message);
+}
+
+/// Writes the register of starts to disk in the background.
+fn write_starts(router: &Router) {
+    let starts = Arc::clone(&router.starts);
+    tokio::task::spawn_local(async move {
+        if let Err(error) = starts.write().await {
+            tracing::error!(%error, "cannot record the boots of peers in the identity file");
+        }
+    });
+}
+
+pub(crate) async fn run_disk(router: Rc<Router>, mut events: UnboundedReceiver<DiskEvent>) {
+    while let Some(event) = events.recv().await {
+        match event {
+            DiskEvent::Synced(records) => router.handle_synced(records),
+            DiskEvent::Full => router.with_host(|host, now, out| host.handle_full(now, out)),
+            DiskEvent::Failed(error) => {
+                tracing::error!(%error, "the log cannot be written: this node stops");
+                router.fail(Fatal::Disk(error));
+            }
+            DiskEvent::Snapshot(event) => {
+                router.with_host(|host, now, out| host.handle_snapshot_event(now, event, out));
+            }
+            DiskEvent::Sent(to, chunk) => router.with_host(|host, _, _| host.note_sent(to, &chunk)),
+        }
+    }
+}
+
+/// Runs the periodic work of the node. With `reports`, that includes the service manager's
+/// watchdog.
+pub(crate) async fn run_ticks(router: Rc<Router>, metrics: SharedMetrics, reports: bool) {
+    let mut interval = tokio::time::interval(Duration::from_nanos(TICK.nanos()));
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut rejection = None;
+    loop {
+        interval.tick().await;
+        let held = u64::try_from(metrics.wal_bytes.get()).unwrap_or(0);
+        let (log, ballot) =
+            (LogUse { written: metrics.wal_written_bytes.get(), held }, router.ballot());
+        router.with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
+        router.transport.part();
+        router.transport.keep_watcher();
+        tick_starts(&router, &mut rejection);
+        if router.starts.wants_write() {
+            write_starts(&router);
+        }
+        if reports {
+            router.replica.push(ReplicaItem::Report);
+        }
+    }
+}
+
+/// Ticks the register of starts. While the peers reject this node's start, it answers its clients
+/// at once with the reason. `known` is the rejection that the previous tick found.
+fn tick_starts(router: &Router, known: &mut Option<String>) {
+    router.starts.note_work(router.with_host(|host, now, _| host.working_date(now)));
+    let (tells, rejection) = router.starts.handle_tick();
+    if tells {
+        router.transport.tell_met();
+    }
+    if *known == rejection {
+        return;
+    }
+    match &rejection {
+        Some(reason) => tracing::error!("{reason}"),
+        None => tracing::info!("this node takes part again"),
+    }
+    router.with_host(|host, now, _| host.note_misfit(now, rejection.clone()));
+    let (others, admitted) = (router.transport.peers().into(), rejection.is_none());
+    router.replica.push(ReplicaItem::Input(Input::Tell(Tell::Members { others, admitted })));
+    *known = rejection;
+}
