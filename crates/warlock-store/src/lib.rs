@@ -29,28 +29,35 @@ mod snapshot;
 mod storage;
 mod value;
 
-pub use apply::applier::{Applier, new, with_backend};
+pub use apply::applier::Applier;
+pub use apply::backend::{Backend, new, with_backend};
+pub use apply::fetch::Fetch;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
-pub use apply::transaction::{Transaction, parse_database};
+pub use base::error::CommandError;
 pub use base::limits;
+pub use commands::executor::parse_database;
 pub use commands::legacy::FEATURE_VERSION;
+pub use commands::proxy::catalog::RedisBackend;
 pub use commands::table::{
     Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, check, command_reply,
     help_reply, is_heavy, key_slot, lookup, usage,
 };
-pub use features::clients::{ClientCounts, Presence, Process};
-pub use features::settings::Settings;
+pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::events::{Event, LOST_REPLY};
+pub use keyspace::settings::Settings;
 pub use keyspace::shared::Checkpoint;
 pub use keyspace::state::Replaced;
 pub use log::directive::Directive;
 pub use log::entry;
-pub use snapshot::restore::{Audit, Contents, Restore, RestoreError, Restored};
-pub use snapshot::write::{SNAPSHOT_VERSION, SnapshotStep, SnapshotStream};
-pub use storage::Backend;
-pub use storage::disk::{DiskOptions, Fetch, Pressure, WriteBack};
+pub use log::transaction::Transaction;
+pub use snapshot::install::Restored;
+pub use snapshot::restore::{Audit, Contents, Restore};
+pub use snapshot::write::{SnapshotStep, SnapshotStream};
+pub use snapshot::write_back::WriteBack;
+pub use storage::disk::{DiskOptions, Pressure};
 pub use storage::engine::{Change, Edition, Engine};
-pub use storage::redis::{RedisBackend, RedisConnection, RedisFault};
+pub use storage::redis::{RedisConnection, RedisFault};
+pub use storage::saved::{RestoreError, SNAPSHOT_VERSION};
 
 /// The name of [`RedisBackend`] in the released backend contract.
 pub type Side = RedisBackend;

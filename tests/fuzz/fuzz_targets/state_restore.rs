@@ -36,11 +36,11 @@ fuzz_target!(|data: &[u8]| {
 });
 
 fn restore(applier: &mut Applier, chunks: &[Vec<u8>]) -> Result<(), RestoreError> {
-    applier.begin_restore();
+    let restore = applier.restore();
     for chunk in chunks {
-        applier.restore_chunk(chunk)?;
+        restore.chunk(chunk)?;
     }
-    applier.finish_restore()
+    restore.finish().map(|restored| drop(applier.install(restored)))
 }
 
 fn damage(chunks: &mut [Vec<u8>], change: &[u8]) {

@@ -161,11 +161,11 @@ fn empty() -> (Applier, Reader) {
 /// A replica that took in a snapshot.
 fn restored(stream: SnapshotStream) -> (Applier, Reader) {
     let (mut applier, reader) = empty();
-    applier.begin_restore();
+    let restore = applier.restore();
     for chunk in stream {
-        applier.restore_chunk(&chunk).expect("a replica wrote it");
+        restore.chunk(&chunk).expect("a replica wrote it");
     }
-    applier.finish_restore().expect("a replica wrote it");
+    restore.finish().map(|restored| drop(applier.install(restored))).expect("a replica wrote it");
     (applier, reader)
 }
 

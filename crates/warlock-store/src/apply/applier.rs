@@ -1,81 +1,54 @@
 //! The one writer of the state: applies decided batches in the order of their slots.
 
+mod saving;
+mod status;
+
 use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request, mutant};
 
-use crate::apply::reader::Reader;
+use super::transaction::transact;
 use crate::base::deadline::Clock;
-use crate::base::limits::{CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, TABLES};
+use crate::base::limits::{
+    CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, TABLES,
+};
 use crate::base::placement::ODD;
-use crate::commands::Step;
-use crate::commands::legacy::Version;
-use crate::commands::table::{Class, CommandSpec};
-use crate::features::clients::{BlockMode, Topic, Wait};
+use crate::commands::executor::{CommandSet, Executor};
+use crate::commands::legacy::{FEATURE_VERSION, Version};
+use crate::features::clients::blocked::{self, BlockMode};
+use crate::features::clients::{self, subscriptions};
+use crate::features::locks::{self, LockSummary};
+use crate::features::{eviction, parts, settings};
+use crate::keyspace::clients::Process;
+use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
-use crate::keyspace::image::Image;
-use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::{Checkpoint, Shared};
-use crate::keyspace::state::{Replaced, State};
+use crate::keyspace::state::Replaced;
+use crate::keyspace::{Keyspace, prefetch};
+use crate::log::FIRST_SLOT;
 use crate::log::directive::Directive;
 use crate::log::entry::{Entries, Head, Kind, User};
-use crate::snapshot::restore::{Restore, RestoreError, Restored, checkpoint};
-use crate::snapshot::write::{Header, SnapshotStream};
-use crate::storage::{Backend, Holder};
-
-/// Makes an empty state: the half that writes it and the half that reads it. All replicas of a
-/// cluster have the same number of shards: a power of two, from 1 to 65536; usually [`SHARDS`].
-///
-/// [`SHARDS`]: crate::base::limits::SHARDS
-///
-/// # Panics
-/// If the number of shards is not a power of two up to 65536.
-#[must_use]
-pub fn new(shards: usize) -> (Applier, Reader) {
-    with_backend(shards, Backend::Memory)
-}
-
-/// The same on any back end. It is empty also if an engine [holds one](Applier::engine_state).
-///
-/// # Panics
-/// As [`new`].
-#[must_use]
-pub fn with_backend(shards: usize, backend: Backend) -> (Applier, Reader) {
-    assert!(shards.is_power_of_two(), "shards: a power of two");
-    assert!(shards <= SHARDS_MAX, "shards: at most {SHARDS_MAX}");
-    let state = State::default();
-    let empty = checkpoint(FIRST_SLOT, &state);
-    let shared = Arc::new(Shared::new(shards.trailing_zeros(), empty, backend));
-    shared.redis.iter().for_each(|redis| redis.empty());
-    let reader = Reader::new(Arc::clone(&shared));
-    let applier = Applier {
-        shared,
-        state,
-        next_slot: FIRST_SLOT,
-        date_ahead_us: 0,
-        requested_version: Version::NEWEST,
-        has_new_master: false,
-        batch: None,
-        restore: None,
-    };
-    (applier, reader)
-}
+use crate::snapshot::write_back::WriteBack;
 
 /// Applies batches. There is exactly one for each state; readers may run beside it.
 #[derive(Debug)]
 pub struct Applier {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) state: State,
+    keyspace: Keyspace,
+    executor: Executor,
     next_slot: u64,
     /// Of the next batch.
     date_ahead_us: i64,
     /// The least feature version of the next batch.
-    pub(crate) requested_version: Version,
+    requested_version: u32,
     /// The next batch is the first of its master.
     has_new_master: bool,
     batch: Option<Batch>,
-    restore: Option<Box<Restore>>,
+    /// As of the end of the last batch.
+    locks: LockSummary,
+    /// The last batch has evicted keys, but too few.
+    is_evicting: bool,
+    /// The newest one, if the backend has an engine.
+    write_back: Option<WriteBack>,
 }
 
 /// The batch between `begin_batch` and `end_batch`.
@@ -88,6 +61,27 @@ struct Batch {
 }
 
 impl Applier {
+    pub(super) fn new(keyspace: Keyspace, commands: CommandSet) -> Self {
+        Self {
+            keyspace,
+            executor: Executor { commands, ..Executor::default() },
+            next_slot: FIRST_SLOT,
+            date_ahead_us: 0,
+            requested_version: FEATURE_VERSION,
+            has_new_master: false,
+            batch: None,
+            locks: LockSummary::default(),
+            is_evicting: false,
+            write_back: None,
+        }
+    }
+
+    /// Executes batches under at least this feature version, from the next one on. A version that
+    /// is in force never falls. Without this call it is the newest, [`FEATURE_VERSION`].
+    pub const fn request_feature_version(&mut self, version: u32) {
+        self.requested_version = version;
+    }
+
     /// Has the date, from the next batch on, be so many microseconds ahead of log time. It is equal
     /// to log time otherwise.
     pub const fn set_date_ahead(&mut self, microseconds: i64) {
@@ -115,46 +109,72 @@ impl Applier {
             self.next_slot
         );
         assert!(
-            log_time_us >= self.state.clock.log_time_us,
+            log_time_us >= self.keyspace.state.clock.log_time_us,
             "log time goes back from {} to {log_time_us} in s{slot}",
-            self.state.clock.log_time_us
+            self.keyspace.state.clock.log_time_us
         );
         self.batch = Some(Batch { slot, seed, commands: 0 });
+        self.executor.seed = seed;
         if slot == FIRST_SLOT {
-            self.shared.set_seed(self.hash_seed(seed));
+            self.keyspace.shared.set_seed(self.hash_seed(seed));
         }
         let clock = Clock { log_time_us, date_ahead_us: self.date_ahead_us };
-        if clock.date_us() < self.state.clock.date_us() {
+        if clock.date_us() < self.keyspace.state.clock.date_us() {
             // What has expired does not come back with an earlier date.
             self.expire_dates();
         }
-        let has_stepped = clock.date_ahead_us != self.state.clock.date_ahead_us;
-        self.state.clock = clock;
-        self.state.slot = slot;
+        let has_stepped = clock.date_ahead_us != self.keyspace.state.clock.date_ahead_us;
+        self.keyspace.state.clock = clock;
+        self.keyspace.state.slot = slot;
         if has_stepped {
             // Keys that expire at a date do so at another log time.
-            (0..TABLES).for_each(|db| self.shared.publish_stats(db, &self.state));
+            (0..TABLES).for_each(|db| self.keyspace.shared.publish_stats(db, &self.keyspace.state));
         }
-        self.shared.publish_clock(clock);
-        self.raise_version();
-        self.state.scripts.spent = 0;
-        if let Some(redis) = self.shared.redis.clone() {
-            self.begin_passing(&redis);
-        }
+        self.keyspace.shared.publish_clock(clock);
+        settings::raise_version(&mut self.keyspace, self.requested_version);
+        self.executor.scripts.begin_batch();
+        self.executor.pipeline.begin_batch(&mut self.keyspace);
         self.expire(EXPIRED_PER_BATCH);
         if std::mem::take(&mut self.has_new_master) {
-            self.doubt_nodes();
+            clients::doubt_nodes(&mut self.keyspace);
         }
-        self.time_out(EXPIRED_PER_BATCH);
-        self.expire_locks(LOCKS_EXPIRED_PER_BATCH);
+        clients::time_out(&mut self.keyspace, EXPIRED_PER_BATCH);
+        if self.locks.first_due_us.is_some_and(|us| us <= log_time_us) {
+            locks::expire(&mut self.keyspace, LOCKS_EXPIRED_PER_BATCH);
+        }
         self.serve_blocked();
+    }
+
+    /// Sets the process whose entries come next, and whether it is the process of this replica.
+    pub const fn begin_proposal(&mut self, origin: Process, is_own: bool) {
+        self.keyspace.state.clients.begin_proposal(origin, is_own);
+    }
+
+    /// Whether there is a backing Redis that has executed no entry ahead of its turn.
+    #[must_use]
+    pub fn may_send_ahead(&self) -> bool {
+        self.keyspace.shared.redis.is_some() && self.executor.pipeline.is_empty()
+    }
+
+    /// Sends the first of these entries to the backing Redis, as many as it can execute together.
+    /// Each part comes with whether a client waits for its replies. They must be applied next.
+    ///
+    /// # Panics
+    /// Outside a batch, or unless it [may](Self::may_send_ahead).
+    pub fn send_ahead<'e>(&mut self, parts: impl Iterator<Item = (Entries<'e>, bool)>) {
+        assert!(self.batch.is_some(), "{IN_BATCH}");
+        self.executor.send_ahead(&mut self.keyspace.scope(0), parts, None);
     }
 
     /// Gets the memory that the next [`LOOKED_AHEAD`](crate::base::limits::LOOKED_AHEAD) of
     /// `commands` will need on its way to the processor. They are about to be applied; nothing
     /// changes.
     pub fn look_ahead(&self, commands: &Entries<'_>) {
-        prefetch::commands(&self.shared, Some(&self.state.touched), commands.first_words());
+        prefetch::commands(
+            &self.keyspace.shared,
+            Some(&self.keyspace.state.touched),
+            commands.first_words(),
+        );
     }
 
     /// Executes one entry at the log time of the batch, and then the commands of those who waited
@@ -169,76 +189,83 @@ impl Applier {
         self.serve_blocked();
     }
 
-    pub(crate) fn execute(
+    /// Like [`apply`](Self::apply), but scripts draw on `fuel`. If that is not enough, it returns
+    /// `false`: nothing has happened, and the entry is still to be applied.
+    ///
+    /// # Panics
+    /// P5: outside a batch.
+    #[must_use]
+    pub fn try_apply(
         &mut self,
         head: Head,
         request: &Request<'_>,
         reply: &mut ReplyWriter<'_>,
-    ) {
+        fuel: &mut u64,
+    ) -> bool {
+        let (batch, seed, position) = (self.batch, self.executor.seed, reply.position());
+        self.executor.scripts.begin_trial(*fuel);
+        self.execute(head, request, reply);
+        let is_applied;
+        (*fuel, is_applied) = self.executor.scripts.end_trial();
+        if is_applied {
+            self.serve_blocked();
+        } else {
+            // The entry gets the same place and seed when it comes again.
+            (self.batch, self.executor.seed) = (batch, seed);
+            self.keyspace.state.clients.blocked.forget_changes();
+            reply.take_back_to(position);
+        }
+        is_applied
+    }
+
+    fn execute(&mut self, head: Head, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
         let batch = self.batch.as_mut().expect("P5: apply inside a batch");
         batch.commands += 1;
-        self.state.caller = head.caller;
-        self.state.author = self.state.clients.own_caller(head.caller);
+        self.executor.seed = batch.seed ^ batch.commands.wrapping_mul(ODD);
+        self.keyspace.state.caller = head.caller;
+        self.keyspace.state.author = self.keyspace.state.clients.own_caller(head.caller);
         match head.kind {
             _ if head.user != User::DEFAULT => reply.error("NOPERM there is no such user"),
             Kind::Command(db) => self.command(head, db, request, reply),
-            Kind::Transaction => self.transact(self.seed(), request, reply),
+            Kind::Transaction => {
+                let mut scope = self.keyspace.scope(0);
+                scope.seed = self.executor.seed;
+                transact(&mut scope, &mut self.executor, request, reply);
+            }
             Kind::Directive => self.direct(self.directive(request), reply),
         }
-        (self.state.caller, self.state.author) = (None, None);
-    }
-
-    /// The last entry was taken back: it has the same place and seed when it comes again.
-    pub(crate) fn uncount(&mut self) {
-        self.batch.as_mut().expect("P5: entries are inside a batch").commands -= 1;
+        (self.keyspace.state.caller, self.keyspace.state.author) = (None, None);
     }
 
     fn command(&mut self, head: Head, db: u8, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
         if usize::from(db) >= DATABASES {
             return reply.error("ERR DB index is out of range");
         }
-        let spec = match self.shared.check_decided(request) {
+        let spec = match self.executor.commands.check_decided(&self.keyspace.shared, request) {
             Ok(spec) => spec,
             Err(text) => return reply.error(&text),
         };
         let is_bound = head.caller.is_some() && spec.bond(request).is_some();
         let block_mode = if is_bound { BlockMode::Allowed } else { BlockMode::Never };
-        if let Some(wait) = self.step(spec, db.into(), request, block_mode, reply) {
-            self.block((head, db), request, *wait, reply);
+        let keyspace = &mut self.keyspace;
+        if let Some(wait) =
+            self.executor.step(keyspace, spec, db.into(), request, block_mode, reply)
+        {
+            let Batch { slot, commands, .. } = self.batch.expect(IN_BATCH);
+            blocked::block(keyspace, (head, db), (slot, commands), request, *wait, reply);
         }
     }
 
-    /// Executes a command; says what it waits for if it has not replied.
     #[inline]
-    pub(crate) fn step(
-        &mut self,
-        spec: &CommandSpec,
-        db: usize,
-        request: &Request<'_>,
-        block_mode: BlockMode<'_>,
-        reply: &mut ReplyWriter<'_>,
-    ) -> Option<Box<Wait>> {
-        let seed = self.seed();
-        let Self { shared, state, .. } = self;
-        let mut scope = match spec.class {
-            Class::Read if shared.redis.is_none() => Scope::of_log(shared, db, state, seed),
-            Class::Read | Class::Write => Scope::of_writer(shared, db, state, seed),
-            Class::Connection(_) => {
-                reply.error(&format!("ERR command '{}' is not allowed in the log", spec.name));
-                return None;
-            }
-        };
-        let mut step = Step::new(&mut scope, *request, reply);
-        step.block_mode = block_mode;
-        step.run(spec);
-        step.wait
+    fn serve_blocked(&mut self) {
+        blocked::serve(&mut self.keyspace, &mut self.executor);
     }
 
     /// The directive with these words; [`Directive::Nothing`] if the feature version in force has
     /// no such directive.
     #[must_use]
     pub fn directive<'a>(&self, request: &Request<'a>) -> Directive<'a> {
-        match self.shared.version().has_directive(request.name()) {
+        match Version(self.keyspace.shared.version()).has_directive(request.name()) {
             true => Directive::parse(request),
             false => Directive::Nothing,
         }
@@ -247,55 +274,72 @@ impl Applier {
     /// Follows a directive about settings or clients. Those about long commands are for whoever
     /// knows what their parts are called.
     fn direct(&mut self, directive: Directive<'_>, reply: &mut ReplyWriter<'_>) {
-        match (directive, self.state.caller) {
-            (Directive::Limit(bytes), _) => self.limit_memory(bytes),
-            (Directive::Configure(changes), _) => self.configure(changes, reply),
+        let (exists, keyspace) = (self.setting_exists(), &mut self.keyspace);
+        match (directive, keyspace.state.caller) {
+            (Directive::Limit(bytes), _) => settings::limit_memory(keyspace, bytes, &exists),
+            (Directive::Configure(new), _) => settings::configure(keyspace, new, &exists, reply),
             (Directive::Track, Some(caller)) => {
-                self.scope(CLIENTS).subscribe(caller, Topic::Keys, b"");
+                subscriptions::subscribe(&mut keyspace.scope(CLIENTS), caller, Topic::Keys, b"");
                 reply.simple("OK");
             }
-            (Directive::TimeOut(connection), _) => self.unblock(connection, None, reply),
-            (Directive::Unblock(connection), _) => self.unblock(connection, Some(UNBLOCKED), reply),
-            (Directive::Cancel(connections), _) => self.cancel(connections),
-            (Directive::Present | Directive::Relayed, _) => self.note_present(),
-            (Directive::Absent(node), _) => self.note_absent(node),
+            (Directive::TimeOut(id), _) => clients::unblock(keyspace, id, None, reply),
+            (Directive::Unblock(id), _) => clients::unblock(keyspace, id, Some(UNBLOCKED), reply),
+            (Directive::Cancel(connections), _) => clients::cancel(keyspace, connections),
+            (Directive::Present | Directive::Relayed, _) => clients::note_present(keyspace),
+            (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
             _ => reply.error("ERR the directive was damaged on its way into the log"),
         }
     }
 
-    /// The slot of the batch that is being applied, or was last.
-    #[must_use]
-    pub const fn slot(&self) -> u64 {
-        self.state.slot
+    /// Stores a part of a long command under a name that no other part has.
+    ///
+    /// # Panics
+    /// P5: outside a batch.
+    pub fn keep_part(&mut self, name: &[u8], part: &[u8]) {
+        parts::keep(&mut self.scope(PARTS), name, part);
+    }
+
+    /// Removes the parts with these names and concatenates them; `None` if one has expired.
+    ///
+    /// # Panics
+    /// P5: outside a batch.
+    pub fn take_parts<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
+        parts::take(&mut self.scope(PARTS), names)
+    }
+
+    /// Whether the node with this id may discard its state: no other node has just done so.
+    ///
+    /// # Panics
+    /// P5: outside a batch.
+    pub fn allow_reset(&mut self, node: &[u8]) -> bool {
+        parts::allow_reset(&mut self.scope(PARTS), node)
+    }
+
+    /// Applies a [`Directive::Limit`] with this content.
+    ///
+    /// # Panics
+    /// P5: outside a batch.
+    pub fn limit_memory(&mut self, bytes: &[u8]) {
+        assert!(self.batch.is_some(), "{IN_BATCH}");
+        let exists = self.setting_exists();
+        settings::limit_memory(&mut self.keyspace, bytes, &exists);
     }
 
     /// How many events there are that nobody has taken.
     #[must_use]
     pub const fn events(&self) -> usize {
-        self.state.events.len()
+        self.keyspace.state.events.len()
     }
 
     /// Takes the events, in their order. No lock is held between two steps.
     pub fn take_events(&mut self) -> Vec<Event> {
-        self.state.events.take()
+        self.keyspace.state.events.take()
     }
 
     /// Has further messages and changes take about so many bytes at most. Beyond that all listeners
     /// of this node are [dismissed](Event::Dismissed).
     pub const fn limit_events(&mut self, bytes: usize) {
-        self.state.events.limit(bytes);
-    }
-
-    /// Where the entry being applied is in the log: the slot, and the place in that.
-    pub(crate) fn place(&self) -> (u64, u64) {
-        let batch = self.batch.as_ref().expect("P5: entries are inside a batch");
-        (batch.slot, batch.commands)
-    }
-
-    /// Where its random choices come from.
-    fn seed(&self) -> u64 {
-        let batch = self.batch.as_ref().expect("P5: entries are inside a batch");
-        batch.seed ^ batch.commands.wrapping_mul(ODD)
+        self.keyspace.state.events.limit(bytes);
     }
 
     /// Ends the batch: from here on its slot counts as applied.
@@ -304,225 +348,64 @@ impl Applier {
     /// P5: outside a batch.
     pub fn end_batch(&mut self) {
         let Batch { slot, seed, commands } = self.batch.expect("P5: a batch ends that began");
-        self.evict(seed, commands);
+        self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands);
         self.serve_blocked();
-        self.look_at_locks();
-        self.end_passing();
+        self.locks = LockSummary::of(&self.keyspace);
+        self.executor.pipeline.end_batch(&mut self.keyspace);
         self.batch = None;
         self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");
-        self.shared.publish_client_counts(self.state.clients.client_counts());
-        self.shared.publish_checkpoint(self.checkpoint());
+        self.keyspace.shared.publish_client_counts(self.keyspace.state.clients.client_counts());
+        self.keyspace.shared.publish_checkpoint(self.keyspace.state.checkpoint(self.next_slot));
     }
 
     /// What the last batches took out of the state as a whole.
     pub const fn take_replaced(&mut self) -> Option<Replaced> {
-        self.state.replaced.take()
+        self.keyspace.state.replaced.take()
     }
 
-    /// When the next key, wait, lock or session ends, in microseconds since the Unix epoch; in the
-    /// past while keys wait for their removal. A batch at or after this time makes it happen.
-    #[must_use]
-    pub fn next_deadline_us(&self) -> Option<u64> {
-        let State { stats, clients, clock, is_evicting, locks, .. } = &self.state;
-        let key = stats.first_deadline(*clock).map(|(deadline, ..)| clock.due_us(deadline));
-        let eviction = is_evicting.then_some(clock.log_time_us);
-        [key, clients.next_deadline_us(), locks.first_due_us, eviction].into_iter().flatten().min()
+    fn scope(&mut self, db: usize) -> Scope<'_> {
+        assert!(self.batch.is_some(), "{IN_BATCH}");
+        self.keyspace.scope(db)
     }
 
-    /// How many keys are due when log time is `log_time_us` and the date is so many microseconds
-    /// ahead of that.
-    #[must_use]
-    pub fn keys_due_at(&self, log_time_us: u64, date_ahead_us: i64) -> u64 {
-        let clock = Clock { log_time_us, date_ahead_us };
-        let stats = self.state.stats.databases.iter();
-        stats.map(|db_stats| db_stats.deadlines.due(clock) as u64).sum()
-    }
-
-    /// Takes an image of the state as it is now. The stream may be read on another thread while
-    /// batches go on.
-    ///
-    /// # Panics
-    /// Inside a batch, or while the stream of another snapshot is neither finished nor dropped.
-    #[must_use]
-    pub fn snapshot(&mut self) -> SnapshotStream {
-        assert!(!self.is_snapshotting(), "one snapshot at a time");
-        let (header, image) = (self.header(), Arc::new(Image::new(self.shared.shards())));
-        // An engine keeps what was, so that nobody else has to.
-        for index in (0..self.shared.shards()).filter(|_| self.shared.has_engine) {
-            for (db, table) in self.shared.read(index).tables.iter().enumerate() {
-                let Holder::Disk(table) = table else { continue };
-                drop(image.keep_table(index, db, Holder::Disk(Box::new(table.pinned()))));
-            }
-        }
-        self.state.image = Some(Arc::clone(&image));
-        self.state.images += 1;
-        let (sum, bytes) = (self.state.stats.digest(), self.state.stats.used_bytes);
-        SnapshotStream::new(Arc::clone(&self.shared), image, header, sum, bytes)
-    }
-
-    /// What there is to say of the state beside its items.
-    pub(crate) fn header(&self) -> Header {
-        assert!(self.batch.is_none(), "a snapshot is taken between batches");
-        let covered = self.next_slot + u64::from(mutant!(SnapshotSlotAhead))
-            - u64::from(mutant!(SnapshotSlotBehind));
-        let checkpoint = checkpoint(covered, &self.state);
-        let hasher = self.shared.hasher();
-        Header {
-            next_slot: checkpoint.next_slot,
-            log_time_us: checkpoint.log_time_us,
-            date_ahead_us: checkpoint.date_ahead_us,
-            digest: checkpoint.digest,
-            items: self.state.stats.keys(),
-            hash_seed: hasher.seed,
-            shard_bits: hasher.shard_bits,
-            order: self.state.order.0,
-            touched: self.state.touched.to_list(),
-        }
-    }
-
-    /// Whether the stream of a snapshot is neither finished nor dropped.
-    #[must_use]
-    pub fn is_snapshotting(&self) -> bool {
-        let image = self.state.image.as_ref();
-        image.is_some_and(|image| !image.is_closed())
-    }
-
-    /// Makes an empty state beside this one, to take a snapshot in. Independent of the applier; may
-    /// be filled on other threads.
-    #[must_use]
-    pub fn restore(&self) -> Restore {
-        Restore::new(self.shared.hasher(), &*self.shared.storage, Some(self.shared.redis.is_some()))
-    }
-
-    /// Replaces the state by a snapshot, in one step for every reader. The old state is returned,
-    /// because to drop it takes long.
-    ///
-    /// # Panics
-    /// Inside a batch, or if the snapshot was restored for another cluster.
-    #[must_use]
-    pub fn install(&mut self, restored: Restored) -> Replaced {
-        assert!(self.batch.is_none(), "a snapshot is installed between batches");
-        let Restored { hasher, order, touched, shards, stats, checkpoint, rdb } = restored;
-        let own = self.shared.hasher();
-        assert!(hasher == own || !own.is_seeded(), "a snapshot of this cluster");
-        match (&self.shared.redis, rdb) {
-            (Some(redis), Some(rdb)) => redis.load(rdb),
-            (Some(redis), None) => redis.empty(),
-            (None, _) => {}
-        }
-        let indices = 0..self.shared.shards();
-        let mut guards: Vec<_> = indices.map(|shard| self.shared.write(shard)).collect();
-        let mut tables = Vec::with_capacity(TABLES * guards.len());
-        for (index, (guard, new)) in guards.iter_mut().zip(shards).enumerate() {
-            let old = std::mem::replace(&mut **guard, new);
-            for (db, table) in old.tables.into_iter().enumerate() {
-                tables.extend(match &self.state.image {
-                    Some(image) => image.keep_table(index, db, table),
-                    None => Some(table),
-                });
-            }
-        }
-        self.shared.set_seed(hasher.seed);
-        let old = std::mem::replace(&mut self.state.stats, stats);
-        self.state.clock = checkpoint.clock();
-        (self.state.order, self.state.touched) = (order, touched);
-        if !mutant!(AppliedSlotApart) {
-            self.next_slot = checkpoint.next_slot;
-        }
-        for db in 0..TABLES {
-            self.shared.publish_stats(db, &self.state);
-        }
-        self.shared.publish_checkpoint(checkpoint);
-        drop(guards);
-        self.load_version();
-        self.load_settings();
-        self.load_clients();
-        self.look_at_locks();
-        Replaced { tables, stats: old.databases.into() }
-    }
-
-    /// Starts to take in a snapshot; forgets one that was not finished. The state stays as it is,
-    /// and batches may be applied, until [`finish_restore`](Self::finish_restore).
-    pub fn begin_restore(&mut self) {
-        self.restore = Some(Box::new(self.restore()));
-    }
-
-    /// Takes in the next chunk, in the order in which the stream gave them.
-    ///
-    /// # Errors
-    /// The chunk does not belong to a snapshot, or not here. The restore is over then.
-    ///
-    /// # Panics
-    /// Without [`begin_restore`](Self::begin_restore), or after an error.
-    pub fn restore_chunk(&mut self, chunk: &[u8]) -> Result<(), RestoreError> {
-        let restore = self.restore.as_ref().expect("a restore began");
-        let taken = restore.chunk(chunk);
-        if taken.is_err() {
-            self.restore = None;
-        }
-        taken
-    }
-
-    /// Replaces the state by the snapshot, in one step for every reader.
-    ///
-    /// # Errors
-    /// The snapshot is not complete or not what its header says. The state is unchanged then.
-    ///
-    /// # Panics
-    /// Inside a batch, or without [`begin_restore`](Self::begin_restore).
-    pub fn finish_restore(&mut self) -> Result<(), RestoreError> {
-        let restore = self.restore.take().expect("a restore began");
-        let restored = restore.finish()?;
-        drop(self.install(restored));
-        Ok(())
-    }
-
-    /// What changes a database within a batch.
-    pub(crate) fn scope(&mut self, db: usize) -> Scope<'_> {
-        assert!(self.batch.is_some(), "P5: changes inside a batch");
-        Scope::of_writer(&self.shared, db, &mut self.state, 0)
-    }
-
-    /// What changes several databases within a batch, with a source of random choices.
-    pub(crate) fn scope_with(&mut self, seed: u64) -> Scope<'_> {
-        Scope::of_writer(&self.shared, 0, &mut self.state, seed)
+    /// Tells which settings the feature version in force has.
+    fn setting_exists(&self) -> impl Fn(&str) -> bool + use<> {
+        let version = Version(self.keyspace.shared.version());
+        move |name| version.has_setting(name)
     }
 
     /// What places the keys of this cluster from its first batch on: equal on all replicas, as the
     /// order of `SCAN` depends on it, and known to nobody else.
     fn hash_seed(&self, first: u64) -> u64 {
-        let own =
-            if mutant!(HashOrderOfNode) { Arc::as_ptr(&self.shared).addr() as u64 } else { 0 };
+        let own = if mutant!(HashOrderOfNode) {
+            Arc::as_ptr(&self.keyspace.shared).addr() as u64
+        } else {
+            0
+        };
         (first ^ own).max(1)
-    }
-
-    fn checkpoint(&self) -> Checkpoint {
-        checkpoint(self.next_slot, &self.state)
     }
 
     /// Removes due keys and fields in the order of their deadlines, about so many.
     fn expire(&mut self, most: usize) {
-        let (clock, mut removed) = (self.state.clock, 0);
+        let (clock, mut removed) = (self.keyspace.state.clock, 0);
         while removed < most
-            && let Some((deadline, table, hash)) = self.state.stats.first_deadline(clock)
+            && let Some((deadline, table, hash)) = self.keyspace.state.stats.first_deadline(clock)
             && clock.is_due(deadline)
         {
-            let mut scope = Scope::of_writer(&self.shared, 0, &mut self.state, 0);
-            removed += scope.expire(table, hash, deadline);
+            removed += self.keyspace.scope(0).expire(table, hash, deadline);
         }
     }
 
     /// Removes all keys that are due by their date.
     fn expire_dates(&mut self) {
-        let clock = self.state.clock;
-        while let Some((deadline, table, hash)) = self.state.stats.first_date()
+        let clock = self.keyspace.state.clock;
+        while let Some((deadline, table, hash)) = self.keyspace.state.stats.first_date()
             && clock.is_due(deadline)
         {
-            Scope::of_writer(&self.shared, 0, &mut self.state, 0).expire(table, hash, deadline);
+            self.keyspace.scope(0).expire(table, hash, deadline);
         }
     }
 }
 
-pub(crate) const FIRST_SLOT: u64 = 1;
+const IN_BATCH: &str = "P5: changes inside a batch";
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
-const SHARDS_MAX: usize = 1 << 16;

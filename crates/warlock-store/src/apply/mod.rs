@@ -1,5 +1,7 @@
 //! The entry points: the applier executes log entries, and readers answer reads concurrently.
 
 pub(crate) mod applier;
+pub(crate) mod backend;
+pub(crate) mod fetch;
 pub(crate) mod reader;
 pub(crate) mod transaction;

@@ -4,16 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use parking_lot::RwLockWriteGuard;
-use warlock_resp::{ReplyWriter, Request};
+use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
 use crate::base::limits::DATABASES;
+use crate::commands::executor::CommandSet;
 use crate::commands::table::{Class, CommandSpec};
-use crate::commands::{self, Retry};
-use crate::features::clients::ClientCounts;
-use crate::features::settings::Settings;
+use crate::commands::{self, Retry, proxy};
+use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
+use crate::keyspace::settings::Settings;
 use crate::keyspace::shared::{Checkpoint, Shared};
+use crate::log::entry::{Entries, Kind};
+use crate::storage::redis::exchange::Exchange;
 use crate::value::item::Item;
 
 /// What came of a read.
@@ -32,18 +35,15 @@ pub enum ReadOutcome {
 #[derive(Clone, Debug)]
 pub struct Reader {
     pub(crate) shared: Arc<Shared>,
+    pub(crate) commands: CommandSet,
 }
 
 impl Reader {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
-    }
-
     /// Like [`lookup`](crate::lookup), with the commands of the modules of a backing Redis.
     #[must_use]
     #[inline]
     pub fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
-        self.shared.lookup(name)
+        self.commands.lookup(name)
     }
 
     /// Like [`check`](crate::check()), with the commands that the back end has.
@@ -52,7 +52,7 @@ impl Reader {
     /// The text of the error reply, without the leading `-`.
     #[inline]
     pub fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
-        self.shared.check_newest(request)
+        self.commands.check_newest(request)
     }
 
     /// Executes a command of [`Class::Read`] in database `db`. `now_us` is what log time would be
@@ -90,7 +90,7 @@ impl Reader {
             reply.error(&format!("ERR command '{}' is not a read", spec.name));
             return ReadOutcome::Done;
         }
-        if !self.shared.hasher().is_seeded() || self.shared.proxies(spec) {
+        if !self.shared.hasher().is_seeded() || (self.has_redis() && spec.is_proxied()) {
             // Nothing is known yet of where keys are, or they are not here.
             return ReadOutcome::NeedsLog;
         }
@@ -106,6 +106,48 @@ impl Reader {
             }
         }
         ReadOutcome::NeedsLog
+    }
+
+    /// Whether a backing Redis can answer this read in database `db` [beside the log](Self::proxy).
+    /// Not if a key should have expired when log time is `now_us`.
+    #[must_use]
+    pub fn proxies(&self, spec: &CommandSpec, db: u8, now_us: u64) -> bool {
+        let first_due_us = self.shared.first_due_us(self.shared.order().table(db.into()));
+        self.has_redis() && spec.is_proxied() && (now_us < first_due_us || first_due_us == u64::MAX)
+    }
+
+    /// Has the backing Redis answer entries that [may pass](Self::proxies), and waits for it. Gives
+    /// each reply to `take`, in the protocol of its caller.
+    ///
+    /// # Panics
+    /// If one of them is no such read.
+    pub fn proxy(&self, entries: &[u8], now_us: u64, mut take: impl FnMut(&[u8])) {
+        let now_us = if now_us == u64::MAX { 0 } else { now_us };
+        let scope = || Scope::of_reader(&self.shared, 0, now_us, None);
+        let (mut entries, mut spans) = (Entries::new(entries), RequestSpans::default());
+        let (mut exchange, mut calls) = (Exchange::default(), Vec::new());
+        while let Some(Ok((head, request))) = entries.next(&mut spans) {
+            let spec = self.lookup(request.name()).filter(|spec| spec.class == Class::Read);
+            let (Some(spec), Kind::Command(db)) = (spec, head.kind) else {
+                unreachable!("only reads pass the log by")
+            };
+            let protocol = head.caller.map_or(Protocol::Resp2, |caller| caller.protocol);
+            let rewritten = proxy::rewrite(spec, &request, &scope());
+            let index = rewritten.map(|it| exchange.push(db.into(), protocol, it.words()));
+            calls.push((spec, protocol, index));
+        }
+        let (answers, mut bytes) = (scope().redis().read(exchange), Vec::new());
+        for (spec, protocol, index) in calls {
+            bytes.clear();
+            let mut reply = ReplyWriter::new(&mut bytes, protocol);
+            reply.limit(self.shared.reply_max());
+            match index {
+                Ok(index) => proxy::show(spec, answers.get(index), &mut scope(), &mut reply),
+                Err(error) => reply.error(&error.text(spec.name)),
+            }
+            reply.refuse_if_cut(commands::REPLY_TOO_LONG);
+            take(&bytes);
+        }
     }
 
     /// For a caller that must not wait when it applies a batch: as long as the guard lives no read
@@ -161,12 +203,12 @@ impl Reader {
     /// The name of what keeps the data.
     #[must_use]
     pub fn backend(&self) -> &'static str {
-        self.shared.redis.as_ref().map_or_else(|| self.shared.storage.name(), |redis| redis.name())
+        self.commands.0.as_ref().map_or_else(|| self.shared.storage.name(), |redis| redis.name())
     }
 
     /// Name and version of each module of the backing Redis.
     pub fn modules(&self) -> impl Iterator<Item = (&str, i64)> {
-        let loaded = self.shared.redis.iter().flat_map(|redis| &redis.catalog.loaded);
+        let loaded = self.commands.0.iter().flat_map(|redis| &redis.catalog.loaded);
         loaded.map(|(name, version)| (name.as_str(), *version))
     }
 
@@ -187,7 +229,7 @@ impl Reader {
     /// The feature version in force.
     #[must_use]
     pub fn feature_version(&self) -> u32 {
-        self.shared.version().0
+        self.shared.version()
     }
 
     /// The first slot that is not applied: 1 on an empty state.

@@ -8,6 +8,9 @@
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Deadline(u64);
 
+/// A deadline, the hash of its key, and whether that is pinned.
+pub(crate) type Volatile = (Deadline, u64, bool);
+
 impl Deadline {
     /// When log time reaches `ms`, or the date does.
     pub(crate) fn new(ms: u64, is_date: bool) -> Self {

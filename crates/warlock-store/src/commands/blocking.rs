@@ -5,7 +5,8 @@ use warlock_resp::mutant;
 use super::{CommandError, Outcome, Step};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
-use crate::features::clients::{BlockMode, Wait, Wanted};
+use crate::features::clients::blocked::{BlockMode, Wait};
+use crate::keyspace::clients::blocked::Wanted;
 use crate::value::Kind;
 
 impl<'s> Step<'s, '_, '_> {

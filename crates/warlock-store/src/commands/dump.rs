@@ -2,9 +2,9 @@
 
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH};
 use crate::base::deadline::Deadline;
+use crate::commands::proxy::catalog::Catalog;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::rdb::{self, Malformed, Room};
-use crate::storage::redis::Catalog;
 use crate::value::item::Item;
 use crate::value::{Encoding, Value};
 

@@ -4,7 +4,7 @@ use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
 use crate::base::deadline::{Clock, Deadline};
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::locks::Session;
+use crate::features::locks::{Locks, Session};
 use crate::keyspace::scope::Scope;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -184,7 +184,7 @@ pub(super) fn of_session(
     scope: &mut Scope<'_>,
 ) -> Result<Option<Deadline>, CommandError> {
     let Some(id) = Session::marked(deadline) else { return Ok(None) };
-    let session = scope.locks(|locks| locks.session_record(id))?;
+    let session = Locks::with(scope, |locks| locks.session_record(id))?;
     Ok(session.map(|session| Deadline::new(session.deadline_ms, false)))
 }
 

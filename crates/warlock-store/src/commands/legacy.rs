@@ -6,12 +6,9 @@
 //! version and asks [`Version`] wherever an earlier one differs. `docs/internals/versions.md`
 //! describes how to add a difference.
 
-use crate::apply::applier::Applier;
-use crate::base::limits::PARTS;
-use crate::commands::Function;
-use crate::commands::table::CommandSpec;
-use crate::features::parts::STRINGS;
-use crate::keyspace::scope::Scope;
+use super::Function;
+use super::table::CommandSpec;
+use crate::keyspace::shared::FIRST_VERSION;
 
 /// The newest feature version that this program supports. All changes of the state machine between
 /// two releases share one version.
@@ -50,8 +47,7 @@ static EARLIER: &[Differences] = &[
 pub(crate) struct Version(pub(crate) u32);
 
 impl Version {
-    /// That of a state which has no record of its version.
-    pub(crate) const FIRST: Self = Self(1);
+    pub(crate) const FIRST: Self = Self(FIRST_VERSION);
     pub(crate) const NEWEST: Self = Self(FEATURE_VERSION);
 
     /// The first version that has this command or subcommand.
@@ -90,42 +86,6 @@ impl Version {
         EARLIER.iter().filter(move |it| it.version >= self.0)
     }
 }
-
-impl Applier {
-    /// Executes batches under at least this feature version, from the next one on. A version that
-    /// is in force never falls. Without this call it is the newest, [`FEATURE_VERSION`].
-    pub const fn request_feature_version(&mut self, version: u32) {
-        self.requested_version = Version(version);
-    }
-
-    /// The feature version in force.
-    #[must_use]
-    pub fn feature_version(&self) -> u32 {
-        self.shared.version().0
-    }
-
-    /// Puts the requested version into force. It is recorded in the state, so that it is part of
-    /// every snapshot and backup, and replicas that disagree about it have different digests.
-    pub(crate) fn raise_version(&mut self) {
-        let requested = self.requested_version;
-        if requested > self.shared.version() {
-            self.shared.publish_version(requested);
-            let mut scope = self.scope(PARTS);
-            scope.put_string(scope.key(RECORD), &requested.0.to_le_bytes(), None);
-        }
-    }
-
-    /// Takes over the version that a restored state records.
-    pub(crate) fn load_version(&self) {
-        let mut scope = Scope::of_log(&self.shared, PARTS, &self.state, 0);
-        let record = scope.string(scope.key(RECORD)).expect(STRINGS);
-        let number = record.and_then(|it| it.bytes().first_chunk().copied());
-        self.shared.publish_version(number.map(u32::from_le_bytes).map_or(Version::FIRST, Version));
-    }
-}
-
-/// Key of the version in the hidden database.
-const RECORD: &[u8] = b"VERSION";
 
 #[cfg(test)]
 mod tests;

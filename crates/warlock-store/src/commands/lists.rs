@@ -7,7 +7,8 @@ use super::{
 };
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::clients::{BlockMode, Wanted};
+use crate::features::clients::blocked::BlockMode;
+use crate::keyspace::clients::blocked::Wanted;
 use crate::value::list::{End, List};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -11,8 +11,9 @@ use crate::base::limits::{
 };
 use crate::base::pattern::Pattern;
 use crate::commands::table::{Class, CommandSpec, read, write};
-use crate::features::clients::{BlockMode, Client, Wait};
+use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
 use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED, Word};
+use crate::keyspace::clients::Client;
 use crate::keyspace::events::Event;
 
 pub(super) const SINCE: &str = "0.1.0";
@@ -83,13 +84,13 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.work(WORK_PER_NAME * claim.names.len() as u64)?;
     claim.since_ms = step.scope.now_ms();
     match (waiting, step.caller()) {
-        (Waiting::Block(_), Some(caller)) => claim.client = Some(step.scope.make_ready(caller)),
+        (Waiting::Block(_), Some(caller)) => claim.client = Some(make_ready(step.scope, caller)),
         (Waiting::Block(_), None) => waiting = Waiting::None,
         (Waiting::Queue(ms @ 1..), _) => claim.deadline_ms = Some(claim.since_ms + ms),
         (Waiting::Queue(_) | Waiting::None, _) => {}
     }
     let (session, may_wait) = (claim.session, !matches!(waiting, Waiting::None));
-    match (step.scope.locks(|locks| make(locks, claim, may_wait))?, waiting) {
+    match (Locks::with(step.scope, |locks| make(locks, claim, may_wait))?, waiting) {
         (Acquired::Token(token), _) => step.reply.integer(token.cast_signed()),
         (Acquired::Waits(number), Waiting::Block(ms)) => {
             return step.block(Wait::for_grant(number, session, ms));
@@ -232,19 +233,19 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
 
 fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (ms, (token, claim)) = (parse_ttl(step.arg(3))?, held(step)?);
-    step.scope.locks(|locks| locks.extend(token, claim, ms))?;
+    Locks::with(step.scope, |locks| locks.extend(token, claim, ms))?;
     step.ok()
 }
 
 fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (token, claim) = held(step)?;
-    step.scope.locks(|locks| locks.end(token, &claim, "released"))?;
+    Locks::with(step.scope, |locks| locks.end(token, &claim, "released"))?;
     step.ok()
 }
 
 fn cancel(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (name, owner) = (step.arg(1), step.arg(2));
-    let token = step.scope.locks(|locks| match locks.claim_of(name, owner)? {
+    let token = Locks::with(step.scope, |locks| match locks.claim_of(name, owner)? {
         Some((token, claim)) if claim.missing.is_none() && locks.lasts(&claim)? => Ok(Some(token)),
         Some((number, claim)) => locks.end(number, &claim, EXPIRED).map(|()| None),
         None => Ok(None),
@@ -259,8 +260,8 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         let text = format!("ERR say why, in 1 to {LOGGED_LENGTH} bytes: the log will have it");
         return Err(CommandError::Refused(text.into()));
     }
-    let [holders, _] = step.scope.locks(|locks| claims(locks, name))?;
-    step.scope.locks(|locks| {
+    let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
+    Locks::with(step.scope, |locks| {
         holders.iter().try_for_each(|(token, claim)| locks.end(*token, claim, "forced"))
     })?;
     if let Some((token, claim)) = holders.first() {
@@ -280,8 +281,9 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
     parse_number(step.arg(2))?;
     let request = step.request.skip(CommandSpec::GUARD_LENGTH);
-    let spec =
-        step.scope.shared.check(&request).map_err(|text| CommandError::Refused(text.into()))?;
+    let (executor, scope) = step.executor_and_scope();
+    let spec = executor.commands.check(scope.shared, &request);
+    let spec = spec.map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
     if !is_on_data || spec.is_subscription() || spec.guarded(&request).is_some() {
         return Err(CommandError::refused(
@@ -298,14 +300,14 @@ fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn check_token(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (_, claim) = held(step)?;
-    let left_ms = step.scope.locks(|locks| left_ms(locks, &claim))?;
+    let left_ms = Locks::with(step.scope, |locks| left_ms(locks, &claim))?;
     reply_number(left_ms, step.reply);
     Ok(())
 }
 
 fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     let name = step.arg(1);
-    let [holders, waiters] = step.scope.locks(|locks| claims(locks, name))?;
+    let [holders, waiters] = Locks::with(step.scope, |locks| claims(locks, name))?;
     step.reply.map(2);
     step.reply.bulk(b"holders");
     describe(step, &holders)?;
@@ -318,7 +320,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let pattern =
         Pattern::parse(if args.is_empty() { b"*" } else { args.next()? }).ok_or(SYNTAX)?;
     args.end()?;
-    let mut names = step.scope.locks(|locks| locks.names())?;
+    let mut names = Locks::with(step.scope, |locks| locks.names())?;
     step.scope.work(names.iter().map(|name| 1 + pattern.cost(name)).sum())?;
     names.retain(|name| pattern.matches(name));
     step.reply.array(names.len());
@@ -330,7 +332,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn held(step: &mut Step<'_, '_, '_>) -> Result<(u64, Claim), CommandError> {
     let (name, token) = (step.arg(1), parse_number(step.arg(2))?);
     step.scope.work(WORK_PER_NAME)?;
-    step.scope.locks(|locks| {
+    Locks::with(step.scope, |locks| {
         let holding = |locks: &mut Locks<'_, '_>, token| -> Result<Option<Claim>, CommandError> {
             let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
             let claim = claim.filter(|it| it.names.iter().any(|it| **it == *name));
@@ -385,7 +387,7 @@ pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> 
     step.reply.array(claims.len());
     for (number, claim) in claims {
         step.scope.work_on(claim.names.iter().map(Word::as_slice), 4)?;
-        let left_ms = step.scope.locks(|locks| left_ms(locks, claim))?;
+        let left_ms = Locks::with(step.scope, |locks| left_ms(locks, claim))?;
         let numbers = [
             ("token", Some(*number).filter(|_| claim.missing.is_none())),
             ("permits", Some(claim.permits.into()).filter(|_| claim.permits != SHARED)),

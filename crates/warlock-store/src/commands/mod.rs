@@ -9,6 +9,7 @@ mod blocking;
 pub(crate) mod databases;
 mod distinct;
 pub(crate) mod dump;
+pub(crate) mod executor;
 pub(crate) mod expiry;
 pub(crate) mod functions;
 pub(crate) mod geo;
@@ -41,15 +42,17 @@ pub(crate) mod streams;
 pub(crate) mod strings;
 pub(crate) mod table;
 
-use std::borrow::Cow;
 use std::mem;
 
 use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
 use self::args::Args;
+use self::executor::Executor;
+use self::legacy::Version;
+use crate::base::error::{CommandError, OVERFULL, TOO_MUCH};
 use crate::base::placement::Key;
 use crate::commands::table::{Class, CommandSpec, help_in, lookup};
-use crate::features::clients::{BlockMode, Wait};
+use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Caller;
 use crate::value::string::Text;
@@ -63,6 +66,8 @@ pub(crate) type Outcome = Result<(), CommandError>;
 #[derive(Debug)]
 pub(crate) struct Step<'s, 'a, 'r> {
     pub(crate) scope: &'s mut Scope<'a>,
+    /// Absent for a read outside the log.
+    executor: Option<&'s mut Executor>,
     pub(crate) request: Request<'s>,
     pub(crate) reply: &'s mut ReplyWriter<'r>,
     /// Bytes that the reply to a read may have.
@@ -81,17 +86,26 @@ pub(crate) struct Step<'s, 'a, 'r> {
 impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     pub(crate) fn new(
         scope: &'s mut Scope<'a>,
+        executor: Option<&'s mut Executor>,
         request: Request<'s>,
         reply: &'s mut ReplyWriter<'r>,
     ) -> Self {
         let (reply_max, reads) = (scope.shared.reply_max(), Budget::of(scope.shared.work_max()));
         let (is_read, block_mode) = (false, BlockMode::Never);
-        Self { scope, request, reply, reply_max, reads, is_read, block_mode, wait: None }
+        Self { scope, executor, request, reply, reply_max, reads, is_read, block_mode, wait: None }
+    }
+
+    pub(crate) fn executor(&mut self) -> &mut Executor {
+        self.executor.as_mut().expect(IN_LOG)
+    }
+
+    pub(crate) fn executor_and_scope(&mut self) -> (&mut Executor, &mut Scope<'a>) {
+        (self.executor.as_mut().expect(IN_LOG), self.scope)
     }
 
     /// Executes its request, which is in the log.
     pub(crate) fn run(&mut self, spec: &CommandSpec) {
-        if self.scope.shared.proxies(spec) {
+        if self.scope.shared.redis.is_some() && spec.is_proxied() {
             return self.proxy(spec);
         }
         let is_read = spec.class == Class::Read;
@@ -109,7 +123,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         }
         // Each of many reads in a transaction may be long.
         match is_read && self.scope.is_exhausted() && !mutant!(AnyAmountOfWork) {
-            true => self.reply.error(&TOO_MUCH.text(spec)),
+            true => self.reply.error(&TOO_MUCH.text(spec.name)),
             false => self.execute(spec),
         }
         if is_read {
@@ -128,7 +142,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     pub(crate) fn execute(&mut self, spec: &CommandSpec) {
         if let Err(error) = self.call(spec) {
             self.reply.take_back();
-            self.reply.error(&error.text(spec));
+            self.reply.error(&error.text(spec.name));
         }
     }
 
@@ -136,7 +150,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     #[inline]
     fn call(&mut self, spec: &CommandSpec) -> Outcome {
         self.is_read = spec.class == Class::Read;
-        let function = self.scope.shared.version().function(spec);
+        let function = Version(self.scope.shared.version()).function(spec);
         function.expect("the log has commands on data")(self)
     }
 
@@ -159,7 +173,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     /// Replies the subcommands that the command called `name` has in the feature version in force.
     fn help(&mut self, name: &str) {
         let spec = lookup(name.as_bytes()).expect("it is this command");
-        help_in(self.scope.shared.version(), spec, self.reply);
+        help_in(Version(self.scope.shared.version()), spec, self.reply);
     }
 
     /// Whether its request needs memory that there is not.
@@ -215,7 +229,7 @@ pub(crate) fn look<'s>(
     request: &Request<'s>,
     reply: &'s mut ReplyWriter<'_>,
 ) -> Result<(), Retry> {
-    let mut step = Step::new(&mut scope, *request, reply);
+    let mut step = Step::new(&mut scope, None, *request, reply);
     step.reply.limit(step.reply_max);
     let retry = match step.call(spec) {
         Err(CommandError::Undecided) => Some(Retry::InLog),
@@ -224,7 +238,7 @@ pub(crate) fn look<'s>(
         _ if !step.scope.is_consistent() => Some(Retry::From(step.scope.first_lock())),
         Err(error) => {
             step.reply.take_back();
-            step.reply.error(&error.text(spec));
+            step.reply.error(&error.text(spec.name));
             None
         }
         Ok(()) => None,
@@ -247,50 +261,13 @@ pub(crate) enum Retry {
     InLog,
 }
 
+const IN_LOG: &str = "scripts and proxied commands are executed by the applier";
+
 /// After so many replies that were too long, the reads of a transaction are not even tried.
 const CUT_REPLIES_MAX: u64 = 16;
 
 pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or \
                                          than client.memory_max leaves: ask for less";
-
-/// Why a command did nothing.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum CommandError {
-    /// Only the log can say what the answer is.
-    Undecided,
-    /// A reader that held the lock of another shard met the applier at this one.
-    Contended(usize),
-    /// A reader is to say first that it [takes long](crate::Reader::keep_short).
-    Long,
-    /// The key holds something else.
-    WrongType,
-    /// A wrong number of words.
-    Arity,
-    /// A time that no key can live to.
-    ExpireTime,
-    /// Anything else, in the words of Redis.
-    Refused(Cow<'static, str>),
-}
-
-impl CommandError {
-    pub(crate) const fn refused(text: &'static str) -> Self {
-        Self::Refused(Cow::Borrowed(text))
-    }
-
-    pub(crate) fn text(&self, spec: &CommandSpec) -> String {
-        match self {
-            Self::Undecided | Self::Contended(_) | Self::Long => {
-                "TRYAGAIN the log has to answer this".to_owned()
-            }
-            Self::Arity => table::wrong_arity(spec),
-            Self::ExpireTime => format!("ERR invalid expire time in '{}' command", spec.name),
-            Self::WrongType => {
-                "WRONGTYPE Operation against a key holding the wrong kind of value".to_owned()
-            }
-            Self::Refused(text) => text.clone().into_owned(),
-        }
-    }
-}
 
 pub(crate) const SYNTAX: CommandError = CommandError::refused("ERR syntax error");
 const NOT_INTEGER: CommandError =
@@ -301,14 +278,9 @@ const NOT_FINITE: CommandError =
 const OVERFLOW: CommandError = CommandError::refused("ERR increment or decrement would overflow");
 const NOT_POSITIVE: CommandError =
     CommandError::refused("ERR value is out of range, must be positive");
-pub(crate) const OVERFULL: &str =
-    "OOM memory (backend.memory_max) full: the command was not executed";
 /// The state knows that there is no room, but not whose disk or memory is full.
 pub(crate) const NO_ROOM: &str = "OOM disk or memory (backend.memory_max) full, as `warlock-admin \
                                   status` shows: the command was not executed";
-pub(crate) const TOO_MUCH: CommandError = CommandError::refused(
-    "ERR the command would work on too many elements, and hold up everybody: ask for less at once",
-);
 const NO_SUCH_KEY: CommandError = CommandError::refused("ERR no such key");
 const TOO_LONG: CommandError =
     CommandError::refused("ERR string exceeds maximum allowed size (proto-max-bulk-len)");

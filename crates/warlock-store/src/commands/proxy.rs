@@ -12,18 +12,22 @@ use warlock_resp::{Frames, Protocol, ReplyWriter, Request};
 
 pub(crate) use self::rewrite::{Rewritten, rewrite};
 
+use self::catalog::Catalog;
+use self::pipeline::Run;
 use self::rewrite::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::streams::Reading;
-use super::{Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set};
+use super::{IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set};
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
 use crate::base::number::parse_double;
 use crate::commands::table::{Class, CommandSpec};
-use crate::features::clients::{BlockMode, Wait, Wanted};
+use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::locks::Session;
+use crate::features::shadows::{change_redis, deadline_of};
+use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::scope::Scope;
-use crate::storage::redis::{Catalog, Exchange, Run, deadline_of, integer};
+use crate::storage::redis::exchange::{Exchange, integer};
 
 /// Whether a command is one request to the backing Redis, whatever that answers.
 pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>) -> bool {
@@ -149,14 +153,14 @@ impl Step<'_, '_, '_> {
     /// Has the backing Redis execute its request, unless that was sent ahead, and replies.
     pub(crate) fn proxy(&mut self, spec: &CommandSpec) {
         let is_read = spec.class == Class::Read;
-        let mut run = mem::take(&mut self.scope.state_mut().passing.run);
+        let mut run = mem::take(&mut self.executor().pipeline.run);
         if self.skips(spec) && run.is_empty() {
             return;
         }
         self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
         let outcome =
             if run.is_empty() { self.proxy_alone(spec) } else { self.take(spec, &mut run) };
-        self.scope.state_mut().passing.run = run;
+        self.executor().pipeline.run = run;
         if self.scope.is_scripted {
             let work =
                 if spec.is_heavy(&self.request) { HEAVY_EXCHANGE_WORK } else { EXCHANGE_WORK };
@@ -165,7 +169,7 @@ impl Step<'_, '_, '_> {
         }
         if let Err(error) = outcome {
             self.reply.take_back();
-            self.reply.error(&error.text(spec));
+            self.reply.error(&error.text(spec.name));
         }
         if is_read {
             self.reply.refuse_if_cut(REPLY_TOO_LONG);
@@ -173,7 +177,7 @@ impl Step<'_, '_, '_> {
     }
 
     fn proxy_alone(&mut self, spec: &CommandSpec) -> Outcome {
-        if let Some(why) = self.scope.redis().catalog.refusal(spec) {
+        if let Some(why) = self.executor().commands.refusal(spec) {
             return Err(Catalog::refused(spec, why));
         }
         let request = self.request;
@@ -207,7 +211,7 @@ impl Step<'_, '_, '_> {
     fn refuse_unordered(&self, spec: &CommandSpec) -> Outcome {
         let Some(key) = lexical_source(spec, &self.request) else { return Ok(()) };
         let [first, last] = [&b"0"[..], b"-1"].map(|rank| {
-            let pair = self.scope.ask_redis(&[b"ZRANGE", key, rank, rank, b"WITHSCORES"]);
+            let pair = self.ask(&[b"ZRANGE", key, rank, rank, b"WITHSCORES"]);
             Frames::split(Frames::body(&pair)).nth(1).and_then(|it| parse_double(string(it)))
         });
         match first == last {
@@ -228,7 +232,7 @@ impl Step<'_, '_, '_> {
             "flushall" => (0..DATABASES).for_each(|db| _ = exchange.push_plain(db, &[b"FLUSHDB"])),
             _ => _ = exchange.push_plain(own, &[b"FLUSHDB"]),
         }
-        self.scope.change_redis(exchange);
+        change_redis(self.scope, exchange);
         Ok(())
     }
 
@@ -240,7 +244,7 @@ impl Step<'_, '_, '_> {
         }
         let mut run = self.send(spec, &rewritten);
         if let Some(place) = place.filter(|_| gist(run.answer()) == b"-") {
-            let facts = self.scope.ask_redis(&[b"XINFO", b"STREAM", self.arg(1)]);
+            let facts = self.ask(&[b"XINFO", b"STREAM", self.arg(1)]);
             let mut facts = Frames::split(Frames::body(&facts)).map(string);
             if let Some(last) = facts.find(|it| it == b"last-generated-id").and(facts.next()) {
                 let last = super::streams::parse_id(last, 0)?;
@@ -261,7 +265,7 @@ impl Step<'_, '_, '_> {
         // What `$` means is decided now.
         let ids = reading.streams.iter().map(|&(key, id)| match id {
             b"$" | b"+" => {
-                let last = self.scope.ask_redis(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
+                let last = self.ask(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
                 let id = Frames::split(Frames::body(Frames::body(&last))).next();
                 id.map_or(&b"0-0"[..], string).to_vec()
             }
@@ -299,10 +303,15 @@ impl Step<'_, '_, '_> {
         let caller = self.scope.state().caller.filter(|_| !self.scope.is_scripted);
         #[expect(clippy::disallowed_methods, reason = "without a caller, the reply is a script's")]
         let protocol = caller.map_or(self.reply.protocol(), |caller| caller.protocol);
-        self.scope.send_alone((spec, &self.request), rewritten, protocol)
+        Run::of_one(self.scope, (spec, &self.request), rewritten, protocol)
     }
 
     fn take(&mut self, spec: &CommandSpec, run: &mut Run) -> Outcome {
-        self.scope.conclude(run, (spec, &self.request), self.reply)
+        let pipeline = &mut self.executor.as_mut().expect(IN_LOG).pipeline;
+        pipeline.conclude(self.scope, run, (spec, &self.request), self.reply)
+    }
+
+    fn ask(&self, words: &[&[u8]]) -> Vec<u8> {
+        self.executor.as_ref().expect(IN_LOG).pipeline.ask(self.scope, words)
     }
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::clients::Topic;
+use crate::features::clients::subscriptions;
+use crate::keyspace::clients::topics::Topic;
 use crate::log::entry::Caller;
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";
@@ -92,12 +93,12 @@ fn ssubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn begin(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     let (caller, names) = (subscriber(step)?, step.args(1).rest());
-    step.scope.admit(topic, names.clone())?;
+    step.scope.state().clients.topics.admit(step.scope.is_overfull(), topic, names.clone())?;
     for name in names {
-        let counts = step.scope.subscribe(caller, topic, name);
+        let counts = subscriptions::subscribe(step.scope, caller, topic, name);
         confirm(step, (topic, word), Some(name), counts);
     }
-    step.scope.tell_subscriptions(caller);
+    subscriptions::report_counts(step.scope, caller);
     Ok(())
 }
 
@@ -116,12 +117,13 @@ fn sunsubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// Without names all subscriptions of the kind end.
 fn end(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     let (caller, named) = (subscriber(step)?, step.args(1));
-    let all = if named.is_empty() { step.scope.subscriptions(caller, topic) } else { Vec::new() };
+    let all =
+        if named.is_empty() { subscriptions::names(step.scope, caller, topic) } else { Vec::new() };
     for name in all.iter().map(|name| &**name).chain(named.rest()) {
-        let counts = step.scope.unsubscribe(caller, topic, name);
+        let counts = subscriptions::unsubscribe(step.scope, caller, topic, name);
         confirm(step, (topic, word), Some(name), counts);
     }
-    let counts = step.scope.tell_subscriptions(caller);
+    let counts = subscriptions::report_counts(step.scope, caller);
     if named.is_empty() && all.is_empty() {
         confirm(step, (topic, word), None, counts);
     }
@@ -155,7 +157,7 @@ fn spublish(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn send(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
-    let count = step.scope.publish(topic, step.arg(1), step.arg(2))?;
+    let count = subscriptions::publish(step.scope, topic, step.arg(1), step.arg(2))?;
     step.reply.integer(count.cast_signed());
     Ok(())
 }

@@ -4,8 +4,8 @@
 //! that is beyond its budget is taken back, at the same instruction everywhere.
 //!
 //! Most scripts take a microsecond, and nobody can tell which do not. So a caller that must not
-//! wait [tries](Applier::try_apply) them on little fuel, and has them run again elsewhere if that
-//! was not enough. Nothing of the first try stays.
+//! wait [tries](crate::Applier::try_apply) them on little fuel, and has them run again elsewhere if
+//! that was not enough. Nothing of the first try stays.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -15,19 +15,18 @@ use warlock_lua::{Allowance, COMPILING_FUEL, Chunk, Exhausted, compile};
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::apply::applier::Applier;
-use crate::apply::transaction::answer_here;
+use super::executor::{Executor, answer_here};
+use super::legacy::Version;
 use crate::base::limits::{
     BATCH_FUEL, COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
     MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::ODD;
-use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check_version};
-use crate::commands::{CommandError, NO_ROOM, OVERFULL, Outcome, Step};
+use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check, check_version};
+use crate::commands::{CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step};
 use crate::features::scripts::{Dispatcher, Failure, Flags, Interpreter, Invocation, Registered};
 use crate::keyspace::events::Event;
 use crate::keyspace::scope::{Budget, Scope};
-use crate::log::entry::Head;
 
 /// What a replica keeps for scripts. None of it is part of the state.
 #[derive(Debug, Default)]
@@ -36,9 +35,10 @@ pub(crate) struct Scripts {
     compiled: BTreeMap<Sha, Arc<Chunk>>,
     compiled_bytes: usize,
     /// The script that was last looked up.
-    pub(crate) last: Option<Known>,
+    pub(super) last: Option<Known>,
     /// What the scripts of this batch have cost.
-    pub(crate) spent: u64,
+    spent: u64,
+    spent_before_trial: u64,
     /// While an entry is only tried: the fuel that is left for that.
     trial: Option<u64>,
     /// It was not enough.
@@ -71,33 +71,23 @@ pub(crate) struct Call<'a> {
     pub(crate) only_reads: bool,
 }
 
-impl Applier {
-    /// Like [`apply`](Self::apply), unless scripts need more than `fuel`, from which they take.
-    /// Then it says no, nothing has happened, and the entry is still to be applied.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
-    #[must_use]
-    pub fn try_apply(
-        &mut self,
-        head: Head,
-        request: &Request<'_>,
-        reply: &mut ReplyWriter<'_>,
-        fuel: &mut u64,
-    ) -> bool {
-        let (spent, position) = (self.state.scripts.spent, reply.position());
-        self.state.scripts.trial = Some(*fuel);
-        self.execute(head, request, reply);
-        *fuel = self.state.scripts.trial.take().unwrap_or(0);
-        if !mem::take(&mut self.state.scripts.is_deferred) {
-            self.serve_blocked();
-            return true;
+impl Scripts {
+    pub(crate) const fn begin_batch(&mut self) {
+        self.spent = 0;
+    }
+
+    /// Limits the scripts of the next entry to `fuel`.
+    pub(crate) const fn begin_trial(&mut self, fuel: u64) {
+        (self.trial, self.spent_before_trial) = (Some(fuel), self.spent);
+    }
+
+    /// Returns the fuel that is left, and whether the entry has taken effect.
+    pub(crate) fn end_trial(&mut self) -> (u64, bool) {
+        let is_deferred = mem::take(&mut self.is_deferred);
+        if is_deferred {
+            self.spent = self.spent_before_trial;
         }
-        self.state.scripts.spent = spent;
-        self.state.clients.blocked.forget_changes();
-        self.uncount();
-        reply.take_back_to(position);
-        false
+        (self.trial.take().unwrap_or(0), !is_deferred)
     }
 }
 
@@ -108,7 +98,7 @@ impl Step<'_, '_, '_> {
         sha: Sha,
         length: usize,
     ) -> Result<Option<Arc<Chunk>>, CommandError> {
-        let scripts = &mut self.scope.state_mut().scripts;
+        let scripts = &mut self.executor().scripts;
         // Another replica may have to compile what this one has.
         scripts.spent = scripts.spent.saturating_add(length as u64);
         if scripts.spent > BATCH_FUEL && length as u64 > FUEL_ALWAYS {
@@ -134,7 +124,7 @@ impl Step<'_, '_, '_> {
         let first_line = source.iter().take_while(|byte| **byte != b'\n');
         let skipped = if source.starts_with(b"#!") { first_line.count() } else { 0 };
         let chunk = Arc::new(compile(name, &source[skipped..])?);
-        let scripts = &mut self.scope.state_mut().scripts;
+        let scripts = &mut self.executor().scripts;
         if scripts.compiled_bytes > COMPILED_BYTES {
             (scripts.compiled, scripts.compiled_bytes) = (BTreeMap::new(), 0);
         }
@@ -205,7 +195,8 @@ impl Step<'_, '_, '_> {
     ) -> Result<T, Failure> {
         let (db, budget, seed) = (self.scope.db, self.scope.budget, self.scope.seed);
         let memory = self.scope.shared.work_max() * MEMORY_PER_SCRIPT_WORK;
-        let scripts = &mut self.scope.state_mut().scripts;
+        let executor = self.executor.as_deref_mut().expect(IN_LOG);
+        let scripts = &mut executor.scripts;
         let full = BATCH_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
         let (is_tried, fuel) = (scripts.trial.is_some(), scripts.trial.unwrap_or(full).min(full));
         let mut allowance =
@@ -214,9 +205,10 @@ impl Step<'_, '_, '_> {
             scripts.interpreter.take().unwrap_or_else(|| Box::new(Interpreter::new()));
         #[expect(clippy::disallowed_methods, reason = "it decides which node logs, not the result")]
         let lines = if self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
-        let mut host = Commands { scope: self.scope, seed, only_reads, may_grow, is_tried, lines };
+        let mut host =
+            Commands { scope: self.scope, executor, seed, only_reads, may_grow, is_tried, lines };
         let result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
-        let (scripts, used) = (&mut self.scope.state_mut().scripts, fuel - allowance.fuel);
+        let (scripts, used) = (&mut self.executor().scripts, fuel - allowance.fuel);
         scripts.interpreter = Some(interpreter);
         scripts.spent = scripts.spent.saturating_add(used);
         scripts.trial = scripts.trial.map(|trial| trial - used);
@@ -228,11 +220,11 @@ impl Step<'_, '_, '_> {
 
     /// The error of a script that has no effect. A transaction around it has none either.
     fn exhausted(&mut self, what: Exhausted) -> CommandError {
-        let scripts = &self.scope.state().scripts;
-        if scripts.trial.is_some() && !mutant!(TrialIsFinal) {
+        let Scripts { trial, spent, .. } = self.executor().scripts;
+        if trial.is_some() && !mutant!(TrialIsFinal) {
             return self.defer();
         }
-        let was_cut_short = scripts.spent >= BATCH_FUEL;
+        let was_cut_short = spent >= BATCH_FUEL;
         self.scope.note_work(u64::MAX);
         CommandError::refused(match what {
             _ if self.scope.shared.redis.is_some() => STOPPED,
@@ -243,7 +235,7 @@ impl Step<'_, '_, '_> {
     }
 
     fn defer(&mut self) -> CommandError {
-        self.scope.state_mut().scripts.is_deferred = true;
+        self.executor().scripts.is_deferred = true;
         self.scope.note_work(u64::MAX);
         CommandError::Long
     }
@@ -252,6 +244,7 @@ impl Step<'_, '_, '_> {
 /// Executes the commands of a script.
 struct Commands<'s, 'a> {
     scope: &'s mut Scope<'a>,
+    executor: &'s mut Executor,
     seed: u64,
     only_reads: bool,
     /// It may go on though the memory is full: it has begun to write, or was admitted by its flags.
@@ -264,13 +257,13 @@ struct Commands<'s, 'a> {
 impl Commands<'_, '_> {
     fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
         use ConnectionCommand::{Echo, Ping, Select};
-        check_version(self.scope.shared.version(), &request).map_err(|_| UNKNOWN)?;
-        let spec = self.scope.shared.lookup(request.name()).ok_or(UNKNOWN)?;
+        check_version(Version(self.scope.shared.version()), &request).map_err(|_| UNKNOWN)?;
+        let spec = self.executor.commands.lookup(request.name()).ok_or(UNKNOWN)?;
         let specific = spec.specific(&request).unwrap_or(spec);
         if !spec.accepts_length(request.len()) || !specific.accepts_length(request.len()) {
             return Err("ERR Wrong number of args calling Redis command from script");
         }
-        if !spec.subcommands.is_empty() && crate::check(&request).is_err() {
+        if !spec.subcommands.is_empty() && check(&request).is_err() {
             return Err(UNKNOWN);
         }
         let grows = || spec.has_flag("denyoom") && !spec.renews(&request);
@@ -312,12 +305,16 @@ impl Dispatcher for Commands<'_, '_> {
         self.scope.seed = self.seed();
         self.scope.budget = Budget::of((fuel / FUEL_PER_WORK).min(self.scope.shared.work_max()));
         (self.scope.is_scripted, self.scope.notification) = (true, spec.notification);
-        let mut step = Step::new(self.scope, request, reply);
+        let mut step = Step::new(self.scope, Some(self.executor), request, reply);
         // The limit of this node would make a difference between replicas.
         step.reply_max = REPLY_LENGTH_MAX;
         match spec.class_of(&request) {
             Class::Connection(command) => answer_here(&mut step, command),
-            Class::Read | Class::Write if step.scope.shared.proxies(spec) => step.proxy(spec),
+            Class::Read | Class::Write
+                if step.scope.shared.redis.is_some() && spec.is_proxied() =>
+            {
+                step.proxy(spec)
+            }
             Class::Read | Class::Write => step.execute(spec),
         }
         if self.scope.is_exhausted() {

@@ -84,7 +84,7 @@ fn evaluate(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
 fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     let sha = parse_sha(step.arg(1)).ok_or(UNKNOWN)?;
     let words = keys_and_arguments(step)?;
-    let Known { length, flags, .. } = look_up(step.scope, sha)?;
+    let Known { length, flags, .. } = look_up(step, sha)?;
     let chunk = match step.compiled(sha, length)? {
         Some(chunk) => chunk,
         None => {
@@ -95,14 +95,15 @@ fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     run(step, (sha, &chunk, flags), &words, only_reads)
 }
 
-fn look_up(scope: &mut Scope<'_>, sha: Sha) -> Result<Known, CommandError> {
-    let (last, digest) = (scope.state().scripts.last, scope.state().stats.databases[PARTS].digest);
+fn look_up(step: &mut Step<'_, '_, '_>, sha: Sha) -> Result<Known, CommandError> {
+    let (executor, scope) = step.executor_and_scope();
+    let (last, digest) = (executor.scripts.last, scope.state().stats.databases[PARTS].digest);
     if let Some(known) = last.filter(|last| last.sha == sha && last.digest == digest) {
         return Ok(known);
     }
     let found = with_source(scope, sha, |source| (source.len(), parse_flags(source)))?;
     let (length, flags) = found.ok_or(UNKNOWN)?;
-    Ok(*scope.state_mut().scripts.last.insert(Known { sha, digest, length, flags: flags? }))
+    Ok(*executor.scripts.last.insert(Known { sha, digest, length, flags: flags? }))
 }
 
 fn run(

@@ -4,7 +4,7 @@ use super::locks::{LOGARITHMIC, SINCE, age_ms, describe, lasting, parse_number, 
 use super::{CommandError, Outcome, Step};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::locks::{NO_SESSION, Session};
+use crate::features::locks::{Locks, NO_SESSION, Session};
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 
@@ -37,21 +37,21 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
         let text = format!("ERR the name of a session has at most {OWNER_MAX} bytes");
         return Err(CommandError::Refused(text.into()));
     }
-    let id = step.scope.locks(|locks| locks.open(name, ttl_ms))?;
+    let id = Locks::with(step.scope, |locks| locks.open(name, ttl_ms))?;
     step.reply.integer(id.cast_signed());
     Ok(())
 }
 
 fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (id, session) = named(step, step.arg(1))?;
-    step.scope.locks(|locks| locks.renew(id, session))?;
+    Locks::with(step.scope, |locks| locks.renew(id, session))?;
     step.ok()
 }
 
 /// What is left of a very large session goes with the next batches.
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
-    let was_open = step.scope.locks(|locks| match locks.session(id)? {
+    let was_open = Locks::with(step.scope, |locks| match locks.session(id)? {
         Some(_) => locks.dissolve(id, "released", &mut { DISSOLVED_AT_ONCE }).map(|()| true),
         None => Ok(false),
     })?;
@@ -60,9 +60,9 @@ fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (id, session) = named(step, step.arg(1))?;
-    let claims = step
-        .scope
-        .locks(|locks| locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it)))?;
+    let claims = Locks::with(step.scope, |locks| {
+        locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it))
+    })?;
     let left_ms = session.deadline_ms.saturating_sub(step.scope.moment.now_ms());
     step.reply.map(5);
     step.reply.bulk(b"name");
@@ -78,7 +78,7 @@ fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let ids = step.scope.locks(|locks| locks.sessions())?;
+    let ids = Locks::with(step.scope, |locks| locks.sessions())?;
     step.reply.array(ids.len());
     ids.into_iter().for_each(|id| step.reply.integer(id.cast_signed()));
     Ok(())
@@ -90,6 +90,6 @@ pub(super) fn named(
     word: &[u8],
 ) -> Result<(u64, Session), CommandError> {
     let id = parse_number(word)?;
-    let session = step.scope.locks(|locks| locks.session(id))?;
+    let session = Locks::with(step.scope, |locks| locks.session(id))?;
     Ok((id, session.ok_or(CommandError::refused(NO_SESSION))?))
 }

@@ -12,7 +12,7 @@ use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, parse_count};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::clients::Wanted;
+use crate::keyspace::clients::blocked::Wanted;
 use crate::value::sorted::{SortedSet, score_of};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

@@ -7,7 +7,8 @@ use super::blocking::parse_milliseconds;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer};
 use crate::base::deadline::MICROSECONDS;
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::clients::{Wait, Wanted};
+use crate::features::clients::blocked::Wait;
+use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::events::Notification;
 use crate::value::stream::{Head, Id, Stream, Words};
 

@@ -2,8 +2,8 @@
 //! soon as it is there.
 
 use super::with_request;
-use crate::usage::{Argument, Shape, parse};
-use crate::{CommandSpec, check};
+use crate::commands::table::usage::{Argument, Shape, parse};
+use crate::commands::table::{CommandSpec, check};
 
 /// A command.
 pub type Words = Vec<Vec<u8>>;

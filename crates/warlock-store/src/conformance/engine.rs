@@ -9,7 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use super::{Replica, SHARDS, grow, with_request, work};
-use crate::{Backend, Change, DiskOptions, Edition, Engine, SnapshotStep};
+use crate::apply::backend::{Backend, new, with_backend};
+use crate::snapshot::write::SnapshotStep;
+use crate::storage::disk::DiskOptions;
+use crate::storage::engine::{Change, Edition, Engine};
+use crate::storage::saved::RestoreError;
 
 /// An engine in memory that copies its whole map for each write: for tests.
 #[derive(Debug, Default)]
@@ -117,7 +121,7 @@ impl Watched {
     fn start(self: &Arc<Self>, changed_bytes: u64) -> Replica {
         let backend =
             Backend::Disk(DiskOptions { engine: Arc::<Self>::clone(self), changed_bytes });
-        let mut replica = Replica::new(crate::with_backend(SHARDS, backend));
+        let mut replica = Replica::new(with_backend(SHARDS, backend));
         if replica.applier.engine_label().expect("it can be read").is_some() {
             let state = replica.applier.engine_state().expect("it is whole");
             replica.log_time_us = state.checkpoint().log_time_us;
@@ -162,7 +166,7 @@ fn a_crash_between_any_two_writes_loses_nothing(engine: Arc<dyn Engine>) {
         50 => grow(replica, slot),
         _ => work(replica, slot),
     };
-    let mut model = Replica::new(crate::new(SHARDS));
+    let mut model = Replica::new(new(SHARDS));
     let mut states = vec![model.reader.checkpoint()];
     for slot in 1..=SLOTS {
         apply(&mut model, slot);
@@ -225,7 +229,7 @@ fn a_large_value_is_read_and_written_in_parts(engine: Arc<dyn Engine>) {
 
 fn a_value_is_overwritten_without_being_read(engine: Arc<dyn Engine>) {
     let engine = Watched::new(engine);
-    let (mut disk, mut memory) = (engine.start(1 << 20), Replica::new(crate::new(SHARDS)));
+    let (mut disk, mut memory) = (engine.start(1 << 20), Replica::new(new(SHARDS)));
     let long = |length: usize| "v".repeat(length);
     let undone = format!("redis.call('set',KEYS[1],'{}') while true do end", long(500));
     let steps: [(&[&str], bool); 12] = [
@@ -256,7 +260,7 @@ fn a_value_is_overwritten_without_being_read(engine: Arc<dyn Engine>) {
 }
 
 fn a_restore_that_cannot_be_written_fails(engine: Arc<dyn Engine>) {
-    let mut source = Replica::new(crate::new(SHARDS));
+    let mut source = Replica::new(new(SHARDS));
     for key in 0..3000 {
         source.text(&format!("SET {key} {key:01000}"));
     }
@@ -269,7 +273,7 @@ fn a_restore_that_cannot_be_written_fails(engine: Arc<dyn Engine>) {
 
 /// The failed write also held leaves of chunks that were taken without an error.
 fn a_restore_that_has_lost_leaves_fails(engine: Arc<dyn Engine>) {
-    let mut source = Replica::new(crate::new(SHARDS));
+    let mut source = Replica::new(new(SHARDS));
     source.expect("HSETEX hash PX 100 FIELDS 1 field value", ":1\r\n");
     source.db = 1;
     for list in 0..50 {
@@ -280,12 +284,12 @@ fn a_restore_that_has_lost_leaves_fails(engine: Arc<dyn Engine>) {
     *engine.failure.lock() = Some((0, false));
     let failures = source.applier.snapshot().filter(|chunk| restore.chunk(chunk).is_err());
     assert!(failures.count() > 0);
-    assert!(matches!(restore.finish(), Err(crate::RestoreError::Engine(_))));
+    assert!(matches!(restore.finish(), Err(RestoreError::Engine(_))));
 }
 
 fn what_was_fetched_is_not_read_again(engine: Arc<dyn Engine>) {
     let backend = Backend::Disk(DiskOptions { engine, changed_bytes: 1 << 20 });
-    let mut replica = Replica::new(crate::with_backend(SHARDS, backend));
+    let mut replica = Replica::new(with_backend(SHARDS, backend));
     let fetch = |Replica { reader, .. }: &Replica| {
         let mut fetch = reader.fetch().expect("there is an engine");
         with_request(&[b"MGET", b"k", b"none"], |request| fetch.add(reader, 0, request));

@@ -7,7 +7,7 @@
 mod draw;
 mod engine;
 mod redis;
-pub(crate) mod state_kinds;
+mod state_kinds;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,16 +18,24 @@ use warlock_resp::{
 
 pub use self::draw::{Draw, Words};
 pub use self::engine::{Contents, MapEngine};
-pub use crate::conformance::state_kinds::{state_kinds, state_kinds_in};
+pub use self::state_kinds::{state_kinds, state_kinds_in};
+use crate::apply::applier::Applier;
+use crate::apply::backend::{Backend, new, with_backend};
+use crate::apply::reader::{ReadOutcome, Reader};
+use crate::commands::table::{COMMANDS, Class};
 use crate::log::entry::{self, Head, Kind};
-use crate::{Applier, Backend, COMMANDS, Class, Pressure, ReadOutcome, Reader, Transaction};
+use crate::log::transaction::Transaction;
+use crate::snapshot::restore::Audit;
+use crate::snapshot::write_back::WriteBack;
+use crate::storage::disk::Pressure;
+use crate::storage::saved::RestoreError;
 
 /// Few, so that keys meet in them.
 const SHARDS: usize = 4;
 
 /// Runs every check on back ends made by `backend`, each of them empty and independent.
 pub fn check_all(backend: impl Fn() -> Backend) {
-    let make = || crate::with_backend(SHARDS, backend());
+    let make = || with_backend(SHARDS, backend());
     if make().1.has_redis() {
         return redis::check(&make);
     }
@@ -36,7 +44,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     databases_are_separate(&make);
     expiry_goes_by_log_time(&make);
     a_reader_past_a_deadline_asks_the_log(&make);
-    agree(make, || crate::new(SHARDS));
+    agree(make, || new(SHARDS));
     every_command_does_what_it_does_in_memory(&make);
     a_step_that_is_taken_back_leaves_nothing(&make);
     readers_see_steps_whole(&make);
@@ -114,7 +122,7 @@ impl Replica {
     /// What the engine reports.
     pub fn write_back(&mut self) -> io::Result<()> {
         if self.reader.has_engine() {
-            self.applier.writing_back().map_or(Ok(()), crate::WriteBack::write)?;
+            self.applier.writing_back().map_or(Ok(()), WriteBack::write)?;
             let job = self.applier.write_back(Vec::new());
             job.write()?;
             while job.sweep()? {}
@@ -132,12 +140,10 @@ impl Replica {
     ///
     /// # Errors
     /// Whatever the back end refuses.
-    pub fn restore(&mut self, chunks: &[Vec<u8>]) -> Result<(), crate::RestoreError> {
-        self.applier.begin_restore();
-        for chunk in chunks {
-            self.applier.restore_chunk(chunk)?;
-        }
-        self.applier.finish_restore()
+    pub fn restore(&mut self, chunks: &[Vec<u8>]) -> Result<(), RestoreError> {
+        let restore = self.applier.restore();
+        chunks.iter().try_for_each(|chunk| restore.chunk(chunk))?;
+        restore.finish().map(|restored| drop(self.applier.install(restored)))
     }
 
     fn text(&mut self, line: &str) -> String {
@@ -287,7 +293,7 @@ pub fn agree(make: impl Fn() -> (Applier, Reader), other: impl Fn() -> (Applier,
 fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reader)) {
     let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
     let specs: Vec<_> = specs.collect();
-    let (mut both, mut draw) = ([make(), crate::new(SHARDS)].map(Replica::new), Draw(17));
+    let (mut both, mut draw) = ([make(), new(SHARDS)].map(Replica::new), Draw(17));
     for step in 0..12_000 {
         if step % 100 == 0 {
             both.iter_mut().for_each(|replica| grow(replica, step / 100));
@@ -317,7 +323,7 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
 }
 
 fn a_step_that_is_taken_back_leaves_nothing(make: &impl Fn() -> (Applier, Reader)) {
-    let mut both = [make(), crate::new(SHARDS)].map(Replica::new);
+    let mut both = [make(), new(SHARDS)].map(Replica::new);
     let changes =
         ["'del','list0'", "'set','new',1", "'rpush','list1',1", "'flushall'", "'swapdb',0,1"];
     for (round, change) in (0..).zip(changes.iter().cycle().take(20)) {
@@ -468,7 +474,7 @@ fn a_damaged_snapshot_changes_nothing(make: &impl Fn() -> (Applier, Reader)) {
 /// A restore reads the first deadline of each hash, and so a part of a large value.
 fn restored_fields_expire(make: &impl Fn() -> (Applier, Reader)) {
     for fields in [1, 20_000] {
-        let mut source = Replica::new(crate::new(SHARDS));
+        let mut source = Replica::new(new(SHARDS));
         source.expect("HSET hash stays 1", ":1\r\n");
         for first in (0..fields).step_by(500) {
             let names = first..fields.min(first + 500);
@@ -476,7 +482,7 @@ fn restored_fields_expire(make: &impl Fn() -> (Applier, Reader)) {
             source.text(&format!("HSETEX hash PX 100 FIELDS {}{pairs}", names.len()));
         }
         let chunks: Vec<_> = source.applier.snapshot().collect();
-        let audit = crate::Audit::new(SHARDS);
+        let audit = Audit::new(SHARDS);
         chunks.iter().for_each(|chunk| audit.chunk(chunk).expect("a chunk of a snapshot"));
         assert_eq!(audit.finish().map(|contents| contents.keys), Ok(Some(1)));
         let mut copy = Replica::new(make());

@@ -4,9 +4,14 @@
 use warlock_resp::{Frames, Protocol, ReplyWriter, RequestSpans};
 
 use super::{Draw, Replica, SHARDS, Words, with_request, work_line};
+use crate::apply::applier::Applier;
+use crate::apply::backend::new;
+use crate::apply::reader::Reader;
 use crate::commands::proxy::gist;
+use crate::commands::table::COMMANDS;
 use crate::log::entry::{self, Caller, ConnectionId, Entries, Head, Kind};
-use crate::{Applier, COMMANDS, Reader, RestoreError, Transaction};
+use crate::log::transaction::Transaction;
+use crate::storage::saved::RestoreError;
 
 pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     super::reads_see_what_was_applied(make);
@@ -26,9 +31,9 @@ const UNCOMPARED: &str = "dump hrandfield memory object randomkey restore srandm
                           xclaim zrandmember";
 
 fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reader)) {
-    let (mut both, mut draw) = ([make(), crate::new(SHARDS)].map(Replica::new), Draw(17));
-    let redis = both[0].reader.shared.redis.clone().expect("it has a side server");
-    let specs = COMMANDS.iter().filter(|it| it.is_proxied() && redis.catalog.refusal(it).is_none());
+    let (mut both, mut draw) = ([make(), new(SHARDS)].map(Replica::new), Draw(17));
+    let commands = both[0].reader.commands.clone();
+    let specs = COMMANDS.iter().filter(|it| it.is_proxied() && commands.refusal(it).is_none());
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.split(' ').any(|no| no == it.name)).collect();
     // Where all weigh the same, any order will do. Newer servers know more of the other two.
     let is_open = |word: &Vec<u8>| [&b"BY"[..], b"TYPE", b"+"].contains(&&word[..]);
@@ -56,7 +61,7 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
 }
 
 fn deadlines_follow_their_keys_however_commands_are_sent(make: &impl Fn() -> (Applier, Reader)) {
-    let mut all = [make(), make(), crate::new(SHARDS)].map(Replica::new);
+    let mut all = [make(), make(), new(SHARDS)].map(Replica::new);
     for round in 0..300 {
         for (index, replica) in all.iter_mut().enumerate() {
             work(replica, round, index == 0);
@@ -89,7 +94,7 @@ fn scripts_see_no_order_and_no_chance_of_the_side_server(make: &impl Fn() -> (Ap
 }
 
 fn no_spelling_lets_a_side_server_go_its_own_way(make: &impl Fn() -> (Applier, Reader)) {
-    let (mut replica, mut memory) = (Replica::new(make()), Replica::new(crate::new(SHARDS)));
+    let (mut replica, mut memory) = (Replica::new(make()), Replica::new(new(SHARDS)));
     replica.text("ZADD scores 1 b 2 a");
     replica.text("SADD set a\0b a\0c");
     replica.text("SET k v");
@@ -125,7 +130,7 @@ fn no_spelling_lets_a_side_server_go_its_own_way(make: &impl Fn() -> (Applier, R
 }
 
 fn keys_end_with_their_session(make: &impl Fn() -> (Applier, Reader)) {
-    let [own, expected] = [make(), crate::new(SHARDS)].map(Replica::new).map(|mut replica| {
+    let [own, expected] = [make(), new(SHARDS)].map(Replica::new).map(|mut replica| {
         let [one, two] = [(); 2].map(|()| replica.text("SESSION.OPEN 5000")[1..].trim().to_owned());
         let lines = format!(
             "SET a 1 SESSION {one};SET b 1 SESSION {one};SET c 1 SESSION {two};SET d 1 SESSION 7;\
@@ -155,7 +160,7 @@ fn a_snapshot_is_the_state_when_it_was_taken(make: &impl Fn() -> (Applier, Reade
         let fewer = [&chunks[..index], &chunks[index + 1..]].concat();
         assert!(copy.restore(&fewer).is_err(), "chunk {index} is missing");
     }
-    assert_eq!(Replica::new(crate::new(SHARDS)).restore(&chunks), Err(RestoreError::OtherKind));
+    assert_eq!(Replica::new(new(SHARDS)).restore(&chunks), Err(RestoreError::OtherKind));
     copy.text("SET gone with-the-restore");
     copy.restore(&chunks).expect("a whole snapshot");
     assert_eq!(copy.reader.checkpoint(), then);

@@ -1,57 +1,20 @@
-//! The kinds of state that a replica can hold.
-//!
-//! The lifecycle test requires each of them in the snapshots of the cluster that it drives. Debug
-//! builds assert that every stored item [is listed](is_listed) here. A new kind of state therefore
-//! fails its own tests until it is listed, and then fails the lifecycle test until it is generated.
+//! Names the kinds of state that a replica can hold, and finds them in a snapshot.
 
 use std::collections::BTreeSet;
 
-use crate::base::limits::{CLIENTS, DATABASES, LOCKS, PARTS};
+use crate::base::limits::DATABASES;
 use crate::base::placement::{Hasher, Order};
-use crate::features::clients::{Topic, Wanted, wanted_by};
 use crate::features::locks::Session;
-use crate::snapshot::restore::{Restore, RestoreError};
+use crate::keyspace::clients::blocked::{Waiter, Wanted};
+use crate::keyspace::clients::topics::Topic;
+use crate::keyspace::records::{RECORDS, REDIS_REPLIES, SUBSCRIPTION, WAITER, record};
+use crate::snapshot::restore::Restore;
 use crate::storage::memory::Memory;
+use crate::storage::saved::RestoreError;
 use crate::value::item::Item;
 use crate::value::string::Text;
 use crate::value::{Encoding, Kind, View as _};
 
-/// Which keys of a hidden database hold one kind of record.
-#[derive(Clone, Copy, Debug)]
-enum Keys {
-    Named(&'static str),
-    /// Those that begin with this byte.
-    Tagged(u8),
-    /// Those with a deadline whose name is not an upper-case word.
-    Temporary,
-}
-
-const RECORDS: &[(usize, Keys, &str)] = &[
-    (PARTS, Keys::Named("LIMIT"), "memory limit"),
-    (PARTS, Keys::Named("SETTINGS"), "settings"),
-    (PARTS, Keys::Named("VERSION"), "feature version"),
-    (PARTS, Keys::Named("RESET"), "reset marker"),
-    (PARTS, Keys::Named("SCRIPTS"), "scripts"),
-    (PARTS, Keys::Named("EVALUATED"), "script ages"),
-    (PARTS, Keys::Named("LIBRARIES"), "function libraries"),
-    (PARTS, Keys::Named("FUNCTIONS"), "functions"),
-    (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
-    (PARTS, Keys::Temporary, "command part"),
-    (CLIENTS, Keys::Tagged(b'N'), "client: node"),
-    (CLIENTS, Keys::Tagged(b'P'), WAITER),
-    (CLIENTS, Keys::Tagged(b'S'), SUBSCRIPTION),
-    (LOCKS, Keys::Tagged(b'C'), "lock counters"),
-    (LOCKS, Keys::Tagged(b'D'), "lock deadlines"),
-    (LOCKS, Keys::Tagged(b'L'), "lock queue"),
-    (LOCKS, Keys::Tagged(b'N'), "postponed lock queues"),
-    (LOCKS, Keys::Tagged(b'R'), "lock claim"),
-    (LOCKS, Keys::Tagged(b'S'), "session"),
-    (LOCKS, Keys::Tagged(b'B'), "session claims"),
-];
-
-const WAITER: &str = "client: blocked";
-const SUBSCRIPTION: &str = "client: subscribed";
-const REDIS_REPLIES: &str = "checksum of side server replies";
 const REDIS_DATA: &str = "side server data";
 const SWAPPED: &str = "swapped databases";
 const TTL: &str = "key with a TTL";
@@ -114,27 +77,13 @@ pub fn state_kinds_in(
     Ok(kinds)
 }
 
-/// Whether [`state_kinds`] covers this item of table `db`.
-pub(crate) fn is_listed(db: usize, item: &Item) -> bool {
-    item.trees().len() <= item.kind().trees() && (db < DATABASES || record(db, item).is_some())
-}
-
-fn record(db: usize, item: &Item) -> Option<&'static str> {
-    let key = item.key();
-    let matches = |keys| match keys {
-        Keys::Named(name) => key == name.as_bytes(),
-        Keys::Tagged(tag) => key.first() == Some(&tag),
-        Keys::Temporary => item.deadline().is_some() && !key.iter().all(u8::is_ascii_uppercase),
-    };
-    RECORDS.iter().find(|(table, keys, _)| *table == db && matches(*keys)).map(|(.., name)| *name)
-}
-
 fn kinds_of_record(db: usize, item: &Item, hasher: Hasher) -> Vec<String> {
     /// A subscription has its topic behind the tag, the node and the connection.
     const TOPIC_AT: usize = 1 + 2 + 8;
     let name = record(db, item).expect("every record is of a listed kind");
     let detail = match name {
-        WAITER => wanted_by(&Text::of(item.encoding(), item.value(), hasher).bytes()).map(waiter),
+        WAITER => Waiter::decode(&Text::of(item.encoding(), item.value(), hasher).bytes())
+            .map(|it| waiter(it.wanted)),
         SUBSCRIPTION => Some(subscription(Topic::ALL[usize::from(item.key()[TOPIC_AT])])),
         _ => None,
     };

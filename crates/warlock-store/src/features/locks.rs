@@ -22,21 +22,22 @@
 //! 'B' number   sorted set: the claims of that session
 //! ```
 
+mod records;
 mod sessions;
 
 use std::collections::BTreeSet;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use warlock_resp::mutant;
-use wincode::config::DefaultConfig;
 use wincode::{SchemaRead, SchemaWrite};
 
+use self::records::{line_of, number_of, numbered};
 pub(crate) use self::sessions::{NO_SESSION, Session};
-use crate::apply::applier::Applier;
 use crate::base::deadline::{Deadline, MICROSECONDS};
+use crate::base::error::CommandError;
 use crate::base::limits::{ADMISSION_WORK_MAX, CLAIMS_PER_NAME, LOCKS};
-use crate::commands::CommandError;
-use crate::features::clients::Client;
+use crate::keyspace::Keyspace;
+use crate::keyspace::clients::Client;
 use crate::keyspace::scope::Scope;
 use crate::value::sorted::SortedSet;
 
@@ -88,26 +89,19 @@ pub(crate) struct LockSummary {
     pub(crate) waiting: u64,
 }
 
-impl Applier {
-    /// Ends claims and sessions whose time is up, about so many, and goes on admitting waiters.
-    pub(crate) fn expire_locks(&mut self, most: usize) {
-        if self.state.locks.first_due_us.is_some_and(|us| us <= self.state.clock.log_time_us) {
-            let expired = self.scope(LOCKS).locks(|locks| locks.expire(most));
-            expired.and_then(|()| self.scope(LOCKS).locks(|it| it.serve_postponed())).expect(WHOLE);
+impl LockSummary {
+    pub(crate) fn of(keyspace: &Keyspace) -> Self {
+        if keyspace.state.stats.databases[LOCKS].keys == 0 {
+            return Self::default();
         }
-    }
-
-    pub(crate) fn look_at_locks(&mut self) {
-        let has_any = self.state.stats.databases[LOCKS].keys > 0;
-        let look = || Scope::of_log(&self.shared, LOCKS, &self.state, 0).locks(|it| it.summary());
-        self.state.locks = if has_any { look().expect(WHOLE) } else { LockSummary::default() };
+        Locks::with(&mut keyspace.view(LOCKS), |locks| locks.summary()).expect(WHOLE)
     }
 }
 
-impl<'a> Scope<'a> {
-    pub(crate) fn locks<T>(&mut self, act: impl FnOnce(&mut Locks<'_, 'a>) -> T) -> T {
-        self.within(LOCKS, |scope| act(&mut Locks { scope, pending: BTreeSet::new(), work: 0 }))
-    }
+/// Ends about `most` claims and sessions whose time is up, and continues to admit waiters.
+pub(crate) fn expire(keyspace: &mut Keyspace, most: usize) {
+    Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.expire(most)).expect(WHOLE);
+    Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.serve_postponed()).expect(WHOLE);
 }
 
 /// The locks and sessions, for one step.
@@ -119,7 +113,12 @@ pub(crate) struct Locks<'s, 'a> {
     work: u64,
 }
 
-impl Locks<'_, '_> {
+impl<'a> Locks<'_, 'a> {
+    /// Runs `act` in the database of locks.
+    pub(crate) fn with<T>(scope: &mut Scope<'a>, act: impl FnOnce(&mut Locks<'_, 'a>) -> T) -> T {
+        scope.within(LOCKS, |scope| act(&mut Locks { scope, pending: BTreeSet::new(), work: 0 }))
+    }
+
     /// Grants a claim that has to wait for nobody; gives its token.
     pub(crate) fn take(&mut self, claim: &Claim) -> Result<Option<u64>, CommandError> {
         for name in &claim.names {
@@ -373,7 +372,7 @@ impl Locks<'_, '_> {
 
     /// Has the claim of a blocked client looked at when the step is over.
     pub(crate) fn call(&mut self, client: Option<Client>) {
-        self.scope.state_mut().clients.blocked.called.extend(client);
+        self.scope.state_mut().clients.blocked.call(client);
     }
 
     /// Tells the owner of a claim, and of a grant also those who watch its names.
@@ -446,104 +445,6 @@ impl Locks<'_, '_> {
         let first_due_us = firsts.map(|(_, ms)| ms.saturating_mul(MICROSECONDS)).min();
         Ok(LockSummary { first_due_us, waiting: self.counters()?.waiting })
     }
-
-    /// The member of a sorted set that has the earliest time, with that.
-    fn first_of(&mut self, set: u8) -> Result<Option<(Vec<u8>, u64)>, CommandError> {
-        self.ranking(&[set], |all| {
-            all.iter_from(0).next().map(|it| (it.0.to_vec(), number_of(it.1)))
-        })
-    }
-
-    /// Says when the claim or session with this key ends.
-    fn schedule(&mut self, key: &[u8], deadline_ms: Option<u64>) -> Result<(), CommandError> {
-        self.rank(&[DEADLINES], key, deadline_ms.map(|ms| ms as f64))
-    }
-
-    /// Gives a member of a sorted set a score, or removes it.
-    fn rank(&mut self, key: &[u8], member: &[u8], score: Option<f64>) -> Result<(), CommandError> {
-        self.note_item(key.len() + member.len());
-        self.scope.edit(self.scope.key(key), |set: &mut SortedSet<'_>| {
-            match score {
-                Some(score) => _ = set.put(member, score),
-                None => _ = set.remove(member),
-            }
-            Ok(())
-        })
-    }
-
-    fn line<T>(
-        &mut self,
-        name: &[u8],
-        look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
-    ) -> Result<Option<T>, CommandError> {
-        self.ranking(&line_of(name), look)
-    }
-
-    fn ranking<T>(
-        &mut self,
-        key: &[u8],
-        look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
-    ) -> Result<Option<T>, CommandError> {
-        self.note_item(key.len());
-        Ok(self.scope.view::<SortedSet<'_>>(self.scope.key(key))?.as_ref().and_then(look))
-    }
-
-    /// What follows the first byte in the keys of one kind, in ascending order.
-    fn keys_of(&mut self, kind: u8) -> Result<Vec<Vec<u8>>, CommandError> {
-        self.scope.lock_all()?;
-        let items = self.scope.all_items();
-        let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
-        let mut keys: Vec<Vec<u8>> = keys.collect();
-        self.scope.note_work(self.scope.keys()?);
-        keys.iter().for_each(|key| self.note_item(key.len()));
-        self.scope.release()?;
-        keys.sort_unstable();
-        Ok(keys)
-    }
-
-    fn get<T>(&mut self, key: &[u8]) -> Result<Option<T>, CommandError>
-    where
-        T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
-    {
-        let text = self.scope.string(self.scope.key(key))?;
-        let decode = |bytes: &[u8]| (bytes.len(), wincode::deserialize_exact(bytes).ok());
-        let (length, record) = text.map_or((0, None), |text| decode(&text.bytes()));
-        self.note_item(length);
-        Ok(record)
-    }
-
-    fn put<T: SchemaWrite<DefaultConfig, Src = T>>(&mut self, key: &[u8], record: &T) {
-        const SMALL: &str = "limits keep records small";
-        let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
-        let mut bytes: SmallVec<[u8; 256]> = smallvec![0; length.expect(SMALL)];
-        wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
-        self.note_item(bytes.len());
-        self.scope.put_string(self.scope.key(key), &bytes, None);
-    }
-
-    /// Counts the work on an item of so many bytes.
-    fn note_item(&mut self, bytes: usize) {
-        let work = 3 + bytes as u64 / 16;
-        self.work += work;
-        self.scope.note_work(work);
-    }
-}
-
-fn line_of(name: &[u8]) -> SmallVec<[u8; 64]> {
-    let mut key = smallvec![LINE];
-    key.extend_from_slice(name);
-    key
-}
-
-fn numbered(kind: u8, number: u64) -> [u8; 9] {
-    let mut key = [kind; 9];
-    key[1..].copy_from_slice(&number.to_be_bytes());
-    key
-}
-
-#[expect(clippy::cast_possible_truncation, reason = "scores here are integers of 53 bits")]
-const fn number_of(score: f64) -> u64 {
-    score.abs() as u64
 }
 
 /// Kinds of items.

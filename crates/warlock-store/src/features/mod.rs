@@ -6,3 +6,4 @@ pub(crate) mod locks;
 pub(crate) mod parts;
 pub(crate) mod scripts;
 pub(crate) mod settings;
+pub(crate) mod shadows;

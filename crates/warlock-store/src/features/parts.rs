@@ -10,56 +10,41 @@
 
 use warlock_resp::mutant;
 
-use crate::apply::applier::Applier;
 use crate::base::deadline::Deadline;
-use crate::base::limits::{PART_KEPT_MS, PARTS, RESETS_APART_MS};
+use crate::base::limits::{PART_KEPT_MS, RESETS_APART_MS};
+use crate::keyspace::scope::Scope;
 
-impl Applier {
-    /// Keeps a part of a command under a name that no other part has.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
-    pub fn keep_part(&mut self, name: &[u8], part: &[u8]) {
-        let mut scope = self.scope(PARTS);
-        let deadline = Deadline::new(scope.now_ms() + PART_KEPT_MS, false);
-        scope.put_string(scope.key(name), part, Some(deadline));
+pub(crate) fn keep(scope: &mut Scope<'_>, name: &[u8], part: &[u8]) {
+    let deadline = Deadline::new(scope.now_ms() + PART_KEPT_MS, false);
+    scope.put_string(scope.key(name), part, Some(deadline));
+}
+
+pub(crate) fn allow_reset(scope: &mut Scope<'_>, node: &[u8]) -> bool {
+    let deadline = Deadline::new(scope.now_ms() + RESETS_APART_MS, false);
+    let key = scope.key(RESET);
+    let last = scope.string(key).expect(STRINGS);
+    let is_free = last.is_none_or(|last| last.is(node));
+    if is_free || mutant!(ResetTogether) {
+        scope.put_string(key, node, Some(deadline));
     }
+    is_free || mutant!(ResetTogether)
+}
 
-    /// Whether the node with this id may forget its state: no other one did a moment ago.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
-    pub fn allow_reset(&mut self, node: &[u8]) -> bool {
-        let mut scope = self.scope(PARTS);
-        let deadline = Deadline::new(scope.now_ms() + RESETS_APART_MS, false);
-        let key = scope.key(RESET);
-        let last = scope.string(key).expect(STRINGS);
-        let is_free = last.is_none_or(|last| last.is(node));
-        if is_free || mutant!(ResetTogether) {
-            scope.put_string(key, node, Some(deadline));
+pub(crate) fn take<'a>(
+    scope: &mut Scope<'_>,
+    names: impl Iterator<Item = &'a [u8]>,
+) -> Option<Vec<u8>> {
+    let mut whole = Some(Vec::new());
+    for name in names {
+        let key = scope.key(name);
+        match (scope.string(key).expect(STRINGS), &mut whole) {
+            (Some(part), Some(whole)) => whole.extend_from_slice(&part.bytes()),
+            (None, _) => whole = None,
+            (Some(_), None) => {}
         }
-        is_free || mutant!(ResetTogether)
+        scope.remove(key);
     }
-
-    /// Takes the parts with these names out of the state and puts them together; `None` if one is
-    /// missing, as it has waited for too long.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
-    pub fn take_parts<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
-        let mut scope = self.scope(PARTS);
-        let mut whole = Some(Vec::new());
-        for name in names {
-            let key = scope.key(name);
-            match (scope.string(key).expect(STRINGS), &mut whole) {
-                (Some(part), Some(whole)) => whole.extend_from_slice(&part.bytes()),
-                (None, _) => whole = None,
-                (Some(_), None) => {}
-            }
-            scope.remove(key);
-        }
-        whole
-    }
+    whole
 }
 
 pub(crate) const STRINGS: &str = "hidden databases hold strings";
@@ -72,7 +57,7 @@ mod tests {
     use super::*;
     use crate::base::limits::SHARDS;
     use crate::log::entry::{self, Head};
-    use crate::new;
+    use crate::{Applier, new};
 
     fn names<const N: usize>(names: [&str; N]) -> impl Iterator<Item = &[u8]> {
         names.into_iter().map(str::as_bytes)

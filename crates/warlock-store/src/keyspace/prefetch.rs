@@ -7,14 +7,14 @@
 //! commands that came together are looked up first, and nothing is done with what is found.
 
 use parking_lot::RwLockReadGuard;
-use prefetch_index::prefetch_index;
 use smallvec::SmallVec;
 
-use crate::apply::transaction::Touched;
 use crate::base::limits::{DATABASES, LOOKED_AHEAD};
 use crate::base::number::parse_double;
 use crate::base::placement::Hasher;
+use crate::base::prefetch::{BYTES_MAX, Ends, LINE, one};
 use crate::keyspace::shared::Shared;
+use crate::keyspace::touched::Touched;
 use crate::storage::Shard;
 use crate::value::item::Item;
 use crate::value::sorted::score_key;
@@ -27,10 +27,6 @@ const KEYS_MIN: usize = 4;
 const KEYS_MAX: usize = 1024;
 /// Steps from a table to the place of an item.
 const STEPS: usize = 3;
-/// Bytes that memory is read by.
-const LINE: usize = 64;
-/// Beyond so many bytes in a row the processor sees by itself what comes next.
-const BYTES_MAX: usize = 1024;
 /// A value of fewer elements has few nodes, or is in the cache.
 const ELEMENTS_MIN: u64 = 4096;
 
@@ -49,26 +45,6 @@ struct Place {
     table: usize,
     hash: u64,
     ends: Ends,
-}
-
-/// Where a command seems to work, if its key holds a queue.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Ends {
-    Start,
-    End,
-    #[default]
-    Both,
-}
-
-impl Ends {
-    /// `LPUSH` and `LPOP` work on the left, `RPUSH`, `RPOP` and `XADD` on the right.
-    const fn of(name: &[u8]) -> Self {
-        match name {
-            [b'l' | b'L', ..] => Self::Start,
-            [b'r' | b'R' | b'x' | b'X', ..] => Self::End,
-            _ => Self::Both,
-        }
-    }
 }
 
 /// Looks up what the first [`LOOKED_AHEAD`] of these commands name, each with its database and its
@@ -175,33 +151,4 @@ fn elements<'a>(
         }
     }
     Descent::complete(&mut by_score);
-}
-
-/// Gets something small on its way from memory.
-#[inline]
-pub(crate) fn one<T>(thing: &T) {
-    let things = std::slice::from_ref(thing);
-    prefetch_index(things, 0);
-    // Its end may be in the next line.
-    if size_of::<T>() > align_of::<T>() {
-        prefetch_index(things, 1);
-    }
-}
-
-/// Gets a row of things on its way from memory, each at most a line long: the first, and the last.
-#[inline]
-pub(crate) fn all<T>(things: &[T]) {
-    prefetch_index(things, things.len().wrapping_sub(1));
-    for line in 0..size_of_val(things).min(BYTES_MAX).div_ceil(LINE) {
-        prefetch_index(things, line * (LINE / size_of::<T>()));
-    }
-}
-
-/// The same for the bytes on both sides of a place in a shared buffer, and for the count of its
-/// owners, which stands in front.
-#[inline]
-pub(crate) fn around(buffer: &[u8], place: usize) {
-    for index in [usize::MAX, place.saturating_sub(LINE), place, place + LINE] {
-        prefetch_index(buffer, index);
-    }
 }

@@ -8,25 +8,25 @@
 //! executes the command. So nobody waits in a circle.
 
 mod changes;
+mod guard;
 
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::ops::{Deref, DerefMut};
 use std::sync::atomic::Ordering;
 
-use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 use smallvec::SmallVec;
 use warlock_resp::mutant;
 
+use self::guard::Guard;
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
+use crate::base::error::{CommandError, TOO_MUCH};
 use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
 use crate::base::placement::{Hasher, Key, ODD, Order};
-use crate::commands::{CommandError, TOO_MUCH};
-use crate::features::eviction::Policy;
 use crate::keyspace::events::Notification;
+use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::state::State;
-use crate::storage::Shard;
+use crate::storage::redis::BackingRedis;
 use crate::value::item::Item;
 use crate::value::string::Text;
 use crate::value::tree::Tree;
@@ -150,6 +150,10 @@ impl<'a> Scope<'a> {
             role,
             locks: Locks::default(),
         }
+    }
+
+    pub(crate) fn redis(&self) -> &'a BackingRedis {
+        self.shared.redis.as_ref().expect("only the backend redis proxies commands")
     }
 
     pub(crate) fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
@@ -488,31 +492,5 @@ impl Drop for Scope<'_> {
 /// The shards that a command has touched, in ascending order. Most touch one, and
 /// perhaps that of an index; those on locks touch four.
 type Locks<'a> = SmallVec<[(usize, Guard<'a>); 4]>;
-
-#[derive(Debug)]
-enum Guard<'a> {
-    Read(RwLockReadGuard<'a, Shard>),
-    Write(RwLockWriteGuard<'a, Shard>),
-}
-
-impl Deref for Guard<'_> {
-    type Target = Shard;
-
-    fn deref(&self) -> &Shard {
-        match self {
-            Self::Read(shard) => shard,
-            Self::Write(shard) => shard,
-        }
-    }
-}
-
-impl DerefMut for Guard<'_> {
-    fn deref_mut(&mut self) -> &mut Shard {
-        match self {
-            Self::Read(_) => unreachable!("{WRITER}"),
-            Self::Write(shard) => shard,
-        }
-    }
-}
 
 const WRITER: &str = "only the applier changes keys, in commands that may";

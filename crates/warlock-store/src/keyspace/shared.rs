@@ -6,20 +6,20 @@ use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
-use warlock_resp::Request;
 
 use crate::base::deadline::Clock;
 use crate::base::limits::{
     MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::{Hasher, Order};
-use crate::commands::legacy::Version;
-use crate::commands::table::{CommandSpec, check, check_version, lookup};
-use crate::features::clients::ClientCounts;
-use crate::features::settings::Settings;
+use crate::keyspace::clients::ClientCounts;
+use crate::keyspace::settings::Settings;
 use crate::keyspace::state::State;
-use crate::storage::redis::{RedisBackend, RedisFault};
-use crate::storage::{Backend, Shard, Storage};
+use crate::storage::redis::BackingRedis;
+use crate::storage::{Shard, Storage};
+
+/// The feature version of a state that has no record of its version.
+pub(crate) const FIRST_VERSION: u32 = 1;
 
 /// Where a replica stands: what its state is a function of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -51,7 +51,7 @@ pub(crate) struct Shared {
     pub(crate) has_index: bool,
     pub(crate) has_engine: bool,
     /// What holds the keys in their place, if the back end is `redis`.
-    pub(crate) redis: Option<Arc<RedisBackend>>,
+    pub(crate) redis: Option<Arc<BackingRedis>>,
     shards: Box<[RwLock<Shard>]>,
     /// Of the batch being applied: readers must not see a key that the applier already ignores.
     log_time_us: AtomicU64,
@@ -89,10 +89,12 @@ struct Counters {
 }
 
 impl Shared {
-    pub(crate) fn new(shard_bits: u32, checkpoint: Checkpoint, backend: Backend) -> Self {
-        let redis =
-            if let Backend::Redis(redis) = &backend { Some(Arc::clone(redis)) } else { None };
-        let storage = backend.into_storage();
+    pub(crate) fn new(
+        shard_bits: u32,
+        checkpoint: Checkpoint,
+        storage: Arc<dyn Storage>,
+        redis: Option<Arc<BackingRedis>>,
+    ) -> Self {
         let shards = Shard::all(&*storage, 1 << shard_bits);
         let shared = Self {
             seed: AtomicU64::new(0),
@@ -110,7 +112,7 @@ impl Shared {
             used_bytes: AtomicU64::new(0),
             order: AtomicU64::new(Order::default().0),
             work_max: AtomicU64::new(STEP_WORK_MAX),
-            version: AtomicU32::new(Version::FIRST.0),
+            version: AtomicU32::new(FIRST_VERSION),
             settings: RwLock::default(),
             client_counts: RwLock::default(),
             evicted: AtomicU64::new(0),
@@ -122,48 +124,6 @@ impl Shared {
             counters.first_due_us.store(u64::MAX, Ordering::Relaxed);
         }
         shared
-    }
-
-    /// The command called `name`: of the table, or of a module of the backing Redis.
-    #[inline]
-    pub(crate) fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
-        self.redis.as_ref().map_or_else(|| lookup(name), |redis| redis.catalog.lookup(name))
-    }
-
-    /// Like [`check`], with the commands of the feature version in force and of the backing Redis.
-    #[inline]
-    pub(crate) fn check(&self, request: &Request<'_>) -> Result<&'static CommandSpec, String> {
-        check_version(self.version(), request)?;
-        self.check_newest(request)
-    }
-
-    /// The same with the commands of the newest feature version: not for entries of the log.
-    #[inline]
-    pub(crate) fn check_newest(
-        &self,
-        request: &Request<'_>,
-    ) -> Result<&'static CommandSpec, String> {
-        self.redis.as_ref().map_or_else(|| check(request), |redis| redis.catalog.check(request))
-    }
-
-    /// The same for an entry of the log, which another node may have found good.
-    #[inline]
-    pub(crate) fn check_decided(
-        &self,
-        request: &Request<'_>,
-    ) -> Result<&'static CommandSpec, String> {
-        self.check(request).inspect_err(|_| {
-            if let Some(redis) = self.redis.as_ref().filter(|it| it.catalog.lacks(request.name())) {
-                let name = request.name().escape_ascii();
-                redis.give_up(RedisFault::Unfit(format!("it lacks '{name}', which the log has")));
-            }
-        })
-    }
-
-    /// Whether a backing Redis executes this command.
-    #[inline]
-    pub(crate) fn proxies(&self, spec: &CommandSpec) -> bool {
-        self.redis.is_some() && spec.is_proxied()
     }
 
     /// How keys are placed. It changes once, while there is no key yet.
@@ -203,12 +163,12 @@ impl Shared {
 
     /// The feature version in force.
     #[inline]
-    pub(crate) fn version(&self) -> Version {
-        Version(self.version.load(Ordering::Acquire))
+    pub(crate) fn version(&self) -> u32 {
+        self.version.load(Ordering::Acquire)
     }
 
-    pub(crate) fn publish_version(&self, version: Version) {
-        self.version.store(version.0, Ordering::Release);
+    pub(crate) fn publish_version(&self, version: u32) {
+        self.version.store(version, Ordering::Release);
     }
 
     pub(crate) fn work_max(&self) -> u64 {

@@ -4,20 +4,17 @@ use std::sync::Arc;
 
 use warlock_resp::mutant;
 
-use crate::apply::transaction::Touched;
+use super::clients::Clients;
+use super::events::Events;
+use super::image::{Image, Past};
+use super::settings::Settings;
+use super::shared::Checkpoint;
+use super::stats::{DatabaseStats, KeyspaceStats};
+use super::touched::Touched;
 use crate::base::deadline::Clock;
 use crate::base::placement::{Key, Order};
-use crate::commands::script_host::Scripts;
-use crate::features::clients::Clients;
-use crate::features::locks::LockSummary;
-use crate::features::settings::Settings;
-use crate::keyspace::events::Events;
-use crate::keyspace::image::{Image, Past};
-use crate::keyspace::stats::{DatabaseStats, KeyspaceStats};
 use crate::log::entry::{Caller, ConnectionId};
 use crate::storage::Holder;
-use crate::storage::disk::WriteBack;
-use crate::storage::redis::Pipeline;
 use crate::value::item::Item;
 
 /// The applier's own part of the state: what readers never look at.
@@ -36,15 +33,8 @@ pub(crate) struct State {
     /// Nodes refuse commands that need room. Of those in scripts they cannot know.
     pub(crate) lacks_room: bool,
     pub(crate) settings: Settings,
-    /// The last batch has evicted keys, and too few.
-    pub(crate) is_evicting: bool,
     /// Who waits and listens.
     pub(crate) clients: Clients,
-    /// What the locks were like after the last batch.
-    pub(crate) locks: LockSummary,
-    pub(crate) scripts: Scripts,
-    /// What is under way with the backing Redis, if there is one.
-    pub(crate) passing: Pipeline,
     /// Who sent the entry being applied, if it says that.
     pub(crate) caller: Option<Caller>,
     /// The connection of this node whose command is executed, if its entry names it.
@@ -55,9 +45,8 @@ pub(crate) struct State {
     pub(crate) image: Option<Arc<Image>>,
     /// How many there were, with this one.
     pub(crate) images: u64,
-    /// The newest one, if the back end has an engine.
-    pub(crate) write_back: Option<WriteBack>,
-    /// By how much values have grown since, or how large new ones are, in bytes.
+    /// By how much values have grown since the last write-back, or how large new ones are, in
+    /// bytes.
     pub(crate) grown_bytes: u64,
     /// How to take back what the running transaction has done.
     pub(crate) undo: Option<Undo>,
@@ -104,6 +93,15 @@ pub struct Replaced {
 }
 
 impl State {
+    /// The checkpoint of this state, if `next_slot` is the first slot that it lacks.
+    pub(crate) fn checkpoint(&self, next_slot: u64) -> Checkpoint {
+        let Self { stats, clock: Clock { log_time_us, date_ahead_us }, order, touched, .. } = self;
+        let date = date_ahead_us.cast_unsigned();
+        let parts = [next_slot, *log_time_us, date, order.0, touched.digest(), stats.digest()];
+        let digest = xxhash_rust::xxh3::xxh3_64(parts.map(u64::to_le_bytes).as_flattened());
+        Checkpoint { next_slot, log_time_us: *log_time_us, date_ahead_us: *date_ahead_us, digest }
+    }
+
     /// Whether the data takes as much memory as it may.
     pub(crate) fn is_full(&self) -> bool {
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= most)

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::deadline::{Clock, Deadline};
+use crate::base::deadline::{Clock, Deadline, Volatile};
 use crate::base::limits::{SHORT_VALUE, TABLES};
 use crate::base::placement::Hasher;
-use crate::conformance::state_kinds;
+use crate::keyspace::records;
 use crate::storage::Table;
+use crate::storage::saved::Sum;
 use crate::value::item::{Item, Stub};
 
 /// Kept in step with the tables by whoever changes them.
@@ -41,9 +42,6 @@ pub(crate) struct Deadlines {
     /// what goes by the date.
     sets: [[BTreeSet<(Deadline, u64)>; 2]; 2],
 }
-
-/// A deadline, the hash of its key, and whether that is pinned.
-pub(crate) type Volatile = (Deadline, u64, bool);
 
 impl Deadlines {
     /// What is due first.
@@ -104,7 +102,7 @@ pub(crate) struct Contribution {
 
 impl Contribution {
     pub(crate) fn of(item: &Item, db: usize) -> Self {
-        debug_assert!(state_kinds::is_listed(db, item), "list this kind in state_kinds.rs");
+        debug_assert!(records::is_listed(db, item), "list this kind in records.rs");
         Self {
             digest: item.digest(db),
             bytes: item.footprint(),
@@ -128,15 +126,8 @@ impl Contribution {
 }
 
 impl DatabaseStats {
-    /// Of so many keys, and long ones, with this sum of digests, which take these bytes and have
-    /// these deadlines.
-    pub(crate) fn of(
-        [keys, long]: [u64; 2],
-        digest: u64,
-        used_bytes: u64,
-        deadlines: Vec<Volatile>,
-        fields: Vec<Volatile>,
-    ) -> Self {
+    pub(crate) fn of(sum: Sum) -> Self {
+        let Sum { keys, long, digest, bytes: used_bytes, deadlines, fields } = sum;
         let volatile = deadlines.len() as u64;
         let (deadlines, fields) = (deadlines.into_iter().collect(), fields.into_iter().collect());
         Self { keys, volatile, long, digest, deadlines, fields, used_bytes }

@@ -2,3 +2,6 @@
 
 pub(crate) mod directive;
 pub mod entry;
+pub(crate) mod transaction;
+
+pub(crate) const FIRST_SLOT: u64 = 1;

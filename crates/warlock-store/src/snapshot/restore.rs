@@ -6,58 +6,20 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::apply::applier::FIRST_SLOT;
-use crate::apply::transaction::Touched;
-use crate::base::deadline::Clock;
+use super::install::Restored;
+use super::write::{DATA, ELEMENTS, END, HEADER, LARGE, RDB, RECORD_HEADER, SORTED};
 use crate::base::limits::{DATABASES, TABLES};
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::shared::Checkpoint;
-use crate::keyspace::state::State;
-use crate::keyspace::stats::{DatabaseStats, KeyspaceStats, Volatile};
-use crate::snapshot::write::{
-    DATA, ELEMENTS, END, HEADER, Header, LARGE, RDB, RECORD_HEADER, SNAPSHOT_VERSION, SORTED,
-};
+use crate::log::FIRST_SLOT;
 use crate::storage::disk::{Disk, Frozen, NodeWriter, Space};
 use crate::storage::memory::Memory;
+use crate::storage::saved::RestoreError::{self, Malformed};
+use crate::storage::saved::{Header, SNAPSHOT_VERSION, Sum};
 use crate::storage::{Shard, Storage};
 use crate::value::item::{self, Item};
 use crate::value::tree::{Leaves, Sequence, Tree};
 use crate::value::{Value, packed};
-
-/// Why a snapshot was rejected. The state is as it was before the restore began.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum RestoreError {
-    /// The snapshot has another format version.
-    #[error("snapshot version {0}, this node reads {SNAPSHOT_VERSION}: upgrade the older")]
-    Version(u16),
-    /// The bytes are inconsistent, for this reason.
-    #[error("malformed snapshot: {0}")]
-    Malformed(&'static str),
-    /// It comes from a replica with another hash seed or another number of shards.
-    #[error("snapshot of a cluster with another hash seed")]
-    Foreign,
-    /// Only one of its source and this replica has a backing Redis.
-    #[error(
-        "a snapshot of the back end redis is of no use to another one, nor the other way round: \
-         set backend.kind to redis only if it was that"
-    )]
-    OtherKind,
-    /// It ends before its last chunk.
-    #[error("snapshot ends before its last chunk")]
-    Incomplete,
-    /// The items are not those that were saved.
-    #[error("snapshot does not have the digest that it claims")]
-    Digest,
-    /// The engine could not store the items, for this reason.
-    #[error("the engine cannot take the snapshot: {0}. Make room, and start again")]
-    Engine(String),
-}
-
-impl From<std::io::Error> for RestoreError {
-    fn from(error: std::io::Error) -> Self {
-        Self::Engine(error.to_string())
-    }
-}
 
 /// A snapshot on its way in: a state beside the one that is served. Several threads may share it
 /// and take in chunks at the same time, but for the first, which must be there before any other.
@@ -143,65 +105,6 @@ struct Progress {
     large: Vec<(u64, usize, Item)>,
     /// Parts of the data of a backing Redis by where they begin, each with its length.
     rdb: BTreeMap<u64, (u64, Vec<u8>)>,
-}
-
-/// What was taken in of one database.
-#[derive(Debug, Default)]
-pub(crate) struct Sum {
-    pub(crate) keys: u64,
-    pub(crate) digest: u64,
-    pub(crate) bytes: u64,
-    pub(crate) long: u64,
-    /// Deadline and hash of each volatile key.
-    pub(crate) deadlines: Vec<Volatile>,
-    /// The same of the first field of each hash that has volatile ones.
-    pub(crate) fields: Vec<Volatile>,
-}
-
-/// A snapshot that came through whole, to be put in the place of the state.
-#[derive(Debug)]
-pub struct Restored {
-    pub(crate) hasher: Hasher,
-    pub(crate) order: Order,
-    pub(crate) touched: Touched,
-    pub(crate) shards: Vec<Shard>,
-    pub(crate) stats: KeyspaceStats,
-    pub(crate) checkpoint: Checkpoint,
-    /// The data of the backing Redis, in parts.
-    pub(crate) rdb: Option<Vec<Vec<u8>>>,
-}
-
-impl Restored {
-    /// The state with these items, if that is what `header` says.
-    pub(crate) fn of(
-        header: &Header,
-        shards: Vec<Shard>,
-        sums: [Sum; TABLES],
-    ) -> Result<Self, RestoreError> {
-        let of = |Sum { keys, long, digest, bytes, deadlines, fields }| {
-            DatabaseStats::of([keys, long], digest, bytes, deadlines, fields)
-        };
-        let (hasher, order) = (header.hasher(), Order(header.order));
-        let state = State {
-            stats: KeyspaceStats::of(sums.map(of)),
-            order,
-            touched: Touched::from_list(&header.touched).ok_or(Malformed("malformed header"))?,
-            clock: Clock { log_time_us: header.log_time_us, date_ahead_us: header.date_ahead_us },
-            ..State::default()
-        };
-        let checkpoint = checkpoint(header.next_slot, &state);
-        let State { stats, touched, .. } = state;
-        if checkpoint.digest != header.digest || header.items != stats.keys() {
-            return Err(RestoreError::Digest);
-        }
-        Ok(Self { hasher, order, touched, shards, stats, checkpoint, rdb: None })
-    }
-
-    /// Where the state stands that it will be.
-    #[must_use]
-    pub const fn checkpoint(&self) -> Checkpoint {
-        self.checkpoint
-    }
 }
 
 impl Restore {
@@ -441,26 +344,6 @@ impl Audit {
     }
 }
 
-impl Sum {
-    fn add(&mut self, hash: u64, item: &Item, db: usize) {
-        self.keys += 1;
-        self.long += u64::from(item.is_long());
-        self.digest = self.digest.wrapping_add(item.digest(db));
-        self.bytes += item.footprint();
-        self.deadlines.extend(item.deadline().map(|deadline| (deadline, hash, item.is_pinned())));
-        self.fields.extend(item.first_field_deadline().map(|deadline| (deadline, hash, false)));
-    }
-
-    fn merge(&mut self, other: Self) {
-        self.keys += other.keys;
-        self.long += other.long;
-        self.digest = self.digest.wrapping_add(other.digest);
-        self.bytes += other.bytes;
-        self.deadlines.extend(other.deadlines);
-        self.fields.extend(other.fields);
-    }
-}
-
 /// Gives a database the index of its keys, if the back end has a place for one.
 fn build_index(shards: &mut [Shard], hasher: Hasher, db: usize) {
     if shards[0].tables[db].index().is_none() {
@@ -540,18 +423,3 @@ impl Progress {
 }
 
 const MALFORMED_ITEM: RestoreError = Malformed("malformed item");
-
-/// Where a replica with this state stands.
-pub(crate) fn checkpoint(next_slot: u64, state: &State) -> Checkpoint {
-    let State { stats, clock: Clock { log_time_us, date_ahead_us }, order, touched, .. } = state;
-    let date = date_ahead_us.cast_unsigned();
-    let parts = [next_slot, *log_time_us, date, order.0, touched.digest(), stats.digest()];
-    let mut bytes = [0; 48];
-    for (place, part) in bytes.chunks_exact_mut(8).zip(parts) {
-        place.copy_from_slice(&part.to_le_bytes());
-    }
-    let digest = xxhash_rust::xxh3::xxh3_64(&bytes);
-    Checkpoint { next_slot, log_time_us: *log_time_us, date_ahead_us: *date_ahead_us, digest }
-}
-
-use RestoreError::Malformed;

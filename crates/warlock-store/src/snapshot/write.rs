@@ -29,41 +29,16 @@ use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use wincode::{SchemaRead, SchemaWrite};
-
 use crate::base::limits::{SNAPSHOT_CHUNK_LENGTH, SNAPSHOT_STEP_LENGTH, TABLES};
-use crate::base::placement::Hasher;
+use crate::keyspace::Keyspace;
 use crate::keyspace::image::{Image, Part, Place};
 use crate::keyspace::shared::Shared;
-use crate::storage::Page;
 use crate::storage::redis::Saving;
+use crate::storage::saved::{Header, SNAPSHOT_VERSION};
+use crate::storage::{Holder, Page};
 use crate::value::item::{Item, Large};
 use crate::value::packed;
 use crate::value::tree::Sequence;
-
-/// What a snapshot says about itself before its items.
-#[derive(Clone, Debug, PartialEq, Eq, SchemaRead, SchemaWrite)]
-pub(crate) struct Header {
-    pub(crate) next_slot: u64,
-    pub(crate) log_time_us: u64,
-    pub(crate) date_ahead_us: i64,
-    pub(crate) digest: u64,
-    pub(crate) items: u64,
-    /// Seed and shards of the hash order. Replicas must agree on them: `SCAN` cursors and the
-    /// order of expiry depend on both.
-    pub(crate) hash_seed: u64,
-    pub(crate) shard_bits: u32,
-    /// Which table each database has, 4 bits for each.
-    pub(crate) order: u64,
-    /// When keys were touched last.
-    pub(crate) touched: Vec<u64>,
-}
-
-impl Header {
-    pub(crate) const fn hasher(&self) -> Hasher {
-        Hasher { seed: self.hash_seed, shard_bits: self.shard_bits }
-    }
-}
 
 /// What one step of a [`SnapshotStream`] came to.
 #[derive(Debug, PartialEq, Eq)]
@@ -110,18 +85,22 @@ pub struct SnapshotStream {
 }
 
 impl SnapshotStream {
-    /// The image of a state that this header describes, with this sum of digests and so many bytes
-    /// of items.
-    pub(crate) fn new(
-        shared: Arc<Shared>,
-        image: Arc<Image>,
-        header: Header,
-        sum: u64,
-        bytes: u64,
-    ) -> Self {
+    /// Starts a snapshot of the state that `header` describes.
+    pub(crate) fn new(Keyspace { shared, state }: &mut Keyspace, header: Header) -> Self {
+        let image = Arc::new(Image::new(shared.shards()));
+        // An engine keeps old versions itself, so the applier need not copy them.
+        for index in (0..shared.shards()).filter(|_| shared.has_engine) {
+            for (db, table) in shared.read(index).tables.iter().enumerate() {
+                let Holder::Disk(table) = table else { continue };
+                drop(image.keep_table(index, db, Holder::Disk(Box::new(table.pinned()))));
+            }
+        }
+        state.image = Some(Arc::clone(&image));
+        state.images += 1;
+        let (sum, bytes) = (state.stats.digest(), state.stats.used_bytes);
         Self {
             rdb: shared.redis.as_ref().map(|redis| (redis.save(), 0)),
-            shared,
+            shared: Arc::clone(shared),
             image,
             next_slot: header.next_slot,
             expected: (header.items, sum),
@@ -415,9 +394,6 @@ fn encode_header(header: &Header) -> Vec<u8> {
     chunk.extend(wincode::serialize(header).expect("every header has an encoding"));
     chunk
 }
-
-/// Version of the snapshot encoding, the layout of items included.
-pub const SNAPSHOT_VERSION: u16 = 1;
 
 pub(crate) const HEADER: u8 = b'H';
 pub(crate) const DATA: u8 = b'D';

@@ -1,8 +1,8 @@
 //! Tables in an [`Engine`], with what has changed since it was last written to in memory.
 //!
 //! A batch writes nothing to the engine: the log has it. From time to time all changes are *frozen*
-//! between two batches, and [written back](WriteBack) in one write together with their slot, while
-//! further ones gather. So the engine always holds the state of one slot, as a snapshot does.
+//! between two batches, and [written back](crate::WriteBack) in one write together with their slot,
+//! while further ones gather. So the engine always holds the state of one slot, as a snapshot does.
 //!
 //! Each database has a *space* of keys in the engine, and gets a new one when it is emptied:
 //!
@@ -14,7 +14,7 @@
 //! stubs      by hash    a lone item without its long value: enough to overwrite it
 //! ```
 
-mod fetch;
+mod cache;
 mod record;
 mod write_back;
 
@@ -26,11 +26,11 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 
-pub use self::fetch::Fetch;
-use self::fetch::Recent;
+use self::cache::Recent;
+pub(crate) use self::cache::Wanted;
+pub use self::write_back::Pressure;
 use self::write_back::Root;
 pub(crate) use self::write_back::{Frozen, NodeWriter};
-pub use self::write_back::{Pressure, WriteBack};
 use super::engine::{Change, Edition, Engine};
 use super::{Holder, Page, Storage, Table, Test};
 use crate::base::placement::{Hasher, Key};
@@ -151,7 +151,7 @@ impl Disk {
         (0..shards).map(|_| Holder::Disk(Box::new(empty.clone()))).collect()
     }
 
-    fn edition(&self) -> Arc<dyn Edition> {
+    pub(crate) fn edition(&self) -> Arc<dyn Edition> {
         self.options.engine.edition()
     }
 

@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 
 use crate::base::limits::SEGMENT_KEYS;
 use crate::base::placement::{Hasher, Key, spread};
-use crate::keyspace::prefetch;
+use crate::base::prefetch;
 use crate::storage::{Holder, Page, Storage, Table, Test};
 use crate::value::item::Item;
 

@@ -9,46 +9,21 @@
 pub(crate) mod disk;
 pub(crate) mod engine;
 pub(crate) mod memory;
-mod ordered;
+pub(crate) mod ordered;
 pub(crate) mod redis;
+pub(crate) mod saved;
 
 use std::borrow::Cow;
 use std::fmt::Debug;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use self::disk::{Disk, DiskOptions, DiskTable};
-use self::memory::{Memory, Segments};
-use self::ordered::Ordered;
+use self::disk::{Disk, DiskTable};
+use self::memory::Segments;
 use crate::base::limits::TABLES;
 use crate::base::placement::{Hasher, Key};
-use crate::storage::redis::RedisBackend;
 use crate::value::item::{Item, Stub};
 use crate::value::tree::Tree;
-
-/// What keeps the data of a replica. Those of one cluster may differ.
-#[derive(Clone, Debug, Default)]
-pub enum Backend {
-    /// Hash tables in memory.
-    #[default]
-    Memory,
-    /// The same with an index of the keys, in the order of their bytes.
-    Ordered,
-    /// An engine on disk.
-    Disk(DiskOptions),
-    /// A Redis or Valkey beside the node, which is emptied. All replicas have one, or none.
-    Redis(Arc<RedisBackend>),
-}
-
-impl Backend {
-    pub(crate) fn into_storage(self) -> Arc<dyn Storage> {
-        match self {
-            Self::Memory | Self::Redis(_) => Arc::new(Memory),
-            Self::Ordered => Arc::new(Ordered),
-            Self::Disk(options) => Disk::new(options),
-        }
-    }
-}
 
 /// Makes empty tables.
 pub(crate) trait Storage: Debug + Send + Sync {

@@ -5,11 +5,6 @@
 //! anew at each start, and each exchange with it proves that nobody else has changed it; if that
 //! fails, the node [gives up](RedisFault) and starts again. Locks, sessions, scripts, subscriptions
 //! and blocked clients stay in this store.
-//!
-//! *Expiry.* The backing Redis never lets a key expire by its own clock: its deadlines are those of
-//! the log, [`FAR_MS`] later. So it still knows best which commands keep, move or clear one. Each
-//! volatile key has a *shadow* here, an empty string with the true deadline; when that is due, a
-//! batch removes the key.
 
 pub(crate) mod exchange;
 
@@ -20,11 +15,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::{ArcMutexGuard, Mutex, MutexGuard, RawMutex};
 use warlock_resp::{Frames, Protocol};
 
-pub(crate) use self::exchange::{Answers, Exchange, integer};
-pub(crate) use crate::commands::proxy::catalog::Catalog;
-pub(crate) use crate::commands::proxy::pipeline::{Pipeline, Run, deadline_of};
-
-use self::exchange::{Line, field};
+use self::exchange::{Answers, Exchange, Line, field};
 use crate::base::limits::DATABASES;
 
 /// A connection with a backing Redis that speaks RESP2, has 17 databases, and saves or evicts
@@ -62,8 +53,7 @@ pub enum RedisFault {
 
 /// A backing Redis in use.
 #[derive(Debug)]
-pub struct RedisBackend {
-    pub(crate) catalog: Catalog,
+pub(crate) struct BackingRedis {
     /// Held by the applier for a batch, and by others for an exchange: nobody sees half a step.
     gate: Arc<Mutex<()>>,
     line: Mutex<Line>,
@@ -80,41 +70,21 @@ enum Task {
     Save(Weak<Mutex<Option<Saved>>>),
 }
 
-/// What the backing Redis held when it was last [inspected](RedisBackend::inspect).
+/// What the backing Redis held when it was last [inspected](BackingRedis::inspect).
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) used_bytes: u64,
     pub(crate) keys: [u64; DATABASES],
 }
 
-impl RedisBackend {
-    /// Finds out what `server` can do. `give_up` is called on any thread, and ends the node.
-    ///
-    /// # Errors
-    /// The server does not say that.
-    pub fn open(
-        mut server: Box<dyn RedisConnection>,
-        give_up: fn(RedisFault) -> !,
-    ) -> io::Result<Self> {
-        Ok(Self {
-            catalog: Catalog::ask(&mut *server)?,
-            gate: Arc::default(),
-            line: Mutex::new(Line::new(server)),
-            tasks: Mutex::default(),
-            usage: Mutex::default(),
-            give_up,
-        })
+impl BackingRedis {
+    pub(crate) fn new(server: Box<dyn RedisConnection>, give_up: fn(RedisFault) -> !) -> Self {
+        let (line, gate) = (Mutex::new(Line::new(server)), Arc::default());
+        Self { gate, line, tasks: Mutex::default(), usage: Mutex::default(), give_up }
     }
 
-    /// `redis`, and `+` with the name of each module. It is the same on all nodes of a cluster.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        self.catalog.name
-    }
-
-    /// Looks whether the server is as it was left, and how much it holds. To be called a few times
-    /// a second, so that an idle node notices what a busy one would.
-    pub fn inspect(&self) {
+    /// Checks that the server is as it was left, and records its usage.
+    pub(crate) fn inspect(&self) {
         let mut exchange = Exchange::default();
         for section in ["memory", "keyspace"] {
             exchange.push(0, Protocol::Resp2, [b"INFO", section.as_bytes()].into_iter());
@@ -209,7 +179,7 @@ impl Debug for ClosedGate {
 /// The data of a backing Redis on its way into a snapshot.
 #[derive(Debug)]
 pub(crate) struct Saving {
-    redis: Arc<RedisBackend>,
+    redis: Arc<BackingRedis>,
     saved: Arc<Mutex<Option<Saved>>>,
 }
 
@@ -233,6 +203,3 @@ impl Debug for Saved {
         f.debug_tuple("Saved").field(&self.0.as_ref().err()).finish()
     }
 }
-
-/// By how much the deadlines of a backing Redis are later than those of the log: 35,000 years.
-pub(crate) const FAR_MS: u64 = 1 << 50;

@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::base::deadline::{Clock, Deadline};
 use crate::base::limits::SHORT_VALUE;
 use crate::base::placement::ODD;
-use crate::keyspace::prefetch::{self, Ends};
+use crate::base::prefetch::{self, Ends};
 use crate::value::tree::Tree;
 use crate::value::{Encoding, Kind, Value, hash};
 

@@ -27,7 +27,7 @@ use self::search::Sought;
 pub(crate) use self::stored::{Saved, Saving, Source};
 pub(crate) use self::summary::{Sequence, Summary};
 use super::packed::{self, append, element, elements, offset};
-use crate::keyspace::prefetch::{self, Ends};
+use crate::base::prefetch::{self, Ends};
 
 /// Nodes take one byte for so many of the elements, and leaves are not quite full.
 const NODES_SHARE: u64 = 6;

@@ -21,7 +21,7 @@ fn old_strlen(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn at(version: u32) -> Replica {
     let mut replica = Replica::new(crate::new(4));
-    replica.applier.shared.publish_version(Version(0));
+    replica.reader.shared.publish_version(0);
     replica.applier.request_feature_version(version);
     replica
 }

@@ -2,18 +2,52 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 
 use warlock_resp::{Frames, Request};
 
 use crate::commands::CommandError;
 use crate::commands::table::{COMMANDS, Class, CommandSpec, check, lookup, wrong_arity};
-use crate::storage::redis::RedisConnection;
 use crate::storage::redis::exchange::{encode, integer, unexpected};
+use crate::storage::redis::{BackingRedis, RedisConnection, RedisFault};
+
+/// The backend `redis`: a backing Redis, and the commands that it has.
+#[derive(Debug)]
+pub struct RedisBackend {
+    pub(crate) catalog: Catalog,
+    pub(crate) redis: Arc<BackingRedis>,
+}
+
+impl RedisBackend {
+    /// Asks `server` for its commands. `give_up` may be called on any thread, and stops the node.
+    ///
+    /// # Errors
+    /// The server does not list its commands.
+    pub fn open(
+        mut server: Box<dyn RedisConnection>,
+        give_up: fn(RedisFault) -> !,
+    ) -> io::Result<Self> {
+        let catalog = Catalog::ask(&mut *server)?;
+        Ok(Self { catalog, redis: Arc::new(BackingRedis::new(server, give_up)) })
+    }
+
+    /// `redis`, and `+` with the name of each module. It is the same on all nodes of a cluster.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        self.catalog.name
+    }
+
+    /// Checks that the server is as it was left, and how much it holds. Call it a few times a
+    /// second, so that an idle node notices what a busy one would.
+    pub fn inspect(&self) {
+        self.redis.inspect();
+    }
+}
 
 /// What a backing Redis has said of itself. It is asked once in the life of a process.
 #[derive(Debug)]
 pub(crate) struct Catalog {
-    pub(crate) name: &'static str,
+    name: &'static str,
     /// The version of each module, by its name.
     pub(crate) loaded: BTreeMap<String, i64>,
     /// Why a command of the table is refused, by its place there.
@@ -25,7 +59,7 @@ pub(crate) struct Catalog {
 impl Catalog {
     pub(crate) const FIELDS_EXPIRE: &str = "fields would expire by the clock of each side server";
 
-    pub(crate) fn ask(server: &mut dyn RedisConnection) -> io::Result<Self> {
+    fn ask(server: &mut dyn RedisConnection) -> io::Result<Self> {
         let mut requests = Vec::new();
         encode(&["COMMAND", "MODULE LIST"], &mut requests);
         let bytes = server.ask(&requests, 2)?;
@@ -71,7 +105,7 @@ impl Catalog {
             Some(spec) => spec,
             None => check(request)?,
         };
-        self.refusal(spec).map_or(Ok(spec), |why| Err(Self::refused(spec, why).text(spec)))
+        self.refusal(spec).map_or(Ok(spec), |why| Err(Self::refused(spec, why).text(spec.name)))
     }
 
     pub(crate) fn refusal(&self, spec: &CommandSpec) -> Option<&'static str> {

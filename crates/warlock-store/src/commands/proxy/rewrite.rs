@@ -6,6 +6,7 @@ use std::ops::Range;
 use smallvec::SmallVec;
 use warlock_resp::{Request, decimal};
 
+use super::catalog::Catalog;
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::limits::STEP_WORK_MAX;
 use crate::commands::args::Args;
@@ -14,8 +15,8 @@ use crate::commands::expiry::{self, Expiry, Unit};
 use crate::commands::streams::Reading;
 use crate::commands::table::CommandSpec;
 use crate::commands::{CommandError, TOO_MUCH, databases, parse_integer};
+use crate::features::shadows::FAR_MS;
 use crate::keyspace::scope::Scope;
-use crate::storage::redis::{Catalog, FAR_MS};
 
 /// The words that the backing Redis is sent.
 #[derive(Debug)]

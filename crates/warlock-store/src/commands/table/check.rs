@@ -3,6 +3,7 @@
 use warlock_resp::{Request, mutant};
 
 use super::{CommandSpec, lookup};
+use crate::base::error::CommandError;
 use crate::commands::legacy::Version;
 
 /// Finds the command of `request` and checks the number of its words, as Redis 7.2 does.
@@ -47,7 +48,7 @@ pub(crate) fn check_version(version: Version, request: &Request<'_>) -> Result<(
 
 /// The error reply for a request with the wrong number of words.
 pub(crate) fn wrong_arity(spec: &CommandSpec) -> String {
-    format!("ERR wrong number of arguments for '{}' command", spec.name)
+    CommandError::Arity.text(spec.name)
 }
 
 fn unknown_command(request: &Request<'_>) -> String {

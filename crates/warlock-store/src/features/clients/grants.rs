@@ -5,13 +5,14 @@
 
 use warlock_resp::{ReplyWriter, mutant};
 
-use super::{Client, Wait, Wanted};
-use crate::apply::applier::Applier;
+use super::blocked::{Wait, wake};
+use crate::base::error::CommandError;
 use crate::base::limits::LOCKS;
-use crate::commands::CommandError;
 use crate::features::locks::{EXPIRED, Locks, NO_SESSION, WHOLE};
+use crate::keyspace::Keyspace;
+use crate::keyspace::clients::Client;
+use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::scope::Scope;
-use crate::log::entry::Caller;
 
 impl Wait {
     /// For the claim with this number, of this session.
@@ -28,19 +29,18 @@ impl Wait {
     }
 }
 
-impl Applier {
-    /// Answers a client that was called, if its wait is over.
-    pub(super) fn serve_called(&mut self, client: Client) {
-        let wanted = self.state.clients.blocked.wanted(client);
-        let Some(Wanted::Grant { number, session }) = wanted else { return };
-        let mut scope = self.scope(LOCKS);
-        let outcome = scope.locks(|locks| outcome(locks, client, number, session)).expect(WHOLE);
-        if let Some(outcome) = outcome {
-            scope.wake(client, |reply: &mut ReplyWriter<'_>, _| match outcome {
-                Ok(token) => reply.integer(token.cast_signed()),
-                Err(text) => reply.error(text),
-            });
-        }
+/// Answers a client that was called, if its wait is over.
+pub(super) fn serve_called(keyspace: &mut Keyspace, client: Client) {
+    let wanted = keyspace.state.clients.blocked.waiter(client).map(|waiter| waiter.wanted);
+    let Some(Wanted::Grant { number, session }) = wanted else { return };
+    let mut scope = keyspace.scope(LOCKS);
+    let outcome =
+        Locks::with(&mut scope, |locks| outcome(locks, client, number, session)).expect(WHOLE);
+    if let Some(outcome) = outcome {
+        wake(&mut scope, client, |reply: &mut ReplyWriter<'_>, _| match outcome {
+            Ok(token) => reply.integer(token.cast_signed()),
+            Err(text) => reply.error(text),
+        });
     }
 }
 
@@ -66,21 +66,11 @@ fn outcome(
     Ok(Some(Ok(locks.grant(Some(number), claim)?)))
 }
 
-impl Scope<'_> {
-    /// The client that is about to be blocked. What it has waited for before, if its node has given
-    /// that up, ends now; and so does all that an earlier start of its node has.
-    pub(crate) fn make_ready(&mut self, caller: Caller) -> Client {
-        let client = self.enter(caller);
-        self.leave_queues(client);
-        client
-    }
-
-    /// Ends the claim with this number if it is still that of a client that waits no more.
-    pub(super) fn withdraw(&mut self, client: Client, number: u64) {
-        let withdrawn = self.locks(|locks| match locks.claim(number)? {
-            Some(claim) if claim.client == Some(client) => locks.end(number, &claim, EXPIRED),
-            Some(_) | None => Ok(()),
-        });
-        withdrawn.expect(WHOLE);
-    }
+/// Ends the claim with this number if it is still that of a client that waits no more.
+pub(super) fn withdraw(scope: &mut Scope<'_>, client: Client, number: u64) {
+    let withdrawn = Locks::with(scope, |locks| match locks.claim(number)? {
+        Some(claim) if claim.client == Some(client) => locks.end(number, &claim, EXPIRED),
+        Some(_) | None => Ok(()),
+    });
+    withdrawn.expect(WHOLE);
 }

@@ -7,10 +7,12 @@
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::{Claim, Locks, number_of, numbered};
+use super::records::{number_of, numbered};
+use super::{Claim, Locks};
 use crate::base::deadline::Deadline;
+use crate::base::error::CommandError;
 use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, LOCKS};
-use crate::commands::CommandError;
+use crate::features::shadows;
 use crate::keyspace::events::Notification;
 use crate::keyspace::stats::Deadlines;
 
@@ -67,7 +69,7 @@ impl Locks<'_, '_> {
         if self.scope.shared.redis.is_some() {
             let mark = Session::mark(id);
             let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
-            *most -= self.scope.expire_keys(*most, next, |deadline| deadline == mark);
+            *most -= shadows::expire(self.scope, *most, next, |deadline| deadline == mark);
         }
         while *most > 0 && self.work < DISSOLVING_WORK_MAX {
             if !self.remove_key(id) {

@@ -7,9 +7,9 @@ use warlock_resp::mutant;
 
 use super::{Role, Scope, WRITER};
 use crate::base::deadline::Deadline;
+use crate::base::error::CommandError;
 use crate::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, TABLES};
 use crate::base::placement::Key;
-use crate::commands::CommandError;
 use crate::keyspace::events::{Event, Notification};
 use crate::keyspace::state::{Flushed, State, Undo};
 use crate::keyspace::stats::{Contribution, DatabaseStats};

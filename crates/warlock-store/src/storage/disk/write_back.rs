@@ -3,25 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::{Bucket, Disk, DiskTable, Kind, Layer, Nodes, Space, first_key, number_of, record};
-use crate::apply::applier::Applier;
 use crate::base::limits::TABLES;
-use crate::keyspace::shared::Shared;
-use crate::snapshot::restore::{RestoreError, Restored, Sum};
-use crate::snapshot::write::{Header, SNAPSHOT_VERSION};
 use crate::storage::engine::{Change, Edition};
+use crate::storage::saved::{Header, RestoreError, SNAPSHOT_VERSION, Sum};
 use crate::storage::{Holder, Shard};
 use crate::value::item::Item;
 use crate::value::tree::{Saved, Saving, Source};
 
-/// How urgent it is to [write back](Applier::write_back).
+/// How urgent it is to [write back](crate::Applier::write_back).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pressure {
     /// Few changes are in memory, or the back end has no engine.
@@ -30,20 +26,6 @@ pub enum Pressure {
     High,
     /// No batch is to be applied before the write-back under way is complete.
     Full,
-}
-
-/// The changes up to one slot on their way into the engine. Independent of the applier; may be
-/// written on another thread.
-#[derive(Clone, Debug)]
-pub struct WriteBack(Arc<Job>);
-
-#[derive(Debug)]
-struct Job {
-    shared: Arc<Shared>,
-    disk: Arc<Disk>,
-    /// Until they are written.
-    changes: Mutex<Option<(Frozen, Vec<u8>)>>,
-    is_written: AtomicBool,
 }
 
 /// What an engine says of the state that it holds.
@@ -79,96 +61,6 @@ impl Root {
     }
 }
 
-impl Applier {
-    /// How urgent it is to write back.
-    #[must_use]
-    pub fn pressure(&self) -> Pressure {
-        let Some(disk) = self.shared.storage.disk() else { return Pressure::Low };
-        let changed = self.state.grown_bytes + disk.read_bytes.load(Ordering::Relaxed);
-        match 2 * changed / disk.changed_bytes().max(1) {
-            0 | 1 => Pressure::Low,
-            2 => Pressure::High,
-            _ => Pressure::Full,
-        }
-    }
-
-    /// The write-back that is not complete, if there is one.
-    #[must_use]
-    pub fn writing_back(&self) -> Option<&WriteBack> {
-        self.state.write_back.as_ref().filter(|job| !job.0.is_written.load(Ordering::Acquire))
-    }
-
-    /// Freezes all changes, to be written to the engine with a `label` of the caller's. It waits
-    /// for readers that hold locks.
-    ///
-    /// # Panics
-    /// If the back end has no engine, inside a batch, or while another one is not complete.
-    #[must_use]
-    pub fn write_back(&mut self, label: Vec<u8>) -> WriteBack {
-        assert!(self.writing_back().is_none(), "one write-back at a time");
-        let disk = self.shared.storage.disk().expect("the back end has an engine");
-        let (header, mut frozen) = (self.header(), Frozen::new(&disk));
-        (0..self.shared.shards()).for_each(|shard| frozen.freeze(&mut self.shared.write(shard)));
-        self.state.grown_bytes = 0;
-        disk.read_bytes.store(0, Ordering::Relaxed);
-        let spaces: Vec<u64> =
-            disk_tables(&mut self.shared.write(0)).map(|it| it.space.number).collect();
-        let totals = self.state.stats.databases.iter().map(|db_stats| db_stats.totals());
-        let tables = spaces.iter().copied().zip(totals).collect();
-        let root =
-            wincode::serialize(&Root { header, tables, next_series: frozen.series + 1, label });
-        let root = [&SNAPSHOT_VERSION.to_le_bytes()[..], &root.expect("it is small")].concat();
-        let (shared, changes) = (Arc::clone(&self.shared), Mutex::new(Some((frozen, root))));
-        let job = Job { shared, disk, changes, is_written: AtomicBool::new(false) };
-        self.state.write_back.insert(WriteBack(Arc::new(job))).clone()
-    }
-
-    /// The label of the state that the engine holds, if it holds one.
-    ///
-    /// # Errors
-    /// This program cannot read that state.
-    pub fn engine_label(&self) -> Result<Option<Vec<u8>>, RestoreError> {
-        Ok(self.root()?.map(|(_, root)| root.label))
-    }
-
-    /// That state, to be [installed](Self::install) before anything is applied. It reads no item.
-    ///
-    /// # Errors
-    /// There is none, it contradicts itself, or the engine cannot be written.
-    pub fn engine_state(&self) -> Result<Restored, RestoreError> {
-        let (disk, root) = self.root()?.ok_or(RestoreError::Incomplete)?;
-        if root.header.shard_bits != self.shared.hasher().shard_bits || root.tables.len() != TABLES
-        {
-            return Err(RestoreError::Foreign);
-        }
-        let (mut sums, mut databases): ([Sum; TABLES], _) = (Default::default(), Vec::new());
-        for (sum, (number, totals)) in sums.iter_mut().zip(root.tables) {
-            let space = Disk::register(&mut disk.spaces.lock(), number, totals[0] > 0);
-            [sum.keys, sum.long, sum.digest, sum.bytes] = totals;
-            load_deadlines(&*disk.edition(), &space, sum);
-            // Of a write-back that never ended.
-            let first = space.key(Kind::Nodes, root.next_series << u32::BITS);
-            while disk.remove(std::iter::once(first..space.key(Kind::Deadlines, 0)))? {}
-            databases.push(disk.tables(&space, self.shared.shards()));
-        }
-        Restored::of(&root.header, Shard::all_of(databases), sums)
-    }
-
-    /// Has the engine hold no state any more, durably. To be called before anything is applied.
-    ///
-    /// # Errors
-    /// What the engine reports.
-    pub fn forget_engine_state(&self) -> io::Result<()> {
-        self.shared.storage.disk().map_or(Ok(()), |disk| disk.write([(ROOT, None)].into_iter()))
-    }
-
-    fn root(&self) -> Result<Option<(Arc<Disk>, Root)>, RestoreError> {
-        let Some(disk) = self.shared.storage.disk() else { return Ok(None) };
-        let root = disk.edition().get(ROOT).map(|bytes| Root::decode(&bytes)).transpose()?;
-        Ok(root.map(|root| (disk, root)))
-    }
-}
-
 fn load_deadlines(edition: &dyn Edition, space: &Space, sum: &mut Sum) {
     let (mut from, end) = (space.key(Kind::Deadlines, 0), space.key(Kind::Stubs, 0));
     while let keys @ [.., last] = &edition.keys(from..end, SWEPT)[..] {
@@ -183,42 +75,65 @@ fn load_deadlines(edition: &dyn Edition, space: &Space, sum: &mut Sum) {
     }
 }
 
-impl WriteBack {
-    /// Has the engine hold the state, unless it does; waits if another thread is at that.
-    ///
-    /// # Errors
-    /// What the engine reports. Nothing is lost, and it may be tried again.
-    pub fn write(&self) -> io::Result<()> {
-        let Job { shared, changes, is_written, .. } = &*self.0;
-        let mut changes = changes.lock();
-        let Some((frozen, root)) = &*changes else { return Ok(()) };
-        let written = frozen.write(Some(root))?;
-        (0..shared.shards()).for_each(|shard| written.thaw(&mut shared.write(shard)));
-        is_written.store(true, Ordering::Release);
-        *changes = None;
-        Ok(())
+impl Disk {
+    /// How urgent a write-back is, given by how many bytes values have grown since the last one.
+    pub(crate) fn pressure(&self, grown_bytes: u64) -> Pressure {
+        let changed = grown_bytes + self.read_bytes.load(Ordering::Relaxed);
+        match 2 * changed / self.changed_bytes().max(1) {
+            0 | 1 => Pressure::Low,
+            2 => Pressure::High,
+            _ => Pressure::Full,
+        }
     }
 
-    /// Removes some of what belongs to no state any more, once this one is written:
-    /// databases that were emptied or replaced. Says whether there was any.
-    ///
-    /// # Errors
-    /// What the engine reports.
-    pub fn sweep(&self) -> io::Result<bool> {
-        let Job { disk, is_written, .. } = &*self.0;
-        assert!(is_written.load(Ordering::Acquire), "the state before may need what goes");
+    /// The label of the stored state, if there is one.
+    pub(crate) fn label(&self) -> Result<Option<Vec<u8>>, RestoreError> {
+        Ok(self.root()?.map(|root| root.label))
+    }
+
+    /// Opens the stored state. It reads no item.
+    pub(crate) fn open(
+        &self,
+        shard_bits: u32,
+    ) -> Result<(Header, Vec<Shard>, [Sum; TABLES]), RestoreError> {
+        let root = self.root()?.ok_or(RestoreError::Incomplete)?;
+        if root.header.shard_bits != shard_bits || root.tables.len() != TABLES {
+            return Err(RestoreError::Foreign);
+        }
+        let (mut sums, mut databases): ([Sum; TABLES], _) = (Default::default(), Vec::new());
+        for (sum, (number, totals)) in sums.iter_mut().zip(root.tables) {
+            let space = Self::register(&mut self.spaces.lock(), number, totals[0] > 0);
+            [sum.keys, sum.long, sum.digest, sum.bytes] = totals;
+            load_deadlines(&*self.edition(), &space, sum);
+            // Nodes left by a write-back that never finished.
+            let first = space.key(Kind::Nodes, root.next_series << u32::BITS);
+            while self.remove(std::iter::once(first..space.key(Kind::Deadlines, 0)))? {}
+            databases.push(self.tables(&space, 1 << shard_bits));
+        }
+        Ok((root.header, Shard::all_of(databases), sums))
+    }
+
+    /// Durably removes the root, so that the engine holds no state.
+    pub(crate) fn forget(&self) -> io::Result<()> {
+        self.write([(ROOT, None)].into_iter())
+    }
+
+    /// Removes some keys of spaces that are no longer used. Returns whether there were any.
+    pub(crate) fn sweep(&self) -> io::Result<bool> {
         // In this order: who writes a later state holds its spaces until that is on record.
-        let found: Vec<u64> = super::spaces_of(&*disk.edition()).collect();
-        let used: Vec<_> = disk.spaces.lock().iter().filter_map(Weak::upgrade).collect();
-        let root = Root::read(&*disk.edition());
+        let found: Vec<u64> = super::spaces_of(&*self.edition()).collect();
+        let used: Vec<_> = self.spaces.lock().iter().filter_map(Weak::upgrade).collect();
+        let root = Root::read(&*self.edition());
         let used = used.iter().map(|space| space.number).filter(|_| !mutant!(SpaceOfRestoreSwept));
         let kept: BTreeSet<u64> = root.iter().flat_map(Root::spaces).chain(used).collect();
         let dead = found.into_iter().filter(|space| !kept.contains(space));
-        disk.remove(dead.map(|space| first_key(space)..first_key(space + 1)))
+        self.remove(dead.map(|space| first_key(space)..first_key(space + 1)))
     }
-}
 
-impl Disk {
+    fn root(&self) -> Result<Option<Root>, RestoreError> {
+        self.edition().get(ROOT).map(|bytes| Root::decode(&bytes)).transpose()
+    }
+
     /// Removes some keys of ascending ranges; says whether there were any.
     fn remove(&self, ranges: impl Iterator<Item = Range<u128>>) -> io::Result<bool> {
         let edition = self.edition();
@@ -270,6 +185,21 @@ impl Frozen {
                 layers.push(Arc::clone(table.frozen.insert(layer)));
             }
         }
+    }
+
+    /// Ends the freezing of a whole state, and encodes its root. Any `shard` tells the spaces.
+    pub(crate) fn seal(
+        &self,
+        shard: &mut Shard,
+        header: Header,
+        totals: impl Iterator<Item = [u64; 4]>,
+        label: Vec<u8>,
+    ) -> Vec<u8> {
+        self.disk.read_bytes.store(0, Ordering::Relaxed);
+        let tables = disk_tables(shard).map(|table| table.space.number).zip(totals).collect();
+        let root =
+            wincode::serialize(&Root { header, tables, next_series: self.series + 1, label });
+        [&SNAPSHOT_VERSION.to_le_bytes()[..], &root.expect("it is small")].concat()
     }
 
     /// Writes them, with a root if they complete a state.

@@ -3,7 +3,7 @@
 
 use super::Tree;
 use super::node::{Child, Inner, Node};
-use crate::keyspace::prefetch;
+use crate::base::prefetch;
 
 /// The way to the leaf where elements are that begin with about this word.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use super::Sequence;
-use crate::keyspace::prefetch;
+use crate::base::prefetch;
 use crate::value::packed;
 
 /// Most elements in a leaf: whoever wants one in the middle passes those before it.

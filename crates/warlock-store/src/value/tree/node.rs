@@ -7,7 +7,7 @@ use super::leaf::{Leaf, fits};
 use super::search::{Mark, Sought};
 use super::stored::Stored;
 use super::{Sequence, Summary};
-use crate::keyspace::prefetch;
+use crate::base::prefetch;
 use crate::value::packed::{self, element, offset, summarise};
 
 /// Most nodes below a node.

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use super::node::Child;
-use crate::keyspace::prefetch;
+use crate::base::prefetch;
 use crate::value::packed::element;
 
 /// What is sought among sorted elements: the one that begins with a key, or is it.

@@ -1,23 +1,19 @@
-//! Clients that listen: to channels, to patterns of channels, or to changes of keys.
-//!
-//! Subscriptions are decided in the log like writes. So a subscriber gets exactly what is published
-//! behind its `SUBSCRIBE`, whichever nodes the two talk to, and every node counts all of them.
+//! The index of subscriptions to channels, patterns and key changes, and the delivery of messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use warlock_resp::{Protocol, ReplyWriter, mutant};
+use warlock_resp::{Protocol, ReplyWriter};
 
-use super::{Client, SUBSCRIPTION};
+use super::Client;
+use crate::base::error::{CommandError, OVERFULL};
 use crate::base::limits::{
     CHANNEL_LENGTH_MAX, ELEMENT_BYTES, PATTERNS_LENGTH_MAX, SUBSCRIPTIONS_MAX, TRANSACTION_WORK_MAX,
 };
 use crate::base::pattern::Pattern;
-use crate::commands::{CommandError, OVERFULL};
 use crate::keyspace::events::{Classes, Event, Events, Notification};
-use crate::keyspace::scope::Scope;
 use crate::keyspace::state::State;
-use crate::log::entry::{Caller, ConnectionId};
+use crate::log::entry::ConnectionId;
 
 /// What a client may listen to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,7 +57,7 @@ struct Subscribers {
 
 impl Topics {
     /// Says whether the subscription is new.
-    pub(super) fn insert(
+    pub(crate) fn insert(
         &mut self,
         client: Client,
         topic: Topic,
@@ -93,7 +89,13 @@ impl Topics {
     }
 
     /// Says whether there was such a subscription.
-    fn remove(&mut self, client: Client, topic: Topic, name: &[u8], is_own: bool) -> bool {
+    pub(crate) fn remove(
+        &mut self,
+        client: Client,
+        topic: Topic,
+        name: &[u8],
+        is_own: bool,
+    ) -> bool {
         let Some(names) = self.by_client.get_mut(&client) else { return false };
         if !names[topic as usize].remove(name) {
             return false;
@@ -151,23 +153,53 @@ impl Topics {
         self.by_client.range(Client::all_of(node)).map(|(client, _)| *client)
     }
 
-    fn of_client(&self, client: Client, topic: Topic) -> Vec<Arc<[u8]>> {
+    pub(crate) fn of_client(&self, client: Client, topic: Topic) -> Vec<Arc<[u8]>> {
         let names = self.by_client.get(&client).map(|names| &names[topic as usize]);
         names.into_iter().flatten().cloned().collect()
     }
 
-    fn counts(&self, client: Client) -> [usize; 3] {
+    pub(crate) fn counts(&self, client: Client) -> [usize; 3] {
         let names = self.by_client.get(&client);
         std::array::from_fn(|topic| names.map_or(0, |names| names[topic].len()))
     }
 
+    /// Refuses subscriptions to these names if there is no room for all of them.
+    pub(crate) fn admit<'n>(
+        &self,
+        is_overfull: bool,
+        topic: Topic,
+        mut names: impl ExactSizeIterator<Item = &'n [u8]> + Clone,
+    ) -> Result<(), CommandError> {
+        let mut patterns = names.clone().filter(|_| topic == Topic::Pattern);
+        let new = patterns.clone().filter(|name| self.subscribers(topic, name) == 0);
+        let length = self.patterns_length + new.map(|name| name.len() as u64).sum::<u64>();
+        let refusal = if is_overfull {
+            OVERFULL.to_owned()
+        } else if self.count + names.len() as u64 > SUBSCRIPTIONS_MAX {
+            format!("ERR a cluster has at most {SUBSCRIPTIONS_MAX} subscriptions")
+        } else if names.any(|name| name.len() > CHANNEL_LENGTH_MAX) {
+            format!("ERR channels and patterns have at most {CHANNEL_LENGTH_MAX} bytes")
+        } else if length > PATTERNS_LENGTH_MAX {
+            format!("ERR all patterns of a cluster have at most {PATTERNS_LENGTH_MAX} bytes")
+        } else if patterns.any(|name| Pattern::parse(name).is_none()) {
+            "ERR between two * a pattern with ? or [] has at most 64 places".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(CommandError::Refused(refusal.into()))
+    }
+
+    pub(crate) fn has_any(&self, client: Client) -> bool {
+        self.by_client.contains_key(&client)
+    }
+
     /// What it may cost to try all patterns, in elements that one could look at instead.
-    fn cost(&self, channel_length: usize) -> u64 {
+    pub(crate) fn cost(&self, channel_length: usize) -> u64 {
         self.tries.saturating_mul(1 + channel_length as u64 / (4 * ELEMENT_BYTES))
     }
 
     /// Has a message delivered to those of this process; says how many get it anywhere.
-    fn publish(
+    pub(crate) fn publish(
         &self,
         topic: Topic,
         tries_patterns: bool,
@@ -232,100 +264,4 @@ impl State {
             self.events.push(Event::PatternsUntried);
         }
     }
-}
-
-impl Scope<'_> {
-    /// Publishes a message; says how many subscribers get it.
-    pub(crate) fn publish(
-        &mut self,
-        topic: Topic,
-        channel: &[u8],
-        message: &[u8],
-    ) -> Result<u64, CommandError> {
-        let tries_patterns = topic == Topic::Channel;
-        if tries_patterns {
-            self.work(self.state().clients.topics.cost(channel.len()))?;
-        }
-        let State { clients, events, .. } = self.state_mut();
-        Ok(clients.topics.publish(topic, tries_patterns, [channel, message], events))
-    }
-
-    /// Refuses subscriptions to these names if there is no room for all of them.
-    pub(crate) fn admit<'n>(
-        &self,
-        topic: Topic,
-        mut names: impl ExactSizeIterator<Item = &'n [u8]> + Clone,
-    ) -> Result<(), CommandError> {
-        let topics = &self.state().clients.topics;
-        let mut patterns = names.clone().filter(|_| topic == Topic::Pattern);
-        let new = patterns.clone().filter(|name| topics.subscribers(topic, name) == 0);
-        let length = topics.patterns_length + new.map(|name| name.len() as u64).sum::<u64>();
-        let refusal = if self.is_overfull() {
-            OVERFULL.to_owned()
-        } else if topics.count + names.len() as u64 > SUBSCRIPTIONS_MAX {
-            format!("ERR a cluster has at most {SUBSCRIPTIONS_MAX} subscriptions")
-        } else if names.any(|name| name.len() > CHANNEL_LENGTH_MAX) {
-            format!("ERR channels and patterns have at most {CHANNEL_LENGTH_MAX} bytes")
-        } else if length > PATTERNS_LENGTH_MAX {
-            format!("ERR all patterns of a cluster have at most {PATTERNS_LENGTH_MAX} bytes")
-        } else if patterns.any(|name| Pattern::parse(name).is_none()) {
-            "ERR between two * a pattern with ? or [] has at most 64 places".to_owned()
-        } else {
-            return Ok(());
-        };
-        Err(CommandError::Refused(refusal.into()))
-    }
-
-    /// Has the caller listen; gives its numbers of channels, patterns and shard channels.
-    pub(crate) fn subscribe(&mut self, caller: Caller, topic: Topic, name: &[u8]) -> [usize; 3] {
-        let client = self.enter(caller);
-        let is_own = self.state().clients.is_own(client);
-        if self.state_mut().clients.topics.insert(client, topic, name, is_own) {
-            self.put_record(&key(client, topic, name), Some(b""));
-        }
-        self.state().clients.topics.counts(client)
-    }
-
-    /// The opposite.
-    pub(crate) fn unsubscribe(&mut self, caller: Caller, topic: Topic, name: &[u8]) -> [usize; 3] {
-        let client = self.enter(caller);
-        self.end_subscription(client, topic, name);
-        self.state().clients.topics.counts(client)
-    }
-
-    /// What the caller listens to.
-    pub(crate) fn subscriptions(&mut self, caller: Caller, topic: Topic) -> Vec<Arc<[u8]>> {
-        let client = self.enter(caller);
-        self.state().clients.topics.of_client(client, topic)
-    }
-
-    /// Tells the node of the caller how many subscriptions that has now.
-    pub(crate) fn tell_subscriptions(&mut self, caller: Caller) -> [usize; 3] {
-        let client = self.enter(caller);
-        let counts = self.state().clients.topics.counts(client);
-        self.tell(client, Event::Subscribed { connection: caller.connection, counts });
-        counts
-    }
-
-    /// Says whether the client had any.
-    pub(super) fn unsubscribe_all(&mut self, client: Client) -> bool {
-        let had_any = self.state().clients.topics.by_client.contains_key(&client);
-        for topic in Topic::ALL {
-            for name in self.state().clients.topics.of_client(client, topic) {
-                self.end_subscription(client, topic, &name);
-            }
-        }
-        had_any && !mutant!(ListenerForgottenSilently)
-    }
-
-    fn end_subscription(&mut self, client: Client, topic: Topic, name: &[u8]) {
-        let is_own = self.state().clients.is_own(client);
-        if self.state_mut().clients.topics.remove(client, topic, name, is_own) {
-            self.put_record(&key(client, topic, name), None);
-        }
-    }
-}
-
-fn key(client: Client, topic: Topic, name: &[u8]) -> Vec<u8> {
-    [&client.key(SUBSCRIPTION)[..], &[topic as u8], name].concat()
 }

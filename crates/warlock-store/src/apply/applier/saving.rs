@@ -1,0 +1,144 @@
+//! What the applier does between batches: snapshots, restores and write-backs.
+
+use std::io;
+use std::sync::Arc;
+
+use warlock_resp::mutant;
+
+use super::Applier;
+use crate::features::locks::LockSummary;
+use crate::features::settings;
+use crate::keyspace::clients::Clients;
+use crate::keyspace::state::Replaced;
+use crate::snapshot::install::Restored;
+use crate::snapshot::restore::Restore;
+use crate::snapshot::write::SnapshotStream;
+use crate::snapshot::write_back::WriteBack;
+use crate::storage::disk::{Disk, Pressure};
+use crate::storage::saved::{Header, RestoreError};
+
+impl Applier {
+    /// Takes an image of the state as it is now. The stream may be read on another thread while
+    /// batches go on.
+    ///
+    /// # Panics
+    /// Inside a batch, or while the stream of another snapshot is neither finished nor dropped.
+    #[must_use]
+    pub fn snapshot(&mut self) -> SnapshotStream {
+        assert!(!self.is_snapshotting(), "one snapshot at a time");
+        let header = self.header();
+        SnapshotStream::new(&mut self.keyspace, header)
+    }
+
+    /// What there is to say of the state beside its items.
+    fn header(&self) -> Header {
+        assert!(self.batch.is_none(), "a snapshot is taken between batches");
+        let covered = self.next_slot + u64::from(mutant!(SnapshotSlotAhead))
+            - u64::from(mutant!(SnapshotSlotBehind));
+        let checkpoint = self.keyspace.state.checkpoint(covered);
+        let hasher = self.keyspace.shared.hasher();
+        Header {
+            next_slot: checkpoint.next_slot,
+            log_time_us: checkpoint.log_time_us,
+            date_ahead_us: checkpoint.date_ahead_us,
+            digest: checkpoint.digest,
+            items: self.keyspace.state.stats.keys(),
+            hash_seed: hasher.seed,
+            shard_bits: hasher.shard_bits,
+            order: self.keyspace.state.order.0,
+            touched: self.keyspace.state.touched.to_list(),
+        }
+    }
+
+    /// Whether the stream of a snapshot is neither finished nor dropped.
+    #[must_use]
+    pub fn is_snapshotting(&self) -> bool {
+        let image = self.keyspace.state.image.as_ref();
+        image.is_some_and(|image| !image.is_closed())
+    }
+
+    /// Makes an empty state beside this one, to take a snapshot in. Independent of the applier; may
+    /// be filled on other threads.
+    #[must_use]
+    pub fn restore(&self) -> Restore {
+        Restore::new(
+            self.keyspace.shared.hasher(),
+            &*self.keyspace.shared.storage,
+            Some(self.keyspace.shared.redis.is_some()),
+        )
+    }
+
+    /// Replaces the state by a snapshot, in one step for every reader. The old state is returned,
+    /// because to drop it takes long.
+    ///
+    /// # Panics
+    /// Inside a batch, or if the snapshot was restored for another cluster.
+    #[must_use]
+    pub fn install(&mut self, restored: Restored) -> Replaced {
+        assert!(self.batch.is_none(), "a snapshot is installed between batches");
+        if !mutant!(AppliedSlotApart) {
+            self.next_slot = restored.checkpoint().next_slot;
+        }
+        let replaced = restored.install(&mut self.keyspace);
+        settings::load_version(&self.keyspace);
+        let exists = self.setting_exists();
+        settings::load(&mut self.keyspace, &exists);
+        Clients::load(&mut self.keyspace);
+        self.locks = LockSummary::of(&self.keyspace);
+        replaced
+    }
+
+    /// How urgent it is to write back.
+    #[must_use]
+    pub fn pressure(&self) -> Pressure {
+        self.disk().map_or(Pressure::Low, |disk| disk.pressure(self.keyspace.state.grown_bytes))
+    }
+
+    /// The write-back that is not complete, if there is one.
+    #[must_use]
+    pub fn writing_back(&self) -> Option<&WriteBack> {
+        self.write_back.as_ref().filter(|job| !job.is_written())
+    }
+
+    /// Freezes all changes, to be written to the engine with the caller's `label`. It waits for
+    /// readers that hold locks.
+    ///
+    /// # Panics
+    /// If the backend has no engine, inside a batch, or while another one is not complete.
+    #[must_use]
+    pub fn write_back(&mut self, label: Vec<u8>) -> WriteBack {
+        assert!(self.writing_back().is_none(), "one write-back at a time");
+        let header = self.header();
+        self.write_back.insert(WriteBack::new(&mut self.keyspace, header, label)).clone()
+    }
+
+    /// The label of the state that the engine holds, if it holds one.
+    ///
+    /// # Errors
+    /// This program cannot read that state.
+    pub fn engine_label(&self) -> Result<Option<Vec<u8>>, RestoreError> {
+        self.disk().map_or(Ok(None), |disk| disk.label())
+    }
+
+    /// That state, to be [installed](Self::install) before anything is applied. It reads no item.
+    ///
+    /// # Errors
+    /// There is none, it contradicts itself, or the engine cannot be written.
+    pub fn engine_state(&self) -> Result<Restored, RestoreError> {
+        let disk = self.disk().ok_or(RestoreError::Incomplete)?;
+        let (header, shards, sums) = disk.open(self.keyspace.shared.hasher().shard_bits)?;
+        Restored::of(&header, shards, sums)
+    }
+
+    /// Durably discards the state that the engine holds. Call it before anything is applied.
+    ///
+    /// # Errors
+    /// What the engine reports.
+    pub fn forget_engine_state(&self) -> io::Result<()> {
+        self.disk().map_or(Ok(()), |disk| disk.forget())
+    }
+
+    fn disk(&self) -> Option<Arc<Disk>> {
+        self.keyspace.shared.storage.disk()
+    }
+}

@@ -1,0 +1,92 @@
+//! What the host can ask the applier about the state.
+
+use super::Applier;
+use crate::base::deadline::Clock;
+use crate::keyspace::clients::{Presence, Process};
+use crate::keyspace::state::State;
+use crate::log::entry::ConnectionId;
+
+impl Applier {
+    /// The slot of the batch that is being applied, or was last.
+    #[must_use]
+    pub const fn slot(&self) -> u64 {
+        self.keyspace.state.slot
+    }
+
+    /// When the next key, wait, lock or session ends, in microseconds since the Unix epoch; in the
+    /// past while keys wait for their removal. A batch at or after this time makes it happen.
+    #[must_use]
+    pub fn next_deadline_us(&self) -> Option<u64> {
+        let State { stats, clients, clock, .. } = &self.keyspace.state;
+        let key = stats.first_deadline(*clock).map(|(deadline, ..)| clock.due_us(deadline));
+        let eviction = self.is_evicting.then_some(clock.log_time_us);
+        [key, clients.next_deadline_us(), self.locks.first_due_us, eviction]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// How many keys are due when log time is `log_time_us` and the date is so many microseconds
+    /// ahead of that.
+    #[must_use]
+    pub fn keys_due_at(&self, log_time_us: u64, date_ahead_us: i64) -> u64 {
+        let clock = Clock { log_time_us, date_ahead_us };
+        let stats = self.keyspace.state.stats.databases.iter();
+        stats.map(|db_stats| db_stats.deadlines.due(clock) as u64).sum()
+    }
+
+    /// The feature version in force.
+    #[must_use]
+    pub fn feature_version(&self) -> u32 {
+        self.keyspace.shared.version()
+    }
+
+    /// Bytes that the data may take, if the log has set a limit.
+    #[must_use]
+    pub const fn memory_max(&self) -> Option<u64> {
+        self.keyspace.state.memory_max
+    }
+
+    /// Whether the log has recorded that too many nodes are out of disk space or memory.
+    #[must_use]
+    pub const fn lacks_room(&self) -> bool {
+        self.keyspace.state.lacks_room
+    }
+
+    /// Whether the data is still too large, so that the next batch continues to evict.
+    #[must_use]
+    pub const fn is_evicting(&self) -> bool {
+        self.is_evicting
+    }
+
+    /// The nodes that have blocked or subscribed clients, or had some under this master.
+    pub fn presences(&self) -> impl Iterator<Item = Presence> {
+        self.keyspace.state.clients.presences()
+    }
+
+    /// The process of this replica, once it has applied a proposal of its own.
+    #[must_use]
+    pub const fn own_process(&self) -> Option<Process> {
+        self.keyspace.state.clients.own()
+    }
+
+    /// The blocked connections of this process, in ascending order.
+    #[must_use]
+    pub fn own_blocked(&self) -> Vec<ConnectionId> {
+        let clients = &self.keyspace.state.clients;
+        let blocked = clients.own().into_iter().flat_map(|own| clients.blocked.clients(own.node));
+        blocked.filter(|client| clients.is_own(*client)).map(|client| client.connection).collect()
+    }
+
+    /// Whether so many clients are blocked or subscribed that any batch may take long.
+    #[must_use]
+    pub fn is_crowded(&self) -> bool {
+        self.keyspace.state.clients.is_crowded(self.locks.waiting)
+    }
+
+    /// Whether any client is blocked.
+    #[must_use]
+    pub fn has_blocked(&self) -> bool {
+        !self.keyspace.state.clients.blocked.is_empty()
+    }
+}

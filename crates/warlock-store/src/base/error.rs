@@ -1,0 +1,52 @@
+//! The error of a command.
+
+use std::borrow::Cow;
+
+/// Why a command did nothing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum CommandError {
+    /// Only the log can decide the answer.
+    Undecided,
+    /// A reader that held another lock found this shard locked by the applier.
+    Contended(usize),
+    /// A reader must first announce that it [takes long](crate::Reader::keep_short).
+    Long,
+    /// The key holds another type.
+    WrongType,
+    /// A wrong number of arguments.
+    Arity,
+    /// An expiry time out of range.
+    ExpireTime,
+    /// Any other error, with the text that Redis uses.
+    Refused(Cow<'static, str>),
+}
+
+impl CommandError {
+    /// An error with this text.
+    #[must_use]
+    pub const fn refused(text: &'static str) -> Self {
+        Self::Refused(Cow::Borrowed(text))
+    }
+
+    /// The error reply for the command called `name`, without the leading `-`.
+    #[must_use]
+    pub fn text(&self, name: &str) -> String {
+        match self {
+            Self::Undecided | Self::Contended(_) | Self::Long => {
+                "TRYAGAIN the log has to answer this".to_owned()
+            }
+            Self::Arity => format!("ERR wrong number of arguments for '{name}' command"),
+            Self::ExpireTime => format!("ERR invalid expire time in '{name}' command"),
+            Self::WrongType => {
+                "WRONGTYPE Operation against a key holding the wrong kind of value".to_owned()
+            }
+            Self::Refused(text) => text.clone().into_owned(),
+        }
+    }
+}
+
+pub(crate) const OVERFULL: &str =
+    "OOM memory (backend.memory_max) full: the command was not executed";
+pub(crate) const TOO_MUCH: CommandError = CommandError::refused(
+    "ERR the command would work on too many elements, and hold up everybody: ask for less at once",
+);

@@ -1,0 +1,145 @@
+//! Finds the command of a request, and executes it as a step of the log.
+
+use std::sync::Arc;
+
+use warlock_resp::{ReplyWriter, Request, decimal};
+
+use super::Step;
+use super::legacy::Version;
+use super::proxy::catalog::RedisBackend;
+use super::proxy::pipeline::Pipeline;
+use super::script_host::Scripts;
+use super::table::{Class, CommandSpec, ConnectionCommand, check, check_version, lookup};
+use crate::base::limits::DATABASES;
+use crate::features::clients::blocked::{BlockMode, Dispatcher, Wait};
+use crate::keyspace::Keyspace;
+use crate::keyspace::scope::Scope;
+use crate::keyspace::shared::Shared;
+use crate::storage::redis::RedisFault;
+
+/// The commands of a replica: those of the table, as restricted and extended by a backing Redis.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CommandSet(pub(crate) Option<Arc<RedisBackend>>);
+
+impl CommandSet {
+    #[inline]
+    pub(crate) fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
+        self.0.as_ref().map_or_else(|| lookup(name), |backend| backend.catalog.lookup(name))
+    }
+
+    /// Like [`check`], with the commands of the newest feature version. Not for log entries.
+    #[inline]
+    pub(crate) fn check_newest(&self, request: &Request<'_>) -> Checked {
+        self.0.as_ref().map_or_else(|| check(request), |backend| backend.catalog.check(request))
+    }
+
+    /// The same with the commands of the feature version in force.
+    #[inline]
+    pub(crate) fn check(&self, shared: &Shared, request: &Request<'_>) -> Checked {
+        check_version(Version(shared.version()), request)?;
+        self.check_newest(request)
+    }
+
+    /// The same for a log entry. Stops the node if only its own backing Redis may lack the command.
+    #[inline]
+    pub(crate) fn check_decided(&self, shared: &Shared, request: &Request<'_>) -> Checked {
+        self.check(shared, request).inspect_err(|_| {
+            if let Some(backend) = self.0.as_ref().filter(|it| it.catalog.lacks(request.name())) {
+                let name = request.name().escape_ascii();
+                let reason = format!("it lacks '{name}', which the log has");
+                backend.redis.give_up(RedisFault::Unfit(reason));
+            }
+        })
+    }
+
+    /// Why the backing Redis must not execute this command.
+    pub(crate) fn refusal(&self, spec: &CommandSpec) -> Option<&'static str> {
+        self.0.as_ref()?.catalog.refusal(spec)
+    }
+}
+
+/// A command, or the text of an error reply.
+type Checked = Result<&'static CommandSpec, String>;
+
+/// What the applier needs to execute commands. None of it is part of the replicated state.
+#[derive(Debug, Default)]
+pub(crate) struct Executor {
+    pub(crate) commands: CommandSet,
+    pub(crate) scripts: Scripts,
+    pub(crate) pipeline: Pipeline,
+    /// The random seed of the current entry.
+    pub(crate) seed: u64,
+}
+
+impl Executor {
+    /// Executes a command. Returns what it waits for, if it has not replied.
+    #[inline]
+    pub(crate) fn step(
+        &mut self,
+        Keyspace { shared, state }: &mut Keyspace,
+        spec: &CommandSpec,
+        db: usize,
+        request: &Request<'_>,
+        block_mode: BlockMode<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Option<Box<Wait>> {
+        let mut scope = match spec.class {
+            Class::Read if shared.redis.is_none() => Scope::of_log(shared, db, state, self.seed),
+            Class::Read | Class::Write => Scope::of_writer(shared, db, state, self.seed),
+            Class::Connection(_) => {
+                reply.error(&format!("ERR command '{}' is not allowed in the log", spec.name));
+                return None;
+            }
+        };
+        let mut step = Step::new(&mut scope, Some(self), *request, reply);
+        step.block_mode = block_mode;
+        step.run(spec);
+        step.wait
+    }
+}
+
+impl Dispatcher for Executor {
+    fn retry(
+        &mut self,
+        keyspace: &mut Keyspace,
+        db: usize,
+        request: &Request<'_>,
+        key: &[u8],
+        reply: &mut ReplyWriter<'_>,
+    ) -> bool {
+        let Some(spec) = lookup(request.name()) else { return false };
+        self.step(keyspace, spec, db, request, BlockMode::Retry(key), reply).is_none()
+    }
+
+    fn ask_redis(&self, scope: &Scope<'_>, words: &[&[u8]]) -> Vec<u8> {
+        self.pipeline.ask(scope, words)
+    }
+}
+
+/// Answers one of the few commands about the connection that a transaction or a script may have.
+pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionCommand) {
+    match (command, step.request.arg(1)) {
+        (ConnectionCommand::Select, Some(text)) => match parse_database(text) {
+            Ok(db) => {
+                step.scope.select(db.into());
+                step.reply.simple("OK");
+            }
+            Err(text) => step.reply.error(text),
+        },
+        (ConnectionCommand::Unwatch, _) => step.reply.simple("OK"),
+        (ConnectionCommand::Ping, None) => step.reply.simple("PONG"),
+        (ConnectionCommand::Ping | ConnectionCommand::Echo, Some(text)) => step.reply.bulk(text),
+        _ => step.reply.error("ERR command is not allowed in a transaction"),
+    }
+}
+
+/// The number of a database.
+///
+/// # Errors
+/// The text of the error reply, without the leading `-`.
+pub fn parse_database(text: &[u8]) -> Result<u8, &'static str> {
+    let index = decimal::parse(text).and_then(|index| i32::try_from(index).ok());
+    let index = index.ok_or("ERR value is not an integer or out of range")?;
+    let index = u8::try_from(index).ok().filter(|index| usize::from(*index) < DATABASES);
+    index.ok_or("ERR DB index is out of range")
+}

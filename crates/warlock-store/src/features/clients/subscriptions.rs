@@ -1,0 +1,95 @@
+//! Publishing and subscribing.
+//!
+//! Subscriptions are decided in the log like writes. A subscriber therefore receives exactly what
+//! is published after its `SUBSCRIBE`, on whichever node, and every node counts all subscribers.
+
+use std::sync::Arc;
+
+use warlock_resp::mutant;
+
+use super::{enter, put_record, tell};
+use crate::base::error::CommandError;
+use crate::keyspace::clients::topics::Topic;
+use crate::keyspace::clients::{Client, SUBSCRIPTION};
+use crate::keyspace::events::Event;
+use crate::keyspace::scope::Scope;
+use crate::keyspace::state::State;
+use crate::log::entry::Caller;
+
+/// Publishes a message; says how many subscribers get it.
+pub(crate) fn publish(
+    scope: &mut Scope<'_>,
+    topic: Topic,
+    channel: &[u8],
+    message: &[u8],
+) -> Result<u64, CommandError> {
+    let tries_patterns = topic == Topic::Channel;
+    if tries_patterns {
+        scope.work(scope.state().clients.topics.cost(channel.len()))?;
+    }
+    let State { clients, events, .. } = scope.state_mut();
+    Ok(clients.topics.publish(topic, tries_patterns, [channel, message], events))
+}
+
+/// Has the caller listen; gives its numbers of channels, patterns and shard channels.
+pub(crate) fn subscribe(
+    scope: &mut Scope<'_>,
+    caller: Caller,
+    topic: Topic,
+    name: &[u8],
+) -> [usize; 3] {
+    let client = enter(scope, caller);
+    let is_own = scope.state().clients.is_own(client);
+    if scope.state_mut().clients.topics.insert(client, topic, name, is_own) {
+        put_record(scope, &key(client, topic, name), Some(b""));
+    }
+    scope.state().clients.topics.counts(client)
+}
+
+/// The opposite.
+pub(crate) fn unsubscribe(
+    scope: &mut Scope<'_>,
+    caller: Caller,
+    topic: Topic,
+    name: &[u8],
+) -> [usize; 3] {
+    let client = enter(scope, caller);
+    end_subscription(scope, client, topic, name);
+    scope.state().clients.topics.counts(client)
+}
+
+/// What the caller listens to.
+pub(crate) fn names(scope: &mut Scope<'_>, caller: Caller, topic: Topic) -> Vec<Arc<[u8]>> {
+    let client = enter(scope, caller);
+    scope.state().clients.topics.of_client(client, topic)
+}
+
+/// Tells the node of the caller how many subscriptions that has now.
+pub(crate) fn report_counts(scope: &mut Scope<'_>, caller: Caller) -> [usize; 3] {
+    let client = enter(scope, caller);
+    let counts = scope.state().clients.topics.counts(client);
+    tell(scope, client, Event::Subscribed { connection: caller.connection, counts });
+    counts
+}
+
+/// Says whether the client had any.
+pub(super) fn unsubscribe_all(scope: &mut Scope<'_>, client: Client) -> bool {
+    let had_any = scope.state().clients.topics.has_any(client);
+    for topic in Topic::ALL {
+        for name in scope.state().clients.topics.of_client(client, topic) {
+            end_subscription(scope, client, topic, &name);
+        }
+    }
+    had_any && !mutant!(ListenerForgottenSilently)
+}
+
+fn end_subscription(scope: &mut Scope<'_>, client: Client, topic: Topic, name: &[u8]) {
+    let is_own = scope.state().clients.is_own(client);
+    if scope.state_mut().clients.topics.remove(client, topic, name, is_own) {
+        put_record(scope, &key(client, topic, name), None);
+    }
+}
+
+fn key(client: Client, topic: Topic, name: &[u8]) -> Vec<u8> {
+    [&client.key(SUBSCRIPTION)[..], &[topic as u8], name].concat()
+}

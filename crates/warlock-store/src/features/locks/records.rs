@@ -1,0 +1,118 @@
+//! Reads and writes the items of the database of locks, and counts the work.
+
+use smallvec::{SmallVec, smallvec};
+use wincode::config::DefaultConfig;
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::{DEADLINES, LINE, Locks};
+use crate::base::error::CommandError;
+use crate::value::sorted::SortedSet;
+
+impl Locks<'_, '_> {
+    /// The member of a sorted set that has the earliest time, with that.
+    pub(super) fn first_of(&mut self, set: u8) -> Result<Option<(Vec<u8>, u64)>, CommandError> {
+        self.ranking(&[set], |all| {
+            all.iter_from(0).next().map(|it| (it.0.to_vec(), number_of(it.1)))
+        })
+    }
+
+    /// Says when the claim or session with this key ends.
+    pub(super) fn schedule(
+        &mut self,
+        key: &[u8],
+        deadline_ms: Option<u64>,
+    ) -> Result<(), CommandError> {
+        self.rank(&[DEADLINES], key, deadline_ms.map(|ms| ms as f64))
+    }
+
+    /// Gives a member of a sorted set a score, or removes it.
+    pub(super) fn rank(
+        &mut self,
+        key: &[u8],
+        member: &[u8],
+        score: Option<f64>,
+    ) -> Result<(), CommandError> {
+        self.note_item(key.len() + member.len());
+        self.scope.edit(self.scope.key(key), |set: &mut SortedSet<'_>| {
+            match score {
+                Some(score) => _ = set.put(member, score),
+                None => _ = set.remove(member),
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn line<T>(
+        &mut self,
+        name: &[u8],
+        look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
+    ) -> Result<Option<T>, CommandError> {
+        self.ranking(&line_of(name), look)
+    }
+
+    pub(super) fn ranking<T>(
+        &mut self,
+        key: &[u8],
+        look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
+    ) -> Result<Option<T>, CommandError> {
+        self.note_item(key.len());
+        Ok(self.scope.view::<SortedSet<'_>>(self.scope.key(key))?.as_ref().and_then(look))
+    }
+
+    /// What follows the first byte in the keys of one kind, in ascending order.
+    pub(super) fn keys_of(&mut self, kind: u8) -> Result<Vec<Vec<u8>>, CommandError> {
+        self.scope.lock_all()?;
+        let items = self.scope.all_items();
+        let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
+        let mut keys: Vec<Vec<u8>> = keys.collect();
+        self.scope.note_work(self.scope.keys()?);
+        keys.iter().for_each(|key| self.note_item(key.len()));
+        self.scope.release()?;
+        keys.sort_unstable();
+        Ok(keys)
+    }
+
+    pub(super) fn get<T>(&mut self, key: &[u8]) -> Result<Option<T>, CommandError>
+    where
+        T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
+    {
+        let text = self.scope.string(self.scope.key(key))?;
+        let decode = |bytes: &[u8]| (bytes.len(), wincode::deserialize_exact(bytes).ok());
+        let (length, record) = text.map_or((0, None), |text| decode(&text.bytes()));
+        self.note_item(length);
+        Ok(record)
+    }
+
+    pub(super) fn put<T: SchemaWrite<DefaultConfig, Src = T>>(&mut self, key: &[u8], record: &T) {
+        const SMALL: &str = "limits keep records small";
+        let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
+        let mut bytes: SmallVec<[u8; 256]> = smallvec![0; length.expect(SMALL)];
+        wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
+        self.note_item(bytes.len());
+        self.scope.put_string(self.scope.key(key), &bytes, None);
+    }
+
+    /// Counts the work on an item of so many bytes.
+    fn note_item(&mut self, bytes: usize) {
+        let work = 3 + bytes as u64 / 16;
+        self.work += work;
+        self.scope.note_work(work);
+    }
+}
+
+pub(super) fn line_of(name: &[u8]) -> SmallVec<[u8; 64]> {
+    let mut key = smallvec![LINE];
+    key.extend_from_slice(name);
+    key
+}
+
+pub(super) fn numbered(kind: u8, number: u64) -> [u8; 9] {
+    let mut key = [kind; 9];
+    key[1..].copy_from_slice(&number.to_be_bytes());
+    key
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "scores here are integers of 53 bits")]
+pub(super) const fn number_of(score: f64) -> u64 {
+    score.abs() as u64
+}

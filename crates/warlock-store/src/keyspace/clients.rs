@@ -1,0 +1,227 @@
+//! The index of blocked and subscribed clients, which every change of a key consults.
+//!
+//! The clients themselves are items of a hidden database, so snapshots, digests and memory
+//! accounting need no special case. The index is rebuilt after a snapshot is installed.
+//!
+//! ```text
+//! 'N' node (2)                                 start (8), end of the patience or 0 (8)
+//! 'P' node (2) connection (8)                  a `Waiter`
+//! 'S' node (2) connection (8) topic (1) name   nothing
+//! ```
+
+pub(crate) mod blocked;
+pub(crate) mod topics;
+
+use std::collections::BTreeMap;
+
+use warlock_resp::mutant;
+use wincode::{SchemaRead, SchemaWrite};
+
+use self::blocked::{BlockedClients, Waiter};
+use self::topics::{Topic, Topics};
+use super::Keyspace;
+use crate::base::limits::{CLIENTS, CROWD};
+use crate::base::placement::Hasher;
+use crate::log::entry::{Caller, ConnectionId};
+use crate::value::View as _;
+use crate::value::string::Text;
+
+/// One start of one node: connections end with it.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Process {
+    /// The id of the node.
+    pub node: u16,
+    /// Differs from start to start.
+    pub start: u64,
+}
+
+/// What the state knows of a node whose clients have waited or listened.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Presence {
+    /// The start that they belong to.
+    pub process: Process,
+    /// It has to say that it is present.
+    pub is_in_doubt: bool,
+    /// It has such clients now.
+    pub has_clients: bool,
+}
+
+/// How many clients wait and listen in the whole cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct ClientCounts {
+    /// Clients that are blocked.
+    pub blocked: u64,
+    /// Different channels, patterns and shard channels that have subscribers.
+    pub topics: [u64; 3],
+}
+
+/// A connection of the process that the state knows of its node.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
+pub(crate) struct Client {
+    pub(crate) node: u16,
+    pub(crate) connection: ConnectionId,
+}
+
+impl Client {
+    /// All that a node can have.
+    fn all_of(node: u16) -> std::ops::RangeInclusive<Self> {
+        let client = |id| Self { node, connection: ConnectionId(id) };
+        client(0)..=client(u64::MAX)
+    }
+
+    /// The key of an item of this kind about it.
+    pub(crate) fn key(self, kind: u8) -> Vec<u8> {
+        [&[kind], &self.node.to_le_bytes()[..], &self.connection.0.to_le_bytes()].concat()
+    }
+}
+
+/// The index of all clients in the state.
+#[derive(Debug, Default)]
+pub(crate) struct Clients {
+    /// The process that this replica is, once it has met a proposal of its own.
+    own: Option<Process>,
+    /// The process that proposed what is being applied.
+    origin: Process,
+    nodes: BTreeMap<u16, Node>,
+    pub(crate) blocked: BlockedClients,
+    pub(crate) topics: Topics,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Node {
+    pub(crate) start: u64,
+    /// While it is in doubt: the log time at which its clients are forgotten, in microseconds.
+    pub(crate) patience_end_us: Option<u64>,
+}
+
+impl Clients {
+    /// Rebuilds the index from the hidden database.
+    pub(crate) fn load(keyspace: &mut Keyspace) {
+        let mut clients = Self { own: keyspace.state.clients.own, ..Self::default() };
+        if keyspace.state.stats.databases[CLIENTS].keys > 0 && !mutant!(ClientsNotRestored) {
+            let mut scope = keyspace.view(CLIENTS);
+            scope.lock_all().expect("the applier waits for any lock");
+            let mut items: Vec<_> = scope.all_items().collect();
+            // Nodes come first: they tell which clients belong to this process.
+            items.sort_by_key(|item| item.key().first() != Some(&NODE));
+            for item in items.into_iter().filter(|item| item.kind() == Text::NEW.kind()) {
+                let value = Text::of(item.encoding(), item.value(), scope.hasher);
+                let _ = clients.insert(item.key(), &value.bytes(), scope.hasher);
+            }
+        }
+        keyspace.shared.publish_client_counts(clients.client_counts());
+        keyspace.state.clients = clients;
+    }
+
+    pub(crate) const fn begin_proposal(&mut self, origin: Process, is_own: bool) {
+        self.origin = origin;
+        if is_own {
+            self.own = Some(origin);
+        }
+    }
+
+    pub(crate) fn set_node(&mut self, id: u16, node: Option<Node>) {
+        match node {
+            Some(node) => self.nodes.insert(id, node),
+            None => self.nodes.remove(&id),
+        };
+    }
+
+    pub(crate) const fn origin(&self) -> Process {
+        self.origin
+    }
+
+    pub(crate) const fn own(&self) -> Option<Process> {
+        self.own
+    }
+
+    pub(crate) fn presences(&self) -> impl Iterator<Item = Presence> {
+        self.nodes.iter().map(|(&node, known)| Presence {
+            process: Process { node, start: known.start },
+            is_in_doubt: known.patience_end_us.is_some(),
+            has_clients: self.of_node(node).next().is_some(),
+        })
+    }
+
+    /// The first unconfirmed node whose time is up at `now_us`.
+    pub(crate) fn overdue_node(&self, now_us: u64) -> Option<u16> {
+        let is_due = |node: &Node| node.patience_end_us.is_some_and(|end_us| end_us <= now_us);
+        self.nodes.iter().find(|(_, node)| is_due(node)).map(|(id, _)| *id)
+    }
+
+    /// Whether any batch may take long, given so many places in the queues of locks.
+    pub(crate) fn is_crowded(&self, waiting_for_locks: u64) -> bool {
+        self.blocked.tries() + self.topics.tries() + waiting_for_locks > CROWD
+            || self.overdue_node(u64::MAX).is_some()
+    }
+
+    /// Whether a change of a key concerns anybody but who makes it.
+    #[inline]
+    pub(crate) fn are_concerned(&self) -> bool {
+        !self.blocked.is_empty() || self.topics.has_own()
+    }
+
+    /// The connection of this node that sent what is being applied, if its entry names one.
+    pub(crate) fn own_caller(&self, caller: Option<Caller>) -> Option<ConnectionId> {
+        caller.filter(|_| self.own == Some(self.origin)).map(|caller| caller.connection)
+    }
+
+    /// The log time, in microseconds, at which a wait or the patience with a node ends next.
+    pub(crate) fn next_deadline_us(&self) -> Option<u64> {
+        let nodes = self.nodes.values().filter_map(|node| node.patience_end_us);
+        nodes.chain(self.blocked.first_deadline().map(|(us, _)| us)).min()
+    }
+
+    pub(crate) fn client_counts(&self) -> ClientCounts {
+        ClientCounts { blocked: self.blocked.len(), topics: self.topics.different() }
+    }
+
+    pub(crate) fn client(&self, connection: ConnectionId) -> Client {
+        Client { node: self.origin.node, connection }
+    }
+
+    pub(crate) fn is_known(&self, process: Process) -> bool {
+        self.nodes.get(&process.node).is_some_and(|node| node.start == process.start)
+    }
+
+    pub(crate) fn is_own(&self, client: Client) -> bool {
+        self.own.is_some_and(|own| own.node == client.node && self.is_known(own))
+    }
+
+    pub(crate) fn is_in_doubt(&self, node: u16) -> bool {
+        self.nodes.get(&node).is_some_and(|node| node.patience_end_us.is_some())
+    }
+
+    pub(crate) fn of_node(&self, node: u16) -> impl Iterator<Item = Client> {
+        self.blocked.clients(node).chain(self.topics.clients(node))
+    }
+
+    /// Enters an item of the hidden database; `None` if no replica writes that.
+    fn insert(&mut self, key: &[u8], value: &[u8], hasher: Hasher) -> Option<()> {
+        let (&kind, rest) = key.split_first()?;
+        let (node, rest) = rest.split_first_chunk()?;
+        let node = u16::from_le_bytes(*node);
+        if kind == NODE {
+            let (&[start, end], []) = value.as_chunks() else { return None };
+            let patience_end_us = Some(u64::from_le_bytes(end)).filter(|end| *end > 0);
+            self.nodes.insert(node, Node { start: u64::from_le_bytes(start), patience_end_us });
+            return Some(());
+        }
+        let (id, rest) = rest.split_first_chunk()?;
+        let client = Client { node, connection: ConnectionId(u64::from_le_bytes(*id)) };
+        match kind {
+            BLOCKED => self.blocked.insert(client, Waiter::decode(value)?, hasher),
+            _ => {
+                let (topic, name) = rest.split_first()?;
+                let topic = *Topic::ALL.get(usize::from(*topic))?;
+                self.topics.insert(client, topic, name, self.is_own(client));
+            }
+        }
+        Some(())
+    }
+}
+
+/// Kinds of items.
+pub(crate) const NODE: u8 = b'N';
+pub(crate) const BLOCKED: u8 = b'P';
+pub(crate) const SUBSCRIPTION: u8 = b'S';

@@ -1,0 +1,200 @@
+//! The index of blocked clients: a queue for each key, in log order, and their deadlines.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::Client;
+use crate::base::limits::SEATS_PER_TRY;
+use crate::base::placement::{Hasher, Key};
+
+/// What has to arrive at a key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
+pub(crate) enum Wanted {
+    /// An element of a list.
+    Element,
+    /// A member of a sorted set.
+    Member,
+    /// An entry of a stream, which stays there for all others.
+    Entry,
+    /// An entry for a group of consumers, or the end of that group.
+    Delivery,
+    /// Nothing: the claim with this number has to be granted, before its session ends.
+    Grant { number: u64, session: Option<u64> },
+}
+
+/// A blocked client.
+#[derive(Debug, SchemaRead, SchemaWrite)]
+pub(crate) struct Waiter {
+    /// Where its command is in the log: the slot, and the place in that.
+    pub(crate) place: (u64, u64),
+    pub(crate) deadline_us: Option<u64>,
+    pub(crate) db: u8,
+    pub(crate) wanted: Wanted,
+    pub(crate) keys: Vec<Vec<u8>>,
+    pub(crate) group: Vec<u8>,
+    pub(crate) seen: Vec<[u64; 2]>,
+    /// The command, as an entry of the log.
+    pub(crate) entry: Vec<u8>,
+}
+
+impl Waiter {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        wincode::deserialize_exact(bytes).ok()
+    }
+
+    /// What it costs to find, for one change, that it has to go on waiting.
+    fn retried(&self) -> u64 {
+        if self.wanted >= Wanted::Entry { self.keys.len() as u64 } else { 0 }
+    }
+
+    fn entries(&self, hasher: Hasher) -> impl Iterator<Item = QueueEntry> {
+        let Self { place, db, wanted, .. } = *self;
+        self.keys.iter().map(move |key| QueueEntry {
+            db: db.into(),
+            hash: hasher.hash(key),
+            wanted,
+            place,
+        })
+    }
+}
+
+/// A place in the queue of a key. Keys with one hash share a queue: that costs a try in vain.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct QueueEntry {
+    db: usize,
+    hash: u64,
+    wanted: Wanted,
+    pub(crate) place: (u64, u64),
+}
+
+impl QueueEntry {
+    /// Before all others.
+    pub(crate) const fn front(db: usize, hash: u64, wanted: Wanted) -> Self {
+        Self { db, hash, wanted, place: (0, 0) }
+    }
+}
+
+/// All blocked clients.
+#[derive(Debug, Default)]
+pub(crate) struct BlockedClients {
+    waiters: BTreeMap<Client, Arc<Waiter>>,
+    queues: BTreeMap<QueueEntry, Client>,
+    deadlines: BTreeSet<(u64, Client)>,
+    /// Databases and keys whose queues have to be looked at; none between two steps.
+    ready: VecDeque<(usize, Vec<u8>)>,
+    /// The same for clients whose claims have to be looked at.
+    called: VecDeque<Client>,
+    retried: u64,
+}
+
+impl BlockedClients {
+    pub(crate) fn insert(&mut self, client: Client, waiter: Waiter, hasher: Hasher) {
+        self.queues.extend(waiter.entries(hasher).map(|entry| (entry, client)));
+        self.deadlines.extend(waiter.deadline_us.map(|us| (us, client)));
+        self.retried += waiter.retried();
+        self.waiters.insert(client, Arc::new(waiter));
+    }
+
+    pub(crate) fn remove(&mut self, client: Client, hasher: Hasher) -> Option<Arc<Waiter>> {
+        let waiter = self.waiters.remove(&client)?;
+        for entry in waiter.entries(hasher) {
+            self.queues.remove(&entry);
+        }
+        if let Some(us) = waiter.deadline_us {
+            self.deadlines.remove(&(us, client));
+        }
+        self.retried -= waiter.retried();
+        Some(waiter)
+    }
+
+    /// A key has changed.
+    pub(crate) fn note_change(&mut self, db: usize, key: Key<'_>) {
+        let is_last = self.ready.back().is_some_and(|(it, last)| (*it, &**last) == (db, key.bytes));
+        if self.is_awaited(db, key) && !is_last {
+            self.ready.push_back((db, key.bytes.to_vec()));
+        }
+    }
+
+    /// Whether somebody waits for anything at a key.
+    pub(crate) fn is_awaited(&self, db: usize, key: Key<'_>) -> bool {
+        let first = self.queues.range(QueueEntry::front(db, key.hash, Wanted::Element)..).next();
+        first.is_some_and(|(entry, _)| (entry.db, entry.hash) == (db, key.hash))
+    }
+
+    /// Has the keys of those looked at again who are meant, by client and database.
+    pub(crate) fn reconsider(&mut self, is_meant: impl Fn(Client, usize) -> bool) {
+        let meant = self.waiters.iter().filter(|(client, it)| is_meant(**client, it.db.into()));
+        let keys = meant.flat_map(|(_, it)| it.keys.iter().map(|key| (usize::from(it.db), key)));
+        let keys: BTreeSet<_> = keys.collect();
+        self.ready.extend(keys.into_iter().map(|(db, key)| (db, key.clone())));
+    }
+
+    /// Has the claims of the clients of a node looked at again.
+    pub(crate) fn call_all(&mut self, node: u16) {
+        self.called.extend(self.waiters.range(Client::all_of(node)).map(|(client, _)| *client));
+    }
+
+    /// The step was taken back, and has brought nothing for anybody.
+    pub(crate) fn forget_changes(&mut self) {
+        self.ready.clear();
+        self.called.clear();
+    }
+
+    /// Marks a client whose claim on a lock has to be checked after this step.
+    pub(crate) fn call(&mut self, client: Option<Client>) {
+        self.called.extend(client);
+    }
+
+    #[inline]
+    pub(crate) fn next_called(&mut self) -> Option<Client> {
+        self.called.pop_front()
+    }
+
+    /// The next database and key whose queue has to be served.
+    #[inline]
+    pub(crate) fn next_ready(&mut self) -> Option<(usize, Vec<u8>)> {
+        self.ready.pop_front()
+    }
+
+    pub(crate) fn waiter(&self, client: Client) -> Option<&Arc<Waiter>> {
+        self.waiters.get(&client)
+    }
+
+    /// Whether somebody waits at a key.
+    pub(crate) fn has_queue(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
+        self.behind(QueueEntry::front(db, key.hash, wanted)).is_some()
+    }
+
+    /// Who is next in the same queue.
+    pub(crate) fn behind(&self, entry: QueueEntry) -> Option<(QueueEntry, Client)> {
+        let mut behind = self.queues.range((Bound::Excluded(entry), Bound::Unbounded));
+        let (next, client) = behind.next()?;
+        (QueueEntry { place: entry.place, ..*next } == entry).then_some((*next, *client))
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiters.is_empty()
+    }
+
+    pub(super) fn len(&self) -> u64 {
+        self.waiters.len() as u64
+    }
+
+    /// What one change may cost beyond what it brings, in keys that are looked at: some in vain,
+    /// and who is served leaves the queues of all its keys.
+    pub(super) fn tries(&self) -> u64 {
+        self.retried + self.queues.len().saturating_sub(self.waiters.len()) as u64 / SEATS_PER_TRY
+    }
+
+    pub(crate) fn first_deadline(&self) -> Option<(u64, Client)> {
+        self.deadlines.first().copied()
+    }
+
+    pub(crate) fn clients(&self, node: u16) -> impl Iterator<Item = Client> {
+        self.waiters.range(Client::all_of(node)).map(|(client, _)| *client)
+    }
+}

@@ -1,0 +1,61 @@
+//! The kinds of records in the hidden databases.
+//!
+//! Debug builds assert that every stored item [is listed](is_listed) here, and the lifecycle test
+//! requires each kind in the snapshots of its cluster. A new kind of state therefore fails its own
+//! tests until it is listed, and then fails the lifecycle test until it is generated.
+
+use crate::base::limits::{CLIENTS, DATABASES, LOCKS, PARTS};
+use crate::value::item::Item;
+
+/// Which keys of a hidden database hold one kind of record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Keys {
+    Named(&'static str),
+    /// Those that begin with this byte.
+    Tagged(u8),
+    /// Those with a deadline whose name is not an upper-case word.
+    Temporary,
+}
+
+pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
+    (PARTS, Keys::Named("LIMIT"), "memory limit"),
+    (PARTS, Keys::Named("SETTINGS"), "settings"),
+    (PARTS, Keys::Named("VERSION"), "feature version"),
+    (PARTS, Keys::Named("RESET"), "reset marker"),
+    (PARTS, Keys::Named("SCRIPTS"), "scripts"),
+    (PARTS, Keys::Named("EVALUATED"), "script ages"),
+    (PARTS, Keys::Named("LIBRARIES"), "function libraries"),
+    (PARTS, Keys::Named("FUNCTIONS"), "functions"),
+    (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
+    (PARTS, Keys::Temporary, "command part"),
+    (CLIENTS, Keys::Tagged(b'N'), "client: node"),
+    (CLIENTS, Keys::Tagged(b'P'), WAITER),
+    (CLIENTS, Keys::Tagged(b'S'), SUBSCRIPTION),
+    (LOCKS, Keys::Tagged(b'C'), "lock counters"),
+    (LOCKS, Keys::Tagged(b'D'), "lock deadlines"),
+    (LOCKS, Keys::Tagged(b'L'), "lock queue"),
+    (LOCKS, Keys::Tagged(b'N'), "postponed lock queues"),
+    (LOCKS, Keys::Tagged(b'R'), "lock claim"),
+    (LOCKS, Keys::Tagged(b'S'), "session"),
+    (LOCKS, Keys::Tagged(b'B'), "session claims"),
+];
+
+pub(crate) const WAITER: &str = "client: blocked";
+pub(crate) const SUBSCRIPTION: &str = "client: subscribed";
+pub(crate) const REDIS_REPLIES: &str = "checksum of side server replies";
+
+/// Whether this item of table `db` is of a known kind.
+pub(crate) fn is_listed(db: usize, item: &Item) -> bool {
+    item.trees().len() <= item.kind().trees() && (db < DATABASES || record(db, item).is_some())
+}
+
+/// The kind of an item of a hidden database.
+pub(crate) fn record(db: usize, item: &Item) -> Option<&'static str> {
+    let key = item.key();
+    let matches = |keys| match keys {
+        Keys::Named(name) => key == name.as_bytes(),
+        Keys::Tagged(tag) => key.first() == Some(&tag),
+        Keys::Temporary => item.deadline().is_some() && !key.iter().all(u8::is_ascii_uppercase),
+    };
+    RECORDS.iter().find(|(table, keys, _)| *table == db && matches(*keys)).map(|(.., name)| *name)
+}

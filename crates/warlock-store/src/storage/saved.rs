@@ -1,0 +1,102 @@
+//! Describes a saved state. Snapshots and engines share these types.
+
+use wincode::{SchemaRead, SchemaWrite};
+
+use crate::base::deadline::Volatile;
+use crate::base::placement::Hasher;
+use crate::value::item::Item;
+
+/// What a snapshot says about itself before its items.
+#[derive(Clone, Debug, PartialEq, Eq, SchemaRead, SchemaWrite)]
+pub(crate) struct Header {
+    pub(crate) next_slot: u64,
+    pub(crate) log_time_us: u64,
+    pub(crate) date_ahead_us: i64,
+    pub(crate) digest: u64,
+    pub(crate) items: u64,
+    /// Seed and shards of the hash order. Replicas must agree on them: `SCAN` cursors and the
+    /// order of expiry depend on both.
+    pub(crate) hash_seed: u64,
+    pub(crate) shard_bits: u32,
+    /// Which table each database has, 4 bits for each.
+    pub(crate) order: u64,
+    /// When keys were touched last.
+    pub(crate) touched: Vec<u64>,
+}
+
+impl Header {
+    pub(crate) const fn hasher(&self) -> Hasher {
+        Hasher { seed: self.hash_seed, shard_bits: self.shard_bits }
+    }
+}
+
+/// What was taken in of one database.
+#[derive(Debug, Default)]
+pub(crate) struct Sum {
+    pub(crate) keys: u64,
+    pub(crate) digest: u64,
+    pub(crate) bytes: u64,
+    pub(crate) long: u64,
+    /// Deadline and hash of each volatile key.
+    pub(crate) deadlines: Vec<Volatile>,
+    /// The same of the first field of each hash that has volatile ones.
+    pub(crate) fields: Vec<Volatile>,
+}
+
+impl Sum {
+    pub(crate) fn add(&mut self, hash: u64, item: &Item, db: usize) {
+        self.keys += 1;
+        self.long += u64::from(item.is_long());
+        self.digest = self.digest.wrapping_add(item.digest(db));
+        self.bytes += item.footprint();
+        self.deadlines.extend(item.deadline().map(|deadline| (deadline, hash, item.is_pinned())));
+        self.fields.extend(item.first_field_deadline().map(|deadline| (deadline, hash, false)));
+    }
+
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.keys += other.keys;
+        self.long += other.long;
+        self.digest = self.digest.wrapping_add(other.digest);
+        self.bytes += other.bytes;
+        self.deadlines.extend(other.deadlines);
+        self.fields.extend(other.fields);
+    }
+}
+
+/// Why a snapshot was rejected. The state is as it was before the restore began.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The snapshot has another format version.
+    #[error("snapshot version {0}, this node reads {SNAPSHOT_VERSION}: upgrade the older")]
+    Version(u16),
+    /// The bytes are inconsistent, for this reason.
+    #[error("malformed snapshot: {0}")]
+    Malformed(&'static str),
+    /// It comes from a replica with another hash seed or another number of shards.
+    #[error("snapshot of a cluster with another hash seed")]
+    Foreign,
+    /// Only one of its source and this replica has a backing Redis.
+    #[error(
+        "a snapshot of the back end redis is of no use to another one, nor the other way round: \
+         set backend.kind to redis only if it was that"
+    )]
+    OtherKind,
+    /// It ends before its last chunk.
+    #[error("snapshot ends before its last chunk")]
+    Incomplete,
+    /// The items are not those that were saved.
+    #[error("snapshot does not have the digest that it claims")]
+    Digest,
+    /// The engine could not store the items, for this reason.
+    #[error("the engine cannot take the snapshot: {0}. Make room, and start again")]
+    Engine(String),
+}
+
+impl From<std::io::Error> for RestoreError {
+    fn from(error: std::io::Error) -> Self {
+        Self::Engine(error.to_string())
+    }
+}
+
+/// Version of the snapshot encoding, the layout of items included.
+pub const SNAPSHOT_VERSION: u16 = 1;
