@@ -53,9 +53,9 @@ fn describe(reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"nopass");
     reply.bulk(b"passwords");
     reply.array(0);
-    for (name, feature_version) in [("commands", "+@all"), ("keys", "~*"), ("channels", "&*")] {
+    for (name, rules) in [("commands", "+@all"), ("keys", "~*"), ("channels", "&*")] {
         reply.bulk(name.as_bytes());
-        reply.bulk(feature_version.as_bytes());
+        reply.bulk(rules.as_bytes());
     }
     reply.bulk(b"selectors");
     reply.array(0);

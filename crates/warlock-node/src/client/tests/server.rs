@@ -188,8 +188,8 @@ fn there_is_one_user_who_may_do_everything() {
     let mut desk = Desk::new();
     let user = bulk("default");
     assert_eq!(desk.ask("ACL WHOAMI\r\nACL USERS"), format!("{user}*1\r\n{user}"));
-    let feature_version = bulk("user default on nopass ~* &* +@all");
-    assert_eq!(desk.ask("ACL LIST\r\nACL GETUSER x"), format!("*1\r\n{feature_version}$-1\r\n"));
+    let rules = bulk("user default on nopass ~* &* +@all");
+    assert_eq!(desk.ask("ACL LIST\r\nACL GETUSER x"), format!("*1\r\n{rules}$-1\r\n"));
     let flags = format!("*12\r\n{}*2\r\n{}{}", bulk("flags"), bulk("on"), bulk("nopass"));
     assert!(desk.ask("ACL GETUSER default").starts_with(&flags));
     assert!(desk.ask("ACL CAT").starts_with("*21\r\n$8\r\nkeyspace\r\n"));
