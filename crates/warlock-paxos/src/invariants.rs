@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use core::fmt;
 
-use crate::limits::WINDOW_MAX;
+use crate::base::limits::WINDOW_MAX;
 use crate::node::Node;
 
 /// An invariant that a node breaks.

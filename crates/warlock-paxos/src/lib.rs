@@ -19,69 +19,45 @@ extern crate std;
 pub mod mutants;
 
 mod acceptor;
-mod batch;
-mod catchup;
-mod change;
-mod codec;
-mod commander;
-mod digests;
-mod display;
-mod election;
-mod health;
-mod horizon;
-mod ids;
+mod base;
 pub mod invariants;
-mod lead;
 mod leader;
-mod lease;
-pub mod limits;
-mod log_clock;
 mod membership;
-mod message;
 mod node;
-mod output;
-mod random;
-mod reads;
-mod record;
 mod replica;
-mod route;
-mod scout;
-mod starts;
-mod submissions;
-mod time;
-mod timing;
-mod upgrade;
-mod used_ids;
-mod wall_clocks;
+mod role;
+mod wire;
 
 pub use acceptor::{Acceptor, AcceptorState};
-
-pub use batch::{Batch, FeatureVersion, MalformedBatch, Proposal, Stamp};
-pub use change::{Change, ChangeRequest, Refusal, Verdict};
-pub use codec::{
+pub use base::ids::{
+    Ballot, Incarnation, NodeId, Origin, ReconfigurationSlot, Slot, SlotRange, View,
+};
+pub use base::limits;
+pub use base::random::SplitMix64;
+pub use base::time::{Instant, LogTime, Run, Span};
+pub use base::timing::{Timing, TimingError};
+pub use leader::health::Fault;
+pub use leader::upgrade::Support;
+pub use leader::{Leader, LeaderState};
+pub use membership::change::{Change, ChangeRequest, Refusal, Verdict};
+pub use membership::used_ids::UsedIds;
+pub use membership::{MalformedMembership, Member, Membership, MembershipRecord, Seat, Tally};
+pub use node::{Node, NodeEffect, NodeState};
+pub use replica::{Replica, ReplicaState};
+pub use role::commander::Commander;
+pub use role::output::{Adopted, Event, Fate, Mastership, Notice, Output, Reason, Tell};
+pub use role::route::{Input, RoleName, addressee, route_message};
+pub use role::scout::Scout;
+pub use wire::batch::{Batch, FeatureVersion, MalformedBatch, Proposal, Stamp};
+pub use wire::boots::{Boot, BootReport, Boots, Durable, Met, MetMember};
+pub use wire::codec::{
     DecodeError, MESSAGE_LENGTH_MAX, MESSAGE_VERSION, MESSAGE_VERSION_MIN, decode,
     decode_membership, encode, encode_membership,
 };
-pub use commander::Commander;
-pub use health::Fault;
-pub use horizon::Horizon;
-pub use ids::{Ballot, Incarnation, NodeId, Origin, ReconfigurationSlot, Slot, SlotRange, View};
-pub use leader::{Leader, LeaderState};
-pub use membership::{MalformedMembership, Member, Membership, MembershipRecord, Seat, Tally};
-pub use message::{
+pub use wire::horizon::Horizon;
+pub use wire::message::{
     Ack, Decision, Declined, HandOver, Heartbeat, InForce, Learn, Learned, Memory, Message, P1a,
     P1b, P2a, P2aView, P2b, P2bView, Propose, ReadIndex, ReadIndexed, Reconfiguration, Release,
     Remind, Reminded, Shortage, SnapshotChunk, SnapshotFetch, Standing,
 };
-pub use node::{Node, NodeEffect, NodeState};
-pub use output::{Adopted, Event, Fate, Mastership, Notice, Output, Reason, Tell};
-pub use random::SplitMix64;
-pub use record::{PValue, Record};
-pub use replica::{Replica, ReplicaState};
-pub use route::{Input, RoleName, addressee, route_message};
-pub use scout::Scout;
-pub use starts::{Boot, BootReport, Boots, Durable, Met, MetMember};
-pub use time::{Instant, LogTime, Run, Span};
-pub use timing::{Timing, TimingError};
-pub use upgrade::Support;
-pub use used_ids::UsedIds;
+pub use wire::record::{PValue, Record};

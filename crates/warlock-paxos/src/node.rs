@@ -8,16 +8,16 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::acceptor::Acceptor;
-use crate::commander::Commander;
-use crate::ids::{Ballot, NodeId, Slot};
+use crate::base::ids::{Ballot, NodeId, Slot};
+use crate::base::time::{Instant, LogTime};
 use crate::leader::Leader;
-use crate::message::Message;
-use crate::output::{Notice, Output};
-use crate::record::Record;
 use crate::replica::Replica;
-use crate::route::{Input, RoleName, addressee, route_message};
-use crate::scout::Scout;
-use crate::time::{Instant, LogTime};
+use crate::role::commander::Commander;
+use crate::role::output::{Notice, Output};
+use crate::role::route::{Input, RoleName, addressee, route_message};
+use crate::role::scout::Scout;
+use crate::wire::message::Message;
+use crate::wire::record::Record;
 
 /// In so few inputs looking back is faster than remembering.
 const FEW: usize = 16;

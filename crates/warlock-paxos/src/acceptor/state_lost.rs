@@ -8,12 +8,12 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::Acceptor;
-use crate::ids::{Ballot, NodeId, Slot, SlotRange};
+use crate::base::ids::{Ballot, NodeId, Slot, SlotRange};
+use crate::base::time::Instant;
 use crate::membership::Membership;
-use crate::message::{Memory, Message, Remind, Reminded};
-use crate::output::{Event, Notice, Output, Tell};
-use crate::record::Record;
-use crate::time::Instant;
+use crate::role::output::{Event, Notice, Output, Tell};
+use crate::wire::message::{Memory, Message, Remind, Reminded};
+use crate::wire::record::Record;
 
 /// What an acceptor that lost promises was told so far.
 #[derive(Clone, Debug, Default, Hash)]
@@ -43,7 +43,7 @@ impl Memory {
     pub fn merge(&mut self, other: Self) {
         self.ballot = self.ballot.max(other.ballot);
         self.end = self.end.max(other.end);
-        let newer = |known: &crate::message::Reconfiguration| {
+        let newer = |known: &crate::wire::message::Reconfiguration| {
             other.reconfiguration.as_ref().is_some_and(|it| it.ballot > known.ballot)
         };
         if self.reconfiguration.as_ref().is_none_or(newer) && other.reconfiguration.is_some() {

@@ -4,12 +4,12 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::Acceptor;
-use crate::ids::{Ballot, NodeId, Slot, View};
+use crate::base::ids::{Ballot, NodeId, Slot, View};
+use crate::base::time::Instant;
 use crate::membership::{Membership, MembershipRecord};
-use crate::message::{InForce, Message, P2aView, P2bView, Reconfiguration};
-use crate::output::{Notice, Output, Tell};
-use crate::record::Record;
-use crate::time::Instant;
+use crate::role::output::{Notice, Output, Tell};
+use crate::wire::message::{InForce, Message, P2aView, P2bView, Reconfiguration};
+use crate::wire::record::Record;
 
 impl Acceptor {
     /// Handles a request to accept a membership for the next reconfiguration slot. Of two under

@@ -6,15 +6,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Leader, Phase};
-use crate::change::{Change, ChangeRequest, Refusal, Verdict};
-use crate::health::Fault;
-use crate::ids::{NodeId, Slot};
-use crate::lead::{Changing, Lead, Leaving};
-use crate::limits::PROMOTION_LAG_MAX;
+use crate::base::ids::{NodeId, Slot};
+use crate::base::limits::PROMOTION_LAG_MAX;
+use crate::base::time::Instant;
+use crate::leader::health::Fault;
+use crate::leader::leadership::{Changing, Lead, Leaving};
+use crate::membership::change::{Change, ChangeRequest, Refusal, Verdict};
 use crate::membership::{Membership, Tally};
-use crate::message::{Decision, HandOver, InForce, Message, P2aView, P2bView, Release};
-use crate::output::{Event, Notice, Output, Reason};
-use crate::time::Instant;
+use crate::role::output::{Event, Notice, Output, Reason};
+use crate::wire::message::{Decision, HandOver, InForce, Message, P2aView, P2bView, Release};
 
 impl Leader {
     /// Handles the host's wish for another membership; answers with [`Notice::ChangeAnswered`].
@@ -354,10 +354,10 @@ impl Leader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{Ballot, Incarnation, View};
+    use crate::base::ids::{Ballot, Incarnation, View};
+    use crate::base::time::LogTime;
+    use crate::base::timing::Timing;
     use crate::leader::LeaderState;
-    use crate::time::LogTime;
-    use crate::timing::Timing;
 
     #[test]
     fn an_observer_is_measured_by_what_the_leader_learned_from_others_too() {
@@ -371,7 +371,7 @@ mod tests {
         let membership = membership.changed(&add).unwrap();
         let ballot = Ballot { view: membership.view(), round: 1, node: NodeId::new(1) };
         let (log_time, applied) = (LogTime::ZERO, Slot::new(40));
-        let (seed, feature_version) = (1, crate::batch::FeatureVersion::FIRST);
+        let (seed, feature_version) = (1, crate::wire::batch::FeatureVersion::FIRST);
         let state = LeaderState {
             ballot,
             applied,

@@ -4,15 +4,15 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{Leader, Phase};
-use crate::ids::{Ballot, NodeId, Slot};
-use crate::lead::Lead;
-use crate::limits::WINDOW_MAX;
+use crate::base::ids::{Ballot, NodeId, Slot};
+use crate::base::limits::WINDOW_MAX;
+use crate::base::time::{Instant, Span};
+use crate::leader::leadership::Lead;
+use crate::leader::upgrade::Support;
 use crate::membership::{Membership, MembershipRecord};
-use crate::message::{Ack, Heartbeat, Memory, Reconfiguration, Remind, Standing};
-use crate::output::{Adopted, Event, Notice, Output, Reason, Tell};
-use crate::scout::Scout;
-use crate::time::{Instant, Span};
-use crate::upgrade::Support;
+use crate::role::output::{Adopted, Event, Notice, Output, Reason, Tell};
+use crate::role::scout::Scout;
+use crate::wire::message::{Ack, Heartbeat, Memory, Reconfiguration, Remind, Standing};
 
 impl Leader {
     /// Handles a heartbeat of another node.

@@ -3,11 +3,11 @@
 use alloc::vec::Vec;
 
 use super::{Leader, Phase};
-use crate::ids::{Ballot, NodeId};
-use crate::lead::Leaving;
-use crate::message::{Decision, Declined, HandOver, Message, Release};
-use crate::output::{Notice, Output, Reason};
-use crate::time::Instant;
+use crate::base::ids::{Ballot, NodeId};
+use crate::base::time::Instant;
+use crate::leader::leadership::Leaving;
+use crate::role::output::{Notice, Output, Reason};
+use crate::wire::message::{Decision, Declined, HandOver, Message, Release};
 
 impl Leader {
     /// Handles a leaving master's wish that this node lead next (L5).

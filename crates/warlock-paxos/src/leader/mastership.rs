@@ -4,15 +4,15 @@ use alloc::vec::Vec;
 
 use super::leaving::decline;
 use super::{Leader, Phase};
-use crate::change::Verdict;
-use crate::health::{Fault, Progress};
-use crate::ids::{NodeId, Slot};
-use crate::lead::Lead;
-use crate::message::{
+use crate::base::ids::{NodeId, Slot};
+use crate::base::time::{Instant, LogTime};
+use crate::leader::health::{Fault, Progress};
+use crate::leader::leadership::Lead;
+use crate::membership::change::Verdict;
+use crate::role::output::{Event, Mastership, Notice, Output, Reason, Tell};
+use crate::wire::message::{
     Ack, Decision, Heartbeat, InForce, Message, ReadIndex, ReadIndexed, Release, Standing,
 };
-use crate::output::{Event, Mastership, Notice, Output, Reason, Tell};
-use crate::time::{Instant, LogTime};
 
 impl Leader {
     /// Handles the answer to a heartbeat, of another node or of this node's acceptor.

@@ -4,15 +4,15 @@ use alloc::vec::Vec;
 
 use super::leaving::decline;
 use super::{Leader, Phase};
-use crate::batch::{Batch, FeatureVersion, Stamp};
-use crate::commander::Commander;
-use crate::ids::{Ballot, NodeId, Slot};
-use crate::lead::InFlight;
-use crate::limits::WINDOW_MAX;
-use crate::message::{Decision, Message, P2b, Propose};
-use crate::output::{Adopted, Notice, Output, Tell};
-use crate::record::PValue;
-use crate::time::{Instant, LogTime};
+use crate::base::ids::{Ballot, NodeId, Slot};
+use crate::base::limits::WINDOW_MAX;
+use crate::base::time::{Instant, LogTime};
+use crate::leader::leadership::InFlight;
+use crate::role::commander::Commander;
+use crate::role::output::{Adopted, Notice, Output, Tell};
+use crate::wire::batch::{Batch, FeatureVersion, Stamp};
+use crate::wire::message::{Decision, Message, P2b, Propose};
+use crate::wire::record::PValue;
 
 impl Leader {
     /// Handles commands for the log.

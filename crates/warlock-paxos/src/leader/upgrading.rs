@@ -1,9 +1,9 @@
 //! Raises the feature version of the cluster, by asking for it in a batch.
 
 use super::{Leader, Phase};
-use crate::batch::FeatureVersion;
-use crate::ids::Slot;
-use crate::time::Instant;
+use crate::base::ids::Slot;
+use crate::base::time::Instant;
+use crate::wire::batch::FeatureVersion;
 
 impl Leader {
     /// Keeps the feature version from rising until [`finish_upgrade`](Self::finish_upgrade), as

@@ -1,0 +1,7 @@
+//! Identifiers, time, limits and randomness: the vocabulary of all other modules.
+
+pub(crate) mod ids;
+pub mod limits;
+pub(crate) mod random;
+pub(crate) mod time;
+pub(crate) mod timing;

@@ -1,0 +1,284 @@
+//! Time as an input: the host reads clocks, the core only compares.
+
+use core::fmt;
+
+use bytes::{Buf, BufMut};
+use wincode::{SchemaRead, SchemaWrite};
+
+use crate::base::ids::{Ballot, NodeId, View};
+
+/// A reading of CLOCK_BOOTTIME in nanoseconds (L1): it counts suspend and never goes back.
+///
+/// Readings of different nodes, or of one node before and after a reboot, are not comparable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Instant(u64);
+
+impl Instant {
+    /// The reading `nanoseconds` after the clock's origin.
+    #[must_use]
+    pub const fn from_nanos(nanoseconds: u64) -> Self {
+        Self(nanoseconds)
+    }
+
+    /// Nanoseconds since the clock's origin.
+    #[must_use]
+    pub const fn nanos(self) -> u64 {
+        self.0
+    }
+
+    /// The instant `span` later.
+    #[must_use]
+    pub const fn after(self, span: Span) -> Self {
+        Self(self.0.saturating_add(span.0))
+    }
+
+    /// The instant `span` earlier.
+    #[must_use]
+    pub const fn before(self, span: Span) -> Self {
+        Self(self.0.saturating_sub(span.0))
+    }
+
+    /// How long after `earlier` this instant is; zero if it is not later.
+    #[must_use]
+    pub const fn since(self, earlier: Self) -> Span {
+        Span(self.0.saturating_sub(earlier.0))
+    }
+}
+
+/// A length of time in nanoseconds.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite,
+)]
+pub struct Span(u64);
+
+impl Span {
+    /// No time at all.
+    pub const ZERO: Self = Self(0);
+
+    /// `milliseconds` thousandths of a second.
+    #[must_use]
+    pub const fn from_millis(milliseconds: u64) -> Self {
+        Self(milliseconds.saturating_mul(1_000_000))
+    }
+
+    /// `nanoseconds` thousand-millionths of a second.
+    #[must_use]
+    pub const fn from_nanos(nanoseconds: u64) -> Self {
+        Self(nanoseconds)
+    }
+
+    /// The length in nanoseconds.
+    #[must_use]
+    pub const fn nanos(self) -> u64 {
+        self.0
+    }
+
+    /// The length in whole milliseconds, rounded down.
+    #[must_use]
+    pub const fn millis(self) -> u64 {
+        self.0 / 1_000_000
+    }
+
+    /// The sum of two lengths.
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+
+    /// `parts_per_thousand` thousandths of this length.
+    #[must_use]
+    pub const fn per_mille(self, parts_per_thousand: u64) -> Self {
+        Self(self.0.saturating_mul(parts_per_thousand) / 1000)
+    }
+}
+
+/// A stretch of the log clock that whoever was there to its end has measured with a clock of his
+/// own: each master begins one, and another when it misses a voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
+pub struct Run {
+    /// The ballot of the master.
+    pub master: Ballot,
+    /// Counts those of one master.
+    pub part: u32,
+}
+
+impl Run {
+    /// That of a clock which no master has started in this cluster.
+    pub const NONE: Self = Self::of(Ballot::ZERO);
+
+    /// The first of the master with this ballot.
+    #[must_use]
+    pub const fn of(master: Ballot) -> Self {
+        Self { master, part: 0 }
+    }
+}
+
+/// What the clock of the replicated log shows: how far log time is, and what date that
+/// is, both in microseconds since the Unix epoch.
+///
+/// Log time tells how long something lasts. It never decreases along the log, and no wall clock
+/// moves it while any node runs. The date is what the wall clocks of the nodes agree on, and can be
+/// set right in both directions. The two are equal unless wall clocks were wrong.
+///
+/// Without a master the clock falls behind, and nobody may be able to tell for how long it stood
+/// still. So it has [runs](Run), and what was read in an earlier one says nothing of what is in the
+/// log since.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
+pub struct LogTime {
+    run: Run,
+    micros: u64,
+    date_micros: u64,
+}
+
+impl LogTime {
+    /// Before the first batch of a new cluster.
+    pub const ZERO: Self = Self::from_micros(0);
+
+    /// Bytes of the encoded form.
+    pub const LENGTH: usize = 8 + 8 + 2 + 4 + 8 + 8;
+
+    /// The date goes back only by this much or more; by less it waits.
+    pub(crate) const STEP: Span = Span::from_millis(1000);
+
+    /// `microseconds` after the Unix epoch, as log time and as date, in no run of the clock.
+    #[must_use]
+    pub const fn from_micros(microseconds: u64) -> Self {
+        Self { run: Run::NONE, micros: microseconds, date_micros: microseconds }
+    }
+
+    /// The same log time at another date.
+    #[must_use]
+    pub const fn dated(self, date_micros: u64) -> Self {
+        Self { date_micros, ..self }
+    }
+
+    /// The same reading in another run.
+    #[must_use]
+    pub const fn in_run(self, run: Run) -> Self {
+        Self { run, ..self }
+    }
+
+    /// The run in which the clock showed this.
+    #[must_use]
+    pub const fn run(self) -> Run {
+        self.run
+    }
+
+    /// What the clock shows at this date, if that is ahead of it by as much as here.
+    #[must_use]
+    pub const fn on(self, date_micros: u64) -> Self {
+        let micros = date_micros.saturating_add_signed(self.date_ahead().saturating_neg());
+        Self { run: self.run, micros, date_micros }
+    }
+
+    /// Appends the encoded form.
+    pub fn encode(self, out: &mut impl BufMut) {
+        let Run { master, part } = self.run;
+        out.put_u64_le(master.view.number());
+        out.put_u64_le(master.round);
+        out.put_u16_le(master.node.number());
+        out.put_u32_le(part);
+        out.put_u64_le(self.micros);
+        out.put_u64_le(self.date_micros);
+    }
+
+    /// Reads the encoded form.
+    ///
+    /// # Panics
+    /// If fewer than [`LENGTH`](Self::LENGTH) bytes are left.
+    #[must_use]
+    pub fn decode(from: &mut impl Buf) -> Self {
+        let (view, round) = (View::new(from.get_u64_le()), from.get_u64_le());
+        let master = Ballot { view, round, node: NodeId::new(from.get_u16_le()) };
+        let run = Run { master, part: from.get_u32_le() };
+        Self { run, micros: from.get_u64_le(), date_micros: from.get_u64_le() }
+    }
+
+    /// Log time in microseconds.
+    #[must_use]
+    pub const fn micros(self) -> u64 {
+        self.micros
+    }
+
+    /// The date in microseconds since the Unix epoch.
+    #[must_use]
+    pub const fn date_micros(self) -> u64 {
+        self.date_micros
+    }
+
+    /// The highest number in it, for bounds.
+    pub(crate) fn highest_number(self) -> u64 {
+        let Ballot { view, round, .. } = self.run.master;
+        self.micros.max(self.date_micros).max(view.number()).max(round)
+    }
+
+    /// Microseconds by which the date is ahead of log time.
+    #[must_use]
+    pub const fn date_ahead(self) -> i64 {
+        self.date_micros.wrapping_sub(self.micros).cast_signed()
+    }
+
+    /// The reading `span` later.
+    #[must_use]
+    pub const fn after(self, span: Span) -> Self {
+        self.after_each(span, span)
+    }
+
+    /// The reading when log time has advanced by one span and the date by another.
+    pub(crate) const fn after_each(self, log_time: Span, date: Span) -> Self {
+        Self {
+            run: self.run,
+            micros: self.micros.saturating_add(log_time.0 / 1000),
+            date_micros: self.date_micros.saturating_add(date.0 / 1000),
+        }
+    }
+
+    /// The lower log time and the earlier date of two readings; of different runs the later one.
+    pub(crate) fn lower(self, other: Self) -> Self {
+        if self.run != other.run {
+            return if self.run > other.run { self } else { other };
+        }
+        let micros = self.micros.min(other.micros);
+        Self { run: self.run, micros, date_micros: self.date_micros.min(other.date_micros) }
+    }
+
+    /// What the log shows once a batch stamped `next` is applied after this reading. Log time never
+    /// goes back: a stamp of less is of a master that did not know yet how far the log had come. A
+    /// date that is corrected by little does not go back either, so that whoever asks twice is
+    /// answered in order.
+    #[must_use]
+    pub fn then(self, next: Self) -> Self {
+        let run = self.run.max(next.run);
+        if next.micros < self.micros {
+            return self.in_run(run);
+        }
+        let back = self.date_micros.saturating_sub(next.date_micros);
+        let waits = back < Self::STEP.0 / 1000;
+        next.dated(if waits { next.date_micros + back } else { next.date_micros }).in_run(run)
+    }
+}
+
+impl fmt::Display for LogTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}us", self.micros)?;
+        match self.date_ahead() {
+            0 => Ok(()),
+            ahead => write!(f, "{ahead:+}us"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn log_time_never_goes_back_and_the_date_only_by_a_second_or_more() {
+        let applied = LogTime::from_micros(5_000_000);
+        let then = |micros, date| applied.then(LogTime::from_micros(micros).dated(date));
+        assert_eq!(then(4_999_999, 9_000_000), applied);
+        assert_eq!(then(5_000_000, 5_000_001), applied.dated(5_000_001));
+        assert_eq!(then(6_000_000, 4_000_001), LogTime::from_micros(6_000_000).dated(5_000_000));
+        assert_eq!(then(6_000_000, 4_000_000), LogTime::from_micros(6_000_000).dated(4_000_000));
+    }
+}

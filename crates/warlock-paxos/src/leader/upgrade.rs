@@ -1,0 +1,98 @@
+//! Decides which feature version a master asks for.
+
+use crate::base::time::Instant;
+use crate::wire::batch::FeatureVersion;
+use crate::wire::message::Heartbeat;
+
+/// What a node says about feature versions in its heartbeats.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Support {
+    /// The newest version that its program supports.
+    pub newest: FeatureVersion,
+    /// The version must not rise until an operator says so.
+    pub is_manual: bool,
+}
+
+impl Support {
+    /// What the sender of `heartbeat` supports.
+    #[must_use]
+    pub const fn of(heartbeat: &Heartbeat) -> Self {
+        Self { newest: heartbeat.feature_version, is_manual: heartbeat.is_upgrade_manual }
+    }
+}
+
+/// The part of a leader that deals with feature versions. Its methods take what the other members
+/// support, with `None` for one that was not heard lately.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Upgrade {
+    pub(crate) own: Support,
+    /// Until when the first election of a new cluster waits for members that were not heard.
+    pub(crate) waits_until: Instant,
+}
+
+impl Upgrade {
+    /// The newest version that every member supports. A member that is not heard may come back with
+    /// an older program.
+    pub(crate) fn supported(
+        &self,
+        others: impl Iterator<Item = Option<Support>>,
+    ) -> FeatureVersion {
+        others
+            .map(|it| it.map_or(FeatureVersion::FIRST, |it| it.newest))
+            .fold(self.own.newest, FeatureVersion::min)
+    }
+
+    /// The version that may take effect without an operator.
+    pub(crate) fn automatic(
+        &self,
+        others: impl Iterator<Item = Option<Support>>,
+    ) -> FeatureVersion {
+        match self.own.is_manual {
+            true => FeatureVersion::FIRST,
+            false => self.supported(others.map(|it| it.filter(|it| !it.is_manual))),
+        }
+    }
+
+    /// Whether a node with an empty log delays its election: a new cluster starts with the newest
+    /// version only if its first master has heard every member.
+    pub(crate) fn waits(
+        &self,
+        now: Instant,
+        mut others: impl Iterator<Item = Option<Support>>,
+    ) -> bool {
+        self.own.newest > FeatureVersion::FIRST
+            && now < self.waits_until
+            && others.any(|it| it.is_none())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn support(newest: u32, is_manual: bool) -> Support {
+        Support { newest: FeatureVersion::new(newest), is_manual }
+    }
+
+    #[test]
+    fn an_old_silent_or_manual_member_keeps_the_version_down() {
+        let (auto, manual) = (support(3, false), support(3, true));
+        for (own, other, supported, automatic) in [
+            (auto, Some(auto), 3, 3),
+            (auto, Some(support(2, false)), 2, 2),
+            (support(2, false), Some(auto), 2, 2),
+            (auto, None, 1, 1),
+            (auto, Some(manual), 3, 1),
+            (manual, Some(auto), 3, 1),
+        ] {
+            let upgrade = Upgrade { own, waits_until: Instant::from_nanos(0) };
+            let others = || [Some(auto), other].into_iter();
+            let found = [upgrade.supported(others()), upgrade.automatic(others())];
+            assert_eq!(
+                found.map(FeatureVersion::number),
+                [supported, automatic],
+                "{own:?}, {other:?}"
+            );
+        }
+    }
+}

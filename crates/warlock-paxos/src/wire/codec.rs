@@ -1,0 +1,289 @@
+//! Bytes of peer messages: one version byte, then the message in bincode's fixed format.
+//!
+//! The frame around it (length and checksum) belongs to the transport, which also agrees with each
+//! peer on the version, so that a cluster can be upgraded one node after the other.
+
+mod v1;
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use bytes::BufMut;
+use wincode::config::{self, Configuration};
+
+use crate::base::ids::{Ballot, Slot};
+use crate::base::limits::NUMBERS_END;
+use crate::base::time::LogTime;
+use crate::membership::{Membership, MembershipRecord};
+use crate::wire::batch::Batch;
+use crate::wire::message::{
+    Ack, Decision, Declined, HandOver, InForce, Learn, Learned, Message, P1a, P1b, P2a, P2aView,
+    P2b, P2bView, Propose, ReadIndexed, Reconfiguration, Release, Remind, Reminded, SnapshotChunk,
+    SnapshotFetch, Standing,
+};
+
+/// Newest version of the message encoding that this build speaks.
+pub const MESSAGE_VERSION: u8 = 2;
+
+/// Oldest version of the message encoding that this build speaks.
+pub const MESSAGE_VERSION_MIN: u8 = 1;
+
+/// Version of the encoding of charters.
+const CHARTER_VERSION: u8 = 1;
+
+/// The longest encoded message in bytes; the transport refuses longer frames.
+pub const MESSAGE_LENGTH_MAX: usize = 8 * 1024 * 1024;
+
+/// Why bytes are not a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DecodeError {
+    /// There is not even a version byte.
+    Empty,
+    /// The bytes are of a version that this node does not know.
+    Version(u8),
+    /// The bytes do not hold together.
+    Malformed,
+}
+
+impl fmt::Display for DecodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Empty => f.write_str("empty message"),
+            Self::Version(version) if *version > MESSAGE_VERSION => write!(
+                f,
+                "message version {version} is newer than {MESSAGE_VERSION}, the newest that this \
+                 node speaks: upgrade it"
+            ),
+            Self::Version(version) => write!(
+                f,
+                "message version {version} is older than {MESSAGE_VERSION_MIN}, the oldest that \
+                 this node speaks"
+            ),
+            Self::Malformed => f.write_str("malformed message"),
+        }
+    }
+}
+
+impl core::error::Error for DecodeError {}
+
+type WireConfiguration = Configuration<true, MESSAGE_LENGTH_MAX>;
+
+const CONFIGURATION: WireConfiguration = Configuration::new();
+
+/// Appends `message` to `out`, in the message `version` that was negotiated with its receiver.
+///
+/// # Panics
+/// If this build does not speak `version`.
+pub fn encode(message: &Message, version: u8, out: &mut Vec<u8>) {
+    out.put_u8(version);
+    match version {
+        1 => v1::serialize(message, out),
+        MESSAGE_VERSION => serialize(message, out),
+        _ => panic!("message version {version} was not offered"),
+    }
+}
+
+fn serialize(message: &Message, out: &mut Vec<u8>) {
+    config::serialize_into(out, message, CONFIGURATION)
+        .expect("every message value has an encoding");
+}
+
+fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
+    config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)
+}
+
+/// Decodes what [`encode`] wrote, and checks every batch and every membership in it.
+///
+/// # Errors
+/// [`DecodeError`] for anything that they did not write.
+pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
+    let message = match bytes.split_first().ok_or(DecodeError::Empty)? {
+        (1, body) => v1::deserialize(body)?,
+        (&MESSAGE_VERSION, body) => deserialize(body)?,
+        (&version, _) => return Err(DecodeError::Version(version)),
+    };
+    let sound = highest_number(&message) < NUMBERS_END && contents_are_well_formed(&message);
+    if sound { Ok(message) } else { Err(DecodeError::Malformed) }
+}
+
+/// The bytes of a charter, as files keep them: one version byte, then the content.
+///
+/// # Panics
+/// Never in practice: a charter has no unencodable values.
+#[must_use]
+pub fn encode_membership(record: &MembershipRecord) -> Vec<u8> {
+    let mut out = Vec::new();
+    out.put_u8(CHARTER_VERSION);
+    config::serialize_into(&mut out, record, CONFIGURATION).expect("every charter has an encoding");
+    out
+}
+
+/// Decodes what [`encode_membership`] wrote, if it is a membership.
+///
+/// # Errors
+/// [`DecodeError`] for anything else.
+pub fn decode_membership(bytes: &[u8]) -> Result<MembershipRecord, DecodeError> {
+    let (&version, body) = bytes.split_first().ok_or(DecodeError::Empty)?;
+    if version != CHARTER_VERSION {
+        return Err(DecodeError::Version(version));
+    }
+    let record =
+        config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)?;
+    if is_membership(&record) { Ok(record) } else { Err(DecodeError::Malformed) }
+}
+
+fn is_membership(record: &MembershipRecord) -> bool {
+    Membership::from_record(record.clone()).is_ok()
+}
+
+/// The highest slot, view, round, length or time in a message. What could overflow is refused
+/// here, so that no role has to think of them.
+pub(crate) fn highest_number(message: &Message) -> u64 {
+    let of = highest_of;
+    let time = |time: &Option<LogTime>| time.map_or(0, LogTime::highest_number);
+    match message {
+        Message::P1a(P1a { ballot, decided }) | Message::Decision(Decision { ballot, decided }) => {
+            of(ballot).max(decided.position())
+        }
+        Message::P1b(p1b) => highest_of_promise(p1b),
+        Message::P2a(P2a { ballot, slot, decided, .. }) => {
+            of(ballot).max(slot.position()).max(decided.position())
+        }
+        Message::P2b(P2b { asked, promised, slot, held }) => {
+            of(asked).max(of(promised)).max(slot.position()).max(held.position())
+        }
+        Message::P2aView(P2aView { ballot, record }) => of(ballot).max(record.view.number()),
+        Message::P2bView(P2bView { asked, promised, view }) => {
+            of(asked).max(of(promised)).max(view.number())
+        }
+        Message::InForce(InForce { record }) => record.view.number(),
+        Message::Propose(Propose { ballot, .. }) | Message::Declined(Declined { ballot, .. }) => {
+            of(ballot)
+        }
+        Message::Heartbeat(heartbeat) => {
+            let standing = match &heartbeat.standing {
+                Standing::Master { ballot, barrier } => of(ballot).max(barrier.position()),
+                Standing::Follower { ballot, barrier } => {
+                    of(ballot).max(barrier.map_or(0, Slot::position))
+                }
+                Standing::NoMaster => 0,
+            };
+            let slots = [heartbeat.applied.position(), heartbeat.decided.position()];
+            let time = time(&heartbeat.log_time);
+            let numbers = [heartbeat.view.number(), of(&heartbeat.ballot), standing, time];
+            let held = heartbeat.held.iter().map(|(_, slot)| slot.position());
+            numbers.into_iter().chain(slots).chain(held).fold(0, u64::max)
+        }
+        Message::Ack(Ack { view, promised, held, recorded, .. }) => {
+            view.number().max(of(promised)).max(held.max(recorded).position())
+        }
+        Message::Learn(Learn { from, .. }) => from.position(),
+        Message::Learned(Learned { from, decided, snapshot, .. }) => {
+            from.max(decided).max(snapshot.as_ref().unwrap_or(from)).position()
+        }
+        Message::ReadIndexed(ReadIndexed { index, applied, .. }) => {
+            let index = index.as_ref();
+            let index = index.map_or(0, |index| of(&index.ballot).max(index.decided.position()));
+            index.max(applied.position())
+        }
+        // Their numbers are compared, and nothing is added to them.
+        Message::ReadIndex(_) | Message::Met(_) => 0,
+        Message::Release(Release { ballot }) | Message::HandOver(HandOver { ballot }) => of(ballot),
+        Message::Remind(Remind { view, .. }) => view.number(),
+        Message::Reminded(Reminded { view, memory, .. }) => {
+            let inherited = memory.reconfiguration.as_ref().map_or(0, highest_of_accepted);
+            view.number().max(of(&memory.ballot)).max(memory.end.position()).max(inherited)
+        }
+        Message::SnapshotFetch(SnapshotFetch { slot, offset }) => {
+            slot.map_or(0, Slot::position).max(*offset)
+        }
+        Message::SnapshotChunk(SnapshotChunk { slot, offset, total, .. }) => {
+            slot.position().max(*offset).max(*total)
+        }
+    }
+}
+
+/// The highest slot that a message says to be in the log.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others say nothing of its length")]
+pub(crate) fn highest_slot(message: &Message) -> Slot {
+    match message {
+        Message::P1a(P1a { decided, .. }) | Message::Decision(Decision { decided, .. }) => *decided,
+        Message::P1b(p1b) => {
+            let accepted = p1b.pvalues.iter().map(|pvalue| pvalue.slot);
+            accepted.fold(p1b.decided.max(p1b.known), Slot::max)
+        }
+        Message::P2a(P2a { slot, decided, .. }) => *slot.max(decided),
+        Message::P2b(P2b { slot, held, .. }) => *slot.max(held),
+        Message::Heartbeat(heartbeat) => {
+            let held = heartbeat.held.iter().map(|(_, slot)| *slot);
+            held.fold(heartbeat.applied.max(heartbeat.decided), Slot::max)
+        }
+        Message::Ack(Ack { held, recorded, .. }) => *held.max(recorded),
+        Message::Learned(Learned { from, decided, .. }) => *from.max(decided),
+        _ => Slot::FIRST,
+    }
+}
+
+/// The highest number in a promise.
+fn highest_of_promise(p1b: &P1b) -> u64 {
+    let ends = p1b.unknown.iter().map(|range| range.first.max(range.last).position());
+    let slots =
+        p1b.pvalues.iter().map(|pvalue| highest_of(&pvalue.ballot).max(pvalue.slot.position()));
+    let watermarks = [p1b.decided.position(), p1b.known.position(), p1b.view.number()];
+    let numbers = [
+        highest_of(&p1b.asked),
+        highest_of(&p1b.promised),
+        p1b.log_time.map_or(0, LogTime::highest_number),
+    ]
+    .into_iter()
+    .chain(watermarks);
+    let accepted = p1b.reconfiguration.as_ref();
+    let inherited = accepted.map(highest_of_accepted);
+    numbers.chain(ends).chain(slots).chain(inherited).fold(0, u64::max)
+}
+
+fn highest_of_accepted(accepted: &Reconfiguration) -> u64 {
+    highest_of(&accepted.ballot).max(accepted.record.view.number())
+}
+
+fn highest_of(ballot: &Ballot) -> u64 {
+    ballot.view.number().max(ballot.round)
+}
+
+fn contents_are_well_formed(message: &Message) -> bool {
+    let well_formed = |batch: &Batch| {
+        batch.check().is_ok() && batch.stamp().log_time.highest_number() < NUMBERS_END
+    };
+    match message {
+        Message::P1b(P1b { pvalues, reconfiguration, .. }) => {
+            let accepted = reconfiguration.as_ref().map(|accepted| &accepted.record);
+            accepted.is_none_or(is_membership)
+                && pvalues.iter().all(|pvalue| well_formed(&pvalue.batch))
+        }
+        Message::P2aView(P2aView { record, .. }) | Message::InForce(InForce { record }) => {
+            is_membership(record)
+        }
+        Message::P2a(p2a) => well_formed(&p2a.batch),
+        Message::Learned(Learned { batches, .. }) => batches.iter().all(well_formed),
+        Message::Reminded(Reminded { memory, .. }) => {
+            memory.reconfiguration.as_ref().is_none_or(|accepted| is_membership(&accepted.record))
+        }
+        Message::Met(met) => met.is_well_formed(),
+        Message::P1a(_)
+        | Message::Remind(_)
+        | Message::P2b(_)
+        | Message::P2bView(_)
+        | Message::Decision(_)
+        | Message::Propose(_)
+        | Message::Declined(_)
+        | Message::Heartbeat(_)
+        | Message::Ack(_)
+        | Message::Learn(_)
+        | Message::ReadIndex(_)
+        | Message::ReadIndexed(_)
+        | Message::Release(_)
+        | Message::HandOver(_)
+        | Message::SnapshotFetch(_)
+        | Message::SnapshotChunk(_) => true,
+    }
+}

@@ -1,0 +1,229 @@
+//! One line for each message and notice: the form of logs and transcripts.
+
+use core::fmt;
+
+use crate::role::output::{Event, Fate, Notice};
+use crate::wire::message::{Heartbeat, Memory, Message, P1b, Reconfiguration, Reminded, Standing};
+use crate::wire::record::PValue;
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::P1a(m) => write!(f, "P1a {} decided {}", m.ballot, m.decided),
+            Self::P1b(m) => write!(f, "{m}"),
+            Self::P2a(m) => {
+                write!(f, "P2a {} {} {} decided {}", m.ballot, m.slot, m.batch, m.decided)
+            }
+            Self::P2b(m) if m.promised == m.asked => {
+                write!(f, "P2b {} {} held {}", m.asked, m.slot, m.held)
+            }
+            Self::P2b(m) => write!(f, "P2b {} {} refused by {}", m.asked, m.slot, m.promised),
+            Self::P2aView(m) => {
+                write!(f, "P2a {} {} {}", m.ballot, m.record.view.slot(), m.record)
+            }
+            Self::P2bView(m) if m.promised == m.asked => {
+                write!(f, "P2b {} {}", m.asked, m.view.slot())
+            }
+            Self::P2bView(m) => {
+                write!(f, "P2b {} {} refused by {}", m.asked, m.view.slot(), m.promised)
+            }
+            Self::InForce(m) => write!(f, "InForce {} {}", m.record.view.slot(), m.record),
+            Self::Decision(m) => write!(f, "Decision {} decided {}", m.ballot, m.decided),
+            Self::Propose(m) => {
+                write!(f, "Propose {} {}", m.ballot, m.origin)?;
+                m.previous.map_or(Ok(()), |previous| write!(f, " after #{previous}"))
+            }
+            Self::Declined(m) => write!(f, "Declined {} from #{}", m.ballot, m.from_sequence),
+            Self::Heartbeat(m) => write!(f, "{m}"),
+            Self::Ack(m) => {
+                let granted = if m.granted { " granted" } else { "" };
+                write!(f, "Ack {}{granted}", m.promised)?;
+                m.fault.map_or(Ok(()), |(fault, _)| write!(f, ", {fault}"))
+            }
+            Self::Learn(m) => {
+                let wait = if m.wait { " when decided" } else { "" };
+                write!(f, "Learn {}{wait}", m.from)
+            }
+            Self::Learned(m) => {
+                write!(f, "Learned {}", m.from)?;
+                m.batches.iter().try_for_each(|batch| write!(f, " {batch}"))?;
+                write!(f, " decided {}", m.decided)?;
+                m.snapshot.map_or(Ok(()), |slot| write!(f, " snapshot {slot}"))
+            }
+            Self::ReadIndex(m) => write!(f, "ReadIndex #{}", m.id),
+            Self::ReadIndexed(m) => match &m.index {
+                Some(index) => {
+                    write!(f, "ReadIndexed #{} {} applied {}", m.ask.id, index.ballot, m.applied)
+                }
+                None => write!(f, "ReadIndexed #{} refused", m.ask.id),
+            },
+            Self::Release(m) => write!(f, "Release {}", m.ballot),
+            Self::HandOver(m) => write!(f, "HandOver {}", m.ballot),
+            Self::Remind(m) => write!(f, "Remind #{} in {}", m.question, m.view),
+            Self::Reminded(m) => write!(f, "{m}"),
+            Self::SnapshotFetch(m) => {
+                f.write_str("SnapshotFetch")?;
+                m.slot.map_or(Ok(()), |slot| write!(f, " {slot}"))?;
+                write!(f, " at {}", m.offset)
+            }
+            Self::SnapshotChunk(m) => {
+                let end = m.offset + m.bytes.len() as u64;
+                write!(f, "SnapshotChunk {} bytes {}..{end} of {}", m.slot, m.offset, m.total)
+            }
+            Self::Met(m) => {
+                f.write_str("Met")?;
+                m.members.iter().try_for_each(|met| write!(f, " {} {}", met.node, met.start))
+            }
+        }
+    }
+}
+
+impl fmt::Display for Reminded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let state_lost = if self.state_lost { ", lost promises too" } else { "" };
+        write!(f, "Reminded #{} {}{state_lost}", self.question, self.memory)
+    }
+}
+
+impl fmt::Display for P1b {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "P1b {}", self.asked)?;
+        if self.promised != self.asked {
+            write!(f, " refused at {}", self.promised)?;
+            let behind = self.view < self.asked.view;
+            return if behind { write!(f, ", knows {}", self.view) } else { Ok(()) };
+        }
+        write!(f, " promised, decided {}", self.decided)?;
+        if self.known > self.decided {
+            write!(f, " of {}", self.known)?;
+        }
+        self.pvalues.iter().try_for_each(|pvalue| write!(f, " {pvalue}"))?;
+        self.unknown.iter().try_for_each(|range| write!(f, " unknown {range}"))?;
+        self.reconfiguration.as_ref().map_or(Ok(()), |accepted| write!(f, " {accepted}"))
+    }
+}
+
+impl fmt::Display for Memory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} end {}", self.ballot, self.end)?;
+        self.reconfiguration.as_ref().map_or(Ok(()), |accepted| write!(f, " {accepted}"))
+    }
+}
+
+impl fmt::Display for Reconfiguration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({} {} {})", self.ballot, self.record.view.slot(), self.record)
+    }
+}
+
+impl fmt::Display for PValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({} {} {})", self.ballot, self.slot, self.batch)
+    }
+}
+
+impl fmt::Display for Heartbeat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lease = if self.lease { " asks for the lease" } else { "" };
+        write!(f, "Heartbeat {} {} applied {}{lease}", self.ballot, self.standing, self.applied)
+    }
+}
+
+impl fmt::Display for Standing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Master { ballot, barrier } => write!(f, "master {ballot} from {barrier}"),
+            Self::Follower { ballot, .. } => write!(f, "follows {ballot}"),
+            Self::NoMaster => f.write_str("unhappy"),
+        }
+    }
+}
+
+impl fmt::Display for Fate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotExecuted => "not executed",
+            Self::Unknown => "unknown",
+        })
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Scouting(ballot) => write!(f, "scouts with {ballot}"),
+            Self::Leading { ballot, from, barrier } => {
+                write!(f, "leads with {ballot}, recovers {from} to below {barrier}")
+            }
+            Self::LeaseHeld(ballot) => write!(f, "holds the lease of {ballot}"),
+            Self::SteppedDown(ballot, reason) => write!(f, "steps down from {ballot}: {reason}"),
+            Self::CatchingUp { from, to, node } => {
+                write!(f, "lacks {from} to below {to}, asks {node}")
+            }
+            Self::Changing(membership) => {
+                write!(f, "proposes {} {membership}", membership.view().slot())
+            }
+            Self::Contradicted(slot) => write!(f, "is told two contents of {slot}"),
+            Self::Unreadable(slot) => write!(f, "finds too few who can read {slot}"),
+            Self::Lost(slot) => write!(f, "finds {slot} decided and too few who can read it"),
+            Self::StateLost { waiting } if waiting.is_empty() => {
+                f.write_str("lost promises, as others did, so that nobody knows all of them")
+            }
+            Self::StateLost { waiting } => {
+                f.write_str("lost promises, and votes again once it is reminded by")?;
+                waiting.iter().try_for_each(|node| write!(f, " {node}"))
+            }
+            Self::Reminded(ballot) => write!(f, "is reminded of {ballot}, and votes again"),
+            Self::ClockStarted { stopped, started } => {
+                write!(f, "has the log clock go on from {stopped} at {started}")
+            }
+            Self::DateStepped { before, after } => write!(f, "sets the date: {before}, {after}"),
+        }
+    }
+}
+
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Apply { slot, batch, .. } => write!(f, "applies {slot} {batch}"),
+            Self::Failed { ticket, fate } => write!(f, "fails submission {ticket}: {fate}"),
+            Self::ReadReady { ticket, allowed: true } => write!(f, "allows read {ticket}"),
+            Self::ReadReady { ticket, allowed: false } => write!(f, "refuses read {ticket}"),
+            Self::Serve(Some(_)) => f.write_str("serves local reads"),
+            Self::Serve(None) => f.write_str("serves no local reads"),
+            Self::Master(Some(ballot)) => write!(f, "sees master {ballot}"),
+            Self::Master(None) => f.write_str("sees no master"),
+            Self::Held(held) => {
+                f.write_str("held")?;
+                held.iter().try_for_each(|(node, slot)| write!(f, " {node} {slot}"))
+            }
+            Self::Clocks { log, .. } => write!(f, "log clock {log}"),
+            Self::SnapshotWanted => f.write_str("wants a snapshot to be taken"),
+            Self::ReadLog { to, from } => write!(f, "reads its log from {from} for {to}"),
+            Self::ReadSnapshot { to, slot, offset } => {
+                write!(f, "sends {to} a part of")?;
+                match slot {
+                    Some(slot) => write!(f, " snapshot {slot} from {offset}"),
+                    None => write!(f, " the newest snapshot from {offset}"),
+                }
+            }
+            Self::WriteSnapshot { slot, offset, bytes, total } => {
+                let end = offset + bytes.len() as u64;
+                write!(f, "writes snapshot {slot} bytes {offset}..{end} of {total}")
+            }
+            Self::InstallSnapshot { slot } => write!(f, "installs snapshot {slot}"),
+            Self::Diverged { fault, .. } => write!(f, "finds of itself that {fault}"),
+            Self::Fault { node, fault: Some((fault, _)) } => {
+                write!(f, "finds {node} faulty: {fault}")
+            }
+            Self::Fault { node, fault: None } => write!(f, "finds {node} well again"),
+            Self::HandedOver => f.write_str("has handed over"),
+            Self::ChangeAnswered { ticket, verdict } => {
+                write!(f, "answers change {ticket}: {verdict}")
+            }
+            Self::InForce(membership) => write!(f, "enters {membership}"),
+            Self::Retired => f.write_str("is retired"),
+            Self::Log(event) => write!(f, "{event}"),
+        }
+    }
+}
