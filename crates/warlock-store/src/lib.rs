@@ -24,7 +24,6 @@ pub mod conformance;
 mod features;
 mod keyspace;
 mod log;
-mod rdb;
 mod snapshot;
 mod storage;
 mod value;

@@ -9,6 +9,7 @@ use super::{Findings, files, required};
 const PLACES: &[&str] = &[
     "crates/warlock-node/src/",
     "crates/warlock-paxos/src/",
+    "crates/warlock-rdb/src/",
     "crates/warlock-resp/src/",
     "crates/warlock-sim/src/",
     "crates/warlock-store/src/",

@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, Read, Seek};
 use std::os::unix::ffi::OsStringExt;
 use std::time::{Duration, Instant};
 
+use warlock_rdb::{Event, read_dump, read_file};
 use warlock_resp::Value;
 
 use super::cluster::Cluster;
@@ -14,7 +15,6 @@ use super::holding::Holding;
 use super::limits::{CLOCK_TOLERANCE_MS, NEAR_MS, READ_LENGTH};
 use super::load::Loader;
 use super::progress::{Phase, Progress};
-use super::rdb::{self, Part};
 use super::report::{Report, counted};
 use super::source::{Replication, Source, line};
 use super::spool::Spool;
@@ -104,16 +104,16 @@ impl Job<'_> {
     fn take_file(&mut self, file: File) -> Result<(), Failure> {
         let mut input = BufReader::with_capacity(READ_LENGTH, file);
         // The checksum is at the end, and nothing of a damaged file is to get into the cluster.
-        let facts = rdb::read(&mut input, &mut |_| Ok(()))?;
+        let info = read_file::<Failure>(&mut input, &mut |_| Ok(()))?;
         let has_commands = !input.fill_buf().map_err(|error| broken_off(&error))?.is_empty();
         input.rewind().map_err(|error| broken_off(&error))?;
-        let written_ms = facts.written_s.unwrap_or(0).saturating_mul(1000);
+        let written_ms = info.written_s.unwrap_or(0).saturating_mul(1000);
         match i64::try_from(written_ms.saturating_sub(now_ms())) {
             Ok(ahead_ms @ 1..) => self.compare_clocks("the writer of the file", ahead_ms),
             _ => self.compare_clocks("this machine", 0),
         }
         self.holding = Holding::new(has_commands, self.ahead_ms);
-        self.copy("file", facts.keys, |loader| rdb::read(&mut input, &mut |it| loader.take(it)))?;
+        self.copy("file", info.keys, |loader| read_file(&mut input, &mut |it| loader.visit(it)))?;
         if !self.follower(0, 0).replay(&mut input)? {
             self.warn("the file ends within a command or a transaction, which is left out".into());
         }
@@ -176,14 +176,14 @@ impl Job<'_> {
         let size = head.strip_prefix('$').ok_or_else(|| refusal("PSYNC", &head))?;
         // A source that writes no file knows no length, and ends with the mark that it names.
         let mark = size.strip_prefix("EOF:").unwrap_or_default();
-        let facts =
-            self.copy("replication", keys, |loader| rdb::read(input, &mut |it| loader.take(it)))?;
+        let info =
+            self.copy("replication", keys, |loader| read_file(input, &mut |it| loader.visit(it)))?;
         let mut end = vec![0; mark.len()];
         input.read_exact(&mut end).map_err(|error| broken_off(&error))?;
         if end != mark.as_bytes() {
             return Err(refusal("PSYNC", "the copy does not end with its mark"));
         }
-        Ok(facts.stream_database)
+        Ok(info.replication_database)
     }
 
     /// Loads what `feed` gives, of about so many keys.
@@ -369,9 +369,8 @@ fn scan(
                     return Err(refusal("DUMP or PTTL", &text));
                 }
             };
-            loader.take(Part::Key { database, key, deadline_ms })?;
-            rdb::read_dump(payload, &mut |part| loader.take(part))?;
-            loader.take(Part::End)?;
+            loader.visit(Event::Key { database, key, deadline_ms })?;
+            read_dump(payload, &mut |event| loader.visit(event))?;
         }
         if cursor == 0 {
             return Ok(());

@@ -5,9 +5,6 @@ use std::time::Duration;
 /// Databases of a cluster, numbered from 0.
 pub(super) const DATABASES: u8 = 16;
 
-/// Bytes of the longest string that a cluster holds. Longer ones are passed over unread.
-pub(super) const STRING_LENGTH_MAX: u64 = 128 * 1024 * 1024;
-
 /// Bytes of the longest request to a cluster that names no limit of its own.
 pub(super) const REQUEST_LENGTH: usize = 32 * 1024 * 1024;
 

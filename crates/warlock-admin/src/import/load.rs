@@ -1,12 +1,14 @@
 //! Makes commands of the parts of a copy: few for small keys, and many for one that is large.
 
+use warlock_rdb::{Error, Event, ValueType};
+
 use super::holding::Holding;
 use super::limits::{DATABASES, PIECE_LENGTH, PIECE_WORDS};
 use super::progress::Progress;
-use super::rdb::Part;
 use super::report::Reason;
+use super::rewrite::{Piece, rewrite};
 use super::writer::{Purpose, Writer};
-use crate::failure::Failure;
+use crate::failure::{Failure, Kind};
 
 /// Takes parts, and gives commands to a writer.
 pub(super) struct Loader<'a> {
@@ -59,27 +61,28 @@ impl<'a> Loader<'a> {
         }
     }
 
-    pub(super) fn take(&mut self, part: Part<'_>) -> Result<(), Failure> {
-        match part {
-            Part::Key { database, key, deadline_ms } => self.begin(database, key, deadline_ms),
-            Part::Other(reason, name) => self.writer.skipped.note(reason, "", 0, name),
-            Part::Library(code) => {
+    pub(super) fn visit(&mut self, event: Event<'_>) -> Result<(), Failure> {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "the others are elements of a value")]
+        match event {
+            Event::Key { database, key, deadline_ms } => self.begin(database, key, deadline_ms),
+            Event::ModuleState(name) => self.writer.skipped.note(Reason::ModuleState, "", 0, name),
+            Event::Library(code) => {
                 self.close();
                 let words = [b"FUNCTION", &b"LOAD"[..], b"REPLACE", code];
                 self.writer.push(self.database, Purpose::Write, words.into_iter());
             }
-            Part::End => self.end(),
+            Event::End => self.end(),
             _ if self.state == State::Skipped => {}
-            Part::Unfit(reason) => self.skip(reason),
-            Part::String(string) => self.string(string)?,
-            Part::Element(command, words) => {
+            Event::Begin(ValueType::Unsupported) => self.skip(Reason::Type),
+            Event::TooLong => self.skip(Reason::TooLong),
+            Event::String(string) => self.string(string)?,
+            _ => rewrite(&event, |piece| {
                 self.clear_the_way();
-                self.add(command, words);
-            }
-            Part::Command(name, words) => {
-                self.clear_the_way();
-                self.command(name, words);
-            }
+                match piece {
+                    Piece::Element(command, words) => self.add(command, words),
+                    Piece::Command(name, words) => self.command(name, words),
+                }
+            }),
         }
         self.flush_if_full()
     }
@@ -191,5 +194,23 @@ impl<'a> Loader<'a> {
 
     fn flush_if_full(&mut self) -> Result<(), Failure> {
         if self.writer.fills(1) { self.writer.flush() } else { Ok(()) }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let next = match &error {
+            Error::Io(error) => return super::broken_off(error),
+            Error::NotRdb => {
+                "name the dump.rdb of a Redis; a backup of Warlock is for `warlockd restore`"
+            }
+            Error::UnknownType(_) => {
+                "import from the running server with --scan, which can skip what it does not know"
+            }
+            Error::Damaged(_) | Error::Footer | Error::BudgetExceeded => {
+                "copy the file again, or have Redis write a new one with BGSAVE"
+            }
+        };
+        Self { kind: Kind::Refused, message: error.to_string(), next }
     }
 }

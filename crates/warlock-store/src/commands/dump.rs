@@ -1,10 +1,12 @@
-//! Values on their way out of Redis and in.
+//! `DUMP` and `RESTORE`.
+
+use warlock_rdb::{Budget, Error};
 
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH};
 use crate::base::deadline::Deadline;
 use crate::commands::proxy::catalog::Catalog;
 use crate::commands::table::{CommandSpec, read, write};
-use crate::rdb::{self, Malformed, Room};
+use crate::value::dump::{decode, encode};
 use crate::value::item::Item;
 use crate::value::{Encoding, Value};
 
@@ -22,7 +24,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]"),
 ];
 
-/// So many bytes are written, with their checksum, in the time that it takes to look an element up.
+/// Bytes that can be encoded and checksummed in the time that it takes to look up an element.
 const WRITTEN_BYTES: usize = 64;
 
 fn dump(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -32,7 +34,7 @@ fn dump(step: &mut Step<'_, '_, '_>) -> Outcome {
     let bytes = item.as_ref().map_or(0, |item| item.value().bytes());
     step.scope.work((bytes / WRITTEN_BYTES) as u64)?;
     match item {
-        Some(item) => step.reply.bulk(&rdb::write(&item, hasher, step.scope.moment.log)),
+        Some(item) => step.reply.bulk(&encode(&item, hasher, step.scope.moment.log)),
         None => step.reply.null(),
     }
     Ok(())
@@ -45,7 +47,7 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
         match () {
             () if args.takes("REPLACE") => replaces = true,
             () if args.takes("ABSTTL") => is_date = true,
-            // Nobody knows when keys were used, or how often.
+            // Warlock tracks neither idle time nor access frequency.
             () if args.len() > 1 && args.takes("IDLETIME") => {
                 args.next_natural("ERR Invalid IDLETIME value, must be >= 0")?;
             }
@@ -78,8 +80,8 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.ok()
 }
 
-/// The value that `RESTORE` was given, checked and in its plainest form. A backing Redis would
-/// believe what makes it crash later, and at each start again.
+/// The payload of `RESTORE`, validated and encoded again in its plain form. A backing Redis would
+/// accept payloads that crash it later, and again at every start.
 pub(super) fn rewritten(
     step: &mut Step<'_, '_, '_>,
     spec: &CommandSpec,
@@ -88,30 +90,32 @@ pub(super) fn rewritten(
     let item = Item::new(b"", encoding, value, None);
     match item.first_field_deadline() {
         Some(_) => Err(Catalog::refused(spec, Catalog::FIELDS_EXPIRE)),
-        None => Ok(rdb::write(&item, step.scope.hasher, step.scope.moment.log)),
+        None => Ok(encode(&item, step.scope.hasher, step.scope.moment.log)),
     }
 }
 
-/// The value that `RESTORE` was given.
+/// Decodes the payload of `RESTORE`, and counts that as work.
 fn unpack(step: &mut Step<'_, '_, '_>) -> Result<(Encoding, Value<'static>), CommandError> {
     let (bytes, scope) = (step.arg(3), &mut step.scope);
     let elements = usize::try_from(scope.shared.work_max()).unwrap_or(usize::MAX);
-    let most = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE)) * Room::ELEMENT;
-    let room = Room::of(most);
-    let value = rdb::read(bytes, &room, scope.hasher, scope.moment.log);
-    scope.work(((most - room.left()) / Room::ELEMENT) as u64)?;
+    let elements = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE));
+    let granted = elements * Budget::ELEMENT_OVERHEAD;
+    let budget = Budget::new(granted);
+    let value = decode(bytes, &budget, scope.hasher, scope.moment.log);
+    scope.work(((granted - budget.remaining()) / Budget::ELEMENT_OVERHEAD) as u64)?;
     value.map_err(malformed)
 }
 
-pub(super) fn malformed(error: Malformed) -> CommandError {
+/// The reply to a payload that was rejected.
+pub(super) fn malformed(error: Error) -> CommandError {
     match error {
-        Malformed::Envelope => {
-            CommandError::refused("ERR DUMP payload version or checksum are wrong")
+        Error::Footer => CommandError::refused("ERR DUMP payload version or checksum are wrong"),
+        Error::BudgetExceeded => TOO_MUCH,
+        Error::Damaged(_) | Error::UnknownType(_) | Error::NotRdb | Error::Io(_) => {
+            CommandError::refused("ERR Bad data format")
         }
-        Malformed::Content => CommandError::refused("ERR Bad data format"),
-        Malformed::TooLarge => TOO_MUCH,
     }
 }
 
-/// No byte stands for more elements, however well they are compressed: so a short request is light.
+/// No byte expands to more elements, however well it is compressed, so a short request is light.
 const ELEMENTS_PER_BYTE: usize = 64;

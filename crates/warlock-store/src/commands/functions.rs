@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use warlock_lua::Chunk;
+use warlock_rdb::Budget;
 use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
@@ -18,7 +19,6 @@ use crate::commands::script_host::{Call, Sha};
 use crate::commands::table::{CommandSpec, write};
 use crate::features::scripts::{Flags, Invocation, is_name};
 use crate::keyspace::scope::Scope;
-use crate::rdb::{self, Room};
 use crate::value::hash::Hash;
 
 const EVERYWHERE: &str = "request_policy:all_shards response_policy:all_succeeded";
@@ -138,7 +138,7 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
         b"kill" => Err(NOT_BUSY),
         other => {
             match other {
-                b"dump" => step.reply.bulk(&rdb::write_libraries(all.sources.values())),
+                b"dump" => step.reply.bulk(&warlock_rdb::write::libraries(all.sources.values())),
                 b"stats" => count(&all, step.reply),
                 _ => step.help("function"),
             }
@@ -172,7 +172,7 @@ fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
             ));
         }
     }
-    let sources = rdb::read_libraries(step.arg(2), &Room::of(RESTORED_MAX));
+    let sources = warlock_rdb::read_libraries(step.arg(2), &Budget::new(RESTORED_MAX));
     for source in sources.map_err(super::dump::malformed)? {
         all.add(step, &source, policy == b"REPLACE")?;
     }

@@ -4,6 +4,7 @@
 //! so a change costs the same in all of them, a copy costs nothing, and digest, size and position
 //! are known without a look at the elements. Each type says in its own file what its elements are.
 
+pub(crate) mod dump;
 pub(crate) mod elements;
 pub(crate) mod fields;
 pub(crate) mod hash;
