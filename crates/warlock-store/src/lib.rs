@@ -1,21 +1,32 @@
-//! Internal crate of Warlock, except for the back-end contract ([`Backend`] and [`conformance`]).
+//! Internal crate of Warlock, except for the backend contract ([`Backend`] and [`conformance`]).
 //!
-//! The deterministic state machine behind the log: keys with values and deadlines.
+//! The deterministic state machine behind the log. Every replica applies the same batches in the
+//! same order with one [`Applier`]; any number of [`Reader`]s read the state from other threads.
+//! The crate has no clock, random source, thread or file: time and seeds come with each batch, and
+//! snapshots are streams of chunks.
 //!
-//! Every replica applies the same batches in the same order with one [`Applier`] and comes to the
-//! same state; any number of [`Reader`]s look at it from other threads, and see each command
-//! whole or not at all. The crate has no clock, no random source, no thread and no file: time and
-//! seeds come with each batch, snapshots leave and enter as chunks of bytes.
+//! - *Expiry.* A key is absent from the moment that log time reaches its deadline. A reader whose
+//!   own clock is past the deadline gets [`ReadOutcome::NeedsLog`], and asks through the log.
+//! - *Atomicity.* A command keeps the shards that it touches locked until it ends, and publishes
+//!   its counters before it releases them.
+//! - *Events.* A step replies, or blocks its client. Its effects on other clients are [`Event`]s.
 //!
-//! *Expiry.* A key with a deadline is absent, for everybody, from the moment that log time
-//! reaches the deadline. Nothing else makes it expire: a reader whose own clock is past the
-//! deadline gets [`ReadOutcome::NeedsLog`] and asks through the log.
+//! # Layers
 //!
-//! *Atomicity.* What a command looks at or changes stays locked to its end, and the counters are
-//! changed before that. So each command is one point in time for every other.
+//! A module imports only those below it.
 //!
-//! *Outcome and events.* A step replies, or parks its client and writes nothing. What it means for
-//! other clients of this node, who wait or listen, is told by [`Event`]s.
+//! | module | contents |
+//! |---|---|
+//! | `conformance` | the checks that every backend must pass |
+//! | `apply` | the applier and the reader |
+//! | `commands` | the command table, the commands, and the executor that runs them |
+//! | `features` | locks, blocked clients, subscriptions, scripts, eviction, settings |
+//! | `snapshot` | snapshots, restores, write-backs and `DUMP` payloads |
+//! | `keyspace` | the state, and the scope through which a step accesses it |
+//! | `storage` | tables in memory or on disk; the connection to a backing Redis |
+//! | `log` | the encoding of log entries |
+//! | `value` | items, and the values of each type |
+//! | `base` | limits, errors, deadlines, hashing, numbers, patterns |
 
 mod apply;
 mod base;

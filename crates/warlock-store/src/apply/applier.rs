@@ -82,13 +82,12 @@ impl Applier {
         self.requested_version = version;
     }
 
-    /// Has the date, from the next batch on, be so many microseconds ahead of log time. It is equal
-    /// to log time otherwise.
+    /// Sets how far wall-clock time is ahead of log time from the next batch on. The default is 0.
     pub const fn set_date_ahead(&mut self, microseconds: i64) {
         self.date_ahead_us = microseconds;
     }
 
-    /// Says that the next batch is the first of another master.
+    /// Marks the next batch as the first of a new master.
     pub const fn note_new_master(&mut self) {
         self.has_new_master = true;
     }
@@ -99,8 +98,8 @@ impl Applier {
     /// secret that places the keys.
     ///
     /// # Panics
-    /// P5: if `slot` is not [`next_slot`](Reader::next_slot), if another batch was not ended, or
-    /// if log time went back.
+    /// P5: if `slot` is not [`next_slot`](crate::Reader::next_slot), if another batch was not
+    /// ended, or if log time went back.
     pub fn begin_batch(&mut self, slot: u64, log_time_us: u64, seed: u64) {
         assert!(self.batch.is_none(), "P5: s{slot} begins inside a batch");
         assert!(
@@ -166,9 +165,7 @@ impl Applier {
         self.executor.send_ahead(&mut self.keyspace.scope(0), parts, None);
     }
 
-    /// Gets the memory that the next [`LOOKED_AHEAD`](crate::base::limits::LOOKED_AHEAD) of
-    /// `commands` will need on its way to the processor. They are about to be applied; nothing
-    /// changes.
+    /// Prefetches the keys of the next [`LOOKED_AHEAD`](crate::limits::LOOKED_AHEAD) `commands`.
     pub fn look_ahead(&self, commands: &Entries<'_>) {
         prefetch::commands(
             &self.keyspace.shared,
@@ -271,8 +268,7 @@ impl Applier {
         }
     }
 
-    /// Follows a directive about settings or clients. Those about long commands are for whoever
-    /// knows what their parts are called.
+    /// Applies a directive about settings or clients. The host handles those about long commands.
     fn direct(&mut self, directive: Directive<'_>, reply: &mut ReplyWriter<'_>) {
         let (exists, keyspace) = (self.setting_exists(), &mut self.keyspace);
         match (directive, keyspace.state.caller) {
@@ -325,7 +321,7 @@ impl Applier {
         settings::limit_memory(&mut self.keyspace, bytes, &exists);
     }
 
-    /// How many events there are that nobody has taken.
+    /// The number of events that have not been taken.
     #[must_use]
     pub const fn events(&self) -> usize {
         self.keyspace.state.events.len()
@@ -336,8 +332,8 @@ impl Applier {
         self.keyspace.state.events.take()
     }
 
-    /// Has further messages and changes take about so many bytes at most. Beyond that all listeners
-    /// of this node are [dismissed](Event::Dismissed).
+    /// Limits further messages and invalidations to about `bytes`. Beyond that, all subscribers of
+    /// this node are [dismissed](Event::Dismissed).
     pub const fn limit_events(&mut self, bytes: usize) {
         self.keyspace.state.events.limit(bytes);
     }
@@ -374,8 +370,8 @@ impl Applier {
         move |name| version.has_setting(name)
     }
 
-    /// What places the keys of this cluster from its first batch on: equal on all replicas, as the
-    /// order of `SCAN` depends on it, and known to nobody else.
+    /// The seed of the key hash. It is secret, and equal on all replicas because the order of
+    /// `SCAN` depends on it.
     fn hash_seed(&self, first: u64) -> u64 {
         let own = if mutant!(HashOrderOfNode) {
             Arc::as_ptr(&self.keyspace.shared).addr() as u64

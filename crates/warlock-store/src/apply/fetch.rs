@@ -1,8 +1,8 @@
-//! Reads items from an engine before a command needs them, on a thread that nobody else waits for.
+//! Reads items from an engine before a command needs them, on a background thread.
 //!
-//! A command cannot stop halfway to wait for the disk: it holds locks, and a thread that others
-//! need. But most commands name their keys. What is read for those goes into a small table, where
-//! the command finds it. If it does not, it reads by itself: no reply depends on any of this.
+//! A command cannot pause for the disk, because it holds locks and a shared thread. Most commands
+//! name their keys, however, so these are read into a cache first. A command that misses the cache
+//! reads the engine itself: no reply depends on this module.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct Fetch {
 }
 
 impl Reader {
-    /// An empty one, if the back end has an engine.
+    /// An empty one, if the backend has an engine.
     #[must_use]
     pub fn fetch(&self) -> Option<Fetch> {
         let disk = self.shared.storage.disk()?;

@@ -1,4 +1,4 @@
-//! Reads beside the applier, on any thread.
+//! Answers reads outside the log, on any thread.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,15 +19,14 @@ use crate::log::entry::{Entries, Kind};
 use crate::storage::redis::exchange::Exchange;
 use crate::value::item::Item;
 
-/// What came of a read.
+/// The result of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[must_use]
 pub enum ReadOutcome {
     /// The reply is written.
     Done,
-    /// Nothing is written: a key should have expired by the caller's clock, but log time has not
-    /// come that far, so whether it is there is not decided. The caller sends the command through
-    /// the log.
+    /// Nothing is written, and the caller must send the command through the log. Usually a key has
+    /// expired by the caller's clock, but not yet by log time.
     NeedsLog,
 }
 
@@ -46,7 +45,7 @@ impl Reader {
         self.commands.lookup(name)
     }
 
-    /// Like [`check`](crate::check()), with the commands that the back end has.
+    /// Like [`check`](crate::check()), with the commands that the backend has.
     ///
     /// # Errors
     /// The text of the error reply, without the leading `-`.
@@ -311,7 +310,7 @@ impl Reader {
     }
 }
 
-/// Reads are short as long as this lives.
+/// While this guard lives, no long read starts.
 #[derive(Debug)]
 pub struct ShortReads<'a>(#[expect(dead_code, reason = "it is a lock")] RwLockWriteGuard<'a, ()>);
 

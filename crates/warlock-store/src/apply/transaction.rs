@@ -12,8 +12,7 @@ use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Entries;
 use crate::log::transaction;
 
-/// Executes a transaction: its words are those of
-/// [`Transaction::words`](transaction::Transaction::words).
+/// Executes the entry of a [`Transaction`](transaction::Transaction).
 #[expect(clippy::disallowed_methods, reason = "they decide only what reads reply")]
 pub(super) fn transact(
     scope: &mut Scope<'_>,
@@ -47,7 +46,7 @@ pub(super) fn transact(
         }
         step.request = spans.request(bytes);
         step.scope.select(usize::from(*db));
-        // Who leaves reads out, as nobody waits for them, makes the same choices.
+        // A replica that skips reads must draw the same random numbers as the others.
         step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
         step.reply.begin_part();
         let lacks_memory = lookup(step.request.name()).is_some_and(|it| step.lacks_memory(it));

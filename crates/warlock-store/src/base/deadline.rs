@@ -1,8 +1,8 @@
 //! When keys expire, and by which clock.
 //!
-//! `EX` and `PX` say how long a key lasts, `EXAT` and `PXAT` until which date. Log time counts the
-//! one, the date of the log the other. So nothing that is wrong with the date shortens
-//! a time to live, and a date means what it says as soon as the clock is right again.
+//! `EX` and `PX` give a duration, which counts in log time. `EXAT` and `PXAT` give a date, which
+//! counts in the cluster's wall-clock time. A wrong wall clock therefore never shortens a TTL, and
+//! a date is correct again as soon as the clock is.
 
 /// When a key expires. A date has the highest bit set, the rest is milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

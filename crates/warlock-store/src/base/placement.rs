@@ -1,8 +1,7 @@
-//! Where keys belong: a keyed hash puts them into shards, and gives them an order that every
-//! replica shares.
+//! A keyed hash that assigns keys to shards, and gives them an order that all replicas share.
 //!
-//! The highest bits of the hash choose the shard. So ascending hash is an order of all keys, which
-//! does not change when tables grow; `SCAN` walks in it.
+//! The highest bits of the hash choose the shard. Ascending hash is therefore an order of all keys
+//! that does not change when tables grow. `SCAN` follows it.
 
 use std::ops::RangeInclusive;
 

@@ -2,7 +2,7 @@
 
 use prefetch_index::prefetch_index;
 
-/// Where a command seems to work, if its key holds a queue.
+/// The end of a list or stream that a command probably accesses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Ends {
     Start,
@@ -22,7 +22,7 @@ impl Ends {
     }
 }
 
-/// Gets something small on its way from memory.
+/// Prefetches a small object.
 #[inline]
 pub(crate) fn one<T>(thing: &T) {
     let things = std::slice::from_ref(thing);
@@ -33,7 +33,7 @@ pub(crate) fn one<T>(thing: &T) {
     }
 }
 
-/// Gets a row of things on its way from memory, each at most a line long: the first, and the last.
+/// Prefetches the start and the end of a slice, whose elements fit into a cache line.
 #[inline]
 pub(crate) fn all<T>(things: &[T]) {
     prefetch_index(things, things.len().wrapping_sub(1));
@@ -42,8 +42,7 @@ pub(crate) fn all<T>(things: &[T]) {
     }
 }
 
-/// The same for the bytes on both sides of a place in a shared buffer, and for the count of its
-/// owners, which stands in front.
+/// Prefetches the bytes around `place` in a shared buffer, and its reference count.
 #[inline]
 pub(crate) fn around(buffer: &[u8], place: usize) {
     for index in [usize::MAX, place.saturating_sub(LINE), place, place + LINE] {
@@ -51,7 +50,7 @@ pub(crate) fn around(buffer: &[u8], place: usize) {
     }
 }
 
-/// Bytes that memory is read by.
+/// Bytes in a cache line.
 pub(crate) const LINE: usize = 64;
-/// Beyond so many bytes in a row the processor sees by itself what comes next.
+/// Beyond this length the hardware prefetcher takes over.
 pub(crate) const BYTES_MAX: usize = 1024;

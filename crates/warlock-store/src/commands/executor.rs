@@ -46,7 +46,8 @@ impl CommandSet {
         self.check(shared, request).inspect_err(|_| {
             if let Some(backend) = self.0.as_ref().filter(|it| it.catalog.lacks(request.name())) {
                 let name = request.name().escape_ascii();
-                let reason = format!("it lacks '{name}', which the log has");
+                let reason =
+                    format!("the backing Redis lacks the command '{name}', which the log uses");
                 backend.redis.give_up(RedisFault::Unfit(reason));
             }
         })

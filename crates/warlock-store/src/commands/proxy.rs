@@ -1,5 +1,5 @@
-//! Commands that a [backing Redis](crate::storage::redis) executes: what its answers mean, and the
-//! few that take more than one exchange.
+//! Commands that a [backing Redis](crate::storage::redis) executes: how to interpret its replies,
+//! and the few commands that need several exchanges.
 
 pub(crate) mod catalog;
 pub(crate) mod pipeline;

@@ -1,6 +1,6 @@
 //! Commands that list keys in the order of their bytes.
 //!
-//! Every back end gives the same replies. One with an index of its keys looks at those that it
+//! Every backend gives the same replies. One with an index of its keys looks at those that it
 //! lists, the others at all. So no script may ask: it would cost replicas different fuel.
 
 use std::collections::BTreeMap;
@@ -129,8 +129,8 @@ fn reply_value(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
     Ok(())
 }
 
-/// For a back end that has no index, as much of one as leads to the first keys of a span, or the
-/// last. Keys that are due stay in it, so that the work is the same on all back ends.
+/// For a backend that has no index, as much of one as leads to the first keys of a span, or the
+/// last. Keys that are due stay in it, so that the work is the same on all backends.
 fn index_of(
     scope: &mut Scope<'_>,
     span: &Span,

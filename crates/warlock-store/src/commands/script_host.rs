@@ -1,11 +1,11 @@
-//! Runs a script as one step.
+//! Runs a script as one step, and executes the commands that it calls.
 //!
-//! Every replica runs it. An error keeps what the script has done before, as in Redis; a script
-//! that is beyond its budget is taken back, at the same instruction everywhere.
+//! An error keeps the script's earlier changes, as in Redis. A script that exceeds its budget is
+//! rolled back, at the same instruction on every replica.
 //!
-//! Most scripts take a microsecond, and nobody can tell which do not. So a caller that must not
-//! wait [tries](crate::Applier::try_apply) them on little fuel, and has them run again elsewhere if
-//! that was not enough. Nothing of the first try stays.
+//! Most scripts take a microsecond, but their text does not tell which. A caller that must not wait
+//! [tries](crate::Applier::try_apply) them with little fuel, and runs them again on another thread
+//! if that is not enough. The first attempt leaves no trace.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -28,7 +28,7 @@ use crate::features::scripts::{Dispatcher, Failure, Flags, Interpreter, Invocati
 use crate::keyspace::events::Event;
 use crate::keyspace::scope::{Budget, Scope};
 
-/// What a replica keeps for scripts. None of it is part of the state.
+/// The interpreter, compiled scripts and fuel counters of a replica.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts {
     interpreter: Option<Box<Interpreter>>,
@@ -49,7 +49,7 @@ pub(crate) struct Scripts {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Sha(pub(crate) [u8; 40]);
 
-/// A script that the state has, as long as the database of scripts has this digest.
+/// A stored script. The entry is valid while the database of scripts has this digest.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Known {
     pub(crate) sha: Sha,

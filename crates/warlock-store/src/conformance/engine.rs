@@ -1,4 +1,4 @@
-//! The simplest engine there is, and what is checked of back ends that have one.
+//! The simplest engine there is, and what is checked of backends that have one.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,7 +24,7 @@ pub struct MapEngine(Mutex<Arc<Contents>>);
 pub struct Contents(pub BTreeMap<u128, Arc<[u8]>>);
 
 impl MapEngine {
-    /// An empty back end on such an engine, which writes back after so many bytes.
+    /// An empty backend on such an engine, which writes back after so many bytes.
     #[must_use]
     pub fn backend(changed_bytes: u64) -> Backend {
         Backend::Disk(DiskOptions { engine: Arc::new(Self::default()), changed_bytes })

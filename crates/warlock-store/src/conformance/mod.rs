@@ -1,8 +1,7 @@
-//! What every back end must do, as checks of empty ones.
-//! `docs/internals/engines.md` is the contract.
+//! Checks that a backend fulfils the contract in `docs/internals/engines.md`.
 //!
-//! The checks panic with what they saw. They are part of the crate, and not of its tests, so that
-//! engines elsewhere can run them. They drive the applier and the reader that a node does.
+//! The checks drive the same applier and reader as a node, and panic with what they saw. They are
+//! part of the crate rather than of its tests, so that external engines can run them.
 
 mod draw;
 mod engine;
@@ -33,7 +32,7 @@ use crate::storage::saved::RestoreError;
 /// Few, so that keys meet in them.
 const SHARDS: usize = 4;
 
-/// Runs every check on back ends made by `backend`, each of them empty and independent.
+/// Runs every check on backends made by `backend`, each of them empty and independent.
 pub fn check_all(backend: impl Fn() -> Backend) {
     let make = || with_backend(SHARDS, backend());
     if make().1.has_redis() {
@@ -61,7 +60,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     }
 }
 
-/// A back end with its reader, driven one command to a batch.
+/// A backend with its reader, driven one command to a batch.
 #[derive(Debug)]
 pub struct Replica {
     /// The writing half.
@@ -77,7 +76,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Wraps a back end, at a log time of some day in 2023.
+    /// Wraps a backend, at a log time of some day in 2023.
     #[must_use]
     pub fn new((applier, reader): (Applier, Reader)) -> Self {
         Self { applier, reader, log_time_us: START_US, db: 0, protocol: Protocol::Resp2 }
@@ -139,7 +138,7 @@ impl Replica {
     /// Takes in all `chunks` of a snapshot.
     ///
     /// # Errors
-    /// Whatever the back end refuses.
+    /// Whatever the backend refuses.
     pub fn restore(&mut self, chunks: &[Vec<u8>]) -> Result<(), RestoreError> {
         let restore = self.applier.restore();
         chunks.iter().try_for_each(|chunk| restore.chunk(chunk))?;
@@ -273,7 +272,7 @@ fn a_reader_past_a_deadline_asks_the_log(make: &impl Fn() -> (Applier, Reader)) 
     assert_eq!(replica.read(&get, START_US).as_deref(), Some(&b"$-1\r\n"[..]));
 }
 
-/// Equal logs make equal states, also on back ends of two kinds.
+/// Equal logs make equal states, also on backends of two kinds.
 ///
 /// # Panics
 /// If they do not.
@@ -306,7 +305,7 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
         let first: Vec<&[u8]> = commands[0].iter().map(Vec::as_slice).collect();
         let [own, expected] = both.each_mut().map(|replica| {
             (replica.db, replica.log_time_us) = (0, replica.log_time_us + 1000);
-            // Beside the log a back end may list keys in an order of its own.
+            // Beside the log a backend may list keys in an order of its own.
             let has_order = matches!(first[0], b"keys" | b"scan");
             let read = replica.read(&first, replica.log_time_us).filter(|_| !has_order);
             let reply = match commands.len() {

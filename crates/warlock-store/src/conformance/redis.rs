@@ -1,4 +1,4 @@
-//! The checks of a back end with a backing Redis. Its digests are not those of `memory`, so
+//! The checks of a backend with a backing Redis. Its digests are not those of `memory`, so
 //! contents are compared, sorted.
 
 use warlock_resp::{Frames, Protocol, ReplyWriter, RequestSpans};

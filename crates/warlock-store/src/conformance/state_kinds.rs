@@ -15,7 +15,7 @@ use crate::value::item::Item;
 use crate::value::string::Text;
 use crate::value::{Encoding, Kind, View as _};
 
-const REDIS_DATA: &str = "side server data";
+const REDIS_DATA: &str = "backing Redis data";
 const SWAPPED: &str = "swapped databases";
 const TTL: &str = "key with a TTL";
 const DATE: &str = "key with an expiry date";

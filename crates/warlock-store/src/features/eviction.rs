@@ -1,8 +1,7 @@
-//! Makes room for those who use the store as a cache.
+//! Evicts keys when the data exceeds its memory limit.
 //!
-//! At the end of a batch keys go until the data takes less than it may. Which ones follows from the
-//! state and the seed of the batch, so it is the same on all replicas. A key that may be a lock is
-//! *pinned*, and never goes.
+//! Eviction runs at the end of a batch. The victims depend only on the state and the batch's seed,
+//! so all replicas choose the same. A key that may be a lock is *pinned*, and is never evicted.
 
 use std::sync::atomic::Ordering;
 
@@ -49,7 +48,7 @@ pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64) -> bool {
     evicted > 0 && keyspace.state.is_full()
 }
 
-// The next four functions find keys that are not pinned, and select their database.
+// The functions that find keys skip pinned ones, and select the database of those that they find.
 
 fn first_due(scope: &mut Scope<'_>) -> Option<Vec<u8>> {
     let (stats, clock) = (&scope.state().stats.databases[..DATABASES], scope.moment.log);

@@ -1,16 +1,15 @@
-//! Native locks: who holds one, who waits, and who is next.
+//! Native locks: holders, waiters and fencing tokens.
 //!
-//! A *claim* is one owner's wish for one or several names. At each name it stands in line, in the
-//! order of the log, and is *admitted* once it gets along with all that are admitted before it. It
-//! is *granted* when it is admitted at all its names. All lines have one order, so no claims wait
-//! for each other in a circle. One step admits only so many; later batches go on with the lines in
-//! which more may be next. Meanwhile newcomers stand behind them as ever.
+//! A *claim* is one owner's request for one or more names. It queues at each name in log order, and
+//! is *admitted* there once it is compatible with the claims admitted before it. It is *granted*
+//! when it is admitted at all its names. All queues have the same order, so claims cannot deadlock.
+//! A step admits a limited number of claims; later batches continue with the remaining queues.
 //!
-//! One counter numbers claims and [sessions], and a claim gets a new number when it is granted: its
-//! fencing token.
+//! One counter numbers claims and [sessions]. A claim gets a new number when it is granted, which
+//! is its fencing token.
 //!
-//! Everything is an item of a hidden database, and nothing is kept beside it. So snapshots,
-//! digests, readers, and transactions that are taken back know nothing special.
+//! All of this is stored in a hidden database, so snapshots, digests, readers and rollback need no
+//! special case.
 //!
 //! ```text
 //! 'C'          the `Counters`
@@ -41,7 +40,7 @@ use crate::keyspace::clients::Client;
 use crate::keyspace::scope::Scope;
 use crate::value::sorted::SortedSet;
 
-/// The wish of an owner for some names.
+/// An owner's request for some locks.
 #[derive(Clone, Debug, SchemaRead, SchemaWrite)]
 pub(crate) struct Claim {
     pub(crate) owner: Word,
@@ -80,7 +79,7 @@ struct Counters {
     waiting: u64,
 }
 
-/// What the applier has to know of locks between two batches.
+/// The facts about locks that the applier needs between two batches.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct LockSummary {
     /// When a claim or a session ends next, or waiters are due, in microseconds of log time.
@@ -104,7 +103,7 @@ pub(crate) fn expire(keyspace: &mut Keyspace, most: usize) {
     Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.serve_postponed()).expect(WHOLE);
 }
 
-/// The locks and sessions, for one step.
+/// One step's access to locks and sessions.
 pub(crate) struct Locks<'s, 'a> {
     pub(crate) scope: &'s mut Scope<'a>,
     /// Names at which somebody may be next.

@@ -1,12 +1,11 @@
-//! Parts of a long command that wait for the last one.
+//! Stores the parts of a long command until its last entry arrives.
 //!
-//! A long command would hold up everything behind it in the log. So it comes in parts, each in an
-//! entry of its own, and is executed when it is named whole. The parts are items of a database that
-//! no client can select; so snapshots, digests and memory count them like everything else, and what
-//! nobody asks for any more expires.
+//! A long command would delay everything after it in the log, so it is split into several entries.
+//! The parts are items of a hidden database: snapshots, digests and memory accounting cover them,
+//! and abandoned ones expire.
 //!
-//! In the same database stands which node may forget its state: only one at a time, because each
-//! counts on what the others hold. And the [settings](crate::Settings) of the cluster.
+//! The same database records which node may discard its state. Only one may at a time, because each
+//! relies on the state of the others.
 
 use warlock_resp::mutant;
 

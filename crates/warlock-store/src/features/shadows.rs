@@ -12,9 +12,8 @@ use crate::keyspace::scope::Scope;
 use crate::keyspace::stats::Deadlines;
 use crate::storage::redis::exchange::Exchange;
 
-/// Removes up to so many keys whose deadline `is_over`, as `next` finds them with their hashes;
-/// says how many it has found. A module may have replaced one without naming it, so the side
-/// server is asked first.
+/// Removes up to `most` keys that `next` finds and whose deadline `is_over`, and returns how many
+/// it found. It asks the backing Redis first: a module may have replaced a key without naming it.
 pub(crate) fn expire(
     scope: &mut Scope<'_>,
     most: usize,

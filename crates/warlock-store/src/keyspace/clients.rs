@@ -26,7 +26,7 @@ use crate::log::entry::{Caller, ConnectionId};
 use crate::value::View as _;
 use crate::value::string::Text;
 
-/// One start of one node: connections end with it.
+/// One boot of one node. Its connections end with it.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Process {
     /// The id of the node.
@@ -35,18 +35,18 @@ pub struct Process {
     pub start: u64,
 }
 
-/// What the state knows of a node whose clients have waited or listened.
+/// The record of a node that has or had blocked or subscribed clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Presence {
     /// The start that they belong to.
     pub process: Process,
-    /// It has to say that it is present.
+    /// It has not confirmed to the new master that it is alive.
     pub is_in_doubt: bool,
     /// It has such clients now.
     pub has_clients: bool,
 }
 
-/// How many clients wait and listen in the whole cluster.
+/// The numbers of blocked clients and subscriptions in the whole cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct ClientCounts {
     /// Clients that are blocked.
@@ -55,7 +55,7 @@ pub struct ClientCounts {
     pub topics: [u64; 3],
 }
 
-/// A connection of the process that the state knows of its node.
+/// A connection of a node's current process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
 pub(crate) struct Client {
     pub(crate) node: u16,

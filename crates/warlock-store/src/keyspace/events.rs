@@ -1,8 +1,8 @@
-//! What steps mean for clients that did not ask for them.
+//! Events: the effects of a step on clients other than its own.
 //!
-//! Every node applies every step, so each finds by itself what its own clients are to be told, and
-//! all find it in one order. Events are no part of the state, and a node whose clients neither wait
-//! nor listen makes none.
+//! Every node applies every step, so each derives the events for its own clients, and all in the
+//! same order. Events are not part of the state. A node without blocked, subscribed or tracking
+//! clients creates none.
 
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::base::limits::WOKEN_ALWAYS;
 use crate::log::entry::ConnectionId;
 
-/// Something to be told to clients of this node.
+/// A notification for clients of this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     /// The wait of a blocked client has ended.
@@ -74,7 +74,7 @@ impl Event {
     }
 }
 
-/// The events that nobody has taken yet.
+/// The events that the host has not taken yet.
 #[derive(Debug)]
 pub(crate) struct Events {
     list: Vec<Event>,
@@ -136,7 +136,7 @@ pub const LOST_REPLY: &str = "UNKNOWN the command was executed, but there is no 
 
 const NO_ROOM: &str = "messages come faster than this node delivers them (client.memory_max)";
 
-/// What a keyspace notification says of a change.
+/// The class and name of a keyspace notification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Notification {
     pub(crate) class: Classes,

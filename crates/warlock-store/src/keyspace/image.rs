@@ -1,9 +1,8 @@
-//! What the applier keeps for a snapshot under way: how things were before they changed.
+//! Copy-on-write for a running snapshot.
 //!
-//! The stream walks each shard in the order of its keys and says how far it is. The applier,
-//! before it first changes a key that the stream has still to pass, puts a copy of the old item
-//! aside; the stream takes that in its turn, and frees it. So the price of a snapshot is memory
-//! for the keys that change before the stream passes them, each once, and never a pause.
+//! The snapshot walks each shard in key order and records its position. Before the applier first
+//! changes a key that the snapshot has not passed, it saves a copy of the old item. The snapshot
+//! writes that copy and frees it. A snapshot thus costs memory for those keys, and never a pause.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +19,7 @@ use crate::value::item::Item;
 /// A place in the order of the keys of one shard: the database, then the hash.
 pub(crate) type Place = (usize, u64);
 
-/// What the applier and the stream of one snapshot share.
+/// The state that the applier shares with one snapshot.
 #[derive(Debug)]
 pub(crate) struct Image {
     /// By shard. Each is locked by who holds the lock of the shard itself, so nobody ever waits.
@@ -40,9 +39,10 @@ pub(crate) struct Part {
     pub(crate) taken: Vec<(usize, Holder)>,
 }
 
-/// What keys were before they changed.
+/// The old versions of changed keys.
 ///
-/// Every change asks it, and a range is wanted of it once for hundreds of keys: so it has no order.
+/// It is unordered, because every change looks into it and a range is read once for hundreds of
+/// keys.
 #[derive(Debug, Default)]
 pub(crate) struct Past {
     keys: HashTable<Before>,
@@ -94,7 +94,7 @@ impl Past {
     }
 }
 
-/// A key as it was.
+/// The old version of a key.
 #[derive(Debug)]
 pub(crate) struct Before {
     pub(crate) place: Place,

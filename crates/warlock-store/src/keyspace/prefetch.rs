@@ -1,10 +1,8 @@
-//! Gets what a batch is about to look up on its way from memory.
+//! Prefetches the keys that a batch is about to look up.
 //!
-//! A key is found through a chain of places that are seldom in a cache: shard, segment, hash
-//! table, item. A command waits for each of them in turn, and the next command begins only then.
-//! But the chains of different keys do not depend on each other: walked side by side, a step for
-//! all before the next step for any, a processor waits for many of them at once. So the keys of
-//! commands that came together are looked up first, and nothing is done with what is found.
+//! A lookup follows pointers that are rarely cached: shard, segment, hash table, item. The lookups
+//! of different keys are independent. Taking each step for all keys before the next step for any
+//! lets the processor wait for many cache misses at once. The results are discarded.
 
 use parking_lot::RwLockReadGuard;
 use smallvec::SmallVec;
@@ -30,7 +28,7 @@ const STEPS: usize = 3;
 /// A value of fewer elements has few nodes, or is in the cache.
 const ELEMENTS_MIN: u64 = 4096;
 
-/// What a command will look for, as far as can be told without knowing the command.
+/// What a command will probably look up, judging by its arguments alone.
 #[derive(Clone, Copy, Debug, Default)]
 struct Lookup<'c> {
     /// Which of the places has its key.

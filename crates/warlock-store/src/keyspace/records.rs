@@ -42,7 +42,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
 
 pub(crate) const WAITER: &str = "client: blocked";
 pub(crate) const SUBSCRIPTION: &str = "client: subscribed";
-pub(crate) const REDIS_REPLIES: &str = "checksum of side server replies";
+pub(crate) const REDIS_REPLIES: &str = "checksum of backing Redis replies";
 
 /// Whether this item of table `db` is of a known kind.
 pub(crate) fn is_listed(db: usize, item: &Item) -> bool {

@@ -1,11 +1,11 @@
-//! What a command works with: the keys that it touches, at one moment.
+//! The keys that one command accesses, at one point in time.
 //!
-//! A shard is locked when it is first touched, and stays so to the end. So whatever a command looks
-//! at or changes is one step for everybody else.
+//! A shard is locked when it is first touched and stays locked until the command ends, which makes
+//! the command atomic.
 //!
-//! *Order of locks.* There is one writer, which takes them in any order. A reader never waits while
-//! it holds one: it gives all of them back and starts again, and after a few tries the log
-//! executes the command. So nobody waits in a circle.
+//! *Lock order.* The single writer takes locks in any order. A reader never waits while it holds a
+//! lock: it releases all and starts again, and after a few attempts sends the command through the
+//! log. There is therefore no deadlock.
 
 mod changes;
 mod guard;
@@ -32,7 +32,7 @@ use crate::value::string::Text;
 use crate::value::tree::Tree;
 use crate::value::{Kind, View};
 
-/// Work, counted in elements that could be looked at instead.
+/// A limit on work, in units of one element visited.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     spent: u64,
@@ -49,7 +49,7 @@ impl Budget {
     }
 }
 
-/// The database of a command, for as long as it runs.
+/// A command's access to the keyspace, while it runs.
 #[derive(Debug)]
 pub(crate) struct Scope<'a> {
     pub(crate) shared: &'a Shared,
@@ -68,7 +68,7 @@ pub(crate) struct Scope<'a> {
     first_due_us: Cell<u64>,
     /// What the step has cost so far, by [`work`](Self::work), and what it may cost.
     pub(crate) budget: Budget,
-    /// A reader that holds locks may go on for long: whoever must not wait knows of it.
+    /// This reader has announced that it may hold locks for long.
     pub(crate) may_take_long: bool,
     /// What subscribers are told of the changes that it makes.
     pub(crate) notification: Notification,
@@ -85,7 +85,7 @@ pub(crate) struct Scope<'a> {
 /// Who executes the command.
 #[derive(Debug)]
 enum Role<'a> {
-    /// Somebody beside the applier.
+    /// A reader outside the log.
     Reader,
     /// The applier, for a command that changes nothing.
     LogReader(&'a State),
@@ -380,7 +380,7 @@ impl<'a> Scope<'a> {
         (0..self.shared.shards()).try_for_each(|shard| self.lock(shard).map(|_| ()))
     }
 
-    /// All keys, there or due, in the order of their bytes, if the back end has them so. None comes
+    /// All keys, there or due, in the order of their bytes, if the backend has them so. None comes
     /// or goes for the rest of the command.
     pub(crate) fn index(&mut self) -> Result<Option<Tree>, CommandError> {
         if !self.shared.has_index {

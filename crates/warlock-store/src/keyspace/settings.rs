@@ -49,7 +49,7 @@ impl Settings {
     }
 }
 
-/// Which keys go when memory is full: `maxmemory-policy`.
+/// The eviction policy: `maxmemory-policy`.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(crate) enum Policy {
     #[default]

@@ -1,5 +1,5 @@
-//! What the applier and the readers share. Counters are published before the locks of the command
-//! that changed them are released.
+//! The part of the state that the applier shares with readers. A command publishes its counters
+//! before it releases its locks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -21,7 +21,7 @@ use crate::storage::{Shard, Storage};
 /// The feature version of a state that has no record of its version.
 pub(crate) const FIRST_VERSION: u32 = 1;
 
-/// Where a replica stands: what its state is a function of.
+/// Identifies the state of a replica after a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Checkpoint {
     /// The first slot that is not applied.
@@ -50,7 +50,7 @@ pub(crate) struct Shared {
     /// Its tables have an index of their keys, or their data in an engine.
     pub(crate) has_index: bool,
     pub(crate) has_engine: bool,
-    /// What holds the keys in their place, if the back end is `redis`.
+    /// What holds the keys in their place, if the backend is `redis`.
     pub(crate) redis: Option<Arc<BackingRedis>>,
     shards: Box<[RwLock<Shard>]>,
     /// Of the batch being applied: readers must not see a key that the applier already ignores.

@@ -1,4 +1,4 @@
-//! The part of the state that only the applier looks at.
+//! The part of the state that only the applier accesses.
 
 use std::sync::Arc;
 
@@ -17,46 +17,46 @@ use crate::log::entry::{Caller, ConnectionId};
 use crate::storage::Holder;
 use crate::value::item::Item;
 
-/// The applier's own part of the state: what readers never look at.
+/// Statistics, indexes, and the context of the current step.
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) stats: KeyspaceStats,
     pub(crate) order: Order,
     /// When keys were touched last.
     pub(crate) touched: Touched,
-    /// That of the batch being applied.
+    /// The slot of the current batch.
     pub(crate) slot: u64,
-    /// What it is for the batch being applied.
+    /// The time of the current batch.
     pub(crate) clock: Clock,
     /// Bytes that the data may take, if the log has said that.
     pub(crate) memory_max: Option<u64>,
-    /// Nodes refuse commands that need room. Of those in scripts they cannot know.
+    /// Nodes reject commands that need space. They cannot see those in scripts, so the state must.
     pub(crate) lacks_room: bool,
     pub(crate) settings: Settings,
-    /// Who waits and listens.
+    /// Blocked and subscribed clients.
     pub(crate) clients: Clients,
-    /// Who sent the entry being applied, if it says that.
+    /// The client that sent the current entry, if the entry names it.
     pub(crate) caller: Option<Caller>,
     /// The connection of this node whose command is executed, if its entry names it.
     pub(crate) author: Option<ConnectionId>,
-    /// What the clients of this node have not been told yet.
+    /// Events for the clients of this node that the host has not taken yet.
     pub(crate) events: Events,
     /// The snapshot under way.
     pub(crate) image: Option<Arc<Image>>,
-    /// How many there were, with this one.
+    /// The number of snapshots so far, including that one.
     pub(crate) images: u64,
     /// By how much values have grown since the last write-back, or how large new ones are, in
     /// bytes.
     pub(crate) grown_bytes: u64,
     /// How to take back what the running transaction has done.
     pub(crate) undo: Option<Undo>,
-    /// For the next one: empty, and kept for its memory.
+    /// An empty undo log, kept for its allocation.
     pub(crate) spare: Past,
     /// What `FLUSHALL` and `FLUSHDB` took out of the state.
     pub(crate) replaced: Option<Replaced>,
 }
 
-/// What the state was when a transaction began.
+/// The undo log of a transaction or script.
 #[derive(Debug)]
 pub(crate) struct Undo {
     pub(crate) order: Order,
@@ -84,8 +84,8 @@ pub(crate) struct Flushed {
     pub(crate) db_stats: DatabaseStats,
 }
 
-/// What was part of the state. To drop it frees every item, so that is best done where nobody
-/// waits.
+/// Data that was removed as a whole. Dropping it frees every item, so do that on a background
+/// thread.
 #[derive(Debug, Default)]
 pub struct Replaced {
     pub(crate) tables: Vec<Holder>,

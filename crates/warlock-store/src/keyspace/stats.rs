@@ -1,4 +1,4 @@
-//! What must be known about the keys without looking at them: numbers, digest, deadlines.
+//! Statistics that are maintained incrementally: key counts, memory use, digests and deadlines.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::storage::Table;
 use crate::storage::saved::Sum;
 use crate::value::item::{Item, Stub};
 
-/// Kept in step with the tables by whoever changes them.
+/// The statistics of all databases. Every change of a table updates them.
 #[derive(Debug, Default)]
 pub(crate) struct KeyspaceStats {
     pub(crate) databases: [DatabaseStats; TABLES],
@@ -18,7 +18,7 @@ pub(crate) struct KeyspaceStats {
     pub(crate) used_bytes: u64,
 }
 
-/// The account of one database.
+/// The statistics of one database.
 #[derive(Debug, Default)]
 pub(crate) struct DatabaseStats {
     pub(crate) keys: u64,
@@ -89,7 +89,7 @@ impl FromIterator<Volatile> for Deadlines {
     }
 }
 
-/// What an item contributes to the accounts.
+/// What one item contributes to the statistics.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contribution {
     pub(crate) digest: u64,

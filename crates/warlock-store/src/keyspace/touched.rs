@@ -9,7 +9,7 @@ use crate::base::limits::TOUCHED_GROUPS;
 use crate::base::placement::ODD;
 use crate::base::prefetch;
 
-/// When keys were touched last, by groups of them.
+/// The last slot that changed a key of each group.
 #[derive(Clone, Debug)]
 pub(crate) struct Touched {
     slots: Box<[u64]>,

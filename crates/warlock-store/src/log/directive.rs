@@ -1,4 +1,4 @@
-//! Entries of the log that no client wrote: what nodes have to say to the state machine.
+//! Directives: log entries that nodes write themselves, rather than for a command of a client.
 
 use warlock_resp::Request;
 

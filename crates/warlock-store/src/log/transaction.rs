@@ -47,8 +47,8 @@ impl Transaction {
 
 const NAME: &[u8] = b"EXEC";
 
-/// The commands of a transaction: of each the database, its words, and the bytes that these are in.
-/// `None` if no front end wrote that.
+/// Decodes the commands of a transaction: for each its database, its arguments, and the bytes that
+/// these refer to. `None` if they are malformed.
 pub(crate) fn commands(bytes: &[u8]) -> Option<Vec<(u8, RequestSpans, &[u8])>> {
     let (mut entries, mut all) = (Entries::new(bytes), Vec::new());
     loop {

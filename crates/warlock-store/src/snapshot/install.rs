@@ -12,7 +12,7 @@ use crate::storage::Shard;
 use crate::storage::saved::RestoreError::{self, Malformed};
 use crate::storage::saved::{Header, Sum};
 
-/// A snapshot that came through whole, to be put in the place of the state.
+/// A verified snapshot, ready to replace the state.
 #[derive(Debug)]
 pub struct Restored {
     pub(crate) hasher: Hasher,

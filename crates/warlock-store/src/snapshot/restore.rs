@@ -1,4 +1,4 @@
-//! Reading a snapshot back: checked whole before any of it takes effect.
+//! Reads a snapshot, and verifies all of it before any of it takes effect.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -21,8 +21,8 @@ use crate::value::item::{self, Item};
 use crate::value::tree::{Leaves, Sequence, Tree};
 use crate::value::{Value, packed};
 
-/// A snapshot on its way in: a state beside the one that is served. Several threads may share it
-/// and take in chunks at the same time, but for the first, which must be there before any other.
+/// A snapshot being read into a second state. After the first chunk, several threads may add chunks
+/// concurrently.
 #[derive(Debug)]
 pub struct Restore {
     /// Of the state that it is for; without a seed if that is empty.
@@ -37,7 +37,7 @@ pub struct Restore {
     has_redis: Option<bool>,
 }
 
-/// Takes what a restore has gathered out of memory, into spaces of an engine that no state has yet.
+/// Moves restored items out of memory, into unused spaces of an engine.
 #[derive(Debug)]
 struct Spill {
     disk: Arc<Disk>,
@@ -79,11 +79,11 @@ impl Spill {
     }
 }
 
-/// Looks a snapshot through as a restore does, and keeps nothing of it in memory.
+/// Verifies a snapshot as a restore does, without keeping its items.
 #[derive(Debug)]
 pub struct Audit(Restore);
 
-/// What is in a snapshot that is whole.
+/// The summary of a verified snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contents {
     /// The state that it restores.
@@ -344,7 +344,7 @@ impl Audit {
     }
 }
 
-/// Gives a database the index of its keys, if the back end has a place for one.
+/// Gives a database the index of its keys, if the backend has a place for one.
 fn build_index(shards: &mut [Shard], hasher: Hasher, db: usize) {
     if shards[0].tables[db].index().is_none() {
         return;

@@ -1,10 +1,8 @@
-//! An image of the state at one slot, written while later slots are applied.
+//! Writes a snapshot of one slot while later slots are applied.
 //!
-//! Taking one costs nothing. The stream then walks the shards in small steps, each under the read
-//! lock of its shard, and copies the items; what the applier changes before the stream has passed
-//! it, the applier keeps for the stream as it was (`image.rs`). Items come in the order of shard,
-//! database, hash and key. So two replicas write the same items in the same order for the same
-//! slot, however their tables are laid out.
+//! The stream copies items in small steps, each under the read lock of one shard. The applier keeps
+//! the old version of what it changes ahead of the stream (`keyspace/image.rs`). Items come in the
+//! order of shard, database, hash and key, so all replicas write the same snapshot for a slot.
 //!
 //! A snapshot is a sequence of chunks. The first byte of a chunk is its kind:
 //!
@@ -40,7 +38,7 @@ use crate::value::item::{Item, Large};
 use crate::value::packed;
 use crate::value::tree::Sequence;
 
-/// What one step of a [`SnapshotStream`] came to.
+/// The result of one step of a [`SnapshotStream`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum SnapshotStep {
     /// The next chunk, about [`SNAPSHOT_CHUNK_LENGTH`] long; longer if it is the single item of
@@ -121,8 +119,8 @@ impl SnapshotStream {
         self.next_slot
     }
 
-    /// Whether somebody waits for it: one of an engine is taken only for who does, and a side
-    /// server keeps a second process for as long as it is read from.
+    /// Whether to hurry. An engine's snapshot is taken only on request, and a backing Redis keeps a
+    /// second process while it is read.
     #[must_use]
     pub fn is_urgent(&self) -> bool {
         self.shared.has_engine || self.rdb.is_some()
@@ -144,7 +142,11 @@ impl SnapshotStream {
             match saving.read(SNAPSHOT_CHUNK_LENGTH, &mut chunk) {
                 Ok(0) => self.rdb = None,
                 Ok(length) => *given += length as u64,
-                Err(error) => return SnapshotStep::Failed(format!("the side server: {error}")),
+                Err(error) => {
+                    return SnapshotStep::Failed(format!(
+                        "the backing Redis cannot save its data: {error}"
+                    ));
+                }
             }
             return SnapshotStep::Chunk(chunk);
         }

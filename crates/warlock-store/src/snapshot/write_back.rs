@@ -11,8 +11,7 @@ use crate::keyspace::shared::Shared;
 use crate::storage::disk::{Disk, Frozen};
 use crate::storage::saved::Header;
 
-/// The changes up to one slot on their way into the engine. Independent of the applier; may be
-/// written on another thread.
+/// The changes up to one slot, to be written to the engine on any thread.
 #[derive(Clone, Debug)]
 pub struct WriteBack(Arc<Job>);
 

@@ -37,7 +37,7 @@ use crate::base::placement::{Hasher, Key};
 use crate::value::item::{Item, Stub};
 use crate::value::tree::Source;
 
-/// Where a back end on disk keeps its data, and how much of it in memory.
+/// Where a backend on disk keeps its data, and how much of it in memory.
 #[derive(Clone, Debug)]
 pub struct DiskOptions {
     /// What holds the data.

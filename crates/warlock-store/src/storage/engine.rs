@@ -1,4 +1,4 @@
-//! What holds the data of a back end on disk. `docs/internals/engines.md` says how to write one.
+//! What holds the data of a backend on disk. `docs/internals/engines.md` says how to write one.
 
 use std::fmt::Debug;
 use std::io;

@@ -1,10 +1,8 @@
-//! What a back end has to offer: somewhere to keep keys.
+//! The tables in which a backend keeps keys.
 //!
-//! Everything else is above this seam and alike for all of them: commands, transactions, expiry,
-//! digests, the memory account, snapshots. Nodes with different back ends share one log, so a table
-//! lists its keys in the order of their keyed hash, however it keeps them.
-//!
-//! Whoever calls a table has locked its shard, and gives references back before the lock.
+//! Commands, transactions, expiry, digests, memory accounting and snapshots are built on top, and
+//! are the same for all backends. Nodes with different backends share one log, so every table lists
+//! its keys in the order of their keyed hash. Callers hold the lock of the table's shard.
 
 pub(crate) mod disk;
 pub(crate) mod engine;
@@ -25,7 +23,7 @@ use crate::base::placement::{Hasher, Key};
 use crate::value::item::{Item, Stub};
 use crate::value::tree::Tree;
 
-/// Makes empty tables.
+/// Creates the empty tables of a backend.
 pub(crate) trait Storage: Debug + Send + Sync {
     /// As settings say it.
     fn name(&self) -> &'static str;
@@ -39,8 +37,7 @@ pub(crate) trait Storage: Debug + Send + Sync {
     }
 }
 
-/// A table where it is needed. One in memory stands there itself: to look for it elsewhere would
-/// cost each command 4 %.
+/// A table of any backend. A memory table is stored inline: a pointer would cost each command 4 %.
 #[derive(Debug)]
 pub(crate) enum Holder {
     Memory(Segments),
@@ -70,7 +67,7 @@ impl DerefMut for Holder {
     }
 }
 
-/// The keys of one database in one shard, due or not.
+/// The keys of one database in one shard, including expired ones that are not removed yet.
 pub(crate) trait Table: Debug + Send + Sync {
     /// Whether it is known to have none.
     fn is_empty(&self) -> bool;
@@ -118,10 +115,10 @@ pub(crate) trait Table: Debug + Send + Sync {
     }
 }
 
-/// Says whether an item is the one that is looked for.
+/// A predicate that selects an item.
 pub(crate) type Test<'a> = &'a dyn Fn(&Item) -> bool;
 
-/// Keys that follow each other in a table.
+/// Consecutive keys of a table.
 #[derive(Debug)]
 pub(crate) struct Page<'a> {
     /// Each with its hash.

@@ -1,10 +1,9 @@
-//! The back end `redis`: a real Redis or Valkey beside the node holds the keys and executes the
-//! commands on them.
+//! The connection to a backing Redis, which holds the keys and executes the commands on them.
 //!
-//! That *backing Redis* is a cache of snapshot and log, and is trusted with nothing. It is filled
-//! anew at each start, and each exchange with it proves that nobody else has changed it; if that
-//! fails, the node [gives up](RedisFault) and starts again. Locks, sessions, scripts, subscriptions
-//! and blocked clients stay in this store.
+//! The backing Redis is an untrusted cache of the snapshot and the log. It is refilled at every
+//! start, and each exchange proves that no other client has changed it. If that fails, the node
+//! [stops](RedisFault) and restarts. Locks, sessions, scripts, subscriptions and blocked clients
+//! stay in this store.
 
 pub(crate) mod exchange;
 
@@ -45,19 +44,19 @@ pub trait RedisConnection: Debug + Send {
 /// Why a node cannot go on with its backing Redis. Nothing of the step at hand was acknowledged.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RedisFault {
-    /// What it holds is unknown. A new start of the node puts that right.
+    /// Its contents are unknown. Restarting the node refills it.
     Lost(String),
-    /// It cannot do what the log asks for, until an operator has seen to it.
+    /// It cannot execute the log until an operator intervenes.
     Unfit(String),
 }
 
-/// A backing Redis in use.
+/// A backing Redis, shared by the applier and the readers.
 #[derive(Debug)]
 pub(crate) struct BackingRedis {
     /// Held by the applier for a batch, and by others for an exchange: nobody sees half a step.
     gate: Arc<Mutex<()>>,
     line: Mutex<Line>,
-    /// To be done before the next exchange, in this order. Who asks for them must not wait.
+    /// To be done before the next exchange, in this order, because their callers must not wait.
     tasks: Mutex<Vec<Task>>,
     pub(crate) usage: Mutex<Usage>,
     give_up: fn(RedisFault) -> !,
@@ -92,7 +91,7 @@ impl BackingRedis {
         let answers = self.read(exchange);
         let [memory, keyspace] = [0, 1].map(|index| Frames::body(answers.get(index)));
         if field(memory, "maxmemory:") != Some(0) {
-            self.give_up(RedisFault::Lost("somebody has set maxmemory".to_owned()));
+            self.give_up(RedisFault::Lost("maxmemory was set on the backing Redis".to_owned()));
         }
         *self.usage.lock() = Usage {
             used_bytes: field(memory, "used_memory:").unwrap_or(0),
@@ -160,11 +159,11 @@ impl BackingRedis {
     }
 }
 
-/// Keeps all others from the backing Redis.
+/// Exclusive access to the backing Redis.
 pub(crate) struct ClosedGate(ArcMutexGuard<RawMutex, ()>);
 
 impl ClosedGate {
-    /// Who has waited comes next: neither reads nor batches starve the others.
+    /// Unlocks fairly, so that neither reads nor batches starve the others.
     pub(crate) fn open(self) {
         ArcMutexGuard::unlock_fair(self.0);
     }
@@ -176,7 +175,7 @@ impl Debug for ClosedGate {
     }
 }
 
-/// The data of a backing Redis on its way into a snapshot.
+/// The RDB of a backing Redis, while a snapshot reads it.
 #[derive(Debug)]
 pub(crate) struct Saving {
     redis: Arc<BackingRedis>,

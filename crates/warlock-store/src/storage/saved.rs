@@ -6,7 +6,7 @@ use crate::base::deadline::Volatile;
 use crate::base::placement::Hasher;
 use crate::value::item::Item;
 
-/// What a snapshot says about itself before its items.
+/// The facts about a saved state other than its items.
 #[derive(Clone, Debug, PartialEq, Eq, SchemaRead, SchemaWrite)]
 pub(crate) struct Header {
     pub(crate) next_slot: u64,
@@ -30,7 +30,7 @@ impl Header {
     }
 }
 
-/// What was taken in of one database.
+/// The totals and deadlines of one database, collected while it is loaded.
 #[derive(Debug, Default)]
 pub(crate) struct Sum {
     pub(crate) keys: u64,

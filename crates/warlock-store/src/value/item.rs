@@ -59,7 +59,7 @@ impl Large {
     }
 }
 
-/// What must be known of a small item to replace it: a back end on disk need not read its value.
+/// What must be known of a small item to replace it: a backend on disk need not read its value.
 #[derive(Debug)]
 pub(crate) struct Stub {
     /// The item with an empty value.

@@ -1,4 +1,4 @@
-//! Which commands a backing Redis has, beside those of the table or short of them.
+//! The commands that a backing Redis adds to the table, and those that it must not execute.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -44,7 +44,7 @@ impl RedisBackend {
     }
 }
 
-/// What a backing Redis has said of itself. It is asked once in the life of a process.
+/// The commands and modules of a backing Redis. They are queried once per process.
 #[derive(Debug)]
 pub(crate) struct Catalog {
     name: &'static str,

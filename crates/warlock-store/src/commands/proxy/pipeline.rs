@@ -1,8 +1,8 @@
-//! Commands of the log on their way through the backing Redis, and what follows from the answers.
+//! Sends commands of the log to the backing Redis, and applies the consequences of its replies.
 //!
-//! An exchange costs as much as fifty commands. So those that follow each other in a batch or a
-//! transaction, and need nothing of this store in between, are sent ahead as one *run*. Each is
-//! still a step: it finds its answer waiting. Where a run ends follows from the log alone.
+//! An exchange costs as much as fifty commands. Consecutive commands that need nothing of this
+//! store in between are therefore sent ahead as one *run*. Each is still a step, which finds its
+//! reply waiting. The end of a run depends only on the log.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
@@ -25,7 +25,7 @@ use crate::log::entry::{Entries, Head, Kind, User};
 use crate::storage::redis::ClosedGate;
 use crate::storage::redis::exchange::{Answers, Exchange};
 
-/// What the applier has under way with its backing Redis.
+/// The applier's use of the backing Redis during a batch.
 #[derive(Debug, Default)]
 pub(crate) struct Pipeline {
     gate: Option<ClosedGate>,

@@ -1,4 +1,5 @@
-//! Puts a command so that every backing Redis does the same, whatever its clock and its chance.
+//! Rewrites a command so that its effect depends neither on the clock nor on the randomness of a
+//! backing Redis.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -18,7 +19,7 @@ use crate::commands::{CommandError, TOO_MUCH, databases, parse_integer};
 use crate::features::shadows::FAR_MS;
 use crate::keyspace::scope::Scope;
 
-/// The words that the backing Redis is sent.
+/// The arguments that are sent to the backing Redis.
 #[derive(Debug)]
 pub(crate) struct Rewritten<'r> {
     words: SmallVec<[Cow<'r, [u8]>; 6]>,

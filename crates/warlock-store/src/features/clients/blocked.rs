@@ -1,8 +1,8 @@
-//! Clients that wait for something to arrive at a key.
+//! Blocks clients on keys, and serves them.
 //!
-//! Each key has a queue, in the order of the log. After a step that changed it, the commands of its
-//! queue are executed again, one after the other, for as long as there is something. So whoever
-//! came first is served first, and no other step comes between an element and its delivery.
+//! Each key has a queue in log order. After a step has changed the key, the queued commands are
+//! executed again in turn while there is data. Clients are thus served first come, first served,
+//! and no other step comes between an element and its delivery.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ pub(crate) struct Wait {
     pub(crate) keys: Vec<Vec<u8>>,
     /// For how long, in milliseconds; for ever if it is 0.
     pub(crate) timeout_ms: u64,
-    /// Who is in one group gets nothing if the one before got nothing.
+    /// If one client of a consumer group gets nothing, the rest of that group is skipped.
     pub(crate) group: Vec<u8>,
     /// For each key the id behind which entries are wanted, if that is what the command says.
     pub(crate) seen: Vec<Id>,
@@ -55,14 +55,14 @@ pub(crate) struct Wait {
     pub(crate) words: Option<Vec<Vec<u8>>>,
 }
 
-/// Whether a command may wait.
+/// Whether a command may block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum BlockMode<'a> {
-    /// No: it is part of a transaction, or beside the log.
+    /// No: it is in a transaction, or outside the log.
     Never,
-    /// Yes, behind all who do already.
+    /// Yes, at the end of the queues.
     Allowed,
-    /// It does, and it is its turn at this key.
+    /// It is blocked, and has its turn at this key.
     Retry(&'a [u8]),
 }
 
@@ -153,8 +153,8 @@ fn serve_queue(
     }
 }
 
-/// Where a client is served whose turn it is at `key`: one step may have filled several, and
-/// it has named them by priority.
+/// The key at which to serve a client whose turn it is at `key`. One step may have filled several
+/// of its keys, and it has listed them by priority.
 fn preferred<'k>(
     keyspace: &Keyspace,
     dispatcher: &impl Dispatcher,

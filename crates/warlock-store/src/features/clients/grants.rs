@@ -1,7 +1,7 @@
 //! Clients that are blocked until a lock is granted.
 //!
-//! Their order is that of their claims. A claim that is admitted everywhere *calls* its client, and
-//! is granted behind the step, unless nobody knows whether the client is still there.
+//! They are served in the order of their claims. A claim that is admitted at all its names *calls*
+//! its client, and is granted after the step unless the client's node is unconfirmed.
 
 use warlock_resp::{ReplyWriter, mutant};
 

@@ -1,8 +1,8 @@
-//! Sessions: one time to live for all that a process holds.
+//! Sessions: one TTL for everything that a process holds.
 //!
-//! A key of a session has a deadline that never comes, and that is made of the number of the
-//! session. So it stays with the session, or leaves it, exactly as it would keep or lose a time to
-//! live, and the index of deadlines finds it wherever it is moved.
+//! A key of a session has a deadline that never arrives and that encodes the session's number. The
+//! key therefore stays in the session or leaves it exactly as it would keep or lose a TTL, and the
+//! index of deadlines finds it wherever it is moved.
 
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};

@@ -10,7 +10,7 @@ use super::Client;
 use crate::base::limits::SEATS_PER_TRY;
 use crate::base::placement::{Hasher, Key};
 
-/// What has to arrive at a key.
+/// What a blocked client waits for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
 pub(crate) enum Wanted {
     /// An element of a list.
@@ -61,7 +61,7 @@ impl Waiter {
     }
 }
 
-/// A place in the queue of a key. Keys with one hash share a queue: that costs a try in vain.
+/// A place in the queue of a key. Keys with equal hashes share a queue, which costs a futile retry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct QueueEntry {
     db: usize,

@@ -15,7 +15,7 @@ use crate::keyspace::events::{Classes, Event, Events, Notification};
 use crate::keyspace::state::State;
 use crate::log::entry::ConnectionId;
 
-/// What a client may listen to.
+/// The kind of a subscription.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Topic {
     Channel,
@@ -45,7 +45,7 @@ pub(crate) struct Topics {
     tries: u64,
 }
 
-/// Those of one name.
+/// The subscribers of one channel or pattern.
 #[derive(Debug)]
 struct Subscribers {
     name: Arc<[u8]>,

@@ -1,7 +1,7 @@
-//! What only the applier does, in a command that may change keys.
+//! Changes of keys, which only the applier makes.
 //!
-//! Every change passes here. So accounts, snapshots, `WATCH`, blocked clients, tracked keys and
-//! keyspace notifications follow it without a word of the command.
+//! Every change passes through here, so commands need not update statistics, snapshots, `WATCH`,
+//! blocked clients, tracked keys or keyspace notifications themselves.
 
 use warlock_resp::mutant;
 
@@ -185,8 +185,8 @@ impl Scope<'_> {
         self.state_mut().notify(db, key.bytes, notification);
     }
 
-    /// Has the [shadow](crate::storage::redis) of `key` show this deadline, or removes it. Nobody
-    /// is told.
+    /// Sets the deadline of the [shadow](crate::features::shadows) of `key`, or removes it,
+    /// silently.
     pub(crate) fn shadow(&mut self, key: Key<'_>, deadline: Option<Deadline>) {
         let hasher = self.hasher;
         let shown = self.parts(key.hash).0.find(hasher, key).and_then(|item| item.deadline());
@@ -464,7 +464,7 @@ impl Scope<'_> {
     }
 }
 
-/// What became of a key.
+/// The effect of a change on a key.
 #[derive(Clone, Copy, Debug)]
 struct Change {
     /// It had an item that was due.

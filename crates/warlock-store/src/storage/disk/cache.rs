@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use super::{Disk, DiskTable, Kind};
 use crate::storage::engine::Edition;
 
-/// The key of some items, and that of their stub if that would do.
+/// The engine key of some items, and that of their stub if the stub is enough.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     items: u128,
@@ -45,7 +45,7 @@ impl Disk {
     }
 }
 
-/// What was last read from an engine. Each key has one place, which it takes from any other.
+/// A direct-mapped cache: each key has one place, and evicts the record that is there.
 #[derive(Debug)]
 pub(super) struct Recent(Box<[Mutex<Option<Entry>>]>);
 

@@ -1,4 +1,4 @@
-//! Brings an engine from the state of one slot to that of a later one, and reads that at the start.
+//! Writes frozen changes to an engine, and reads the stored state at the start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,7 +20,7 @@ use crate::value::tree::{Saved, Saving, Source};
 /// How urgent it is to [write back](crate::Applier::write_back).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pressure {
-    /// Few changes are in memory, or the back end has no engine.
+    /// Few changes are in memory, or the backend has no engine.
     Low,
     /// It is time.
     High,
@@ -28,7 +28,7 @@ pub enum Pressure {
     Full,
 }
 
-/// What an engine says of the state that it holds.
+/// The record that describes the state in an engine.
 #[derive(Debug, SchemaRead, SchemaWrite)]
 pub(super) struct Root {
     header: Header,
@@ -146,7 +146,7 @@ impl Disk {
     }
 }
 
-/// Changes that no table adds to any more.
+/// Changes that are being written back. Tables collect newer changes separately.
 #[derive(Debug)]
 pub(crate) struct Frozen {
     disk: Arc<Disk>,

@@ -1,5 +1,4 @@
-//! Exchanges with a backing Redis: each is one transaction, and proves that nobody else has
-//! written.
+//! Exchanges with a backing Redis. Each is a transaction that proves that no other client wrote.
 //!
 //! ```text
 //! MULTI
@@ -184,10 +183,10 @@ impl Line {
 
     fn compare(&mut self, found: [Option<u64>; 2], left: [Option<u64>; 2]) -> io::Result<()> {
         let trouble = match self.left.replace(left) {
-            _ if left[1].is_none() => "INFO does not count its changes",
-            Some([slot, _]) if slot != found[0] => "it was emptied, or its data was replaced",
+            _ if left[1].is_none() => "INFO of the backing Redis has no count of changes",
+            Some([slot, _]) if slot != found[0] => "the backing Redis was emptied or reloaded",
             Some([_, changes]) if changes != found[1] => {
-                "another client has written to it, or has had it save"
+                "another client has written to the backing Redis, or has made it save"
             }
             Some(_) | None => return Ok(()),
         };
@@ -237,7 +236,7 @@ pub(crate) fn encode(lines: &[&str], out: &mut Vec<u8>) {
 
 pub(crate) fn unexpected(reply: &[u8]) -> io::Error {
     let shown = reply[..reply.len().min(200)].trim_ascii_end().escape_ascii();
-    io::Error::other(format!("it says {shown}"))
+    io::Error::other(format!("unexpected reply from the backing Redis: {shown}"))
 }
 
 /// Requests before the commands of a transaction, and behind them.
