@@ -1,12 +1,12 @@
-//! Clients that wait, listen, cache and lock, and those that give them something to.
+//! Client actors: clients that block, subscribe, cache and lock, and the writers that feed them.
 //!
-//! An [`Actor`] is one connection after the other, without sockets or clocks: it says what to send
-//! and when, is given what comes back, and writes what that means into a [`Journal`], which
-//! [`judge_journal`](crate::check::judge_journal) reads. The simulator and the runners of real
-//! processes only carry bytes.
+//! An [`Actor`] drives one connection at a time, without sockets or clocks. It returns what to send
+//! and when, receives the replies, and records their meaning in a [`Journal`], which
+//! [`judge_journal`](crate::check::judge_journal) checks. The simulator and the tests with real
+//! processes only carry the bytes.
 //!
-//! Every element, message and value is the number of the [`Deed`] that made it, so that whatever a
-//! client is given says where it came from.
+//! Every element, message and value is the number of the [`Deed`] that wrote it, so anything that a
+//! client receives can be traced to its source.
 
 mod actor;
 mod contender;

@@ -43,6 +43,8 @@ pub use counters::Counters;
 use network::Network;
 use operator::{Operators, SITES_MAX};
 use queue::{Event, NodeIndex, Queue};
+use site::clock_record::ClockRecord;
+use site::timing::{DiskLatency, Scheduler};
 use site::{Site, Trust};
 use trace::Trace;
 use weather::{MILLISECOND, Weather};
@@ -217,19 +219,14 @@ impl World {
             start: 0,
             process: None,
             wrong: None,
-            paused_until: 0,
-            deferred: Vec::new(),
-            timer_at: u64::MAX,
-            timers_after: 0,
+            scheduler: Scheduler::default(),
             is_starting: false,
             lost: None,
             is_unreliable,
-            sync: self.weather.sync,
-            stalled_until: 0,
+            disk_latency: DiskLatency::new(self.weather.sync),
             trust: Trust { syncs_since_damage: u64::MAX / 2, ..Trust::default() },
             incarnation: incarnation_of(&self.new_seed()),
-            noted: None,
-            unnoted_since: None,
+            clock_record: ClockRecord::default(),
             listed: BTreeMap::new(),
             image: None,
             is_replaced: false,
@@ -282,8 +279,8 @@ impl World {
             if start.is_some_and(|start| start != site.start) {
                 return;
             }
-            if site.paused_until > self.time {
-                self.sites[index].deferred.push(event);
+            if site.scheduler.is_paused(self.time) {
+                self.sites[index].scheduler.defer(event);
                 return;
             }
         }
@@ -355,7 +352,7 @@ impl World {
         }
     }
 
-    /// The position of a node among the sites.
+    /// The index of a node in the world.
     fn index_of(node: NodeId) -> NodeIndex {
         usize::from(node.number()) - 1
     }

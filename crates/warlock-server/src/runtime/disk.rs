@@ -1,5 +1,5 @@
-//! The two threads that touch the disk: one appends and syncs the log, one reads and writes
-//! snapshots, and reads the log for peers that lag.
+//! The threads that use the disk: one appends to the log and syncs it; two write and read
+//! snapshots, and read the log for lagging peers.
 //!
 //! The log thread takes everything that queued while it was syncing, and makes it durable with one
 //! write and one sync (group commit). Then it sends the votes that waited for that.
@@ -18,37 +18,36 @@ use crate::metrics::SharedMetrics;
 use crate::peer::{ChunkSender, StartBook, Votes};
 use crate::process::clock;
 
-/// How long a step towards a snapshot is rested from, as a multiple of what it took. Clients wait
-/// for what a snapshot takes from processors and disk; but the longer it takes, the more of the
-/// state changes before the stream has passed, and must be kept twice.
+/// The pause after a snapshot step, as a multiple of the step's duration. A fast snapshot takes
+/// processor and disk time from clients; during a slow one, more of the state changes and must be
+/// kept twice.
 const REST: u32 = 5;
 
-/// How long to rest between two steps that give the space of removed files back.
+/// The pause between two steps that free the space of removed files.
 const FREE_REST: Duration = Duration::from_millis(5);
 
-/// How long the thread of the snapshots waits before it looks for removed files again: it is not
-/// told of those of the log.
+/// How often the snapshot thread looks for removed files. It is not notified of removed log files.
 const FREE_LOOK: Duration = Duration::from_secs(1);
 
-/// How long a log that finds no room waits before it looks again.
+/// The pause before the log retries a write on a full disk.
 const ROOM_LOOK: Duration = Duration::from_millis(100);
 
 enum LogOp {
     Append(Vec<Record>, Votes),
     Truncate(Slot),
-    /// Write nothing any more, and say when the log is closed.
+    /// Close the log, and signal when that is done.
     Close(oneshot::Sender<()>),
 }
 
-/// What the disk threads tell the core.
+/// A report from a disk thread to the core thread.
 pub(crate) enum DiskEvent {
-    /// So many more records are durable.
+    /// This many more records are durable.
     Synced(u64),
-    /// The log waits for room on the disk.
+    /// The log waits for free disk space.
     Full,
     /// Writing failed; nothing further will be durable (P8).
     Failed(WalError),
-    /// What became of a snapshot job.
+    /// The result of a snapshot job.
     Snapshot(SnapshotEvent),
     /// A part of a snapshot was sent to a peer.
     Sent(NodeId, SnapshotChunk),
@@ -62,13 +61,13 @@ pub(crate) struct LogHandle {
 
 impl LogHandle {
     /// Queues records. When they are durable `votes` are sent, and [`DiskEvent::Synced`] says so.
-    /// Of records that came one by one the first would often get a sync of its own.
+    /// Records come as a group because otherwise the first would often get a sync of its own.
     pub(crate) fn append(&self, records: Vec<Record>, votes: Votes) {
         // The thread ends only after it has reported a failure, which stops the node.
         let _ = self.ops.send(LogOp::Append(records, votes));
     }
 
-    /// Has log files dropped that hold only slots below `slot`.
+    /// Removes the log files that hold only slots below `slot`.
     pub(crate) fn truncate(&self, slot: Slot) {
         let _ = self.ops.send(LogOp::Truncate(slot));
     }
@@ -110,7 +109,7 @@ fn run_log(
         let mut group = Group::default();
         group.take(first, &mut wal);
         loop {
-            // While there is no room, it is a truncation behind the records that makes some.
+            // On a full disk, a truncation queued after the records may free space.
             queue.try_iter().for_each(|op| group.take(op, &mut wal));
             match wal.commit() {
                 Ok(()) => break,
@@ -157,7 +156,7 @@ fn run_log(
 struct Group {
     records: u64,
     votes: Votes,
-    /// Files are to be dropped that hold only slots below.
+    /// Remove the files that hold only slots below this one.
     covered: Option<Slot>,
     closed: Option<oneshot::Sender<()>>,
 }
@@ -179,7 +178,7 @@ impl Group {
     }
 }
 
-/// Where jobs for the snapshot files go.
+/// The core's end of the snapshot threads.
 pub(crate) struct SnapshotHandle {
     takes: Sender<SnapshotJob>,
     others: Sender<SnapshotJob>,
@@ -188,7 +187,7 @@ pub(crate) struct SnapshotHandle {
 impl SnapshotHandle {
     /// Queues a job for one of the two threads.
     pub(crate) fn run(&self, job: SnapshotJob) {
-        // Nobody waits for spare time to hear that the disk is full.
+        // A full disk must be noticed at once, so `Reserve` runs at normal priority too.
         let takes = matches!(
             job,
             SnapshotJob::Take { .. }
@@ -206,8 +205,8 @@ impl SnapshotHandle {
 /// Starts the threads that own the snapshots. They end when the handle is dropped.
 ///
 /// Two, because of their priorities. Taking a snapshot holds locks that the core may wait for, so
-/// that thread runs like all others and rests; what peers are sent and what comes from them holds
-/// none, and is done with what processors have to spare.
+/// that thread runs at normal priority and pauses. Transfers to and from peers hold no such locks,
+/// and run at low priority.
 pub(crate) fn start_snapshots(
     snapshots: Snapshots<FsDisk>,
     events: UnboundedSender<DiskEvent>,
@@ -271,7 +270,7 @@ fn run_desk(
     }
 }
 
-/// Takes over what waits, and waits if there is nothing to do. False when nothing more comes.
+/// Takes the queued jobs, blocking while there is no work. Returns false once the queue is closed.
 fn take_jobs(
     desk: &mut SnapshotWorker<FsDisk>,
     queue: &Receiver<SnapshotJob>,

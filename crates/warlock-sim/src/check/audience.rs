@@ -1,4 +1,4 @@
-//! Has all checkers of journals judge what clients that wait, listen and cache were told.
+//! Runs all checkers on the journal of the client actors.
 
 mod caches;
 mod elements;

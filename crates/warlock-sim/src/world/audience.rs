@@ -1,6 +1,6 @@
-//! Carries the bytes of the [actors](crate::audience), in the runs that have any.
+//! Connects the [client actors](crate::audience) to the nodes, in the runs that have any.
 //!
-//! To nodes they are clients like the others, with the numbers behind those.
+//! To a node they are ordinary clients, numbered after the others.
 
 use bytes::Bytes;
 

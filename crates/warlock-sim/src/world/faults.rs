@@ -18,6 +18,7 @@ mod process;
 use super::World;
 use super::queue::{Event, Mend, NodeIndex};
 use super::site::Site;
+use super::site::timing::DiskLatency;
 
 /// Lets something go wrong on a node, or near it.
 type Strike = fn(&mut World, NodeIndex);
@@ -93,7 +94,9 @@ impl World {
         match mend {
             Mend::Partition(number) if number == self.network.partition => self.end_partition(),
             Mend::Partition(_) => {}
-            Mend::Wake(node) if self.sites[node].paused_until <= self.time => self.go_on(node),
+            Mend::Wake(node) if !self.sites[node].scheduler.is_paused(self.time) => {
+                self.go_on(node)
+            }
             Mend::Wake(_) => {}
             Mend::Link(link) => self.unclog(link),
             Mend::ClogNode(node) => self.clog_node(node),
@@ -119,8 +122,7 @@ impl World {
             let site = &mut self.sites[index];
             site.disk.set_full(false);
             site.disk.forget_failures();
-            site.sync = calm;
-            site.stalled_until = site.stalled_until.min(time);
+            site.disk_latency = DiskLatency::new(calm);
             self.sites[index].clock.thaw(time);
             self.go_on(index);
             self.finish_io(index);

@@ -2,7 +2,7 @@
 //! and one for all else, of which each carries frames in order, as the daemon's transport has it.
 //!
 //! What a connection has not delivered when it breaks is lost, and nothing of an old connection
-//! comes out of a new one. On top of that, weather may lose, double and reorder single frames,
+//! comes out of a new one. On top of that, faults may lose, double and reorder single frames,
 //! which no stream does but the protocol has to bear ("any message may be lost, doubled, delayed
 //! and reordered").
 

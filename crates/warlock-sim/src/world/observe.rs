@@ -13,6 +13,7 @@ use super::World;
 use super::clock::Clock;
 use super::queue::NodeIndex;
 use super::site::Site;
+use super::site::clock_record::ClockErrors;
 use super::weather::{MICROSECOND, MILLISECOND, SECOND};
 use crate::check::{Refusal, Violation, lease_cover, may_elect};
 use crate::history::{OpId, Outcome};
@@ -28,9 +29,6 @@ const AGREED_MICROS: u64 = 300_000;
 
 /// By so much readings of log time and notes of it may be off when an outage is measured.
 const OUTAGE_ERROR_MICROS: i64 = 300_000;
-
-/// A node whose disk hangs for longer is known to hold an old note of its clocks.
-const NOTED_WITHIN: u64 = 2000 * MILLISECOND;
 
 /// Every so many steps of a node the predicate over all of its roles is asked.
 const INVARIANTS_EVERY: u64 = 16;
@@ -493,14 +491,13 @@ impl World {
             noted.run() == read.run() && step <= WALL_AHEAD_ERROR_MICROS
         });
         let is_sound = !site.is_unreliable && !site.is_copy && !site.is_replaced;
-        let known = site.unnoted_since.filter(|(start, _)| has_master && *start == site.start);
-        let since = known.map_or(self.time, |(_, since)| since);
-        site.unnoted_since = (!is_noted).then_some((site.start, since));
-        // Others can know by then that its disk hangs, and do not count on its clock.
-        let is_counted = is_noted || self.time - since > NOTED_WITHIN;
-        let run = on_disk.map_or(Run::NONE, LogTime::run);
-        site.noted =
-            (is_counted && is_sound).then_some((site.incarnation, run, wall_offset, log_ahead));
+        let (incarnation, run) = (site.incarnation, on_disk.map_or(Run::NONE, LogTime::run));
+        let errors = ClockErrors { incarnation, run, wall: wall_offset, log: log_ahead };
+        let errors = is_sound.then_some(errors);
+        match is_noted {
+            true => site.clock_record.note_written(errors),
+            false => site.clock_record.note_unwritten(self.time, site.start, has_master, errors),
+        }
     }
 
     /// The log clock goes on after all nodes were down. That was no longer than any of their wall
@@ -512,14 +509,14 @@ impl World {
         };
         let voters = process.node.leader.membership().voters().iter();
         let ahead = |at: LogTime| at.micros().wrapping_sub(Clock::date(self.time)).cast_signed();
-        if voters.clone().all(|it| self.sites[Self::index_of(*it)].unnoted_since.is_some()) {
+        if voters.clone().all(|it| self.sites[Self::index_of(*it)].clock_record.is_unwritten()) {
             // Nobody could write down that clocks were set.
             return;
         }
-        let noted = |site: &Site| site.noted.filter(|it| it.0 == site.incarnation);
+        let noted = |site: &Site| site.clock_record.errors(site.incarnation);
         let measured = voters.filter_map(|node| {
             let site = &self.sites[Self::index_of(*node)];
-            let (_, run, wall, log_ahead) = noted(site)?;
+            let ClockErrors { run, wall, log: log_ahead, .. } = noted(site)?;
             if run.master > stopped.run().master {
                 // That master has decided nothing: it may have begun after the outage.
                 return None;
@@ -635,7 +632,7 @@ impl World {
             connected.join(" "),
             process.log.len() + process.syncing.len(),
             process.shared.store.digest(),
-            if site.paused_until > self.time { " paused" } else { "" },
+            if site.scheduler.is_paused(self.time) { " paused" } else { "" },
         )
     }
 }

@@ -1,5 +1,6 @@
-//! One machine of the cluster: its clocks, its disk, and the process on it, if one runs.
+//! A simulated node: one machine with its clocks, its disk and at most one process.
 
+pub(super) mod clock_record;
 pub(super) mod effects;
 mod embedder;
 mod engine;
@@ -8,55 +9,45 @@ pub(super) mod front;
 pub(super) mod log;
 pub(super) mod peers;
 pub(super) mod start;
+pub(super) mod timing;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use warlock_node::assembly::Embedder;
 use warlock_node::{Bootstrap, Host, Shared, SnapshotWorker, StartRegister, ToLeader, Work};
-use warlock_paxos::{
-    Ballot, FeatureVersion, Incarnation, Instant, LogTime, Node, NodeId, Run, Slot,
-};
+use warlock_paxos::{Ballot, FeatureVersion, Incarnation, Instant, LogTime, Node, NodeId, Slot};
 use warlock_wal::{DiskImage, FaultyDisk, Identity, Wal};
 
 use super::World;
 use super::clock::Clock;
-use super::queue::Event;
 use super::second_copies::SecondCopy;
+use clock_record::ClockRecord;
 use front::Front;
 use log::LogOp;
+use timing::{DiskLatency, Scheduler};
 
-/// A machine.
+/// A simulated machine. It outlives its processes.
 pub(super) struct Site {
     pub(super) id: NodeId,
     /// The name in the column log.
     pub(super) name: String,
     pub(super) clock: Clock,
     pub(super) disk: FaultyDisk,
-    /// Counts starts and ends of processes: events of an earlier process are for nobody.
+    /// Counts starts and ends of processes, so that events of an earlier process are dropped.
     pub(super) start: u32,
-    /// From this slot on its state is not what the log says.
+    /// The first slot at which an injected memory error makes the state differ from the log.
     pub(super) wrong: Option<Slot>,
     pub(super) process: Option<Box<Process>>,
-    /// Nothing happens here before this time.
-    pub(super) paused_until: u64,
-    /// What happened to a paused process, in order: it will notice when it goes on.
-    pub(super) deferred: Vec<Event>,
-    /// When the earliest timer event that counts comes.
-    pub(super) timer_at: u64,
-    /// The core looks at its timers from this time on: after a pause its thread may come last.
-    pub(super) timers_after: u64,
-    /// A start is on its way.
+    pub(super) scheduler: Scheduler,
+    /// A start event is queued.
     pub(super) is_starting: bool,
-    /// Why the node never comes back.
+    /// Why the node is permanently down, if it is.
     pub(super) lost: Option<&'static str>,
-    /// The disk may break its promises.
+    /// The disk may corrupt or lose synced data.
     pub(super) is_unreliable: bool,
-    /// Mean time of a sync in nanoseconds.
-    pub(super) sync: u64,
-    /// A sync that begins before this time ends after it.
-    pub(super) stalled_until: u64,
-    /// Its machine was set back.
+    pub(super) disk_latency: DiskLatency,
+    /// The machine was rolled back to an earlier image.
     pub(super) is_copy: bool,
     /// Another process runs elsewhere on a copy of its directory.
     pub(super) second_copy: Option<Box<SecondCopy>>,
@@ -64,30 +55,25 @@ pub(super) struct Site {
     pub(super) image: Option<(DiskImage, u64)>,
     /// Its directory was lost or replaced: peers refuse it.
     pub(super) is_replaced: bool,
-    /// The next process forgets what was decided below.
+    /// The next process discards its state below this slot.
     pub(super) forgets: Option<Slot>,
-    /// The newest that its program knows.
+    /// The newest feature version of its program.
     pub(super) feature_version: FeatureVersion,
     /// When a freeze ended that its clock did not see.
     pub(super) frozen_at: Option<u64>,
-    /// What became of the promises of the disk.
+    /// Which guarantees the disk has broken.
     pub(super) trust: Trust,
-    /// The data directory of now, as peers know it.
+    /// Identifies the current data directory.
     pub(super) incarnation: Incarnation,
-    /// In which run of the log clock its directory of then last said how the clocks differ, and by
-    /// how much wall clock and log clock were ahead of the true date.
-    pub(super) noted: Option<(Incarnation, Run, i64, i64)>,
-    /// Since when the disk of which start has not taken that, although others had a master who
-    /// could know of it.
-    pub(super) unnoted_since: Option<(u32, u64)>,
-    /// The founders, as its settings name them.
+    pub(super) clock_record: ClockRecord,
+    /// The initial members in its settings.
     pub(super) listed: BTreeMap<NodeId, String>,
 }
 
 /// Syncs after which damage is so far from the end of the log that more may come.
 const SYNCS_BETWEEN_DAMAGE: u64 = 4;
 
-/// What a disk that breaks promises has done since it last kept one.
+/// The recent faults of an unreliable disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Trust {
     /// It says "synced" without doing it now.
@@ -109,7 +95,7 @@ pub(super) struct Process {
     pub(super) desk: SnapshotWorker<FaultyDisk>,
     pub(super) identity: Identity<FaultyDisk>,
     pub(super) founding: Bootstrap,
-    /// Whose messages it takes.
+    /// Decides which boots of peers are accepted.
     pub(super) starts: StartRegister,
     pub(super) front: Front,
     /// Writes that the log thread has not taken.
@@ -120,15 +106,15 @@ pub(super) struct Process {
     pub(super) appended: usize,
     /// Since when the log thread is at it and the process was not paused.
     pub(super) syncing_since: u64,
-    /// The master that it knows, and since when it has and nothing hinders it.
+    /// The master that it knows, and since when it has known it without a pause.
     pub(super) master: (Option<Ballot>, u64),
     /// When the snapshot thread will have made the step that it is at.
     pub(super) desk_at: Option<u64>,
-    /// The long batch that its applying thread is at.
+    /// The long batch on the applying thread, and whether it has already run.
     pub(super) work: Option<(Box<Work>, bool)>,
     /// The highest ballot given to the log.
     pub(super) ballot: Ballot,
-    /// Mailboxes wait for an event.
+    /// An event is queued to deliver what is left in the mailboxes.
     pub(super) has_work: bool,
     /// What the log clock showed at which time of this node, once it has been heard of.
     pub(super) log_clock: Option<(LogTime, Instant)>,
@@ -147,7 +133,7 @@ impl Site {
 
     /// Whether a process runs and is not paused.
     pub(super) fn is_awake(&self, time: u64) -> bool {
-        self.process.is_some() && self.paused_until <= time
+        self.process.is_some() && !self.scheduler.is_paused(time)
     }
 }
 

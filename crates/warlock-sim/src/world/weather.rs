@@ -1,5 +1,5 @@
-//! How rough a run is: options drawn from its seed (swarm testing). Most faults are off in most
-//! runs, so that each can do its worst without others in its way.
+//! The fault profile of a run, drawn from its seed (swarm testing). Most faults are off in most
+//! runs, so that one fault does not mask another.
 
 use std::fmt;
 

@@ -66,14 +66,13 @@ impl World {
         let longest = self.random.pick(&[100, 1_000, 5_000, 30_000]);
         let span = self.random.between(10, longest) * MILLISECOND;
         self.trace_site(index, || format!("has a disk that stalls {} ms", span / MILLISECOND));
-        let site = &mut self.sites[index];
-        site.stalled_until = site.stalled_until.max(self.time + span);
+        self.sites[index].disk_latency.stall_until(self.time + span);
     }
 
     /// Sets the wall clock of a node whose disk cannot take that; then the power of all fails.
     pub(super) fn black_out_later(&mut self, index: NodeIndex) {
         self.trace_site(index, || "has a disk that hangs until the power fails".to_owned());
-        self.sites[index].stalled_until = self.time + 2 * BLACKOUT_AFTER;
+        self.sites[index].disk_latency.end_stall_at(self.time + 2 * BLACKOUT_AFTER);
         self.set_clock(index);
         let at = self.time + self.random.between(BLACKOUT_AFTER, 2 * BLACKOUT_AFTER);
         self.queue.push(at, Event::Mend(Mend::Blackout(index)));
@@ -88,7 +87,7 @@ impl World {
 
     /// The power of all fails, and the other clocks are set as that of `first` was.
     pub(super) fn black_out(&mut self, first: NodeIndex) {
-        if self.is_calm || self.sites[first].stalled_until <= self.time {
+        if self.is_calm || self.sites[first].disk_latency.stall(self.time).is_none() {
             return;
         }
         self.counters.blackout += 1;

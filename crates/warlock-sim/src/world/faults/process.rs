@@ -96,8 +96,7 @@ impl World {
         }
         self.counters.suspend += 1;
         let span = self.random.between(100, 8000) * MILLISECOND;
-        let site = &mut self.sites[index];
-        site.stalled_until = site.stalled_until.max(self.time + span);
+        self.sites[index].disk_latency.stall_until(self.time + span);
         self.pause_for(index, span);
         if mutant!(StopsInSuspend) {
             let time = self.time;
@@ -109,8 +108,7 @@ impl World {
 
     fn pause_for(&mut self, index: NodeIndex, span: u64) {
         self.trace_site(index, || format!("pauses for {} ms", span / MILLISECOND));
-        let site = &mut self.sites[index];
-        site.paused_until = site.paused_until.max(self.time + span);
+        self.sites[index].scheduler.pause_until(self.time + span);
         self.go_on_later(index);
     }
 
@@ -118,14 +116,13 @@ impl World {
     pub(in super::super) fn go_on(&mut self, index: NodeIndex) {
         let late = self.random.pick(&[0, 1, 100, 3_000]) * MICROSECOND;
         let site = &mut self.sites[index];
-        site.paused_until = site.paused_until.min(self.time);
-        site.timer_at = u64::MAX;
-        site.timers_after = self.time + late;
+        site.scheduler.resume(self.time);
+        site.scheduler.delay_timers(self.time + late);
         if let Some(process) = &mut site.process {
             process.syncing_since = self.time;
             process.master.1 = self.time;
         }
-        for event in std::mem::take(&mut site.deferred) {
+        for event in site.scheduler.take_deferred() {
             self.queue.push(self.time, event);
         }
         self.arm_timer(index);
@@ -133,7 +130,7 @@ impl World {
 
     /// Has a process go on when its pause ends.
     fn go_on_later(&mut self, index: NodeIndex) {
-        let at = self.sites[index].paused_until;
+        let at = self.sites[index].scheduler.paused_until();
         self.queue.push(at, Event::Mend(Mend::Wake(index)));
     }
 
@@ -169,7 +166,7 @@ impl World {
         self.trace_site(index, || format!("freezes for {} ms", span / MILLISECOND));
         let time = self.time;
         let site = &mut self.sites[index];
-        site.paused_until = site.paused_until.max(time) + span;
+        site.scheduler.pause_until(site.scheduler.paused_until().max(time) + span);
         site.clock.freeze(time, span);
         self.observe_clock(index);
         self.go_on_later(index);
@@ -220,7 +217,7 @@ impl World {
         let time = self.time;
         self.sites[index].clock.set_rate(time, rate);
         self.observe_clock(index);
-        self.sites[index].timer_at = u64::MAX;
+        self.sites[index].scheduler.cancel_timer();
         self.arm_timer(index);
     }
 }

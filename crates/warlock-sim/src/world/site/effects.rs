@@ -1,4 +1,4 @@
-//! Carries out what roles and host of a node want, until nothing is left to do at this moment.
+//! Runs the roles of a node until nothing is left to do at the current instant.
 
 use warlock_node::{Work, assembly};
 use warlock_paxos::{Boot, Event as RoleEvent, NodeEffect, NodeId, Notice};
@@ -57,10 +57,9 @@ impl World {
 
     /// Wakes the roles of which something is due.
     pub(in super::super) fn timer(&mut self, index: NodeIndex) {
-        if self.sites[index].timer_at != self.time {
+        if !self.sites[index].scheduler.fire_timer(self.time) {
             return;
         }
-        self.sites[index].timer_at = u64::MAX;
         let now = self.now(index);
         let Some(process) = &mut self.sites[index].process else { return };
         if process.node.next_timeout().is_some_and(|at| at <= now.boot) {
@@ -77,9 +76,7 @@ impl World {
         let site = &mut self.sites[index];
         let Some(process) = &site.process else { return };
         let Some(due) = process.node.next_timeout() else { return };
-        let at = site.clock.when(due).max(time).max(site.paused_until).max(site.timers_after);
-        if at < site.timer_at {
-            site.timer_at = at;
+        if let Some(at) = site.scheduler.arm_timer(site.clock.when(due).max(time)) {
             self.queue.push(at, Event::Timer { node: index });
         }
     }

@@ -1,5 +1,5 @@
-//! The back ends of simulated nodes, and an engine on a simulated disk: one file that is written
-//! anew each time, and takes the place of the last.
+//! The backends of simulated nodes, and a storage engine on the simulated disk: one file that is
+//! replaced on every write.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};

@@ -1,4 +1,4 @@
-//! How the first machines found their cluster, and how others come to belong to it.
+//! Bootstraps the cluster from its initial members, and admits joining nodes.
 
 use std::collections::BTreeMap;
 

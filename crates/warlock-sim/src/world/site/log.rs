@@ -9,7 +9,7 @@ use warlock_wal::WalError;
 
 use super::super::World;
 use super::super::queue::{Event, NodeIndex};
-use super::super::weather::{MICROSECOND, MILLISECOND};
+use super::super::weather::MILLISECOND;
 use super::Process;
 
 /// How many leases a log may hang under a master: one until it is noticed, and room for wrong
@@ -103,15 +103,13 @@ impl World {
         }
         process.syncing.extend(process.log.drain(..));
         process.syncing_since = time;
-        let span = self.random.around(site.sync) + MICROSECOND;
-        let at = (time + span).max(site.stalled_until);
+        let at = site.disk_latency.draw_end(time, &mut self.random);
         self.queue.push(at, Event::LogDone { node: index, start });
     }
 
     /// The log thread has done its group: what waited for it follows.
     pub(in super::super) fn log_done(&mut self, index: NodeIndex) {
-        let stall = self.sites[index].stalled_until;
-        if stall > self.time {
+        if let Some(stall) = self.sites[index].disk_latency.stall(self.time) {
             let start = self.sites[index].start;
             self.queue.push(stall, Event::LogDone { node: index, start });
             return;
@@ -190,10 +188,9 @@ impl World {
     /// The snapshot thread makes a step, which takes a while: meanwhile everything else goes on.
     fn begin_step(&mut self, index: NodeIndex) {
         let (time, start) = (self.time, self.sites[index].start);
-        let span = self.random.around(self.sites[index].sync) + MICROSECOND;
         let site = &mut self.sites[index];
+        let at = site.disk_latency.draw_end(time, &mut self.random);
         let Some(process) = &mut site.process else { return };
-        let at = (time + span).max(site.stalled_until);
         process.desk_at = Some(at);
         self.queue.push(at, Event::JobDone { node: index, start });
     }

@@ -307,7 +307,7 @@ impl World {
         self.counters.refused_copy += u64::from(!fits);
         let process = self.sites[dialler].process.as_ref();
         let has_news = process.is_some_and(|process| process.starts.has_news(here));
-        if has_news && self.sites[dialler].stalled_until > self.time {
+        if has_news && self.sites[dialler].disk_latency.stall(self.time).is_some() {
             // Nothing is said before it is written whom it is said to.
             return false;
         }
@@ -318,7 +318,7 @@ impl World {
     /// Writes down which starts a node has met, if there is anything new, and tells all others.
     pub(in super::super) fn record_met(&mut self, index: NodeIndex) {
         let now = self.now(index).boot;
-        let hangs = self.sites[index].stalled_until > self.time;
+        let hangs = self.sites[index].disk_latency.stall(self.time).is_some();
         let Some(process) = &mut self.sites[index].process else { return };
         if hangs || !process.starts.has_news(now) {
             return;
@@ -365,7 +365,7 @@ impl World {
         latency + self.random.around(jitter) + 1
     }
 
-    /// A chance of the weather, while there is any.
+    /// A probability from the fault profile, or zero once the faults have ended.
     const fn rough(&self, chance: u64) -> u64 {
         if self.is_calm { 0 } else { chance }
     }

@@ -1,4 +1,4 @@
-//! How processes begin and end.
+//! Starts, kills and restarts processes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -70,8 +70,7 @@ impl World {
         match recovered {
             Ok(recovery) => {
                 site.start += 1;
-                site.timer_at = u64::MAX;
-                site.paused_until = time;
+                site.scheduler.resume(time);
                 self.run_process(index, recovery);
             }
             Err(reason) => self.refused_to_start(index, &reason),
@@ -263,11 +262,10 @@ impl World {
         drop(process);
         let site = &mut self.sites[index];
         site.start += 1;
-        site.timer_at = u64::MAX;
-        site.paused_until = self.time;
-        site.stalled_until = self.time;
+        site.scheduler.resume(self.time);
+        site.disk_latency.end_stall_at(self.time);
         site.clock.thaw(self.time);
-        for event in std::mem::take(&mut site.deferred) {
+        for event in site.scheduler.take_deferred() {
             self.queue.push(self.time, event);
         }
         for other in 0..self.sites.len() {
