@@ -32,11 +32,11 @@ fn one_full_disk_stops_nobody() {
     let traffic = Traffic::start(4, &cluster.addresses());
     // More than what it has set aside: it waits, and the others go on without it.
     overwrite(&cluster, 2, 24);
-    cluster.node(1).await_log("the log waits for room on the disk");
+    cluster.node(1).await_log("the disk is full, so the log is paused");
     traffic.await_acknowledged(200);
     disk.empty();
     await_disk(&cluster, false);
-    cluster.node(1).await_log("the log goes on");
+    cluster.node(1).await_log("the log has resumed");
     assert!(cluster.node_mut(1).is_live(), "{}", cluster.node(1).log_text());
     let ledger = traffic.stop();
     ledger.check(&mut cluster.clients());

@@ -136,7 +136,7 @@ impl Running {
         while hand_overs.try_recv().is_ok() {}
         shared.stopping.store(true, Ordering::Release);
         if orderly {
-            tracing::info!("stopping: handing over");
+            tracing::info!("stopping: transferring leadership");
             (&*router).tell_leader(ToLeader::Transfer(None));
             let _ = tokio::time::timeout(STOP_PATIENCE, hand_overs.recv()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;

@@ -39,7 +39,7 @@ impl ApplyThread {
     pub(super) fn begin(&mut self, work: Box<Work>) {
         self.is_busy = true;
         if self.works.send(work).is_err() {
-            tracing::error!("the applying thread is gone");
+            tracing::error!("the applying thread has stopped");
         }
     }
 

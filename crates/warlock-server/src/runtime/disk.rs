@@ -115,7 +115,7 @@ fn run_log(
                 Ok(()) => break,
                 Err(WalError::Full(error)) => {
                     if reminder.lasts(clock::now()) {
-                        tracing::error!(%error, "the log waits for room on the disk: make some");
+                        tracing::error!(%error, "the disk is full, so the log is paused: free some space");
                     }
                     // Meanwhile this node counts as absent, like any whose disk hangs.
                     let _ = events.send(DiskEvent::Full);
@@ -125,7 +125,7 @@ fn run_log(
             }
         }
         if reminder.ends() {
-            tracing::info!("the log goes on");
+            tracing::info!("the log has resumed");
         }
         let Group { records, votes, covered, closed } = group;
         votes.send(starts);
@@ -197,7 +197,7 @@ impl SnapshotHandle {
         );
         let jobs = if takes { &self.takes } else { &self.others };
         if jobs.send(job).is_err() {
-            tracing::error!("the snapshot thread is gone");
+            tracing::error!("the snapshot thread has stopped");
         }
     }
 }

@@ -173,8 +173,8 @@ impl Router {
         if let Some(membership) = retirement.as_mut().and_then(|it| it.note_view(node, view)) {
             tracing::warn!(
                 %membership,
-                "this node was removed from the cluster, and ends. To come back, start with an \
-                 empty data directory and --join"
+                "this node was removed from the cluster and is exiting. To rejoin, start it with \
+                 an empty data directory and --join"
             );
             self.fail(Fatal::Retired);
         }

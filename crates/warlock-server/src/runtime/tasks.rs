@@ -63,7 +63,7 @@ pub(crate) async fn run_peers(
             }
             PeerEvent::Died { node, start } => {
                 if assembly::handle_death(&mut &*router, node, start) {
-                    tracing::info!(%node, "the process of the master has ended: so has its lease");
+                    tracing::info!(%node, "the master's process has ended, so its lease is void");
                 }
             }
             PeerEvent::Down { node } => assembly::handle_peer_down(&mut &*router, node),
@@ -145,7 +145,7 @@ fn tick_starts(router: &Router, known: &mut Option<String>) {
     }
     match &rejection {
         Some(reason) => tracing::error!("{reason}"),
-        None => tracing::info!("this node takes part again"),
+        None => tracing::info!("this node participates in the cluster again"),
     }
     router.with_host(|host, now, _| host.note_misfit(now, rejection.clone()));
     let (others, admitted) = (router.transport.peers().into(), rejection.is_none());
