@@ -40,9 +40,9 @@
 //! and cache.
 
 mod accepts;
+mod actors;
 mod agreement;
 mod all;
-mod audience;
 mod ballots;
 mod cover;
 mod dates;
@@ -78,9 +78,9 @@ mod watermarks;
 use warlock_paxos::Slot;
 
 pub use accepts::Accepts;
+pub use actors::judge_journal;
 pub use agreement::Agreement;
 pub use all::{Judgement, Rules, judge_history};
-pub use audience::judge_journal;
 pub use ballots::Ballots;
 pub use cover::{Refusal, lease_cover};
 pub use dates::Dates;

@@ -3,7 +3,7 @@
 //! Whole Warlock clusters on one thread and in virtual time, everything drawn from one seed, and
 //! the checkers that judge what happened.
 
-pub mod audience;
+pub mod actors;
 pub mod check;
 pub mod forms;
 pub mod history;

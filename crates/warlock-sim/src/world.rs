@@ -4,7 +4,7 @@
 //! One event after the other is taken from a queue; whatever follows at the same moment is done at
 //! once. Every choice is drawn from one generator, so that a seed is a run.
 
-mod audience;
+mod actors;
 mod clients;
 mod clock;
 mod counters;
@@ -12,16 +12,16 @@ mod faults;
 mod healing;
 mod local_limits;
 mod network;
+mod node;
 mod observe;
 mod observe_views;
 mod operator;
+mod profile;
 mod queue;
 mod second_copies;
-mod site;
 mod strangers;
 mod trace;
 mod upgrade;
-mod weather;
 
 use std::collections::BTreeMap;
 
@@ -36,18 +36,18 @@ use crate::check::{
 use crate::history::History;
 use crate::random::Random;
 use crate::run::Options;
-use audience::Audience;
+use actors::ClientActors;
 use clients::Client;
 use clock::{Clock, TRUE_RATE};
 pub use counters::Counters;
 use network::Network;
-use operator::{Operators, SITES_MAX};
+use node::clock_record::ClockRecord;
+use node::timing::{DiskLatency, Scheduler};
+use node::{SimNode, Trust};
+use operator::{NODES_MAX, Operators};
+use profile::{FaultProfile, MILLISECOND};
 use queue::{Event, NodeIndex, Queue};
-use site::clock_record::ClockRecord;
-use site::timing::{DiskLatency, Scheduler};
-use site::{Site, Trust};
 use trace::Trace;
-use weather::{MILLISECOND, Weather};
 
 /// More events than any run takes whose time moves on.
 const EVENTS_MAX: u64 = 20_000_000;
@@ -57,12 +57,12 @@ pub(crate) struct World {
     time: u64,
     queue: Queue,
     random: Random,
-    weather: Weather,
+    profile: FaultProfile,
     network: Network,
-    sites: Vec<Site>,
+    nodes: Vec<SimNode>,
     operators: Operators,
     clients: Vec<Client>,
-    audience: Audience,
+    actors: ClientActors,
     history: History,
     /// By kind of key, how often commands have named one.
     keys_drawn: [u64; 5],
@@ -138,16 +138,16 @@ impl World {
     /// The world that `seed` and `options` describe, before anything has happened.
     pub(crate) fn new(seed: u64, options: &Options) -> Self {
         let mut random = Random::new(seed);
-        let weather = Weather::drawn(seed, &mut random, options);
-        let sites_max = if weather.changes.every > 0 { SITES_MAX } else { weather.nodes };
+        let profile = FaultProfile::drawn(seed, &mut random, options);
+        let nodes_max = if profile.changes.every > 0 { NODES_MAX } else { profile.nodes };
         let mut world = Self {
             time: 0,
             queue: Queue::default(),
-            network: Network::new(weather.nodes, sites_max),
-            sites: Vec::new(),
+            network: Network::new(profile.nodes, nodes_max),
+            nodes: Vec::new(),
             operators: Operators::default(),
-            clients: (0..).take(weather.clients).map(Client::new).collect(),
-            audience: Audience::new(seed, &weather),
+            clients: (0..).take(profile.clients).map(Client::new).collect(),
+            actors: ClientActors::new(seed, &profile),
             history: History::new(),
             keys_drawn: [0; 5],
             trace: Trace::new(options.trace_lines),
@@ -163,7 +163,7 @@ impl World {
             has_frozen: false,
             rest_end: 0,
             random,
-            weather,
+            profile,
         };
         world.populate();
         world
@@ -171,20 +171,20 @@ impl World {
 
     fn populate(&mut self) {
         let mut unreliable: Vec<bool> =
-            (0..self.weather.nodes).map(|index| index < self.weather.unreliable).collect();
+            (0..self.profile.nodes).map(|index| index < self.profile.unreliable).collect();
         self.random.shuffle(&mut unreliable);
         for (index, is_unreliable) in unreliable.into_iter().enumerate() {
-            let site = self.new_site(index, is_unreliable);
-            self.sites.push(site);
+            let node = self.new_node(index, is_unreliable);
+            self.nodes.push(node);
             self.start_later(index, 300 * MILLISECOND);
         }
         let listed = self.founders();
-        self.sites.iter_mut().for_each(|site| site.listed.clone_from(&listed));
+        self.nodes.iter_mut().for_each(|node| node.listed.clone_from(&listed));
         for client in 0..self.clients.len() {
             let at = self.random.below(500 * MILLISECOND);
             self.queue.push(at, Event::Client { client, serial: 0 });
         }
-        self.seat_audience();
+        self.seat_actors();
         self.fault_later();
         self.operate_later();
     }
@@ -192,7 +192,7 @@ impl World {
     /// How fast a clock runs at first. Where clocks may be wrong, many are as wrong as they may be:
     /// only opposite errors use up what a lease allows for. Frozen machines need all of that.
     fn first_rate(&mut self) -> u64 {
-        let weights = &self.weather.weights;
+        let weights = &self.profile.weights;
         if weights.clock_rate == 0 || weights.freeze > 0 {
             return TRUE_RATE;
         }
@@ -202,16 +202,16 @@ impl World {
 
     /// In a run with upgrades the first members have the old program.
     const fn first_rules(&self, index: usize) -> FeatureVersion {
-        match self.weather.weights.upgrade > 0 && index < self.weather.nodes {
+        match self.profile.weights.upgrade > 0 && index < self.profile.nodes {
             true => FeatureVersion::FIRST,
             false => upgrade::NEWEST,
         }
     }
 
-    fn new_site(&mut self, index: usize, is_unreliable: bool) -> Site {
+    fn new_node(&mut self, index: usize, is_unreliable: bool) -> SimNode {
         let id = NodeId::new(u16::try_from(index + 1).expect("few nodes"));
         let rate = self.first_rate();
-        Site {
+        SimNode {
             id,
             name: id.to_string(),
             clock: Clock::new(&mut self.random, rate),
@@ -223,7 +223,7 @@ impl World {
             is_starting: false,
             lost: None,
             is_unreliable,
-            disk_latency: DiskLatency::new(self.weather.sync),
+            disk_latency: DiskLatency::new(self.profile.sync),
             trust: Trust { syncs_since_damage: u64::MAX / 2, ..Trust::default() },
             incarnation: incarnation_of(&self.new_seed()),
             clock_record: ClockRecord::default(),
@@ -243,7 +243,7 @@ impl World {
     /// # Errors
     /// The first property that did not hold.
     pub(crate) fn run(&mut self) -> Result<(), Violation> {
-        let storm = self.weather.storm;
+        let storm = self.profile.storm;
         self.run_until(storm, |_| false)?;
         self.heal()?;
         self.judge_history()
@@ -275,12 +275,12 @@ impl World {
 
     fn handle(&mut self, event: Event) {
         if let Some((index, start)) = self.addressee(&event) {
-            let site = &self.sites[index];
-            if start.is_some_and(|start| start != site.start) {
+            let sim_node = &self.nodes[index];
+            if start.is_some_and(|start| start != sim_node.start) {
                 return;
             }
-            if site.scheduler.is_paused(self.time) {
-                self.sites[index].scheduler.defer(event);
+            if sim_node.scheduler.is_paused(self.time) {
+                self.nodes[index].scheduler.defer(event);
                 return;
             }
         }
@@ -335,7 +335,7 @@ impl World {
             | Event::Tick { node, start }
             | Event::Turn { node, start } => Some((*node, Some(*start))),
             Event::ToNode { client, connection, .. } | Event::NodeClosed { client, connection } => {
-                Some((self.connected_site(*client, *connection)?, None))
+                Some((self.connected_node(*client, *connection)?, None))
             }
             Event::Broken { link, start, .. } => Some((self.network.ends(*link).0, Some(*start))),
             Event::Dial { .. }
@@ -385,8 +385,8 @@ impl World {
 
     /// The options drawn, the newest lines of the log if it was kept, and the state of each node.
     pub(crate) fn describe(self) -> (String, Vec<String>, Vec<String>) {
-        let states = self.sites.iter().map(|site| self.describe_site(site)).collect();
-        (self.weather.to_string(), self.trace.into_lines(), states)
+        let states = self.nodes.iter().map(|node| self.describe_node(node)).collect();
+        (self.profile.to_string(), self.trace.into_lines(), states)
     }
 
     /// One past the newest slot that any node has decided.

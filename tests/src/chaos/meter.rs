@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use warlock_sim::audience;
+use warlock_sim::actors;
 
 use super::fault::Kind;
 use super::keys::locked;
@@ -86,7 +86,7 @@ pub(super) struct Meter {
     /// Longest time from the last fault to the first acknowledged write, in milliseconds.
     pub(super) recovery_ms_max: AtomicU64,
     /// What those got who wait and listen, once it was judged and found good.
-    pub(super) audience: OnceLock<audience::Tally>,
+    pub(super) audience: OnceLock<actors::Tally>,
     anomaly: Mutex<Option<String>>,
     in_force: Mutex<String>,
     faults: Mutex<BTreeMap<Kind, u64>>,

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use warlock_resp::{ReplyLimits, ReplyParser};
 
 use super::World;
+use super::profile::{MICROSECOND, MILLISECOND};
 use super::queue::{Event, NodeIndex};
-use super::weather::{MICROSECOND, MILLISECOND};
 use crate::forms::Form;
 use crate::history::{ClientId, Key, OpId, Outcome};
 use workload::{Asked, Shape, get};
@@ -110,7 +110,7 @@ impl World {
         }
         if self.is_closing {
             if asks_more {
-                self.wake_client(index, self.weather.request_timeout + PATIENCE);
+                self.wake_client(index, self.profile.request_timeout + PATIENCE);
             }
             return;
         }
@@ -124,7 +124,7 @@ impl World {
             self.ask(index, vec![asked]);
             return self.look_soon(index, key, times - 1);
         }
-        let count = self.random.between(1, self.weather.pipeline);
+        let count = self.random.between(1, self.profile.pipeline);
         let asked: Vec<Asked> = (0..count).flat_map(|_| self.draw_command(index)).collect();
         let written = asked.iter().find_map(|asked| asked.command.as_ref()?.writes());
         self.ask(index, asked);
@@ -144,7 +144,7 @@ impl World {
 
     /// Sends commands, and waits for their replies.
     pub(super) fn ask(&mut self, index: usize, asked: Vec<Asked>) {
-        let node = self.sites[self.clients[index].node].id;
+        let node = self.nodes[self.clients[index].node].id;
         let mut bytes = Vec::new();
         for Asked { command, shape, request, form } in asked {
             let client = self.clients[index].id;
@@ -155,13 +155,13 @@ impl World {
             self.clients[index].outstanding.push_back(Expected { op, shape, form });
         }
         self.send_to_node(index, &bytes);
-        let patience = self.weather.request_timeout + PATIENCE;
+        let patience = self.profile.request_timeout + PATIENCE;
         self.wake_client(index, patience);
     }
 
     /// While a client writes, another one may look, at a moment when the write may be under way.
     fn be_watched(&mut self, index: usize, key: Key) {
-        if self.is_calm || !self.random.chance(self.weather.gossip) {
+        if self.is_calm || !self.random.chance(self.profile.gossip) {
             return;
         }
         let other = self.random.index(self.clients.len());
@@ -180,7 +180,7 @@ impl World {
         }
         self.clients[index].looks_at = Some((key, times));
         self.clients[index].asks_more = true;
-        let span = 2 * self.weather.latency + self.weather.sync;
+        let span = 2 * self.profile.latency + self.profile.sync;
         let pause = self.random.below(span);
         self.wake_client(index, pause);
     }
@@ -188,7 +188,7 @@ impl World {
     /// Whoever learns that something is written may tell somebody else, best who looked before. The
     /// read must see it, whatever node it is asked of and whatever else waits there.
     fn spread(&mut self, index: usize, key: Key) {
-        if self.is_closing || !self.random.chance(self.weather.gossip) {
+        if self.is_closing || !self.random.chance(self.profile.gossip) {
             return;
         }
         let watcher = self.clients[index].watched_by.take();
@@ -212,25 +212,25 @@ impl World {
 
     /// Opens a connection with any node that runs. Says whether there is one.
     pub(super) fn connect(&mut self, index: usize) -> bool {
-        let mut node = self.random.index(self.sites.len());
+        let mut node = self.random.index(self.nodes.len());
         // Clients know where the members are, more or less.
         for _ in 0..4 {
             if self.is_member(node) || self.random.chance(50) {
                 break;
             }
-            node = self.random.index(self.sites.len());
+            node = self.random.index(self.nodes.len());
         }
         self.connect_with(index, node)
     }
 
     /// Opens a connection with `node`, if it runs.
     pub(super) fn connect_with(&mut self, index: usize, node: NodeIndex) -> bool {
-        if self.sites[node].process.is_none() {
+        if self.nodes[node].process.is_none() {
             return false;
         }
         let client = &mut self.clients[index];
         client.node = node;
-        client.node_start = self.sites[node].start;
+        client.node_start = self.nodes[node].start;
         client.is_connected = true;
         client.connection += 1;
         client.parser = ReplyParser::new(ReplyLimits::DEFAULT);
@@ -320,13 +320,13 @@ impl World {
     }
 
     /// The process that a connection is with, if it is still the one that it was opened with.
-    pub(super) fn connected_site(&self, index: usize, connection: u32) -> Option<NodeIndex> {
+    pub(super) fn connected_node(&self, index: usize, connection: u32) -> Option<NodeIndex> {
         if self.actor_of(index).is_some() {
-            return self.site_of_line(connection);
+            return self.node_of_line(connection);
         }
         let client = &self.clients[index];
         let current = client.connection == connection;
-        (current && self.sites[client.node].start == client.node_start).then_some(client.node)
+        (current && self.nodes[client.node].start == client.node_start).then_some(client.node)
     }
 
     fn cut(&mut self, bytes: &[u8]) -> Vec<Bytes> {
@@ -352,6 +352,6 @@ impl World {
 
     /// In parts of a million.
     const fn hang_up_chance(&self) -> u64 {
-        self.weather.weights.client_reset * 2_000
+        self.profile.weights.client_reset * 2_000
     }
 }

@@ -16,9 +16,9 @@ mod network;
 mod process;
 
 use super::World;
+use super::node::SimNode;
+use super::node::timing::DiskLatency;
 use super::queue::{Event, Mend, NodeIndex};
-use super::site::Site;
-use super::site::timing::DiskLatency;
 
 /// Lets something go wrong on a node, or near it.
 type Strike = fn(&mut World, NodeIndex);
@@ -26,7 +26,7 @@ type Strike = fn(&mut World, NodeIndex);
 impl World {
     /// Has the next fault come after a while.
     pub(super) fn fault_later(&mut self) {
-        let every = self.weather.fault_every;
+        let every = self.profile.fault_every;
         let at = self.time + self.random.around(every) + 1;
         self.queue.push(at, Event::Fault);
     }
@@ -40,8 +40,8 @@ impl World {
         if !self.is_founded() && !self.may_disturb_founding() {
             return;
         }
-        let index = self.random.index(self.sites.len());
-        let weights = self.weather.weights;
+        let index = self.random.index(self.nodes.len());
+        let weights = self.profile.weights;
         let faults: [(u64, Strike); 29] = [
             (weights.kill, Self::kill_process),
             (weights.power_loss, Self::lose_power),
@@ -85,8 +85,8 @@ impl World {
     /// A node that may serve reads, if there is one.
     pub(super) fn serving(&self) -> Option<NodeIndex> {
         let serves =
-            |site: &Site| site.process.as_ref().is_some_and(|process| process.serves.is_some());
-        self.sites.iter().position(serves)
+            |node: &SimNode| node.process.as_ref().is_some_and(|process| process.serves.is_some());
+        self.nodes.iter().position(serves)
     }
 
     /// A fault ends.
@@ -94,14 +94,14 @@ impl World {
         match mend {
             Mend::Partition(number) if number == self.network.partition => self.end_partition(),
             Mend::Partition(_) => {}
-            Mend::Wake(node) if !self.sites[node].scheduler.is_paused(self.time) => {
-                self.go_on(node)
+            Mend::Wake(node) if !self.nodes[node].scheduler.is_paused(self.time) => {
+                self.go_on(node);
             }
             Mend::Wake(_) => {}
             Mend::Link(link) => self.unclog(link),
             Mend::ClogNode(node) => self.clog_node(node),
             Mend::UnclogNode(node) => self.unclog_node(node),
-            Mend::Disk(node) => self.sites[node].disk.set_full(false),
+            Mend::Disk(node) => self.nodes[node].disk.set_full(false),
             Mend::Honest(node) => self.end_lie(node),
             Mend::Blackout(node) => self.black_out(node),
         }
@@ -116,14 +116,14 @@ impl World {
             self.network.links[link].last_arrivals = [self.time; 2];
             self.release(link);
         }
-        for index in 0..self.sites.len() {
+        for index in 0..self.nodes.len() {
             self.end_lie(index);
-            let (calm, time) = (super::weather::MILLISECOND, self.time);
-            let site = &mut self.sites[index];
-            site.disk.set_full(false);
-            site.disk.forget_failures();
-            site.disk_latency = DiskLatency::new(calm);
-            self.sites[index].clock.thaw(time);
+            let (calm, time) = (super::profile::MILLISECOND, self.time);
+            let node = &mut self.nodes[index];
+            node.disk.set_full(false);
+            node.disk.forget_failures();
+            node.disk_latency = DiskLatency::new(calm);
+            self.nodes[index].clock.thaw(time);
             self.go_on(index);
             self.finish_io(index);
         }

@@ -4,9 +4,9 @@
 use warlock_paxos::NodeId;
 
 use super::World;
+use super::profile::{MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
-use super::weather::{MILLISECOND, SECOND};
-use crate::audience::Phase;
+use crate::actors::Phase;
 use crate::check::{Liveness, LivenessBounds, Violation};
 
 /// How long clients go on with their work after the faults.
@@ -27,13 +27,13 @@ impl World {
     /// Ends all faults and requires what a healthy cluster must do.
     pub(super) fn heal(&mut self) -> Result<(), Violation> {
         self.is_calm = true;
-        self.audience.journal.phase = Phase::Steady;
+        self.actors.journal.phase = Phase::Steady;
         self.served = None;
         self.end_faults();
         self.lift_reply_limits();
         self.found_anew();
         self.leave_some_broken();
-        for index in 0..self.sites.len() {
+        for index in 0..self.nodes.len() {
             // Those that would have started later start now.
             let at = self.time + self.random.below(10 * MILLISECOND);
             self.queue.push(at, Event::Start { node: index });
@@ -56,7 +56,7 @@ impl World {
         self.settle_membership()?;
         self.finish_clients()?;
         self.audit()?;
-        self.close_audience(healthy)?;
+        self.close_actors(healthy)?;
         self.converge()
     }
 
@@ -64,7 +64,7 @@ impl World {
     /// as large as it may be.
     fn leave_some_broken(&mut self) {
         if self.random.chance(500) {
-            let mut order: Vec<NodeIndex> = (0..self.sites.len()).collect();
+            let mut order: Vec<NodeIndex> = (0..self.nodes.len()).collect();
             self.random.shuffle(&mut order);
             order.into_iter().for_each(|index| self.break_for_good(index));
         }
@@ -73,18 +73,18 @@ impl World {
     /// The nodes that take part: they run, and their peers know their data directory.
     fn voting(&self) -> Vec<NodeId> {
         let newest = self.checks.views.newest();
-        let voting = self.sites.iter().filter(|site| {
-            let is_part = newest.is_member(site.id) && site.process.is_some();
-            is_part && site.lost.is_none() && !site.is_replaced
+        let voting = self.nodes.iter().filter(|node| {
+            let is_part = newest.is_member(node.id) && node.process.is_some();
+            is_part && node.lost.is_none() && !node.is_replaced
         });
-        voting.map(|site| site.id).collect()
+        voting.map(|node| node.id).collect()
     }
 
     /// Whether the membership in force is a stable one, and all who take part are in it.
     fn is_settled(&self) -> bool {
         let newest = self.checks.views.newest();
         let knows = |node: NodeId| {
-            let process = self.sites[Self::index_of(node)].process.as_ref();
+            let process = self.nodes[Self::index_of(node)].process.as_ref();
             process.is_some_and(|process| process.node.leader.membership() == newest)
         };
         !newest.is_transitional() && self.voting().into_iter().all(knows)
@@ -97,19 +97,19 @@ impl World {
             return Ok(());
         }
         let newest = self.checks.views.newest();
-        let sites = self.sites.iter().filter_map(|site| {
-            let process = site.process.as_ref().filter(|_| newest.is_member(site.id))?;
-            Some(format!("{} {}", site.id, process.node.leader.membership()))
+        let nodes = self.nodes.iter().filter_map(|node| {
+            let process = node.process.as_ref().filter(|_| newest.is_member(node.id))?;
+            Some(format!("{} {}", node.id, process.node.leader.membership()))
         });
-        let sites: Vec<String> = sites.collect();
-        let sentence = format!("{newest} is in force and not settled: {}", sites.join(", "));
+        let nodes: Vec<String> = nodes.collect();
+        let sentence = format!("{newest} is in force and not settled: {}", nodes.join(", "));
         Err(Violation::liveness("settled membership", &self.voting(), sentence))
     }
 
     /// Clients ask nothing new, and wait for what they asked.
     fn finish_clients(&mut self) -> Result<(), Violation> {
         self.is_closing = true;
-        let patience = self.weather.request_timeout + 2 * SECOND;
+        let patience = self.profile.request_timeout + 2 * SECOND;
         let end = self.time + patience;
         self.run_until(end, |world| world.clients.iter().all(super::clients::Client::is_idle))
     }
@@ -154,11 +154,11 @@ impl World {
         let end = self.time + CONVERGE;
         while !liveness.is_done() {
             liveness.observe_members(&self.voting());
-            for site in &self.sites {
-                if let Some(process) = &site.process {
+            for node in &self.nodes {
+                if let Some(process) = &node.process {
                     let digest = process.shared.store.digest();
                     let applied = process.host.applied();
-                    liveness.observe_applied(site.id, applied, digest, self.time);
+                    liveness.observe_applied(node.id, applied, digest, self.time);
                 }
             }
             if liveness.is_done() || self.time > end {

@@ -11,13 +11,13 @@ impl World {
     /// The state machine of a process that starts.
     pub(super) fn machine(&mut self, applier: Applier, store: &Reader, at: LogTime) -> Machine {
         let mut machine = Machine::new(applier, at, 1);
-        if !self.weather.has_local_limits || self.is_calm {
+        if !self.profile.has_local_limits || self.is_calm {
             return machine;
         }
         let mut limits = ReplyLimits::DEFAULT;
         limits.batch_bytes = self.random.pick(&[0, 0, 10, 300, limits.batch_bytes]);
         // The checks of clients that wait and listen allow no reply to be lost.
-        if self.audience.is_empty() {
+        if self.actors.is_empty() {
             limits.undelivered_bytes = self.random.pick(&[0, 100, usize::MAX]);
             limits.always_bytes = self.random.pick(&[20, 1000, limits.always_bytes]);
             store.limit_replies(self.random.pick(&[30, 1000, usize::MAX]));
@@ -29,15 +29,15 @@ impl World {
     /// Length of a batch from which on a process that starts applies it beside the roles. It also
     /// decides on how much fuel scripts are tried first.
     pub(super) fn long_batch(&mut self) -> usize {
-        match self.weather.has_local_limits {
+        match self.profile.has_local_limits {
             true => self.random.pick(&[0, 100, 1_000, usize::MAX]),
-            false => self.weather.long_batch,
+            false => self.profile.long_batch,
         }
     }
 
     /// Lets every node answer every read again.
     pub(super) fn lift_reply_limits(&self) {
-        for process in self.sites.iter().filter_map(|site| site.process.as_ref()) {
+        for process in self.nodes.iter().filter_map(|node| node.process.as_ref()) {
             process.shared.store.limit_replies(usize::MAX);
         }
     }

@@ -9,8 +9,8 @@
 use bytes::Bytes;
 use warlock_paxos::Boot;
 
+use super::profile::MILLISECOND;
 use super::queue::NodeIndex;
-use super::weather::MILLISECOND;
 
 /// The longest wait before the next attempt to connect.
 const RETRY_MAX: u64 = 1000 * MILLISECOND;

@@ -11,10 +11,10 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::World;
 use super::clock::Clock;
+use super::node::SimNode;
+use super::node::clock_record::ClockErrors;
+use super::profile::{MICROSECOND, MILLISECOND, SECOND};
 use super::queue::NodeIndex;
-use super::site::Site;
-use super::site::clock_record::ClockErrors;
-use super::weather::{MICROSECOND, MILLISECOND, SECOND};
 use crate::check::{Refusal, Violation, lease_cover, may_elect};
 use crate::history::{OpId, Outcome};
 
@@ -37,7 +37,7 @@ impl World {
     /// A role notifies its host.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only some notices are watched")]
     pub(super) fn observe_notice(&mut self, index: NodeIndex, notice: &Notice) {
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         match notice {
             Notice::Apply { slot, batch, tickets } => {
                 if !tickets.is_empty() {
@@ -53,36 +53,36 @@ impl World {
                 self.note(kept);
                 self.counters.applied += 1;
                 self.trace.mix(hash);
-                self.trace_site(index, || format!("applies {slot} {batch}"));
+                self.trace_node(index, || format!("applies {slot} {batch}"));
             }
             Notice::Diverged { fault, .. } => {
-                self.trace_site(index, || notice.to_string());
+                self.trace_node(index, || notice.to_string());
                 self.observe_diverged(index, *fault);
             }
-            Notice::Fault { .. } => self.trace_site(index, || notice.to_string()),
+            Notice::Fault { .. } => self.trace_node(index, || notice.to_string()),
             Notice::ReadReady { ticket, allowed } => self.observe_read(index, *ticket, *allowed),
             Notice::InForce(membership) => self.observe_in_force(index, membership),
             Notice::Serve(Some(end)) => {
-                let until = self.sites[index].clock.when(*end);
+                let until = self.nodes[index].clock.when(*end);
                 self.observe_serving(index, until);
                 self.observe_cover(index, *end);
             }
             Notice::Serve(None) => {
                 let time = self.time;
                 self.checks.exclusion.observe_stopped(id, time);
-                self.trace_site(index, || String::from("serves no more"));
+                self.trace_node(index, || String::from("serves no more"));
             }
-            Notice::Clocks { log, .. } => self.trace_site(index, || format!("log clock is {log}")),
+            Notice::Clocks { log, .. } => self.trace_node(index, || format!("log clock is {log}")),
             Notice::Log(event) => self.observe_event(index, event),
             Notice::Master(ballot) => {
                 let time = self.time;
-                if let Some(process) = &mut self.sites[index].process {
+                if let Some(process) = &mut self.nodes[index].process {
                     process.master = (*ballot, time);
                 }
             }
             Notice::Failed { ticket, fate } => {
                 self.observe_failed(index);
-                self.trace_site(index, || format!("ticket {ticket}: {fate:?}"));
+                self.trace_node(index, || format!("ticket {ticket}: {fate:?}"));
             }
             _ => {}
         }
@@ -110,7 +110,7 @@ impl World {
         if let Event::Changing(next) = event {
             self.observe_changing(index, next);
         }
-        self.trace_site(index, || format!("{event:?}"));
+        self.trace_node(index, || format!("{event:?}"));
     }
 
     /// Each proposal is in one slot only: nothing else keeps it from being executed twice.
@@ -123,29 +123,29 @@ impl World {
 
     /// A wall clock was moved.
     pub(super) fn observe_wall(&mut self, index: NodeIndex) {
-        let site = &self.sites[index];
-        self.checks.dates.observe_clock(site.id, site.clock.wall_offset());
+        let node = &self.nodes[index];
+        self.checks.dates.observe_clock(node.id, node.clock.wall_offset());
     }
 
     /// A master sets the date anew.
     fn observe_date(&mut self, index: NodeIndex, before: LogTime, after: LogTime) {
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
         let truth = Clock::date(self.time);
         let ahead = |date: LogTime| date.date_micros().wrapping_sub(truth).cast_signed();
         let membership = process.node.leader.membership();
         let stepped =
-            self.checks.dates.observe_step(site.id, membership, ahead(before), ahead(after));
+            self.checks.dates.observe_step(node.id, membership, ahead(before), ahead(after));
         self.note(stepped);
     }
 
     fn observe_leading(&mut self, index: NodeIndex, ballot: Ballot, from: Slot, barrier: Slot) {
-        let site = &self.sites[index];
-        if let Some(process) = &site.process {
+        let node = &self.nodes[index];
+        if let Some(process) = &node.process {
             let acceptor = &process.node.acceptor;
             // Since its own promise it may have promised more.
             if acceptor.ballot() >= ballot {
-                self.checks.readers.observe_promise(site.id, ballot, acceptor.unknown());
+                self.checks.readers.observe_promise(node.id, ballot, acceptor.unknown());
             }
         }
         let Some(membership) = self.checks.views.of(ballot.view).cloned() else {
@@ -162,12 +162,12 @@ impl World {
     /// A node is about to answer clients: whether it may from its own state is for its lease to
     /// say, however late the timer comes that takes the right away (L3).
     pub(super) fn observe_turn(&mut self, index: NodeIndex) {
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
-        let now = site.clock.at(self.time);
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
+        let now = node.clock.at(self.time);
         let runs = process.serves.is_some_and(|end| now < end);
         if !runs && process.shared.lease.held(|| now).is_some() {
-            let id = site.id;
+            let id = node.id;
             let sentence = format!("{id} would answer a read though its lease does not run");
             self.violate("lease exclusion", &[id], sentence);
         }
@@ -175,11 +175,11 @@ impl World {
 
     /// A read that a follower asked the master about may be answered, or not.
     fn observe_read(&mut self, index: NodeIndex, ticket: u64, allowed: bool) {
-        let site = &mut self.sites[index];
-        let Some(process) = &mut site.process else { return };
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else { return };
         let next = process.host.applied();
         if let Some(asked) = process.reads.remove(&ticket).filter(|_| allowed) {
-            let fresh = self.checks.acknowledged.observe_read(site.id, next, asked);
+            let fresh = self.checks.acknowledged.observe_read(node.id, next, asked);
             self.note(fresh);
         }
     }
@@ -187,19 +187,19 @@ impl World {
     /// Commands were given up. In a healthy cluster whose master has been known for a while there
     /// is no reason to: what an earlier master was told goes to this one.
     fn observe_failed(&mut self, index: NodeIndex) {
-        let (site, time) = (&self.sites[index], self.time);
-        let Some(process) = &site.process else { return };
+        let (node, time) = (&self.nodes[index], self.time);
+        let Some(process) = &node.process else { return };
         let (Some(ballot), since) = process.master else { return };
         // A node whose state is wrong gives none to those that need one.
-        let is_wrong = self.sites.iter().any(|site| site.wrong.is_some());
+        let is_wrong = self.nodes.iter().any(|node| node.wrong.is_some());
         // One that forgot its promises gets everything from peers, which may have only snapshots.
         let is_fed = process.node.acceptor.has_lost_state();
-        let counts = !site.is_replaced && self.is_member(index) && !is_wrong && !is_fed;
+        let counts = !node.is_replaced && self.is_member(index) && !is_wrong && !is_fed;
         if self.is_calm
             && counts
-            && time > since.max(self.rest_end) + SETTLED + self.weather.applying
+            && time > since.max(self.rest_end) + SETTLED + self.profile.applying
         {
-            let (id, millis) = (site.id, (time - since) / MILLISECOND);
+            let (id, millis) = (node.id, (time - since) / MILLISECOND);
             let sentence =
                 format!("{id} gives commands up though it has known {ballot} for {millis} ms");
             self.note(Err(Violation::liveness("pending commands", &[id], sentence)));
@@ -207,7 +207,7 @@ impl World {
     }
 
     fn observe_serving(&mut self, index: NodeIndex, until: u64) {
-        let (id, time) = (self.sites[index].id, self.time);
+        let (id, time) = (self.nodes[index].id, self.time);
         let alone = self.checks.exclusion.observe_serving(id, time, until);
         self.note(alone);
     }
@@ -219,11 +219,11 @@ impl World {
             // Such clocks are wrong by more than any margin allows for.
             return;
         }
-        let (id, now) = (self.sites[master].id, self.now(master).boot);
-        let Some(process) = &self.sites[master].process else { return };
+        let (id, now) = (self.nodes[master].id, self.now(master).boot);
+        let Some(process) = &self.nodes[master].process else { return };
         let voters = process.node.leader.membership().voters().iter();
-        let voters = voters.map(|&voter| &self.sites[Self::index_of(voter)]);
-        let refusals: Vec<Refusal> = voters.map(|site| self.refusal(site, id)).collect();
+        let voters = voters.map(|&voter| &self.nodes[Self::index_of(voter)]);
+        let refusals: Vec<Refusal> = voters.map(|node| self.refusal(node, id)).collect();
         let span = end.since(now).nanos();
         let covered = lease_cover(id, span, &refusals, Self::RHO_PER_MILLE);
         self.note(covered);
@@ -231,8 +231,8 @@ impl World {
 
     /// A process has started. It does not know what it granted before.
     pub(super) fn observe_started(&mut self, index: NodeIndex) {
-        for other in 0..self.sites.len() {
-            let process = self.sites[other].process.as_ref();
+        for other in 0..self.nodes.len() {
+            let process = self.nodes[other].process.as_ref();
             let serves = process.and_then(|process| process.serves);
             if let Some(end) = serves.filter(|_| other != index) {
                 self.observe_cover(other, end);
@@ -241,10 +241,10 @@ impl World {
     }
 
     /// How long a node refuses the ballots of others than `master`.
-    fn refusal(&self, site: &Site, master: NodeId) -> Refusal {
-        match &site.process {
-            Some(process) if !site.is_replaced => {
-                let now = site.clock.at(self.time);
+    fn refusal(&self, node: &SimNode, master: NodeId) -> Refusal {
+        match &node.process {
+            Some(process) if !node.is_replaced => {
+                let now = node.clock.at(self.time);
                 let end = process.node.acceptor.refuses_others_than(master);
                 Refusal::For(end.map_or(0, |end| end.since(now).nanos()))
             }
@@ -255,10 +255,10 @@ impl World {
     /// The clock of a node was changed: the end of its lease may be at another true time.
     pub(super) fn observe_clock(&mut self, index: NodeIndex) {
         let now = self.now(index).boot;
-        let site = &self.sites[index];
-        let serves = site.process.as_ref().and_then(|process| process.serves);
+        let node = &self.nodes[index];
+        let serves = node.process.as_ref().and_then(|process| process.serves);
         if let Some(end) = serves.filter(|end| now < *end) {
-            let until = site.clock.when(end);
+            let until = node.clock.when(end);
             self.observe_serving(index, until);
         }
     }
@@ -268,17 +268,17 @@ impl World {
         if self.is_wrong(index) {
             return;
         }
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
         let digest = process.shared.store.digest();
-        let equal = self.checks.digests.observe_digest(site.id, slot.next(), digest);
+        let equal = self.checks.digests.observe_digest(node.id, slot.next(), digest);
         self.note(equal);
     }
 
     /// The replica of a node is about to get a request.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only some requests are checked or counted")]
     pub(super) fn observe_request(&mut self, index: NodeIndex, request: &ToReplica) {
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         match request {
             ToReplica::Read { ticket, .. } => {
                 process.reads.insert(*ticket, self.checks.acknowledged.end());
@@ -295,22 +295,22 @@ impl World {
     /// A node has replaced its state by a snapshot of a peer.
     fn observe_installed(&mut self, index: NodeIndex, slot: Slot) {
         self.counters.snapshots_installed += 1;
-        self.sites[index].wrong = None;
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
-        let (id, digest) = (site.id, process.shared.store.digest());
+        self.nodes[index].wrong = None;
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
+        let (id, digest) = (node.id, process.shared.store.digest());
         let forward = self.checks.immutability.observe_image(id, slot);
         self.note(forward);
         self.checks.held.observe_installed(id, slot);
         let equal = self.checks.digests.observe_digest(id, slot, digest);
         self.note(equal);
-        self.trace_site(index, || format!("installs a snapshot of all below {slot}"));
+        self.trace_node(index, || format!("installs a snapshot of all below {slot}"));
     }
 
     /// A node sends a message.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only some messages promise something")]
     pub(super) fn observe_sent(&mut self, index: NodeIndex, to: NodeId, message: &Message) {
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         let verdict = match message {
             // What counts is the highest that was promised or accepted; a refusal may tell of a
             // ballot that is not durable yet, and answers that waited for the disk may come late.
@@ -376,10 +376,10 @@ impl World {
 
     /// A node says that it accepted; for a slot that it knows to be decided that means less.
     fn observe_accepted(&mut self, index: NodeIndex, ballot: Ballot, slot: Slot) {
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
         if process.node.acceptor.pvalue(slot).is_some_and(|(under, _)| under == ballot) {
-            self.checks.accepts.observe_told(site.id, slot, ballot);
+            self.checks.accepts.observe_told(node.id, slot, ballot);
         }
     }
 
@@ -392,15 +392,15 @@ impl World {
 
     /// A node has done something.
     pub(super) fn check_node(&mut self, index: NodeIndex) {
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
-        let held = self.checks.ballots.observe_held(site.id, process.node.acceptor.ballot());
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
+        let held = self.checks.ballots.observe_held(node.id, process.node.acceptor.ballot());
         self.checks.settled += 1;
         let broken = match self.checks.settled.is_multiple_of(INVARIANTS_EVERY) {
             true => invariants::check(&process.node).err(),
             false => None,
         };
-        let id = site.id;
+        let id = node.id;
         self.note(held);
         if let Some(broken) = broken {
             self.violate("invariants of a node", &[id], format!("{id} breaks {broken}"));
@@ -409,9 +409,9 @@ impl World {
 
     /// A process comes back with what its data directory holds.
     pub(super) fn observe_restart(&mut self, index: NodeIndex, roles: &RoleStates, recorded: Slot) {
-        let site = &self.sites[index];
-        let id = site.id;
-        if site.is_unreliable {
+        let node = &self.nodes[index];
+        let id = node.id;
+        if node.is_unreliable {
             // What a damaged disk forgot is not held against the node: it abstains (P6).
             self.checks.immutability.observe_wiped(id);
         }
@@ -438,7 +438,7 @@ impl World {
 
     /// A process ends: its right to serve and its knowledge of the log time end with it.
     pub(super) fn observe_end(&mut self, index: NodeIndex) {
-        let (id, time) = (self.sites[index].id, self.time);
+        let (id, time) = (self.nodes[index].id, self.time);
         self.checks.exclusion.observe_stopped(id, time);
         // A quorum of nodes that have just started may set the log time anew.
         if !self.is_time_known(Some(index)) {
@@ -465,7 +465,7 @@ impl World {
 
     /// A node knows that the log time was `log_time` at its time `at`.
     pub(super) fn observe_log_time(&mut self, index: NodeIndex, log_time: LogTime, at: Instant) {
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         process.log_clock = Some((log_time, at));
         let is_lost = self.time_losses.last().is_some_and(|loss| loss.1 == u64::MAX);
         if !is_lost || self.has_frozen || !self.is_time_known(None) || !self.is_time_agreed() {
@@ -482,21 +482,21 @@ impl World {
         // The wall clock may have moved since the node looked at it.
         let (log_ahead, wall_offset) = (ahead(log.micros()), ahead(wall_micros));
         let has_master = self.serving().is_some();
-        let site = &mut self.sites[index];
-        let Some(process) = &site.process else { return };
+        let node = &mut self.nodes[index];
+        let Some(process) = &node.process else { return };
         let read = log.dated(wall_micros);
         let on_disk = process.identity.notes().clocks;
         let is_noted = on_disk.is_some_and(|noted| {
             let step = noted.date_ahead().abs_diff(read.date_ahead());
             noted.run() == read.run() && step <= WALL_AHEAD_ERROR_MICROS
         });
-        let is_sound = !site.is_unreliable && !site.is_copy && !site.is_replaced;
-        let (incarnation, run) = (site.incarnation, on_disk.map_or(Run::NONE, LogTime::run));
+        let is_sound = !node.is_unreliable && !node.is_copy && !node.is_replaced;
+        let (incarnation, run) = (node.incarnation, on_disk.map_or(Run::NONE, LogTime::run));
         let errors = ClockErrors { incarnation, run, wall: wall_offset, log: log_ahead };
         let errors = is_sound.then_some(errors);
         match is_noted {
-            true => site.clock_record.note_written(errors),
-            false => site.clock_record.note_unwritten(self.time, site.start, has_master, errors),
+            true => node.clock_record.note_written(errors),
+            false => node.clock_record.note_unwritten(self.time, node.start, has_master, errors),
         }
     }
 
@@ -504,19 +504,19 @@ impl World {
     /// clocks can have measured, unless they were set ahead meanwhile; and nobody knows how long it
     /// was if one of them did not see the clock run as late as the log was written.
     fn observe_outage(&mut self, index: NodeIndex, stopped: LogTime, started: LogTime) {
-        let Some(process) = self.sites[index].process.as_ref().filter(|_| !self.has_frozen) else {
+        let Some(process) = self.nodes[index].process.as_ref().filter(|_| !self.has_frozen) else {
             return;
         };
         let voters = process.node.leader.membership().voters().iter();
         let ahead = |at: LogTime| at.micros().wrapping_sub(Clock::date(self.time)).cast_signed();
-        if voters.clone().all(|it| self.sites[Self::index_of(*it)].clock_record.is_unwritten()) {
+        if voters.clone().all(|it| self.nodes[Self::index_of(*it)].clock_record.is_unwritten()) {
             // Nobody could write down that clocks were set.
             return;
         }
-        let noted = |site: &Site| site.clock_record.errors(site.incarnation);
+        let noted = |sim_node: &SimNode| sim_node.clock_record.errors(sim_node.incarnation);
         let measured = voters.filter_map(|node| {
-            let site = &self.sites[Self::index_of(*node)];
-            let ClockErrors { run, wall, log: log_ahead, .. } = noted(site)?;
+            let sim_node = &self.nodes[Self::index_of(*node)];
+            let ClockErrors { run, wall, log: log_ahead, .. } = noted(sim_node)?;
             if run.master > stopped.run().master {
                 // That master has decided nothing: it may have begun after the outage.
                 return None;
@@ -525,14 +525,14 @@ impl World {
                 return Some(ahead(stopped));
             }
             // What the clock shows now is not what it told others.
-            let gained = site.clock.wall_offset_max().saturating_sub(wall);
+            let gained = sim_node.clock.wall_offset_max().saturating_sub(wall);
             Some(log_ahead.saturating_add(gained.max(0)))
         });
         let Some(most) = measured.min() else { return };
         let ahead = ahead(started);
         let most = most.saturating_add(OUTAGE_ERROR_MICROS);
         if ahead > most {
-            let id = self.sites[index].id;
+            let id = self.nodes[index].id;
             let sentence = format!(
                 "an outage lasted {} us longer by the log clock than by any wall clock",
                 ahead.saturating_sub(most)
@@ -544,9 +544,9 @@ impl World {
     /// Whether all nodes that know the log time know the same. Where a quorum set it anew, one that
     /// was cut off may still have the old one, and a later master may take it over from there.
     fn is_time_agreed(&self) -> bool {
-        let readings = self.sites.iter().filter_map(|site| {
-            let (log_time, at) = site.process.as_ref()?.log_clock?;
-            let passed = site.clock.at(self.time).since(at).nanos() / MICROSECOND;
+        let readings = self.nodes.iter().filter_map(|node| {
+            let (log_time, at) = node.process.as_ref()?.log_clock?;
+            let passed = node.clock.at(self.time).since(at).nanos() / MICROSECOND;
             Some(log_time.micros() + passed)
         });
         let (least, most) =
@@ -562,7 +562,7 @@ impl World {
         let before = views.of(View::new(newest.view().number().saturating_sub(1)));
         let ignorant = |node: NodeId| {
             let index = Self::index_of(node);
-            let process = self.sites[index].process.as_ref();
+            let process = self.nodes[index].process.as_ref();
             Some(index) == except || process.is_none_or(|process| process.log_clock.is_none())
         };
         [Some(newest), before].into_iter().flatten().all(|it| !may_elect(it, ignorant))
@@ -570,23 +570,23 @@ impl World {
 
     /// A node whose disk kept its promises refuses to start with it.
     pub(super) fn refusal_without_reason(&mut self, index: NodeIndex, reason: &str) {
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         let sentence = format!("{id} refuses to start though its disk is sound: {reason}");
         self.note(Err(Violation::liveness("recovery", &[id], sentence)));
     }
 
     /// A line about a node.
-    pub(super) fn trace_site(&mut self, index: NodeIndex, what: impl FnOnce() -> String) {
-        self.trace.line(self.time, &self.sites[index].name, what);
+    pub(super) fn trace_node(&mut self, index: NodeIndex, what: impl FnOnce() -> String) {
+        self.trace.line(self.time, &self.nodes[index].name, what);
     }
 
     pub(super) fn trace_record(&mut self, index: NodeIndex, record: &Record) {
-        self.trace_site(index, || format!("writes {record}"));
+        self.trace_node(index, || format!("writes {record}"));
     }
 
     pub(super) fn trace_message(&mut self, from: NodeIndex, to: NodeIndex, message: &Message) {
-        let id = self.sites[to].id;
-        self.trace_site(from, || format!("-> {id} {message}"));
+        let id = self.nodes[to].id;
+        self.trace_node(from, || format!("-> {id} {message}"));
     }
 
     pub(super) fn trace_asked(&mut self, client: usize, op: Option<OpId>, request: &[u8]) {
@@ -607,12 +607,12 @@ impl World {
     }
 
     /// One line about the state of a node.
-    pub(super) fn describe_site(&self, site: &Site) -> String {
-        let Some(process) = &site.process else {
-            let why = site.lost.unwrap_or("for now");
-            return format!("{} down: {why}", site.name);
+    pub(super) fn describe_node(&self, sim_node: &SimNode) -> String {
+        let Some(process) = &sim_node.process else {
+            let why = sim_node.lost.unwrap_or("for now");
+            return format!("{} down: {why}", sim_node.name);
         };
-        let now = site.clock.at(self.time);
+        let now = sim_node.clock.at(self.time);
         let node = &process.node;
         let text = |ballot: Option<Ballot>| {
             ballot.map_or_else(|| String::from("-"), |ballot| ballot.to_string())
@@ -622,7 +622,7 @@ impl World {
         format!(
             "{} in {} ballot {} leads {} scouts {} master {} applied {} connected [{}] unsynced \
              {} digest {:016x}{}",
-            site.name,
+            sim_node.name,
             node.leader.membership(),
             node.acceptor.ballot(),
             text(node.leader.leads()),
@@ -632,7 +632,7 @@ impl World {
             connected.join(" "),
             process.log.len() + process.syncing.len(),
             process.shared.store.digest(),
-            if site.scheduler.is_paused(self.time) { " paused" } else { "" },
+            if sim_node.scheduler.is_paused(self.time) { " paused" } else { "" },
         )
     }
 }

@@ -3,8 +3,8 @@
 use warlock_paxos::{Ballot, Incarnation, Membership, NodeId, Record, View};
 
 use super::World;
+use super::profile::MILLISECOND;
 use super::queue::NodeIndex;
-use super::weather::MILLISECOND;
 use crate::check::{grants_outlast_views, leaver_is_silent};
 
 impl World {
@@ -15,11 +15,11 @@ impl World {
         membership: &Membership,
         incarnation: Incarnation,
     ) {
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         let admitted = membership.admits(id, incarnation);
-        if admitted && self.sites[index].is_replaced && !self.sites[index].is_copy {
+        if admitted && self.nodes[index].is_replaced && !self.nodes[index].is_copy {
             // It lost its directory before there was a cluster, and is a founder like the others.
-            self.sites[index].is_replaced = false;
+            self.nodes[index].is_replaced = false;
             self.checks.held.observe_founding(id);
         }
         let known = self.checks.lower_views.observe_known(id, membership.view(), admitted);
@@ -41,8 +41,8 @@ impl World {
     }
 
     pub(super) fn observe_in_force(&mut self, index: NodeIndex, membership: &Membership) {
-        self.trace_site(index, || format!("is in {membership}"));
-        let incarnation = self.sites[index].incarnation;
+        self.trace_node(index, || format!("is in {membership}"));
+        let incarnation = self.nodes[index].incarnation;
         self.observe_view(index, membership, incarnation);
         // Whoever enters a view goes on granting what it granted.
         self.observe_started(index);
@@ -50,7 +50,7 @@ impl World {
 
     /// The master proposes another membership.
     pub(super) fn observe_changing(&mut self, index: NodeIndex, next: &Membership) {
-        let Some(process) = &self.sites[index].process else { return };
+        let Some(process) = &self.nodes[index].process else { return };
         let node = &process.node;
         let Some(ballot) = node.leader.leads() else { return };
         let decided = node.acceptor.decided().min(node.replica.applied());
@@ -67,10 +67,10 @@ impl World {
             self.note(ready);
             self.observe_counted(index, next);
         }
-        let site = &self.sites[index];
-        let serves = site.process.as_ref().and_then(|process| process.serves);
-        if serves.is_some_and(|end| site.clock.at(self.time) < end) {
-            let silent = leaver_is_silent(next, site.id);
+        let sim_node = &self.nodes[index];
+        let serves = sim_node.process.as_ref().and_then(|process| process.serves);
+        if serves.is_some_and(|end| sim_node.clock.at(self.time) < end) {
+            let silent = leaver_is_silent(next, sim_node.id);
             self.note(silent);
         }
     }
@@ -80,7 +80,7 @@ impl World {
     fn observe_counted(&mut self, index: NodeIndex, next: &Membership) {
         let can_write = |node| self.hung_for(Self::index_of(node)).is_none();
         if next.is_transitional() && !next.is_quorum(can_write) {
-            let id = self.sites[index].id;
+            let id = self.nodes[index].id;
             let sentence = format!("{id} proposes {next}, of which no quorum can write");
             self.violate("present voters", &[id], sentence);
         }
@@ -89,7 +89,7 @@ impl World {
     /// A master asks a node to lead next.
     pub(super) fn observe_successor(&mut self, index: NodeIndex, to: NodeId) {
         if let Some(stuck) = self.hung_for(Self::index_of(to)) {
-            let (id, millis) = (self.sites[index].id, stuck / MILLISECOND);
+            let (id, millis) = (self.nodes[index].id, stuck / MILLISECOND);
             let sentence = format!("{id} hands over to {to}, whose disk has hung for {millis} ms");
             self.violate("present voters", &[id, to], sentence);
         }
@@ -97,7 +97,7 @@ impl World {
 
     /// A node promises, accepts or grants.
     pub(super) fn observe_acts(&mut self, index: NodeIndex, view: View, what: &'static str) {
-        let acts = self.checks.lower_views.observe_acts(self.sites[index].id, view, what);
+        let acts = self.checks.lower_views.observe_acts(self.nodes[index].id, view, what);
         self.note(acts);
     }
 
@@ -105,19 +105,19 @@ impl World {
     pub(super) fn observe_promise(&mut self, index: NodeIndex, promised: Ballot) {
         self.observe_acts(index, promised.view, "promises");
         let now = self.now(index).boot;
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
         // Who leads already was elected by others: this promise adds nothing.
         let leads = self.checks.held.has_led(promised);
         let granted = process.node.acceptor.granted_to(now).filter(|_| !leads);
-        let kept = grants_outlast_views(site.id, promised, granted);
+        let kept = grants_outlast_views(node.id, promised, granted);
         self.note(kept);
     }
 
     /// A record is on the disk of a node.
     pub(super) fn observe_durable(&mut self, index: NodeIndex, record: Option<&Record>) {
         let Some(record) = record else { return };
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         self.checks.held.observe_record(id, record);
         if let Record::AcceptView(accepted) = record {
             let lawful = self.checks.views.observe_accepted(id, accepted);
@@ -127,7 +127,7 @@ impl World {
 
     /// A node starts that was removed, and does not know.
     pub(super) fn observe_zombie(&mut self, index: NodeIndex, admitted: bool) {
-        let is_gone = self.checks.views.is_gone(self.sites[index].id);
+        let is_gone = self.checks.views.is_gone(self.nodes[index].id);
         self.counters.zombie += u64::from(is_gone && admitted);
     }
 }

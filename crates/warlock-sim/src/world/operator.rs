@@ -15,13 +15,13 @@ use warlock_paxos::{
 
 use super::World;
 use super::network::Cut;
+use super::profile::MILLISECOND;
 use super::queue::{Event, NodeIndex};
-use super::weather::MILLISECOND;
 use crate::random::Random;
 use crate::run::Options;
 
 /// Machines that there are at most in one run, those that went included.
-pub(super) const SITES_MAX: usize = 20;
+pub(super) const NODES_MAX: usize = 20;
 /// Voters that operators want at most.
 const VOTERS_WANTED_MAX: usize = 7;
 /// What tells the choices about memberships from all others of a seed.
@@ -120,7 +120,7 @@ type Deed = fn(&mut World, NodeIndex, &Membership) -> Option<Change>;
 impl World {
     /// Has operators look after a while.
     pub(super) fn operate_later(&mut self) {
-        let every = self.weather.changes.every;
+        let every = self.profile.changes.every;
         if every > 0 {
             let at = self.time + self.random.around(every) + 1;
             self.queue.push(at, Event::Operate);
@@ -138,12 +138,12 @@ impl World {
             return;
         }
         let Some(change) = self.wish(index, &membership) else { return };
-        let view = match self.random.chance(self.weather.changes.late) {
+        let view = match self.random.chance(self.profile.changes.late) {
             true => View::new(self.random.between(1, membership.view().number())),
             false => membership.view(),
         };
         self.ask_change(index, view, change, false);
-        if self.random.chance(self.weather.changes.rival)
+        if self.random.chance(self.profile.changes.rival)
             && let Some(change) = self.wish(index, &membership)
         {
             self.ask_change(index, view, change, true);
@@ -153,29 +153,29 @@ impl World {
     /// The node that an operator asks, and the membership that it shows: the master, if one can be
     /// found.
     fn node_to_ask(&mut self) -> Option<(NodeIndex, Membership)> {
-        let serving = self.sites.iter().position(|site| {
-            site.is_awake(self.time)
-                && site.process.as_ref().is_some_and(|process| process.serves.is_some())
+        let serving = self.nodes.iter().position(|node| {
+            node.is_awake(self.time)
+                && node.process.as_ref().is_some_and(|process| process.serves.is_some())
         });
-        let astray = self.random.chance(self.weather.changes.astray);
+        let astray = self.random.chance(self.profile.changes.astray);
         let index = match serving {
             Some(index) if !astray => index,
             None if !self.random.chance(100) => return None,
-            Some(_) | None => self.random.index(self.sites.len()),
+            Some(_) | None => self.random.index(self.nodes.len()),
         };
-        let site = &self.sites[index];
-        let process = site.process.as_ref().filter(|_| site.is_awake(self.time))?;
+        let node = &self.nodes[index];
+        let process = node.process.as_ref().filter(|_| node.is_awake(self.time))?;
         let membership = process.node.leader.membership();
         (!membership.members().is_empty()).then(|| (index, membership.clone()))
     }
 
     /// There is no room for further machines, and too few are left to do anything with.
     fn is_far_out(&self, membership: &Membership) -> bool {
-        self.sites.len() >= SITES_MAX && membership.members().len() < 2
+        self.nodes.len() >= NODES_MAX && membership.members().len() < 2
     }
 
     fn wish(&mut self, index: NodeIndex, membership: &Membership) -> Option<Change> {
-        let changes = self.weather.changes;
+        let changes = self.profile.changes;
         if self.operators.replacing > 0 && self.random.chance(700) {
             return self.replace(membership, self.operators.replacing);
         }
@@ -227,19 +227,19 @@ impl World {
 
     /// Adds a node that runs and is no member, or has a new one start for later.
     fn add(&mut self, membership: &Membership) -> Option<Change> {
-        let ready = self.sites.iter().find(|site| {
-            !membership.used_ids().contains(site.id) && site.process.is_some() && !site.is_replaced
+        let ready = self.nodes.iter().find(|node| {
+            !membership.used_ids().contains(node.id) && node.process.is_some() && !node.is_replaced
         });
-        if let Some(site) = ready {
+        if let Some(node) = ready {
             return Some(Change::AddObserver {
-                wish: Some(site.id),
-                address: site.name.clone(),
-                incarnation: site.incarnation,
+                wish: Some(node.id),
+                address: node.name.clone(),
+                incarnation: node.incarnation,
             });
         }
-        let is_coming = self.sites.iter().any(|site| !membership.used_ids().contains(site.id));
+        let is_coming = self.nodes.iter().any(|node| !membership.used_ids().contains(node.id));
         let count = if is_coming { 0 } else { 1 + self.random.index(2) };
-        for _ in 0..count.min(SITES_MAX - self.sites.len()) {
+        for _ in 0..count.min(NODES_MAX - self.nodes.len()) {
             self.new_machine();
         }
         None
@@ -247,12 +247,12 @@ impl World {
 
     /// A new machine with an empty disk.
     fn new_machine(&mut self) {
-        let index = self.sites.len();
-        let site = self.new_site(index, false);
-        self.sites.push(site);
+        let index = self.nodes.len();
+        let node = self.new_node(index, false);
+        self.nodes.push(node);
         self.network.grow();
         for other in 0..index {
-            let (link, start) = (self.network.link(other, index), self.sites[other].start);
+            let (link, start) = (self.network.link(other, index), self.nodes[other].start);
             self.queue.push(self.time, Event::Dial { link, start });
         }
         self.start_later(index, 300 * MILLISECOND);
@@ -262,7 +262,7 @@ impl World {
     fn remove(&mut self, membership: &Membership) -> Option<Change> {
         let node = self.expendable(membership);
         let index = Self::index_of(node);
-        if self.random.chance(self.weather.changes.mortal) {
+        if self.random.chance(self.profile.changes.mortal) {
             self.kill(index, false);
             self.start_later(index, 3000 * MILLISECOND);
         }
@@ -276,7 +276,7 @@ impl World {
         let down = nodes
             .iter()
             .copied()
-            .filter(|&node| self.sites[Self::index_of(node)].process.is_none());
+            .filter(|&node| self.nodes[Self::index_of(node)].process.is_none());
         let down: Vec<NodeId> = down.collect();
         if !lost.is_empty() {
             self.random.pick(&lost)
@@ -354,7 +354,7 @@ impl World {
     fn ask_reset(&mut self, membership: &Membership) -> Option<Change> {
         let node = self.random.pick(membership.everyone());
         let index = Self::index_of(node);
-        if !self.sites[index].is_awake(self.time) {
+        if !self.nodes[index].is_awake(self.time) {
             return None;
         }
         self.embedded(index).with_host(|host, now, out| {
@@ -367,11 +367,11 @@ impl World {
     /// A process ends, and the next one forgets what was decided below a slot.
     pub(super) fn reset_node(&mut self, index: NodeIndex, below: Slot) {
         self.counters.reset += 1;
-        let votes = self.checks.views.newest().is_voter(self.sites[index].id);
+        let votes = self.checks.views.newest().is_voter(self.nodes[index].id);
         self.counters.reset_voter += u64::from(votes);
-        self.trace_site(index, || format!("is reset below {below}"));
+        self.trace_node(index, || format!("is reset below {below}"));
         self.kill(index, false);
-        self.sites[index].forgets = Some(below);
+        self.nodes[index].forgets = Some(below);
         self.start_later(index, 50 * MILLISECOND);
         // A reset that was asked for earlier may come when all faults have ended.
         if self.random.chance(200) && !self.is_calm {
@@ -384,8 +384,8 @@ impl World {
     fn lose_master_after_reset(&mut self) {
         let Some(master) = self.serving() else { return };
         self.break_for_good(master);
-        for index in 0..self.sites.len() {
-            if self.sites[index].process.is_some() {
+        for index in 0..self.nodes.len() {
+            if self.nodes[index].process.is_some() {
                 self.kill(index, false);
                 self.start_later(index, 500 * MILLISECOND);
             }
@@ -394,7 +394,7 @@ impl World {
 
     /// Cuts the master off, and asks it to remove everybody else.
     fn maroon(&mut self, index: NodeIndex, membership: &Membership) -> Option<Change> {
-        let alone = self.sites[index].id;
+        let alone = self.nodes[index].id;
         if membership.voters().len() < 2 || !membership.is_voter(alone) {
             return None;
         }
@@ -406,8 +406,8 @@ impl World {
 
     /// Starts a removed node with the disk that it had.
     fn raise_zombie(&mut self) -> Option<Change> {
-        let gone: Vec<NodeIndex> = (0..self.sites.len())
-            .filter(|&index| self.checks.views.is_gone(self.sites[index].id))
+        let gone: Vec<NodeIndex> = (0..self.nodes.len())
+            .filter(|&index| self.checks.views.is_gone(self.nodes[index].id))
             .collect();
         let &index = gone.get(self.random.index(gone.len()))?;
         self.start_later(index, 100 * MILLISECOND);
@@ -419,7 +419,7 @@ impl World {
         let mut change = self.add(membership)?;
         let used = membership.used_ids();
         let old: Vec<NodeId> =
-            self.sites.iter().map(|site| site.id).filter(|&id| used.contains(id)).collect();
+            self.nodes.iter().map(|node| node.id).filter(|&id| used.contains(id)).collect();
         let again = self.random.pick(&old);
         if let Change::AddObserver { wish, .. } = &mut change
             && *wish == used.free(None)
@@ -431,7 +431,7 @@ impl World {
     }
 
     fn ask_change(&mut self, index: NodeIndex, view: View, change: Change, is_rival: bool) {
-        let Some(process) = &self.sites[index].process else { return };
+        let Some(process) = &self.nodes[index].process else { return };
         let present = process.node.leader.membership().clone();
         if present.changed(&change).is_ok_and(|next| !self.is_tolerable(next.record(), None)) {
             return;
@@ -440,17 +440,17 @@ impl World {
         self.operators.tickets += 1;
         let ticket = self.operators.tickets;
         self.operators.asked.push(Asked { ticket, change: change.clone(), is_rival });
-        self.trace_site(index, || format!("is asked in {view} to {change}"));
+        self.trace_node(index, || format!("is asked in {view} to {change}"));
         let request = ChangeRequest { view, change };
         self.ask_leader(index, ToLeader::Change { ticket, request, dry_run: false });
     }
 
     /// An operator is told what became of what it asked for.
     pub(super) fn change_answered(&mut self, index: NodeIndex, ticket: u64, verdict: &Verdict) {
-        self.trace_site(index, || format!("change {ticket}: {verdict}"));
+        self.trace_node(index, || format!("change {ticket}: {verdict}"));
         let asked = self.operators.asked.iter().position(|asked| asked.ticket == ticket);
         let Some(asked) = asked.map(|position| self.operators.asked.swap_remove(position)) else {
-            let id = self.sites[index].id;
+            let id = self.nodes[index].id;
             let sentence = format!("{id} answers change {ticket}, which nobody waits for");
             return self.violate("one answer", &[id], sentence);
         };
@@ -472,13 +472,13 @@ impl World {
 
     fn change_decided(&mut self, index: NodeIndex, _view: View, change: &Change) {
         let membership = self.checks.views.newest().clone();
-        let asked = self.sites[index].id;
+        let asked = self.nodes[index].id;
         match change {
             Change::AddObserver { .. } => self.counters.node_added += 1,
             Change::Promote { .. } => self.counters.node_promoted += 1,
             Change::Readdress { .. } => self.counters.readdressed += 1,
             Change::Remove { node } => {
-                let is_down = self.sites[Self::index_of(*node)].process.is_none();
+                let is_down = self.nodes[Self::index_of(*node)].process.is_none();
                 self.counters.node_removed += 1;
                 self.counters.removed_dead += u64::from(is_down);
                 self.counters.removed_master += u64::from(*node == asked);
@@ -506,12 +506,12 @@ impl World {
     /// there; once they do its machine may go.
     pub(super) fn retired(&mut self, index: NodeIndex) {
         self.counters.retired += 1;
-        self.trace_site(index, || String::from("is retired"));
-        if !self.random.chance(self.weather.changes.exits) {
+        self.trace_node(index, || String::from("is retired"));
+        if !self.random.chance(self.profile.changes.exits) {
             return;
         }
         self.kill(index, false);
-        if self.may_be_lost(self.sites[index].id) {
+        if self.may_be_lost(self.nodes[index].id) {
             self.lose(index, "it was removed");
         } else {
             self.start_later(index, 1000 * MILLISECOND);
@@ -520,8 +520,8 @@ impl World {
 
     /// Whether a node never comes back, or only as somebody else.
     fn is_lost_for_ever(&self, node: NodeId) -> bool {
-        let site = &self.sites[Self::index_of(node)];
-        site.lost.is_some() || site.is_replaced
+        let sim_node = &self.nodes[Self::index_of(node)];
+        sim_node.lost.is_some() || sim_node.is_replaced
     }
 
     /// Whether everybody may go on without this node: in each membership that the others have yet
@@ -531,14 +531,14 @@ impl World {
         let Some(since) = self.view_known_without(node) else { return false };
         let ahead = views.since(since).map(Membership::record).chain(views.open());
         !self.is_lost_for_ever(node)
-            && self.sites.iter().all(|site| site.wrong.is_none())
+            && self.nodes.iter().all(|sim_node| sim_node.wrong.is_none())
             && ahead.into_iter().all(|record| self.is_tolerable(record, Some(node)))
     }
 
     /// The newest view that a node knows which is part of it and comes back, other than this one.
     /// The others have to get from there to the membership in force by themselves.
     pub(super) fn view_known_without(&self, gone: NodeId) -> Option<View> {
-        let remaining = self.sites.iter().map(|site| site.id).filter(|&node| node != gone);
+        let remaining = self.nodes.iter().map(|sim_node| sim_node.id).filter(|&node| node != gone);
         let known = remaining.filter(|&node| !self.is_lost_for_ever(node)).filter_map(|node| {
             let view = self.checks.lower_views.view_of(node)?;
             self.checks.views.of(view).filter(|it| it.is_member(node)).map(Membership::view)
@@ -549,7 +549,7 @@ impl World {
     fn is_tolerable(&self, record: &MembershipRecord, besides: Option<NodeId>) -> bool {
         let tolerates = |nodes: Vec<NodeId>| {
             // A disk that may have lost something must find the others there.
-            let is_unreliable = |node: NodeId| self.sites[Self::index_of(node)].is_unreliable;
+            let is_unreliable = |node: NodeId| self.nodes[Self::index_of(node)].is_unreliable;
             let lost = |node: &NodeId| {
                 Some(*node) == besides || self.is_lost_for_ever(*node) || is_unreliable(*node)
             };
@@ -563,12 +563,12 @@ impl World {
 
     /// Whether a node is part of the membership in force.
     pub(super) fn is_member(&self, index: NodeIndex) -> bool {
-        self.checks.views.newest().is_member(self.sites[index].id)
+        self.checks.views.newest().is_member(self.nodes[index].id)
     }
 
     /// The incarnation under which the members know a node, if one is on record.
     pub(super) fn recorded_incarnation(&self, index: NodeIndex, of: NodeId) -> Option<Incarnation> {
-        let process = self.sites[index].process.as_ref()?;
+        let process = self.nodes[index].process.as_ref()?;
         Some(process.node.acceptor.membership().member(of)?.incarnation)
     }
 }

@@ -13,9 +13,9 @@ use warlock_wal::{FaultyDisk, Identity, Outcome};
 
 use super::World;
 use super::clock::{Clock, TRUE_RATE};
+use super::node::peers::{Party, introduce};
+use super::profile::MILLISECOND;
 use super::queue::{Event, NodeIndex};
-use super::site::peers::{Party, introduce};
-use super::weather::MILLISECOND;
 
 /// Nanoseconds between two times that a second copy dials and speaks.
 const SPEAKS_EVERY: u64 = 100 * MILLISECOND;
@@ -34,14 +34,14 @@ impl World {
     /// Copies the data directory of a node and starts a process there; if that was done before,
     /// the process there starts again.
     pub(super) fn start_second_copy(&mut self, index: NodeIndex) {
-        let site = &self.sites[index];
-        if site.lost.is_some() || site.is_replaced || !self.is_founded() {
+        let sim_node = &self.nodes[index];
+        if sim_node.lost.is_some() || sim_node.is_replaced || !self.is_founded() {
             return;
         }
-        let is_first = site.second_copy.is_none();
-        let disk = match &site.second_copy {
+        let is_first = sim_node.second_copy.is_none();
+        let disk = match &sim_node.second_copy {
             Some(copy) => copy.disk.restart(Outcome::Kept),
-            None => FaultyDisk::from_image(&site.disk.image(), self.random.bits()),
+            None => FaultyDisk::from_image(&sim_node.disk.image(), self.random.bits()),
         };
         let (entropy, seed) = (self.random.bits(), self.new_seed());
         let options = self.recovery_options(index, entropy, seed);
@@ -53,13 +53,13 @@ impl World {
         let now = clock.at(self.time);
         let Recovery { identity, life, .. } = recovery;
         let patience = Self::TIMING.patience();
-        let node = self.sites[index].id;
+        let node = self.nodes[index].id;
         let mut starts = StartRegister::new(node, life, identity.notes(), patience, now);
         starts.enter(now, &membership);
         self.counters.second_copy += 1;
-        self.trace_site(index, || String::from("has a second copy that starts elsewhere"));
+        self.trace_node(index, || String::from("has a second copy that starts elsewhere"));
         let copy = SecondCopy { clock, disk, identity, starts, let_in: BTreeMap::new() };
-        self.sites[index].second_copy = Some(Box::new(copy));
+        self.nodes[index].second_copy = Some(Box::new(copy));
         if is_first {
             self.queue.push(self.time, Event::SecondCopy { node: index });
         }
@@ -67,28 +67,28 @@ impl World {
 
     /// The second copy of a node dials everybody, and speaks to who lets it in.
     pub(super) fn second_copy_speaks(&mut self, index: NodeIndex) {
-        let Some(mut copy) = self.sites[index].second_copy.take() else { return };
-        for other in (0..self.sites.len()).filter(|other| *other != index) {
+        let Some(mut copy) = self.nodes[index].second_copy.take() else { return };
+        for other in (0..self.nodes.len()).filter(|other| *other != index) {
             self.hear_second_copy(index, &mut copy, other);
         }
         let now = copy.clock.at(self.time);
         copy.starts.handle_tick(now);
         copy.write_down(now);
-        self.sites[index].second_copy = Some(copy);
+        self.nodes[index].second_copy = Some(copy);
         self.queue.push(self.time + SPEAKS_EVERY, Event::SecondCopy { node: index });
     }
 
     /// The second copy of a node dials another one, unless it is connected, and speaks.
     fn hear_second_copy(&mut self, index: NodeIndex, copy: &mut SecondCopy, other: NodeIndex) {
-        let (id, here, there) = (self.sites[index].id, copy.clock.at(self.time), self.now(other));
-        let site = &mut self.sites[other];
-        let (to, start, is_awake) = (site.id, site.start, site.is_awake(self.time));
-        let Some(process) = site.process.as_mut().filter(|_| is_awake) else { return };
+        let (id, here, there) = (self.nodes[index].id, copy.clock.at(self.time), self.now(other));
+        let node = &mut self.nodes[other];
+        let (to, start, is_awake) = (node.id, node.start, node.is_awake(self.time));
+        let Some(process) = node.process.as_mut().filter(|_| is_awake) else { return };
         let is_connected = copy.let_in.get(&other) == Some(&start);
         if !is_connected {
             let dialler = Party { id, now: here, starts: &mut copy.starts };
             let accepter = Party { id: to, now: there.boot, starts: &mut process.starts };
-            if !introduce(dialler, accepter, &site.name) {
+            if !introduce(dialler, accepter, &node.name) {
                 self.counters.refused_copy += 1;
                 return;
             }

@@ -18,7 +18,7 @@ const VIEW: View = View::new(1_000_000);
 impl World {
     /// Another cluster gets the address of a machine that is down, and meets all members.
     pub(super) fn give_address_away(&mut self, index: NodeIndex) {
-        if self.sites[index].process.is_some() || !self.is_founded() {
+        if self.nodes[index].process.is_some() || !self.is_founded() {
             return;
         }
         let stranger =
@@ -26,9 +26,9 @@ impl World {
         let repeats = self.random.chance(500);
         let founders = self.founders().into_keys();
         let record = Membership::new(VIEW, founders).record().clone();
-        self.trace_site(index, || String::from("has lost its address to another cluster"));
-        for other in (0..self.sites.len()).filter(|other| *other != index) {
-            if self.sites[other].is_awake(self.time) {
+        self.trace_node(index, || String::from("has lost its address to another cluster"));
+        for other in (0..self.nodes.len()).filter(|other| *other != index) {
+            if self.nodes[other].is_awake(self.time) {
                 self.meet_stranger(index, &stranger, repeats, &record, other);
             }
         }
@@ -43,8 +43,8 @@ impl World {
         record: &MembershipRecord,
         other: NodeIndex,
     ) {
-        let name = self.sites[index].id;
-        let Some(process) = &mut self.sites[other].process else { return };
+        let name = self.nodes[index].id;
+        let Some(process) = &mut self.nodes[other].process else { return };
         let Some(own) = process.identity.key() else { return };
         let id = if repeats { own.id } else { stranger.id };
         let knock = id.bits().to_le_bytes();

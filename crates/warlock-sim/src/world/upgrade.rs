@@ -7,9 +7,9 @@
 use warlock_paxos::{FeatureVersion, MESSAGE_VERSION, MESSAGE_VERSION_MIN, Slot, Support};
 
 use super::World;
+use super::node::SimNode;
+use super::profile::MILLISECOND;
 use super::queue::NodeIndex;
-use super::site::Site;
-use super::weather::MILLISECOND;
 
 /// The feature version of today's program.
 pub(super) const NEWEST: FeatureVersion = FeatureVersion::new(warlock_store::FEATURE_VERSION);
@@ -17,19 +17,19 @@ pub(super) const NEWEST: FeatureVersion = FeatureVersion::new(warlock_store::FEA
 impl World {
     /// Takes the next step of an upgrade on a machine.
     pub(super) fn upgrade(&mut self, index: NodeIndex) {
-        let is_open = self.weather.is_upgrade_manual && self.counters.upgrades_finished == 0;
+        let is_open = self.profile.is_upgrade_manual && self.counters.upgrades_finished == 0;
         // A new cluster would start with the newest version, and there would be no way back.
-        if is_open && !self.sites.iter().any(has_applied) {
+        if is_open && !self.nodes.iter().any(has_applied) {
             return;
         }
-        if self.sites[index].feature_version < NEWEST {
+        if self.nodes[index].feature_version < NEWEST {
             self.counters.upgraded += 1;
             self.install(index, NEWEST);
         } else if is_open && self.random.chance(200) {
             self.counters.rolled_back += 1;
             self.install(index, FeatureVersion::FIRST);
-        } else if self.weather.is_upgrade_manual
-            && self.sites.iter().all(|it| it.feature_version == NEWEST)
+        } else if self.profile.is_upgrade_manual
+            && self.nodes.iter().all(|it| it.feature_version == NEWEST)
         {
             self.finish_upgrade();
         }
@@ -37,13 +37,13 @@ impl World {
 
     /// What the program on a machine says about feature versions.
     pub(super) fn support(&self, index: NodeIndex) -> Support {
-        let newest = self.sites[index].feature_version;
-        Support { newest, is_manual: self.weather.is_upgrade_manual && newest == NEWEST }
+        let newest = self.nodes[index].feature_version;
+        Support { newest, is_manual: self.profile.is_upgrade_manual && newest == NEWEST }
     }
 
     /// The message version that two machines negotiate.
     pub(super) fn message_version(&self, ends: [NodeIndex; 2]) -> u8 {
-        match ends.iter().all(|end| self.sites[*end].feature_version == NEWEST) {
+        match ends.iter().all(|end| self.nodes[*end].feature_version == NEWEST) {
             true => MESSAGE_VERSION,
             false => MESSAGE_VERSION_MIN,
         }
@@ -52,7 +52,7 @@ impl World {
     /// A node met a feature version that it does not support. That may happen to one that was
     /// removed, as nobody waits for it any more.
     pub(super) fn left_behind(&mut self, index: NodeIndex, reason: &str) {
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         if !self.checks.views.newest().is_member(id) {
             self.end(index, false);
             return self.lose(index, "it was removed and is too old");
@@ -61,24 +61,24 @@ impl World {
     }
 
     fn install(&mut self, index: NodeIndex, feature_version: FeatureVersion) {
-        self.trace_site(index, || format!("gets the program of {feature_version}"));
+        self.trace_node(index, || format!("gets the program of {feature_version}"));
         self.kill(index, false);
-        self.sites[index].feature_version = feature_version;
+        self.nodes[index].feature_version = feature_version;
         self.start_later(index, 400 * MILLISECOND);
     }
 
     /// Tells every node; only one that leads does anything.
     fn finish_upgrade(&mut self) {
         self.counters.upgrades_finished += 1;
-        for index in 0..self.sites.len() {
+        for index in 0..self.nodes.len() {
             let now = self.now(index).boot;
-            if let Some(process) = &mut self.sites[index].process {
+            if let Some(process) = &mut self.nodes[index].process {
                 process.node.leader.finish_upgrade(now);
             }
         }
     }
 }
 
-fn has_applied(site: &Site) -> bool {
-    site.process.as_ref().is_some_and(|process| process.host.applied() > Slot::FIRST)
+fn has_applied(node: &SimNode) -> bool {
+    node.process.as_ref().is_some_and(|process| process.host.applied() > Slot::FIRST)
 }

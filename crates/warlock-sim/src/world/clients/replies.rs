@@ -33,7 +33,7 @@ impl World {
             }
         }
         if self.clients[index].is_idle() && !self.is_closing {
-            let think = self.weather.think;
+            let think = self.profile.think;
             let pause = self.random.around(think);
             self.wake_client(index, pause);
         }
@@ -44,7 +44,7 @@ impl World {
             let sentence = format!("client {index} gets {value:?} though it asked nothing");
             return self.violate(PROPERTY, &[], sentence);
         };
-        let node = self.sites[self.clients[index].node].id;
+        let node = self.nodes[self.clients[index].node].id;
         let (form, command) = expected.form;
         let value = form.reply(command.as_bytes(), value);
         let outcome = match self.judge(&expected.shape, value) {
@@ -156,7 +156,7 @@ impl World {
 
     /// Whether so many followers can hold something.
     fn may_hold(&self, followers: i64) -> bool {
-        let most = i64::try_from(self.sites.len()).expect("few nodes") - 1;
+        let most = i64::try_from(self.nodes.len()).expect("few nodes") - 1;
         (0..=most).contains(&followers)
     }
 

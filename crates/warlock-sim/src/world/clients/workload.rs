@@ -111,10 +111,10 @@ impl World {
             self.clients[index].is_watching = false;
             return self.swap(key, count + 1);
         }
-        if self.weather.has_local_limits && self.random.chance(100) {
+        if self.profile.has_local_limits && self.random.chance(100) {
             return choice_behind_read();
         }
-        let mix = self.weather.mix;
+        let mix = self.profile.mix;
         let weights =
             [mix.registers, mix.counters, mix.locks, mix.texts, mix.pairs, mix.expiring, mix.waits];
         let mut choice = self.random.below(weights.iter().sum());
@@ -139,7 +139,7 @@ impl World {
         let kinds = [Kind::Register, Kind::Counter, Kind::Lock, Kind::Text, Kind::Expiring];
         let mut asked = Vec::new();
         for kind in kinds {
-            for number in 0..self.first_key(kind) + self.weather.keys {
+            for number in 0..self.first_key(kind) + self.profile.keys {
                 let name = kind.name(number);
                 asked.push(get(self.history.key(name.as_bytes()), &name));
             }
@@ -300,7 +300,7 @@ impl World {
         if self.random.chance(700) {
             return self.draw_oddity();
         }
-        let followers = self.random.index(self.sites.len()).to_string();
+        let followers = self.random.index(self.nodes.len()).to_string();
         let timeout = self.random.pick(&["10", "200"]);
         let request = request(&[b"WAIT", followers.as_bytes(), timeout.as_bytes()]);
         Asked::aside(Shape::Wait, request)
@@ -334,7 +334,7 @@ impl World {
     }
 
     fn draw_numbered_key(&mut self, kind: Kind, first: u64) -> (u64, Key, String) {
-        let number = first + self.random.below(self.weather.keys);
+        let number = first + self.random.below(self.profile.keys);
         self.keys_drawn[kind as usize] += 1;
         let name = kind.name(number);
         (number, self.history.key(name.as_bytes()), name)
@@ -342,7 +342,7 @@ impl World {
 
     /// The first of the keys of a kind that are in use.
     fn first_key(&self, kind: Kind) -> u64 {
-        let keys = self.weather.keys;
+        let keys = self.profile.keys;
         self.keys_drawn[kind as usize] / (keys * COMMANDS_PER_KEY) * keys
     }
 
@@ -350,7 +350,7 @@ impl World {
     fn draw_value(&mut self, index: usize) -> (Value, Vec<u8>) {
         self.clients[index].values += 1;
         let mut text = format!("{index}.{}", self.clients[index].values).into_bytes();
-        let padding = self.random.below(self.weather.value_bytes + 1);
+        let padding = self.random.below(self.profile.value_bytes + 1);
         text.extend(std::iter::repeat_n(b'.', usize::try_from(padding).expect("small")));
         (self.history.value(&text), text)
     }

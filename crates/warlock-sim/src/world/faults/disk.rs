@@ -22,9 +22,9 @@ use std::io::IoSlice;
 use warlock_wal::{Disk, DiskFile, Failure, FaultyDisk};
 
 use super::super::World;
+use super::super::node::SimNode;
+use super::super::profile::MILLISECOND;
 use super::super::queue::{Event, Mend, NodeIndex};
-use super::super::site::Site;
-use super::super::weather::MILLISECOND;
 
 /// Written sectors at the end of a file that are its newest: some frames of a log.
 const SECTORS_RECENT: usize = 40;
@@ -37,18 +37,18 @@ impl World {
     pub(super) fn fail_disk(&mut self, index: NodeIndex) {
         let ahead = self.random.between(1, 12);
         // A sync that fails loses the seal of the frame before too.
-        if self.sites[index].is_hurt_at_the_end() {
+        if self.nodes[index].is_hurt_at_the_end() {
             return;
         }
         self.counters.disk_error += 1;
-        let disk = &self.sites[index].disk;
+        let disk = &self.nodes[index].disk;
         disk.fail_at(disk.steps() + ahead, Failure::Io);
     }
 
     /// Leaves no space for a while.
     pub(super) fn fill_disk(&mut self, index: NodeIndex) {
         self.counters.disk_full += 1;
-        let disk = &self.sites[index].disk;
+        let disk = &self.nodes[index].disk;
         disk.set_full(true);
         if self.random.chance(300) {
             disk.take_reserve();
@@ -65,14 +65,14 @@ impl World {
         let index = serving.unwrap_or(index);
         let longest = self.random.pick(&[100, 1_000, 5_000, 30_000]);
         let span = self.random.between(10, longest) * MILLISECOND;
-        self.trace_site(index, || format!("has a disk that stalls {} ms", span / MILLISECOND));
-        self.sites[index].disk_latency.stall_until(self.time + span);
+        self.trace_node(index, || format!("has a disk that stalls {} ms", span / MILLISECOND));
+        self.nodes[index].disk_latency.stall_until(self.time + span);
     }
 
     /// Sets the wall clock of a node whose disk cannot take that; then the power of all fails.
     pub(super) fn black_out_later(&mut self, index: NodeIndex) {
-        self.trace_site(index, || "has a disk that hangs until the power fails".to_owned());
-        self.sites[index].disk_latency.end_stall_at(self.time + 2 * BLACKOUT_AFTER);
+        self.trace_node(index, || "has a disk that hangs until the power fails".to_owned());
+        self.nodes[index].disk_latency.end_stall_at(self.time + 2 * BLACKOUT_AFTER);
         self.set_clock(index);
         let at = self.time + self.random.between(BLACKOUT_AFTER, 2 * BLACKOUT_AFTER);
         self.queue.push(at, Event::Mend(Mend::Blackout(index)));
@@ -81,30 +81,30 @@ impl World {
     /// Sets a wall clock an hour ahead.
     fn set_clock(&mut self, index: NodeIndex) {
         self.counters.wall_step += 1;
-        self.sites[index].clock.step_wall(3_600_000_000);
+        self.nodes[index].clock.step_wall(3_600_000_000);
         self.observe_wall(index);
     }
 
     /// The power of all fails, and the other clocks are set as that of `first` was.
     pub(super) fn black_out(&mut self, first: NodeIndex) {
-        if self.is_calm || self.sites[first].disk_latency.stall(self.time).is_none() {
+        if self.is_calm || self.nodes[first].disk_latency.stall(self.time).is_none() {
             return;
         }
         self.counters.blackout += 1;
         self.lose_power_everywhere(first);
-        (0..self.sites.len()).filter(|index| *index != first).for_each(|it| self.set_clock(it));
+        (0..self.nodes.len()).filter(|index| *index != first).for_each(|it| self.set_clock(it));
     }
 
     /// Lets a disk say "synced" without doing it, for a while.
     pub(super) fn let_disk_lie(&mut self, index: NodeIndex) {
-        let site = &mut self.sites[index];
-        if !site.is_unreliable || site.process.is_none() {
+        let node = &mut self.nodes[index];
+        if !node.is_unreliable || node.process.is_none() {
             return;
         }
         self.counters.disk_lie += 1;
-        site.disk.set_lying(true);
-        site.trust.is_lying = true;
-        site.trust.lied = true;
+        node.disk.set_lying(true);
+        node.trust.is_lying = true;
+        node.trust.lied = true;
         let at = self.time + self.random.between(10, 2000) * MILLISECOND;
         self.queue.push(at, Event::Mend(Mend::Honest(index)));
     }
@@ -112,15 +112,15 @@ impl World {
     /// A disk keeps its word again. What it has only in its cache stays there until the process
     /// that wrote it is gone: nobody asks for it a second time.
     pub(super) fn end_lie(&mut self, index: NodeIndex) {
-        let site = &mut self.sites[index];
-        site.disk.set_lying(false);
-        site.trust.is_lying = false;
+        let node = &mut self.nodes[index];
+        node.disk.set_lying(false);
+        node.trust.is_lying = false;
     }
 
     /// Has one of the next writes reach another place of its file, or none.
     pub(super) fn misdirect(&mut self, index: NodeIndex) {
         let index = self.unreliable(index);
-        if !self.may_damage(index) || self.sites[index].process.is_none() {
+        if !self.may_damage(index) || self.nodes[index].process.is_none() {
             return;
         }
         self.counters.disk_misdirected += 1;
@@ -130,21 +130,21 @@ impl World {
             false => Failure::LostWrite,
         };
         let ahead = self.random.between(1, 6);
-        let site = &mut self.sites[index];
+        let node = &mut self.nodes[index];
         // An error that was to come could hide this, as one that is drawn later.
-        site.disk.forget_failures();
-        site.disk.fail_at(site.disk.steps() + ahead, failure);
-        site.trust.syncs_since_damage = 0;
+        node.disk.forget_failures();
+        node.disk.fail_at(node.disk.steps() + ahead, failure);
+        node.trust.syncs_since_damage = 0;
     }
 
     /// Damages one place of one file while the process is down: a bit, a sector or a page.
     pub(super) fn rot(&mut self, index: NodeIndex) {
         let index = self.unreliable(index);
-        if !self.may_damage(index) || self.sites[index].lost.is_some() {
+        if !self.may_damage(index) || self.nodes[index].lost.is_some() {
             return;
         }
         self.kill(index, false);
-        let names = self.sites[index].disk.list().unwrap_or_default();
+        let names = self.nodes[index].disk.list().unwrap_or_default();
         if !names.is_empty() {
             // The newest segment of the log has the last name.
             let newest = self.random.chance(400);
@@ -158,13 +158,13 @@ impl World {
     /// Damages the newest snapshot of a node that does not hang by it. That costs nothing, be the
     /// node alone and its disk otherwise as good as any.
     pub(super) fn spoil_snapshot(&mut self, index: NodeIndex) {
-        let site = &self.sites[index];
-        let Some(process) = &site.process else { return };
-        if process.host.hangs_by_one_snapshot() || site.is_hurt_at_the_end() {
+        let node = &self.nodes[index];
+        let Some(process) = &node.process else { return };
+        if process.host.hangs_by_one_snapshot() || node.is_hurt_at_the_end() {
             return;
         }
         self.kill(index, false);
-        let names = self.sites[index].disk.list().unwrap_or_default();
+        let names = self.nodes[index].disk.list().unwrap_or_default();
         if let Some(newest) = names.into_iter().rfind(|name| name.ends_with(".snap")) {
             self.counters.snapshot_spoilt += 1;
             self.damage(index, &newest);
@@ -173,33 +173,33 @@ impl World {
     }
 
     fn damage(&mut self, index: NodeIndex, name: &str) {
-        let content = self.sites[index].disk.medium(name).unwrap_or_default();
+        let content = self.nodes[index].disk.medium(name).unwrap_or_default();
         let length = content.len() as u64;
         if length == 0 {
             return;
         }
         let (at, kind) = (self.place_in(&content), self.random.below(3));
-        let site = &mut self.sites[index];
-        site.trust.syncs_since_damage = 0;
+        let node = &mut self.nodes[index];
+        node.trust.syncs_since_damage = 0;
         if kind == 0 {
             self.counters.disk_rot += 1;
-            site.disk.flip_bit(name, at * 8 + at % 8);
+            node.disk.flip_bit(name, at * 8 + at % 8);
         } else {
             let unit = if kind == 1 { 512 } else { 4096 };
             let start = at / unit * unit;
             let count = unit.min(length - start);
             self.counters.disk_zeroed += 1;
-            site.disk.zero(name, start, count);
+            node.disk.zero(name, start, count);
         }
         let name = name.to_owned();
-        self.trace_site(index, || format!("has damage in {name} at {at} of {length}"));
+        self.trace_node(index, || format!("has damage in {name} at {at} of {length}"));
     }
 
     /// Takes the end of a log away while the process is down: its newest segment, and sometimes
     /// several or all.
     pub(super) fn lose_log(&mut self, index: NodeIndex) {
         let index = self.unreliable(index);
-        if !self.may_damage(index) || self.sites[index].lost.is_some() {
+        if !self.may_damage(index) || self.nodes[index].lost.is_some() {
             return;
         }
         if self.random.chance(300) && self.put_older_log_back(index) {
@@ -209,7 +209,7 @@ impl World {
         if !self.is_at_rest(index) {
             return self.start_later(index, 800 * MILLISECOND);
         }
-        let names = self.sites[index].disk.list().unwrap_or_default();
+        let names = self.nodes[index].disk.list().unwrap_or_default();
         let mut segments: Vec<String> =
             names.into_iter().filter(|name| name.starts_with("wal-")).collect();
         let count = self.random.pick(&[1, 1, 1, 2, segments.len()]);
@@ -219,7 +219,7 @@ impl World {
         self.counters.log_lost += 1;
         for name in segments {
             let (kind, cut) = (self.random.below(4), self.random.pick(&[0, 4096, 12_288]));
-            let disk = &self.sites[index].disk;
+            let disk = &self.nodes[index].disk;
             match kind {
                 0 | 1 => {
                     let lost = disk.remove(&name).and_then(|()| disk.sync_directory());
@@ -231,16 +231,16 @@ impl World {
                     disk.zero(&name, 0, length);
                 }
             }
-            self.trace_site(index, || format!("loses {name}, or its content"));
+            self.trace_node(index, || format!("loses {name}, or its content"));
         }
-        self.sites[index].trust.syncs_since_damage = 0;
+        self.nodes[index].trust.syncs_since_damage = 0;
         self.start_later(index, 800 * MILLISECOND);
     }
 
     /// Has the disk of a process that has ended do what it is told, unless its machine lost power
     /// with it.
     fn is_at_rest(&self, index: NodeIndex) -> bool {
-        let disk = &self.sites[index].disk;
+        let disk = &self.nodes[index].disk;
         disk.forget_failures();
         disk.crash_at(u64::MAX);
         !disk.is_crashed()
@@ -248,9 +248,9 @@ impl World {
 
     /// Puts the log of an earlier start among the other files; says whether there is one.
     fn put_older_log_back(&mut self, index: NodeIndex) -> bool {
-        let site = &self.sites[index];
-        let started = site.process.as_ref().map_or(0, |process| process.identity.starts().count());
-        let Some((image, start)) = &site.image else { return false };
+        let node = &self.nodes[index];
+        let started = node.process.as_ref().map_or(0, |process| process.identity.starts().count());
+        let Some((image, start)) = &node.image else { return false };
         if *start >= started {
             return false;
         }
@@ -261,8 +261,8 @@ impl World {
             return true;
         }
         self.counters.log_older += 1;
-        self.trace_site(index, || String::from("has the log of an earlier start"));
-        let disk = &self.sites[index].disk;
+        self.trace_node(index, || String::from("has the log of an earlier start"));
+        let disk = &self.nodes[index].disk;
         // Whoever does that makes room for it.
         disk.set_full(false);
         let logs = |disk: &FaultyDisk| {
@@ -281,17 +281,17 @@ impl World {
         };
         let replaced = replaced();
         assert!(replaced.is_ok(), "a disk at rest does what it is told: {replaced:?}");
-        self.sites[index].trust.syncs_since_damage = 0;
+        self.nodes[index].trust.syncs_since_damage = 0;
         self.start_later(index, 800 * MILLISECOND);
         true
     }
 
     /// A node whose disk may break its promises, if there is one: `index` or another.
     pub(in super::super) fn unreliable(&mut self, index: NodeIndex) -> NodeIndex {
-        let sites = self.sites.iter().enumerate();
+        let nodes = self.nodes.iter().enumerate();
         let unreliable: Vec<NodeIndex> =
-            sites.filter(|(_, site)| site.is_unreliable).map(|(index, _)| index).collect();
-        match self.sites[index].is_unreliable || unreliable.is_empty() {
+            nodes.filter(|(_, node)| node.is_unreliable).map(|(index, _)| index).collect();
+        match self.nodes[index].is_unreliable || unreliable.is_empty() {
             true => index,
             false => self.random.pick(&unreliable),
         }
@@ -320,7 +320,7 @@ impl World {
 
     /// Takes the data directory of an unreliable disk away, if that is noticed.
     pub(super) fn wipe_unreliable(&mut self, index: NodeIndex) {
-        if self.sites[index].is_unreliable && self.would_be_found_wiped(index) {
+        if self.nodes[index].is_unreliable && self.would_be_found_wiped(index) {
             self.wipe(index);
         }
     }
@@ -328,46 +328,46 @@ impl World {
     /// Takes a data directory away: the node comes back under another incarnation.
     pub(in super::super) fn wipe(&mut self, index: NodeIndex) {
         self.counters.disk_wiped += 1;
-        self.trace_site(index, || String::from("has lost its data directory"));
+        self.trace_node(index, || String::from("has lost its data directory"));
         self.replace_disk(index, FaultyDisk::new);
     }
 
     /// Sets an unreliable machine back to the image of its disk that was taken before, if all
     /// others have met a later start; if not, an image is taken now, while the node runs.
     pub(super) fn set_back(&mut self, index: NodeIndex) {
-        if !self.sites[index].is_unreliable || self.sites[index].lost.is_some() {
+        if !self.nodes[index].is_unreliable || self.nodes[index].lost.is_some() {
             return;
         }
-        let Some((image, start)) = self.sites[index].image.take() else {
+        let Some((image, start)) = self.nodes[index].image.take() else {
             return self.take_image(index);
         };
         if !self.is_later_met(index, start) {
-            self.sites[index].image = Some((image, start));
+            self.nodes[index].image = Some((image, start));
             return;
         }
         self.counters.disk_set_back += 1;
-        self.trace_site(index, || format!("is set back to what it had in start {start}"));
+        self.trace_node(index, || format!("is set back to what it had in start {start}"));
         self.replace_disk(index, |seed| FaultyDisk::from_image(&image, seed));
-        self.sites[index].is_copy = true;
+        self.nodes[index].is_copy = true;
     }
 
     /// Keeps a copy of what a disk holds now.
     pub(in super::super) fn take_image(&mut self, index: NodeIndex) {
-        let site = &mut self.sites[index];
-        if let Some(process) = &site.process {
+        let node = &mut self.nodes[index];
+        if let Some(process) = &node.process {
             let start = process.identity.starts().count();
-            site.image = Some((site.disk.image(), start));
+            node.image = Some((node.disk.image(), start));
         }
     }
 
     /// Whether everybody else would notice that a node comes back with what it had in `start`.
     fn is_later_met(&self, index: NodeIndex, start: u64) -> bool {
-        let id = self.sites[index].id;
-        let others = self.sites.iter().filter(|other| other.id != id && other.lost.is_none());
+        let id = self.nodes[index].id;
+        let others = self.nodes.iter().filter(|other| other.id != id && other.lost.is_none());
         let mut others = others.filter(|other| !other.is_replaced);
-        let has_met = |site: &Site| {
+        let has_met = |node: &SimNode| {
             let met =
-                site.process.as_ref().and_then(|process| process.identity.notes().met.get(&id));
+                node.process.as_ref().and_then(|process| process.identity.notes().met.get(&id));
             met.is_some_and(|(met, _)| met.count > start)
         };
         self.would_be_found_wiped(index) && others.all(has_met)
@@ -377,17 +377,17 @@ impl World {
         self.kill(index, false);
         let (seed, mut listed) = (self.random.bits(), self.founders());
         let begins_alone = self.is_founded() && self.random.chance(250);
-        let site = &mut self.sites[index];
-        site.disk = disk(seed);
-        site.is_replaced = true;
-        site.is_copy = false;
+        let sim_node = &mut self.nodes[index];
+        sim_node.disk = disk(seed);
+        sim_node.is_replaced = true;
+        sim_node.is_copy = false;
         // With an empty directory an edited list could found a cluster that nobody means, unless it
         // names nobody else: then those who look for the node keep it from that.
-        if !site.listed.is_empty() {
-            listed.retain(|node, _| !begins_alone || *node == site.id);
-            site.listed = listed;
+        if !sim_node.listed.is_empty() {
+            listed.retain(|node, _| !begins_alone || *node == sim_node.id);
+            sim_node.listed = listed;
         }
-        let id = site.id;
+        let id = sim_node.id;
         self.checks.ballots.observe_wiped(id);
         self.checks.accepts.observe_wiped(id);
         self.checks.immutability.observe_wiped(id);
@@ -399,17 +399,17 @@ impl World {
     /// Whether the others go on without this directory: they know that the cluster is founded, and
     /// this is no further one of too many.
     pub(in super::super) fn would_be_found_wiped(&self, index: NodeIndex) -> bool {
-        let site = &self.sites[index];
-        let founders = &self.sites[..self.weather.nodes];
+        let node = &self.nodes[index];
+        let founders = &self.nodes[..self.profile.nodes];
         let wiped = founders.iter().filter(|founder| founder.is_replaced).count();
-        let others_go_on = self.view_known_without(site.id).is_some();
-        others_go_on && !site.is_replaced && 2 * (wiped + 1) <= founders.len()
+        let others_go_on = self.view_known_without(node.id).is_some();
+        others_go_on && !node.is_replaced && 2 * (wiped + 1) <= founders.len()
     }
 
     /// Whether damage would be the only one near the end of the log.
     fn may_damage(&self, index: NodeIndex) -> bool {
-        let site = &self.sites[index];
-        let trust = &site.trust;
-        site.is_unreliable && !trust.lost_power && !site.is_hurt_at_the_end()
+        let node = &self.nodes[index];
+        let trust = &node.trust;
+        node.is_unreliable && !trust.lost_power && !node.is_hurt_at_the_end()
     }
 }

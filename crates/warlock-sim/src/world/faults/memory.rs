@@ -14,9 +14,9 @@ use warlock_paxos::{Batch, Fault, Incarnation, Notice, Origin, Proposal, Slot};
 use warlock_store::entry;
 
 use super::super::World;
+use super::super::node::SimNode;
+use super::super::profile::{MILLISECOND, SECOND};
 use super::super::queue::NodeIndex;
-use super::super::site::Site;
-use super::super::weather::{MILLISECOND, SECOND};
 use crate::check::Violation;
 
 /// The last database.
@@ -33,29 +33,30 @@ impl World {
         let serving = self.serving().filter(|_| self.random.chance(500));
         let index = serving.unwrap_or(index);
         let is_alone = self.checks.views.newest().everyone().len() < 2;
-        let is_hurt = |site: &Site| site.wrong.is_some() || site.lost.is_some() || site.is_replaced;
-        let is_second = self.sites.iter().any(is_hurt);
-        if self.sites[index].process.is_none() || is_alone || is_second || !self.is_member(index) {
+        let is_hurt =
+            |node: &SimNode| node.wrong.is_some() || node.lost.is_some() || node.is_replaced;
+        let is_second = self.nodes.iter().any(is_hurt);
+        if self.nodes[index].process.is_none() || is_alone || is_second || !self.is_member(index) {
             return;
         }
         // An engine is written to when it must be: nothing keeps a wrong state out of it.
-        if self.weather.has_backends && self.may_be_few() {
+        if self.profile.has_backends && self.may_be_few() {
             return;
         }
         self.counters.memory_flip += 1;
         self.counters.memory_flip_master += u64::from(serving.is_some());
-        let next = self.sites[index].process.as_ref().map(|process| process.node.replica.applied());
-        self.sites[index].wrong = next;
-        self.trace_site(index, || String::from("has a flipped bit in its memory"));
+        let next = self.nodes[index].process.as_ref().map(|process| process.node.replica.applied());
+        self.nodes[index].wrong = next;
+        self.trace_node(index, || String::from("has a flipped bit in its memory"));
     }
 
     /// What the state machine of a node is given for a notice.
     pub(in super::super) fn corrupted(&self, index: NodeIndex, notice: Notice) -> Notice {
         let Notice::Apply { slot, batch, tickets } = notice else { return notice };
-        if self.sites[index].wrong != Some(slot) {
+        if self.nodes[index].wrong != Some(slot) {
             return Notice::Apply { slot, batch, tickets };
         }
-        let (id, incarnation) = (self.sites[index].id, Incarnation::new(u128::MAX));
+        let (id, incarnation) = (self.nodes[index].id, Incarnation::new(u128::MAX));
         let origin = Origin { node: id, incarnation, sequence: slot.position() };
         let mut proposals = batch.proposals();
         // No two faults leave the same behind.
@@ -66,42 +67,42 @@ impl World {
 
     /// Whether the state of a node is wrong now.
     pub(in super::super) fn is_wrong(&self, index: NodeIndex) -> bool {
-        let site = &self.sites[index];
-        let applied = site.process.as_ref().map(|process| process.node.replica.applied());
-        site.wrong.is_some_and(|wrong| applied.is_some_and(|applied| wrong < applied))
+        let node = &self.nodes[index];
+        let applied = node.process.as_ref().map(|process| process.node.replica.applied());
+        node.wrong.is_some_and(|wrong| applied.is_some_and(|applied| wrong < applied))
     }
 
     /// Whether what a node would write into a snapshot is wrong, and two nodes may be left to say
     /// so, or all others would need that snapshot to say anything.
     pub(in super::super) fn spares_snapshot(&self, index: NodeIndex) -> bool {
         let applied =
-            |site: &Site| site.process.as_ref().map(|process| process.node.replica.applied());
-        let own = applied(&self.sites[index]);
+            |node: &SimNode| node.process.as_ref().map(|process| process.node.replica.applied());
+        let own = applied(&self.nodes[index]);
         // The node itself is one of them.
-        let level = self.sites.iter().filter(|site| applied(site) >= own).count();
+        let level = self.nodes.iter().filter(|node| applied(node) >= own).count();
         self.is_wrong(index) && (self.may_be_few() || level < 3)
     }
 
     const fn may_be_few(&self) -> bool {
-        self.weather.nodes < 3 || self.weather.changes.every > 0
+        self.profile.nodes < 3 || self.profile.changes.every > 0
     }
 
     /// A node starts with a snapshot of all below `slot`, its own or that of a peer: what came to
     /// be in memory after that is gone.
     pub(in super::super) fn remembers_only(&mut self, index: NodeIndex, slot: Slot) {
-        let site = &mut self.sites[index];
-        site.wrong = site.wrong.filter(|&wrong| wrong < slot);
+        let node = &mut self.nodes[index];
+        node.wrong = node.wrong.filter(|&wrong| wrong < slot);
     }
 
     /// A node thinks that its state is wrong, or may be. Until it is settled whose is, any node may
     /// refuse to serve, so a master counts as known from now on only.
     pub(in super::super) fn observe_diverged(&mut self, index: NodeIndex, fault: Fault) {
         self.counters.wrong_state_found += 1;
-        for process in self.sites.iter_mut().filter_map(|site| site.process.as_mut()) {
+        for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
             process.master.1 = self.time;
         }
         if fault == Fault::Contradicted && !self.is_wrong(index) {
-            let id = self.sites[index].id;
+            let id = self.nodes[index].id;
             let sentence = format!("{id} takes its state for wrong, which it is not");
             self.violate("majority of states", &[id], sentence);
         }
@@ -117,26 +118,26 @@ impl World {
     /// No wrong state lasts where all nodes answer, unless its node has become the only voter, whom
     /// nobody may be left to contradict: it ends with the next start.
     pub(in super::super) fn right_memories(&mut self) -> Result<(), Violation> {
-        for index in 0..self.sites.len() {
-            let is_to_come = self.sites[index].process.is_some() && !self.is_wrong(index);
-            self.sites[index].wrong = self.sites[index].wrong.filter(|_| !is_to_come);
+        for index in 0..self.nodes.len() {
+            let is_to_come = self.nodes[index].process.is_some() && !self.is_wrong(index);
+            self.nodes[index].wrong = self.nodes[index].wrong.filter(|_| !is_to_come);
         }
         let is_alone = |world: &Self| world.checks.views.newest().voters().len() < 2;
         let find = |world: &Self| {
-            let mut indices = 0..world.sites.len();
-            indices.find(|&index| world.sites[index].wrong.is_some() && world.is_member(index))
+            let mut indices = 0..world.nodes.len();
+            indices.find(|&index| world.nodes[index].wrong.is_some() && world.is_member(index))
         };
         if find(self).is_some() && !is_alone(self) {
             self.run_until(self.time + WRONG_MAX, |world| find(world).is_none())?;
             self.served = None;
         }
         if is_alone(self) {
-            let wrong = (0..self.sites.len()).filter(|&index| self.is_wrong(index));
+            let wrong = (0..self.nodes.len()).filter(|&index| self.is_wrong(index));
             wrong.collect::<Vec<_>>().into_iter().for_each(|index| self.recompute(index));
             return Ok(());
         }
         let Some(index) = find(self) else { return Ok(()) };
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         let sentence = format!("nobody notices that the state of {id} is wrong");
         Err(Violation::liveness("wrong states", &[id], sentence))
     }

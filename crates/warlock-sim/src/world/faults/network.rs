@@ -2,8 +2,8 @@
 
 use super::super::World;
 use super::super::network::Cut;
+use super::super::profile::MILLISECOND;
 use super::super::queue::{Event, Mend, NodeIndex};
-use super::super::weather::MILLISECOND;
 
 impl World {
     /// Cuts links in one of four shapes, for a while.
@@ -17,7 +17,7 @@ impl World {
         };
         let cut = self.random.pick(&[Cut::Drop, Cut::Hold]);
         for (from, to) in self.network.pairs() {
-            if !open[from * self.sites.len() + to] {
+            if !open[from * self.nodes.len() + to] {
                 let link = self.network.link(from, to);
                 self.network.links[link].cut = Some(cut);
             }
@@ -31,7 +31,7 @@ impl World {
         self.counters.one_way += 1;
         let incoming = self.random.chance(500);
         let all = self.random.chance(400);
-        let other = self.random.index(self.sites.len());
+        let other = self.random.index(self.nodes.len());
         let cut = self.random.pick(&[Cut::Drop, Cut::Drop, Cut::Hold]);
         for (from, to) in self.network.pairs() {
             let (near, far) = if incoming { (to, from) } else { (from, to) };
@@ -91,7 +91,7 @@ impl World {
     /// A line, or two groups that only one node can talk to both of.
     fn bridge(&mut self, index: NodeIndex) -> Vec<bool> {
         self.counters.partition_bridge += 1;
-        let mut order: Vec<NodeIndex> = (0..self.sites.len()).collect();
+        let mut order: Vec<NodeIndex> = (0..self.nodes.len()).collect();
         self.random.shuffle(&mut order);
         if self.random.chance(500) {
             return self.matrix(|from, to| order[from].abs_diff(order[to]) == 1);
@@ -103,7 +103,7 @@ impl World {
     /// A ring, or any directed graph.
     fn graph(&mut self) -> Vec<bool> {
         self.counters.partition_graph += 1;
-        let nodes = self.sites.len();
+        let nodes = self.nodes.len();
         if self.random.chance(300) {
             let both = self.random.chance(500);
             return self
@@ -115,7 +115,7 @@ impl World {
     }
 
     fn matrix(&self, mut open: impl FnMut(NodeIndex, NodeIndex) -> bool) -> Vec<bool> {
-        let nodes = self.sites.len();
+        let nodes = self.nodes.len();
         (0..nodes * nodes).map(|link| open(link / nodes, link % nodes)).collect()
     }
 
@@ -133,7 +133,7 @@ impl World {
 
     /// Holds one link back for a while; then everything comes at once.
     pub(super) fn clog(&mut self, index: NodeIndex) {
-        let other = self.random.index(self.sites.len());
+        let other = self.random.index(self.nodes.len());
         if other == index {
             return;
         }
@@ -151,7 +151,7 @@ impl World {
 
     /// Clogs some nodes one after the other, and opens them in another order.
     pub(super) fn swizzle(&mut self, _index: NodeIndex) {
-        let mut nodes: Vec<NodeIndex> = (0..self.sites.len()).collect();
+        let mut nodes: Vec<NodeIndex> = (0..self.nodes.len()).collect();
         self.random.shuffle(&mut nodes);
         nodes.truncate(1 + self.random.index(nodes.len()));
         let mut at = self.time;
@@ -190,7 +190,7 @@ impl World {
 
     /// Resets some connections of a node, with whatever was on its way.
     pub(super) fn reset_some(&mut self, index: NodeIndex) {
-        for other in 0..self.sites.len() {
+        for other in 0..self.nodes.len() {
             if other != index && self.random.chance(500) {
                 self.counters.connection_reset += 1;
                 let pairs = [(index, other), (other, index)];

@@ -5,15 +5,15 @@ use warlock_paxos::{NodeId, mutant};
 
 use super::super::World;
 use super::super::clock::TRUE_RATE;
+use super::super::profile::{MICROSECOND, MILLISECOND};
 use super::super::queue::{Event, Mend, NodeIndex};
-use super::super::weather::{MICROSECOND, MILLISECOND};
 
 /// Ten years in microseconds.
 const TEN_YEARS: u64 = 10 * 366 * 86_400 * 1_000_000;
 
 impl World {
     pub(super) fn kill_process(&mut self, index: NodeIndex) {
-        if self.sites[index].process.is_some() {
+        if self.nodes[index].process.is_some() {
             self.counters.kill += 1;
             self.kill(index, false);
             if self.random.chance(20) {
@@ -27,7 +27,7 @@ impl World {
 
     /// A machine breaks and never comes back, if the others can do without it.
     pub(in super::super) fn break_for_good(&mut self, index: NodeIndex) {
-        if self.may_be_lost(self.sites[index].id) {
+        if self.may_be_lost(self.nodes[index].id) {
             self.counters.broken_for_good += 1;
             self.kill(index, false);
             self.lose(index, "its machine broke");
@@ -35,7 +35,7 @@ impl World {
     }
 
     pub(super) fn lose_power(&mut self, index: NodeIndex) {
-        if self.sites[index].process.is_some() {
+        if self.nodes[index].process.is_some() {
             self.counters.power_loss += 1;
             self.kill(index, true);
             let soon = self.random.pick(&[50, 400, 2500]);
@@ -46,10 +46,10 @@ impl World {
     /// Cuts the power of all, unless the state of one is wrong: its snapshot may be all that is
     /// left of a slot, and then all would have to believe it.
     pub(super) fn lose_power_everywhere(&mut self, _index: NodeIndex) {
-        if self.sites.iter().any(|site| site.wrong.is_some()) {
+        if self.nodes.iter().any(|node| node.wrong.is_some()) {
             return;
         }
-        for index in 0..self.sites.len() {
+        for index in 0..self.nodes.len() {
             self.lose_power(index);
         }
         if self.random.chance(500) {
@@ -59,13 +59,13 @@ impl World {
 
     /// Has some wall clocks be wrong when the power comes back.
     fn lose_wall_clocks(&mut self) {
-        let wrong = self.random.between(1, self.sites.len() as u64);
+        let wrong = self.random.between(1, self.nodes.len() as u64);
         for _ in 0..wrong {
-            let index = self.random.index(self.sites.len());
+            let index = self.random.index(self.nodes.len());
             self.counters.wall_lost += 1;
             if self.random.chance(300) {
                 let time = self.time;
-                self.sites[index].clock.forget_wall(time);
+                self.nodes[index].clock.forget_wall(time);
                 self.observe_wall(index);
             } else {
                 self.step_wall(index);
@@ -75,7 +75,7 @@ impl World {
 
     /// Stops a process for up to ten leases, as SIGSTOP does.
     pub(super) fn pause(&mut self, index: NodeIndex) {
-        if self.sites[index].process.is_none() {
+        if self.nodes[index].process.is_none() {
             return;
         }
         self.counters.pause += 1;
@@ -91,38 +91,38 @@ impl World {
     /// Suspends a machine: as a pause, but its disk stops with it, and its wall clock may be wrong
     /// when it wakes.
     pub(super) fn suspend(&mut self, index: NodeIndex) {
-        if self.sites[index].process.is_none() {
+        if self.nodes[index].process.is_none() {
             return;
         }
         self.counters.suspend += 1;
         let span = self.random.between(100, 8000) * MILLISECOND;
-        self.sites[index].disk_latency.stall_until(self.time + span);
+        self.nodes[index].disk_latency.stall_until(self.time + span);
         self.pause_for(index, span);
         if mutant!(StopsInSuspend) {
             let time = self.time;
-            self.sites[index].clock.freeze(time, span);
+            self.nodes[index].clock.freeze(time, span);
         }
-        self.sites[index].clock.step_wall(-i64::try_from(span / 1000).expect("short"));
+        self.nodes[index].clock.step_wall(-i64::try_from(span / 1000).expect("short"));
         self.observe_wall(index);
     }
 
     fn pause_for(&mut self, index: NodeIndex, span: u64) {
-        self.trace_site(index, || format!("pauses for {} ms", span / MILLISECOND));
-        self.sites[index].scheduler.pause_until(self.time + span);
+        self.trace_node(index, || format!("pauses for {} ms", span / MILLISECOND));
+        self.nodes[index].scheduler.pause_until(self.time + span);
         self.go_on_later(index);
     }
 
     /// Lets a paused process go on: what came meanwhile is there, in its order.
     pub(in super::super) fn go_on(&mut self, index: NodeIndex) {
         let late = self.random.pick(&[0, 1, 100, 3_000]) * MICROSECOND;
-        let site = &mut self.sites[index];
-        site.scheduler.resume(self.time);
-        site.scheduler.delay_timers(self.time + late);
-        if let Some(process) = &mut site.process {
+        let node = &mut self.nodes[index];
+        node.scheduler.resume(self.time);
+        node.scheduler.delay_timers(self.time + late);
+        if let Some(process) = &mut node.process {
             process.syncing_since = self.time;
             process.master.1 = self.time;
         }
-        for event in site.scheduler.take_deferred() {
+        for event in node.scheduler.take_deferred() {
             self.queue.push(self.time, event);
         }
         self.arm_timer(index);
@@ -130,7 +130,7 @@ impl World {
 
     /// Has a process go on when its pause ends.
     fn go_on_later(&mut self, index: NodeIndex) {
-        let at = self.sites[index].scheduler.paused_until();
+        let at = self.nodes[index].scheduler.paused_until();
         self.queue.push(at, Event::Mend(Mend::Wake(index)));
     }
 
@@ -142,8 +142,8 @@ impl World {
     /// and clocks are exact, and a longer one strikes only who neither leads nor stands for
     /// election; its grants only last longer then, which is safe.
     pub(super) fn freeze(&mut self, index: NodeIndex) {
-        let exact = self.sites.iter().all(|site| site.clock.is_exact());
-        let Some(process) = &self.sites[index].process else { return };
+        let exact = self.nodes.iter().all(|node| node.clock.is_exact());
+        let Some(process) = &self.nodes[index].process else { return };
         let leader = &process.node.leader;
         let is_bystander = leader.leads().is_none() && leader.scouts_with().is_none();
         let lease = Self::TIMING.lease().nanos();
@@ -155,36 +155,36 @@ impl World {
             (false, false) => return,
         };
         // Two short freezes within one lease would be one long one.
-        let recent = self.sites[index].frozen_at;
+        let recent = self.nodes[index].frozen_at;
         if !is_bystander && recent.is_some_and(|at| at + 4 * lease > self.time) {
             return;
         }
         self.counters.freeze += 1;
         self.observe_freeze();
         let span = self.random.between(longest / 20, longest);
-        self.sites[index].frozen_at = Some(self.time + span);
-        self.trace_site(index, || format!("freezes for {} ms", span / MILLISECOND));
+        self.nodes[index].frozen_at = Some(self.time + span);
+        self.trace_node(index, || format!("freezes for {} ms", span / MILLISECOND));
         let time = self.time;
-        let site = &mut self.sites[index];
-        site.scheduler.pause_until(site.scheduler.paused_until().max(time) + span);
-        site.clock.freeze(time, span);
+        let node = &mut self.nodes[index];
+        node.scheduler.pause_until(node.scheduler.paused_until().max(time) + span);
+        node.clock.freeze(time, span);
         self.observe_clock(index);
         self.go_on_later(index);
     }
 
     /// Asks a node to hand its mastership over.
     pub(super) fn leave(&mut self, index: NodeIndex) {
-        if !self.sites[index].is_awake(self.time) {
+        if !self.nodes[index].is_awake(self.time) {
             return;
         }
         self.counters.hand_over += 1;
-        let serving = self.sites.iter().position(|site| {
-            site.is_awake(self.time)
-                && site.process.as_ref().is_some_and(|process| process.serves.is_some())
+        let serving = self.nodes.iter().position(|node| {
+            node.is_awake(self.time)
+                && node.process.as_ref().is_some_and(|process| process.serves.is_some())
         });
         let index = serving.unwrap_or(index);
-        let other = self.random.index(self.sites.len());
-        let to: Option<NodeId> = self.random.chance(400).then(|| self.sites[other].id);
+        let other = self.random.index(self.nodes.len());
+        let to: Option<NodeId> = self.random.chance(400).then(|| self.nodes[other].id);
         self.ask_leader(index, ToLeader::Transfer(to));
     }
 
@@ -194,12 +194,12 @@ impl World {
         let step = i64::try_from(self.random.below(step)).expect("ten years fit");
         let forward = self.random.chance(500);
         let step = if forward { step } else { -step };
-        let all = 0..self.sites.len();
+        let all = 0..self.nodes.len();
         let struck = if self.random.chance(200) { all } else { index..index + 1 };
         for index in struck {
             self.counters.wall_step += 1;
-            self.trace_site(index, || format!("wall clock steps by {step} us"));
-            self.sites[index].clock.step_wall(step);
+            self.trace_node(index, || format!("wall clock steps by {step} us"));
+            self.nodes[index].clock.step_wall(step);
             self.observe_wall(index);
         }
     }
@@ -207,7 +207,7 @@ impl World {
     /// Lets a clock run faster or slower, within the declared bound.
     pub(super) fn change_rate(&mut self, index: NodeIndex) {
         // While frozen machines are about, all of the bound is theirs.
-        if self.sites.iter().any(|site| site.frozen_at.is_some()) {
+        if self.nodes.iter().any(|node| node.frozen_at.is_some()) {
             return;
         }
         self.counters.clock_rate += 1;
@@ -215,9 +215,9 @@ impl World {
         let drawn = self.random.between(TRUE_RATE - rho, TRUE_RATE + rho);
         let rate = self.random.pick(&[TRUE_RATE - rho, TRUE_RATE + rho, drawn, drawn]);
         let time = self.time;
-        self.sites[index].clock.set_rate(time, rate);
+        self.nodes[index].clock.set_rate(time, rate);
         self.observe_clock(index);
-        self.sites[index].scheduler.cancel_timer();
+        self.nodes[index].scheduler.cancel_timer();
         self.arm_timer(index);
     }
 }

@@ -15,8 +15,8 @@ use warlock_store::Backend;
 use warlock_wal::{FaultyDisk, Outcome, Secret};
 
 use super::super::World;
+use super::super::profile::MILLISECOND;
 use super::super::queue::{Event, NodeIndex};
-use super::super::weather::MILLISECOND;
 use super::front::Front;
 use super::peers::BACKLOG_SCALE;
 use super::{Process, engine};
@@ -35,17 +35,17 @@ impl World {
     /// Starts the process of a node: it recovers what its disk holds.
     pub(in super::super) fn start(&mut self, index: NodeIndex) {
         let time = self.time;
-        self.sites[index].is_starting = false;
-        if self.sites[index].process.is_some() || self.sites[index].lost.is_some() {
+        self.nodes[index].is_starting = false;
+        if self.nodes[index].process.is_some() || self.nodes[index].lost.is_some() {
             return;
         }
         self.counters.starts += 1;
         self.maybe_edit_list(index);
-        let crash = !self.is_calm && self.random.rarely(self.weather.crash_in_recovery);
+        let crash = !self.is_calm && self.random.rarely(self.profile.crash_in_recovery);
         let (entropy, steps) = (self.random.bits(), self.random.between(1, 24));
         let seed = self.new_seed();
         let options = self.recovery_options(index, entropy, seed);
-        let (disk, forgets) = (self.sites[index].disk.clone(), self.sites[index].forgets.take());
+        let (disk, forgets) = (self.nodes[index].disk.clone(), self.nodes[index].forgets.take());
         if crash {
             disk.crash_at(disk.steps() + steps);
         }
@@ -55,22 +55,22 @@ impl World {
             engine::remove_former(&options, &disk).map(|()| recovery)
         });
         if forgets.is_some() {
-            let id = self.sites[index].id;
+            let id = self.nodes[index].id;
             self.checks.immutability.observe_forgotten(id);
         }
-        let site = &mut self.sites[index];
-        if site.disk.is_crashed() {
+        let node = &mut self.nodes[index];
+        if node.disk.is_crashed() {
             self.counters.crash_in_recovery += 1;
-            self.trace_site(index, || String::from("loses power while it recovers"));
+            self.trace_node(index, || String::from("loses power while it recovers"));
             self.reboot(index, true);
             self.start_later(index, 200 * MILLISECOND);
             return;
         }
-        site.disk.crash_at(u64::MAX);
+        node.disk.crash_at(u64::MAX);
         match recovered {
             Ok(recovery) => {
-                site.start += 1;
-                site.scheduler.resume(time);
+                node.start += 1;
+                node.scheduler.resume(time);
                 self.run_process(index, recovery);
             }
             Err(reason) => self.refused_to_start(index, &reason),
@@ -86,15 +86,15 @@ impl World {
     ) -> RecoveryOptions<'static> {
         RecoveryOptions {
             cluster: CLUSTER,
-            node: self.sites[index].id,
-            segment_bytes: self.weather.segment_bytes,
+            node: self.nodes[index].id,
+            segment_bytes: self.profile.segment_bytes,
             shards: SHARDS,
             backend: Backend::Memory,
             former: None,
             seed,
             entropy,
             grant: Self::TIMING.grant(),
-            feature_version: self.sites[index].feature_version,
+            feature_version: self.nodes[index].feature_version,
             boot: 0,
             syncs: true,
             crew: |work| work(),
@@ -102,7 +102,7 @@ impl World {
     }
 
     fn run_process(&mut self, index: NodeIndex, recovery: Recovery<FaultyDisk>) {
-        let (now, node) = (self.now(index).boot, self.sites[index].id);
+        let (now, node) = (self.now(index).boot, self.nodes[index].id);
         let membership = recovery.membership.clone().unwrap_or_else(Membership::unknown);
         self.observe_restart(index, &recovery.roles, recovery.recorded);
         self.observe_view(index, &membership, recovery.incarnation);
@@ -117,21 +117,21 @@ impl World {
         let patience = Self::TIMING.patience();
         let mut starts = StartRegister::new(node, life, identity.notes(), patience, now);
         starts.enter(now, &membership);
-        self.sites[index].incarnation = identity.incarnation();
-        self.sites[index].trust.lost_power = false;
+        self.nodes[index].incarnation = identity.incarnation();
+        self.nodes[index].trust.lost_power = false;
         let shared = Arc::new(Shared::new(reader, status));
         let limits = Limits { long_command: options.long_command, ..Limits::DEFAULT };
         let machine = self.machine(applier, &shared.store, roles.leader.log_time);
         let ballot = roles.leader.ballot;
         let (host, mut roles) =
             assembly::assemble(options, Arc::clone(&shared), machine, roles, Self::TIMING, now);
-        roles.replica.limit_log(self.weather.log_kept, 16 * self.weather.log_kept);
+        roles.replica.limit_log(self.profile.log_kept, 16 * self.profile.log_kept);
         roles.acceptor.limit_accepted(ACCEPTED_BYTES_MAX / BACKLOG_SCALE);
         let started = Node::new(node, roles, now);
         let (listed, is_founded) =
-            (self.sites[index].listed.clone(), recovery.membership.is_some());
+            (self.nodes[index].listed.clone(), recovery.membership.is_some());
         let founding = Bootstrap::resumed(node, listed, &identity, is_founded);
-        self.sites[index].process = Some(Box::new(Process {
+        self.nodes[index].process = Some(Box::new(Process {
             node: started,
             front: Front::new(Arc::clone(&shared), node.number(), limits, now),
             host,
@@ -154,12 +154,12 @@ impl World {
             reads: BTreeMap::new(),
             serves: None,
         }));
-        self.sites[index].clock.begin();
-        self.trace_site(index, || String::from("starts"));
+        self.nodes[index].clock.begin();
+        self.trace_node(index, || String::from("starts"));
         self.observe_zombie(index, admitted);
         self.observe_started(index);
         self.settle(index);
-        if let Some(process) = &mut self.sites[index].process {
+        if let Some(process) = &mut self.nodes[index].process {
             process.host.handle_recovered(now);
             process.node.wait_for_applying();
         }
@@ -174,14 +174,14 @@ impl World {
         long_batch: usize,
     ) -> HostOptions {
         HostOptions {
-            node: self.sites[index].id,
+            node: self.nodes[index].id,
             support: self.support(index),
-            request_timeout: Span::from_nanos(self.weather.request_timeout),
-            long_command: self.weather.slow.long_command,
+            request_timeout: Span::from_nanos(self.profile.request_timeout),
+            long_command: self.profile.slow.long_command,
             long_batch,
-            memory_max: self.weather.cast.memory_max(),
-            snapshot_after_bytes: self.weather.snapshot_after,
-            log_reserve_bytes: 2 * self.weather.segment_bytes,
+            memory_max: self.profile.cast.memory_max(),
+            snapshot_after_bytes: self.profile.snapshot_after,
+            log_reserve_bytes: 2 * self.profile.segment_bytes,
             log_start: recovery.log_start,
             fallback: recovery.fallback,
             kept: recovery.kept,
@@ -192,8 +192,8 @@ impl World {
 
     /// A node that runs dials all others, and does what it does every tenth of a second.
     fn connect_all(&mut self, index: NodeIndex) {
-        let start = self.sites[index].start;
-        for other in 0..self.sites.len() {
+        let start = self.nodes[index].start;
+        for other in 0..self.nodes.len() {
             if other != index {
                 let link = self.network.link(index, other);
                 self.network.links[link].close();
@@ -208,8 +208,8 @@ impl World {
     /// What a node does every tenth of a second.
     pub(in super::super) fn tick(&mut self, index: NodeIndex) {
         let now = self.now(index).boot;
-        let start = self.sites[index].start;
-        let Some(process) = &mut self.sites[index].process else { return };
+        let start = self.nodes[index].start;
+        let Some(process) = &mut self.nodes[index].process else { return };
         let log = LogUse { written: process.wal.stats().bytes_written, held: process.wal.bytes() };
         let (tells, ballot) = (process.starts.handle_tick(now), process.ballot);
         self.embedded(index).with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
@@ -226,9 +226,9 @@ impl World {
     /// Starts a node within `span` nanoseconds.
     pub(in super::super) fn start_later(&mut self, index: NodeIndex, span: u64) {
         let at = self.time + self.random.between(MILLISECOND, span.max(2 * MILLISECOND));
-        let site = &mut self.sites[index];
-        if !site.is_starting && site.lost.is_none() {
-            site.is_starting = true;
+        let node = &mut self.nodes[index];
+        if !node.is_starting && node.lost.is_none() {
+            node.is_starting = true;
             self.queue.push(at, Event::Start { node: index });
         }
     }
@@ -236,7 +236,7 @@ impl World {
     /// Ends a process at once, between two steps of its disk if it is at work. With `power`, the
     /// machine loses power with it; what was not synced may be lost.
     pub(in super::super) fn kill(&mut self, index: NodeIndex, power: bool) {
-        if self.sites[index].process.is_none() {
+        if self.nodes[index].process.is_none() {
             return;
         }
         if self.random.chance(700) && self.crash_in_io(index) {
@@ -248,27 +248,27 @@ impl World {
 
     /// The process is gone: its connections break, and nobody remembers what it had in memory.
     pub(in super::super) fn end(&mut self, index: NodeIndex, power: bool) {
-        let site = &self.sites[index];
-        if site.is_unreliable && site.image.is_none() && self.weather.weights.set_back > 0 {
+        let node = &self.nodes[index];
+        if node.is_unreliable && node.image.is_none() && self.profile.weights.set_back > 0 {
             self.take_image(index);
         }
         self.observe_end(index);
-        self.trace_site(index, || String::from(if power { "loses power" } else { "ends" }));
+        self.trace_node(index, || String::from(if power { "loses power" } else { "ends" }));
         if !power {
             self.send_obituaries(index);
         }
-        let Some(process) = self.sites[index].process.take() else { return };
+        let Some(process) = self.nodes[index].process.take() else { return };
         let clients = process.front.clients();
         drop(process);
-        let site = &mut self.sites[index];
-        site.start += 1;
-        site.scheduler.resume(self.time);
-        site.disk_latency.end_stall_at(self.time);
-        site.clock.thaw(self.time);
-        for event in site.scheduler.take_deferred() {
+        let node = &mut self.nodes[index];
+        node.start += 1;
+        node.scheduler.resume(self.time);
+        node.disk_latency.end_stall_at(self.time);
+        node.clock.thaw(self.time);
+        for event in node.scheduler.take_deferred() {
             self.queue.push(self.time, event);
         }
-        for other in 0..self.sites.len() {
+        for other in 0..self.nodes.len() {
             if other == index {
                 continue;
             }
@@ -292,22 +292,22 @@ impl World {
             true => self.random.pick(&[Outcome::Lost, Outcome::Torn, Outcome::Reordered]),
             false => Outcome::Kept,
         };
-        let site = &mut self.sites[index];
-        let has_lied = site.trust.is_lying || site.trust.lied;
-        let state_lost = power && has_lied && site.is_unreliable;
+        let node = &mut self.nodes[index];
+        let has_lied = node.trust.is_lying || node.trust.lied;
+        let state_lost = power && has_lied && node.is_unreliable;
         // One that may not fail any more, as another node does in its place, has written it back.
-        let is_kept = site.is_hurt_at_the_end() || (has_lied && !state_lost);
+        let is_kept = node.is_hurt_at_the_end() || (has_lied && !state_lost);
         let outcome = if is_kept && power { Outcome::Kept } else { outcome };
         match outcome {
             Outcome::Kept => {}
             Outcome::Lost => self.counters.disk_lost += 1,
             Outcome::Torn | Outcome::Reordered => self.counters.disk_torn += 1,
         }
-        site.disk = site.disk.restart(outcome);
-        site.trust.is_lying = false;
-        site.trust.lost_power |= outcome != Outcome::Kept;
+        node.disk = node.disk.restart(outcome);
+        node.trust.is_lying = false;
+        node.trust.lost_power |= outcome != Outcome::Kept;
         if power {
-            site.clock.reboot(self.time, &mut self.random);
+            node.clock.reboot(self.time, &mut self.random);
         }
         if state_lost {
             // The disk said "synced" and forgot: no reader can tell (the log ends cleanly, only
@@ -319,14 +319,14 @@ impl World {
 
     /// A node that may never vote again.
     pub(in super::super) fn lose(&mut self, index: NodeIndex, reason: &'static str) {
-        self.trace_site(index, || format!("is lost: {reason}"));
-        self.sites[index].lost = Some(reason);
+        self.trace_node(index, || format!("is lost: {reason}"));
+        self.nodes[index].lost = Some(reason);
     }
 
     /// The log could not be written: the node stops itself (P8), and is started again later.
     pub(in super::super) fn stop_by_disk(&mut self, index: NodeIndex) {
         self.counters.stopped_by_disk += 1;
-        self.trace_site(index, || String::from("stops: its log cannot be written"));
+        self.trace_node(index, || String::from("stops: its log cannot be written"));
         self.end(index, false);
         // What a failed sync left in caches would pretend to be durable: its machine is rebooted.
         self.reboot(index, true);
@@ -335,8 +335,8 @@ impl World {
 
     fn refused_to_start(&mut self, index: NodeIndex, reason: &str) {
         self.counters.refused_start += 1;
-        self.trace_site(index, || format!("refuses to start: {reason}"));
-        if self.sites[index].is_unreliable {
+        self.trace_node(index, || format!("refuses to start: {reason}"));
+        if self.nodes[index].is_unreliable {
             self.lose(index, "it found its disk damaged");
         } else if self.is_calm {
             self.refusal_without_reason(index, reason);
@@ -349,7 +349,7 @@ impl World {
 
     /// All nodes with addresses, which nothing uses.
     fn members(&self) -> BTreeMap<NodeId, String> {
-        self.sites.iter().map(|site| (site.id, site.name.clone())).collect()
+        self.nodes.iter().map(|node| (node.id, node.name.clone())).collect()
     }
 
     /// What no other data directory is made of.

@@ -1,8 +1,8 @@
 //! When things happen on one machine: pauses of its process, its timer and its disk latency.
 //! All times are nanoseconds of virtual time.
 
+use super::super::profile::MICROSECOND;
 use super::super::queue::Event;
-use super::super::weather::MICROSECOND;
 use crate::random::Random;
 
 /// The pauses and the timer of a process.

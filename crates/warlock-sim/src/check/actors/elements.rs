@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::audience::{Deed, DeedId, Fate, Journal, Queue, What};
+use crate::actors::{Deed, DeedId, Fate, Journal, Queue, What};
 use crate::check::Violation;
 
 const PROPERTY: &str = "elements";

@@ -1,6 +1,6 @@
 //! A key that `SET NX` has made is never evicted: nobody gets the lock again while it lasts.
 
-use crate::audience::{Fate, Journal, LOCK_MS, What};
+use crate::actors::{Fate, Journal, LOCK_MS, What};
 use crate::check::{TtlBound, Violation};
 
 pub(super) fn never_evicted(journal: &Journal, bound: &TtlBound) -> Result<(), Violation> {

@@ -1,13 +1,13 @@
 //! A simulated node: one machine with its clocks, its disk and at most one process.
 
+mod bootstrap;
 pub(super) mod clock_record;
-pub(super) mod effects;
 mod embedder;
 mod engine;
-mod founding;
 pub(super) mod front;
 pub(super) mod log;
 pub(super) mod peers;
+mod roles;
 pub(super) mod start;
 pub(super) mod timing;
 
@@ -28,7 +28,7 @@ use log::LogOp;
 use timing::{DiskLatency, Scheduler};
 
 /// A simulated machine. It outlives its processes.
-pub(super) struct Site {
+pub(super) struct SimNode {
     pub(super) id: NodeId,
     /// The name in the column log.
     pub(super) name: String,
@@ -124,7 +124,7 @@ pub(super) struct Process {
     pub(super) serves: Option<Instant>,
 }
 
-impl Site {
+impl SimNode {
     /// Whether a place near the end of the log may be damaged: together with a seal behind it that
     /// is lost it could look like a clean end, to any reader.
     pub(super) const fn is_hurt_at_the_end(&self) -> bool {
@@ -146,7 +146,7 @@ impl World {
 
     /// The clocks of a node.
     pub(super) fn now(&self, index: usize) -> Now {
-        let clock = &self.sites[index].clock;
+        let clock = &self.nodes[index].clock;
         Now { boot: clock.at(self.time), wall: clock.wall(self.time) }
     }
 }

@@ -1,6 +1,6 @@
 //! The timeout of a wait is a lower bound, by the same clock as a time to live.
 
-use crate::audience::{Fate, Journal, What};
+use crate::actors::{Fate, Journal, What};
 use crate::check::{TtlBound, Violation};
 
 pub(super) fn never_early(journal: &Journal, bound: &TtlBound) -> Result<(), Violation> {
@@ -18,7 +18,7 @@ pub(super) fn never_early(journal: &Journal, bound: &TtlBound) -> Result<(), Vio
 mod tests {
     use super::super::story::assert_says;
     use super::*;
-    use crate::audience::Queue;
+    use crate::actors::Queue;
 
     fn ended(timeout_ms: u64, after_ms: u64) -> Result<(), Violation> {
         let mut journal = Journal::default();

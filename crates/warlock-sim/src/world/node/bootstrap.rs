@@ -13,8 +13,8 @@ use crate::check::Views;
 impl World {
     /// Who founds the cluster, as correct settings say.
     pub(in super::super) fn founders(&self) -> BTreeMap<NodeId, String> {
-        let founders = self.sites.iter().take(self.weather.nodes);
-        founders.map(|site| (site.id, site.name.clone())).collect()
+        let founders = self.nodes.iter().take(self.profile.nodes);
+        founders.map(|node| (node.id, node.name.clone())).collect()
     }
 
     /// Whether the cluster is in force anywhere.
@@ -26,11 +26,11 @@ impl World {
     /// directory then; never so many that the others could not go on without them.
     pub(in super::super) fn may_disturb_founding(&mut self) -> bool {
         // One whose disk may fail as well, or both together could be a majority.
-        let index = self.random.index(self.weather.nodes);
+        let index = self.random.index(self.profile.nodes);
         let index = self.unreliable(index);
-        let replaced = self.sites.iter().filter(|site| site.is_replaced).count();
-        let rough = self.weather.rough_founding;
-        let is_minority = 2 * (replaced + 1) < self.weather.nodes && index < self.weather.nodes;
+        let replaced = self.nodes.iter().filter(|node| node.is_replaced).count();
+        let rough = self.profile.rough_founding;
+        let is_minority = 2 * (replaced + 1) < self.profile.nodes && index < self.profile.nodes;
         if rough && is_minority && self.random.chance(200) {
             self.counters.founder_emptied += 1;
             self.wipe(index);
@@ -40,14 +40,14 @@ impl World {
 
     /// Somebody edited the list of founders in the settings of a node before it starts.
     pub(super) fn maybe_edit_list(&mut self, index: NodeIndex) {
-        let may = self.is_founded() || self.weather.rough_founding;
-        let is_founder = index < self.weather.nodes && !self.sites[index].is_replaced;
-        if self.is_calm || !may || !is_founder || !self.random.chance(self.weather.edits) {
+        let may = self.is_founded() || self.profile.rough_founding;
+        let is_founder = index < self.profile.nodes && !self.nodes[index].is_replaced;
+        if self.is_calm || !may || !is_founder || !self.random.chance(self.profile.edits) {
             return;
         }
         self.counters.list_edited += 1;
         let mut listed = self.founders();
-        let own = (self.sites[index].id, self.sites[index].name.clone());
+        let own = (self.nodes[index].id, self.nodes[index].name.clone());
         let other = NodeId::new(99);
         // Empty directories found whatever all their lists name, be it less than was meant.
         match if self.is_founded() { self.random.below(3) } else { 2 } {
@@ -56,7 +56,7 @@ impl World {
             _ => drop(listed.insert(other, other.to_string())),
         }
         listed.extend([own]);
-        self.sites[index].listed = listed;
+        self.nodes[index].listed = listed;
     }
 
     /// The faults end and there is no cluster yet: operators do what the nodes say, and start all
@@ -69,11 +69,11 @@ impl World {
         self.checks.views = Views::new(Membership::unknown());
         self.counters.founded_anew += 1;
         let listed = self.founders();
-        for index in 0..self.weather.nodes {
+        for index in 0..self.profile.nodes {
             self.wipe(index);
-            let site = &mut self.sites[index];
-            site.listed.clone_from(&listed);
-            site.lost = None;
+            let node = &mut self.nodes[index];
+            node.listed.clone_from(&listed);
+            node.lost = None;
         }
     }
 
@@ -84,21 +84,21 @@ impl World {
             return self.give_founding_up(index, "members of its cluster look for it");
         }
         self.go_on_founding(index);
-        let Some(process) = &self.sites[index].process else { return };
+        let Some(process) = &self.nodes[index].process else { return };
         let others: Vec<NodeId> = process.founding.others().map(|(node, _)| node).collect();
         for node in others {
             let other = Self::index_of(node);
-            let Some(process) = &self.sites[index].process else { return };
+            let Some(process) = &self.nodes[index].process else { return };
             let Some(statement) = process.founding.statement().cloned() else { return };
-            if other >= self.sites.len() || !self.may_talk(index, other) {
+            if other >= self.nodes.len() || !self.may_talk(index, other) {
                 continue;
             }
-            let Some(process) = &mut self.sites[other].process else { continue };
+            let Some(process) = &mut self.nodes[other].process else { continue };
             let answer = process.founding.hear(statement);
-            if !self.is_calm && self.random.rarely(self.weather.loss) {
+            if !self.is_calm && self.random.rarely(self.profile.loss) {
                 continue;
             }
-            let Some(process) = &mut self.sites[index].process else { return };
+            let Some(process) = &mut self.nodes[index].process else { return };
             if let Err(reason) = process.founding.answered(node, Ok(answer)) {
                 self.counters.founding_refused += 1;
                 return self.give_founding_up(index, &reason);
@@ -113,12 +113,12 @@ impl World {
     fn is_sought(&mut self, index: NodeIndex) -> bool {
         let is_founded = self.is_founded();
         let belongs = |other: NodeIndex| {
-            let process = self.sites[other].process.as_ref();
+            let process = self.nodes[other].process.as_ref();
             process.is_some_and(|it| it.identity.key().is_some() && !it.founding.has_recorded())
         };
-        let mut others = (0..self.sites.len()).filter(|other| *other != index && belongs(*other));
+        let mut others = (0..self.nodes.len()).filter(|other| *other != index && belongs(*other));
         let is_reached = others.any(|other| self.may_talk(index, other));
-        let Some(process) = &mut self.sites[index].process else { return false };
+        let Some(process) = &mut self.nodes[index].process else { return false };
         if process.founding.statement().is_none() || process.founding.has_recorded() {
             return false;
         }
@@ -132,11 +132,11 @@ impl World {
     }
 
     fn give_founding_up(&mut self, index: NodeIndex, reason: &str) {
-        self.trace_site(index, || reason.to_owned());
+        self.trace_node(index, || reason.to_owned());
         self.end(index, false);
         // It is one of those that may fail, in the place of another one.
-        if !self.sites[index].is_unreliable
-            && let Some(other) = self.sites.iter_mut().find(|site| site.is_unreliable)
+        if !self.nodes[index].is_unreliable
+            && let Some(other) = self.nodes.iter_mut().find(|node| node.is_unreliable)
         {
             other.is_unreliable = false;
         }
@@ -145,8 +145,8 @@ impl World {
 
     /// Makes the founding durable, and enters the cluster, as soon as that is right.
     fn go_on_founding(&mut self, index: NodeIndex) {
-        let id = self.sites[index].id;
-        let Some(process) = &mut self.sites[index].process else { return };
+        let id = self.nodes[index].id;
+        let Some(process) = &mut self.nodes[index].process else { return };
         if let Some((key, first)) = process.founding.due() {
             if process.identity.record_founding(key.clone(), first.clone()).is_err() {
                 return self.stop_by_disk(index);
@@ -157,7 +157,7 @@ impl World {
         if let Some(first) = process.founding.enter() {
             let record = first.record().clone();
             process.node.receive(id, Message::InForce(InForce { record }));
-            self.trace_site(index, || format!("has founded {first}"));
+            self.trace_node(index, || format!("has founded {first}"));
             self.settle(index);
         }
     }
@@ -166,7 +166,7 @@ impl World {
     /// not know yet, tells it what it needs: the answer to its wish to join.
     pub(super) fn belong_together(&mut self, one: NodeIndex, other: NodeIndex) -> bool {
         let key = |index: NodeIndex| {
-            self.sites[index].process.as_ref().and_then(|it| it.identity.key().cloned())
+            self.nodes[index].process.as_ref().and_then(|it| it.identity.key().cloned())
         };
         match (key(one), key(other)) {
             (Some(own), Some(theirs)) => compare_clusters(Some(theirs.id), Some(own.id)).is_ok(),
@@ -177,14 +177,14 @@ impl World {
     }
 
     fn take_in(&mut self, member: NodeIndex, newcomer: NodeIndex) -> bool {
-        let (id, incarnation) = (self.sites[newcomer].id, self.sites[newcomer].incarnation);
-        let Some(process) = &self.sites[member].process else { return false };
+        let (id, incarnation) = (self.nodes[newcomer].id, self.nodes[newcomer].incarnation);
+        let Some(process) = &self.nodes[member].process else { return false };
         let membership = process.node.acceptor.membership().clone();
         let Some(key) = process.identity.key().cloned() else { return false };
         if !membership.admits(id, incarnation) {
             return false;
         }
-        let Some(process) = &mut self.sites[newcomer].process else { return false };
+        let Some(process) = &mut self.nodes[newcomer].process else { return false };
         let cluster = key.id;
         if process.identity.record_admission(id, key, Lineage::NONE).is_err() {
             self.stop_by_disk(newcomer);

@@ -24,7 +24,7 @@ impl World {
         options: RecoveryOptions<'static>,
         disk: &FaultyDisk,
     ) -> Result<RecoveryOptions<'static>, String> {
-        if !self.weather.has_backends {
+        if !self.profile.has_backends {
             return Ok(options);
         }
         let names = disk.list().map_err(|error| error.to_string())?;

@@ -2,7 +2,7 @@
 
 use warlock_paxos::{Incarnation, Run};
 
-use super::super::weather::MILLISECOND;
+use super::super::profile::MILLISECOND;
 
 /// A node whose disk hangs for longer is known to hold an old note of its clocks.
 const WRITTEN_WITHIN: u64 = 2000 * MILLISECOND;

@@ -38,7 +38,7 @@ impl Embedded<'_> {
     /// The running process, and the time on its clock.
     fn process(&mut self) -> Option<(&mut Process, Instant)> {
         let now = self.world.now(self.index).boot;
-        Some((self.world.sites[self.index].process.as_mut()?, now))
+        Some((self.world.nodes[self.index].process.as_mut()?, now))
     }
 }
 
@@ -103,7 +103,7 @@ impl Embedder for Embedded<'_> {
 
     fn send_chunk(&mut self, to: NodeId, chunk: SnapshotChunk) {
         // An injected memory error must not spread to a peer.
-        if self.world.sites[self.index].wrong.is_none_or(|wrong| wrong >= chunk.slot) {
+        if self.world.nodes[self.index].wrong.is_none_or(|wrong| wrong >= chunk.slot) {
             self.world.send(self.index, to, &Message::SnapshotChunk(chunk));
         }
     }

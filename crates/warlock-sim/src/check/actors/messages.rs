@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::audience::{DeedId, Fate, Heard, Hearing, Journal, What};
+use crate::actors::{DeedId, Fate, Heard, Hearing, Journal, What};
 use crate::check::Violation;
 
 pub(super) fn one_order(journal: &Journal) -> Result<(), Violation> {

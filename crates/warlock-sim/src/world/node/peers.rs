@@ -9,8 +9,8 @@ use warlock_paxos::{Instant, Membership, Message, NodeId, decode, encode};
 
 use super::super::World;
 use super::super::network::{BACKLOG_MAX, Cut, Frame, UNACKNOWLEDGED_MAX};
+use super::super::profile::{MICROSECOND, MILLISECOND, SECOND};
 use super::super::queue::{Event, NodeIndex};
-use super::super::weather::{MICROSECOND, MILLISECOND, SECOND};
 use super::start::peer_facts;
 
 /// A byte that waits to be written or applied counts for so many: values here are short.
@@ -55,22 +55,22 @@ impl World {
             return;
         }
         let Frame { bytes: frame, is_content } = frame;
-        if self.random.rarely(self.rough(self.weather.corruption)) {
+        if self.random.rarely(self.rough(self.profile.corruption)) {
             self.corrupt(link, &frame);
             return;
         }
         let Some(wait) = self.carry(link, frame.len(), is_content) else { return };
-        if self.random.rarely(self.rough(self.weather.duplication)) {
+        if self.random.rarely(self.rough(self.profile.duplication)) {
             self.counters.duplication += 1;
             let at = time + wait + self.latency() * 3;
             self.queue.push(at, Event::Frame { link, epoch, frame: frame.clone() });
         }
         let mut at = time + wait + self.latency();
-        if self.random.rarely(self.rough(self.weather.spikes)) {
+        if self.random.rarely(self.rough(self.profile.spikes)) {
             self.counters.delay_spike += 1;
             at += self.random.between(1, 1500) * MILLISECOND;
         }
-        if self.random.rarely(self.rough(self.weather.reordering)) {
+        if self.random.rarely(self.rough(self.profile.reordering)) {
             self.counters.reordering += 1;
             at += self.random.around(5 * MILLISECOND);
         } else {
@@ -84,8 +84,8 @@ impl World {
     /// How long a slow link is at a frame, and at the content before it, if that is content; `None`
     /// if so much waits that there is no room for it.
     fn carry(&mut self, link: usize, length: usize, is_content: bool) -> Option<u64> {
-        let rate = self.weather.slow.rate;
-        if rate == 0 || self.is_calm || !is_content || !self.weather.slow.is_slow(link) {
+        let rate = self.profile.slow.rate;
+        if rate == 0 || self.is_calm || !is_content || !self.profile.slow.is_slow(link) {
             return Some(0);
         }
         let state = &mut self.network.links[link];
@@ -126,7 +126,7 @@ impl World {
         }
         // Until it notices, the dialler goes on sending into the void.
         state.abandon();
-        let (epoch, start) = (state.epoch, self.sites[dialler].start);
+        let (epoch, start) = (state.epoch, self.nodes[dialler].start);
         self.queue.push(at, Event::Broken { link, epoch, start });
     }
 
@@ -134,12 +134,12 @@ impl World {
     pub(in super::super) fn broken(&mut self, link: usize, epoch: u32, start: u32) {
         let (dialler, other) = self.network.ends(link);
         let state = &mut self.network.links[link];
-        if state.epoch != epoch || !state.is_open || self.sites[dialler].start != start {
+        if state.epoch != epoch || !state.is_open || self.nodes[dialler].start != start {
             return;
         }
         state.close();
         self.dial_later(link);
-        let peer = self.sites[other].id;
+        let peer = self.nodes[other].id;
         assembly::handle_peer_down(&mut self.embedded(dialler), peer);
         self.settle_if_running(dialler);
     }
@@ -165,16 +165,16 @@ impl World {
     /// A frame arrives.
     pub(in super::super) fn frame(&mut self, link: usize, epoch: u32, frame: &Bytes) {
         let (dialler, to) = self.network.ends(link);
-        let own = self.sites[to].id;
+        let own = self.nodes[to].id;
         let state = &self.network.links[link];
-        if state.epoch != epoch || state.accepted_by != self.sites[to].start {
+        if state.epoch != epoch || state.accepted_by != self.nodes[to].start {
             return;
         }
         let message = decode(frame).expect("frames arrive as they were sent");
         let speaker = state.speaker;
-        let from = self.sites[dialler].id;
-        let (now, feature_version) = (self.now(to), self.sites[to].feature_version);
-        let Some(process) = &mut self.sites[to].process else { return };
+        let from = self.nodes[dialler].id;
+        let (now, feature_version) = (self.now(to), self.nodes[to].feature_version);
+        let Some(process) = &mut self.nodes[to].process else { return };
         let Some(speaker) = speaker else { return };
         if let Message::Met(met) = &message {
             process.starts.handle_met(now.boot, from, speaker, met);
@@ -186,13 +186,13 @@ impl World {
         }
         process.starts.note(now.boot, from, &message);
         let is_voter = process.node.leader.membership().is_elector(own);
-        if is_voter && self.sites[dialler].is_copy {
+        if is_voter && self.nodes[dialler].is_copy {
             let sentence = format!("{own} takes {message} of a copy of {from}");
             self.violate("copies take part in nothing", &[from], sentence);
             return;
         }
         assembly::observe_message(&mut self.embedded(to), from, &message);
-        let Some(process) = &mut self.sites[to].process else { return };
+        let Some(process) = &mut self.nodes[to].process else { return };
         let backlog = match message.is_content() {
             true => (process.unwritten() + process.node.unapplied_bytes()) * BACKLOG_SCALE,
             false => 0,
@@ -211,12 +211,12 @@ impl World {
 
     /// Sends a message when the backlog of its sender allows.
     pub(super) fn send_in_time(&mut self, node: NodeIndex, to: NodeId, message: Message) {
-        let site = &self.sites[node];
-        let backlog = site.process.as_ref().map_or(0, |process| process.node.unapplied_bytes());
+        let sim_node = &self.nodes[node];
+        let backlog = sim_node.process.as_ref().map_or(0, |process| process.node.unapplied_bytes());
         let Some(delay) = vote_delay(&message, backlog * BACKLOG_SCALE) else {
             return self.send(node, to, &message);
         };
-        let start = site.start;
+        let start = sim_node.start;
         self.observe_sent(node, to, &message);
         let vote = Event::Vote { node, start, to, message: Box::new(message) };
         self.queue.push(self.time + delay.nanos(), vote);
@@ -227,7 +227,7 @@ impl World {
         let (dialler, _) = self.network.ends(link);
         let wait = self.network.links[link].next_retry();
         let at = self.time + wait / 2 + self.random.below(wait / 2);
-        let start = self.sites[dialler].start;
+        let start = self.nodes[dialler].start;
         self.queue.push(at, Event::Dial { link, start });
     }
 
@@ -236,16 +236,16 @@ impl World {
     pub(in super::super) fn dial(&mut self, link: usize, start: u32) {
         let (dialler, accepter) = self.network.ends(link);
         // Nobody dials for ever where nodes come and go.
-        let is_in_vain = self.weather.changes.every > 0 && self.sites[accepter].lost.is_some();
-        if self.sites[dialler].start != start || self.network.links[link].is_open || is_in_vain {
+        let is_in_vain = self.profile.changes.every > 0 && self.nodes[accepter].lost.is_some();
+        if self.nodes[dialler].start != start || self.network.links[link].is_open || is_in_vain {
             return;
         }
         if !self.may_talk(dialler, accepter) || !self.shake_hands(dialler, accepter) {
             self.dial_later(link);
             return;
         }
-        let accepted_by = self.sites[accepter].start;
-        let process = self.sites[dialler].process.as_ref();
+        let accepted_by = self.nodes[accepter].start;
+        let process = self.nodes[dialler].process.as_ref();
         let speaker = process.and_then(|process| process.starts.life().starts.newest());
         let state = &mut self.network.links[link];
         state.speaker = speaker;
@@ -255,8 +255,8 @@ impl World {
         state.retry = 0;
         state.last_arrivals = [self.time; 2];
         state.busy_until = self.time;
-        let (now, peer) = (self.now(dialler).boot, self.sites[accepter].id);
-        if let Some(process) = &mut self.sites[dialler].process {
+        let (now, peer) = (self.now(dialler).boot, self.nodes[accepter].id);
+        if let Some(process) = &mut self.nodes[dialler].process {
             process.host.note_peer(now, peer, peer_facts());
         }
         self.tell_met(dialler);
@@ -266,10 +266,10 @@ impl World {
     /// that may be open before.
     pub(super) fn enter_membership(&mut self, index: NodeIndex, membership: &Membership) {
         let now = self.now(index).boot;
-        self.sites[index].process.iter_mut().for_each(|it| it.starts.enter(now, membership));
-        for peer in (0..self.sites.len()).filter(|peer| *peer != index) {
-            let (id, link) = (self.sites[peer].id, self.network.link(index, peer));
-            let Some(process) = &mut self.sites[index].process else { return };
+        self.nodes[index].process.iter_mut().for_each(|it| it.starts.enter(now, membership));
+        for peer in (0..self.nodes.len()).filter(|peer| *peer != index) {
+            let (id, link) = (self.nodes[peer].id, self.network.link(index, peer));
+            let Some(process) = &mut self.nodes[index].process else { return };
             let is_new = |it: &NodeStatus| it.id == id.number() && it.state == State::Down;
             if self.network.links[link].is_open
                 && process.shared.status.lock().nodes.iter().any(is_new)
@@ -292,12 +292,12 @@ impl World {
     /// Both look at the starts of the other's directory, and the dialler writes down whom it met.
     fn compare_starts(&mut self, dialler: NodeIndex, accepter: NodeIndex) -> bool {
         let (here, there) = (self.now(dialler).boot, self.now(accepter).boot);
-        let address = self.sites[accepter].name.clone();
+        let address = self.nodes[accepter].name.clone();
         let [Some(from), Some(to)] = self
-            .sites
+            .nodes
             .get_disjoint_mut([dialler, accepter])
             .expect("nobody dials itself")
-            .map(|site| site.process.as_mut().map(|process| (site.id, &mut process.starts)))
+            .map(|node| node.process.as_mut().map(|process| (node.id, &mut process.starts)))
         else {
             return false;
         };
@@ -305,9 +305,9 @@ impl World {
         let to = Party { id: to.0, now: there, starts: to.1 };
         let fits = introduce(from, to, &address);
         self.counters.refused_copy += u64::from(!fits);
-        let process = self.sites[dialler].process.as_ref();
+        let process = self.nodes[dialler].process.as_ref();
         let has_news = process.is_some_and(|process| process.starts.has_news(here));
-        if has_news && self.sites[dialler].disk_latency.stall(self.time).is_some() {
+        if has_news && self.nodes[dialler].disk_latency.stall(self.time).is_some() {
             // Nothing is said before it is written whom it is said to.
             return false;
         }
@@ -318,8 +318,8 @@ impl World {
     /// Writes down which starts a node has met, if there is anything new, and tells all others.
     pub(in super::super) fn record_met(&mut self, index: NodeIndex) {
         let now = self.now(index).boot;
-        let hangs = self.sites[index].disk_latency.stall(self.time).is_some();
-        let Some(process) = &mut self.sites[index].process else { return };
+        let hangs = self.nodes[index].disk_latency.stall(self.time).is_some();
+        let Some(process) = &mut self.nodes[index].process else { return };
         if hangs || !process.starts.has_news(now) {
             return;
         }
@@ -333,9 +333,9 @@ impl World {
 
     /// Tells everybody whom a node has met.
     pub(super) fn tell_met(&mut self, index: NodeIndex) {
-        for other in 0..self.sites.len() {
-            let to = self.sites[other].id;
-            let Some(process) = self.sites[index].process.as_ref().filter(|_| other != index)
+        for other in 0..self.nodes.len() {
+            let to = self.nodes[other].id;
+            let Some(process) = self.nodes[index].process.as_ref().filter(|_| other != index)
             else {
                 continue;
             };
@@ -345,14 +345,14 @@ impl World {
     }
 
     fn knows(&self, index: NodeIndex, peer: NodeIndex) -> bool {
-        let (id, incarnation) = (self.sites[peer].id, self.sites[peer].incarnation);
+        let (id, incarnation) = (self.nodes[peer].id, self.nodes[peer].incarnation);
         self.recorded_incarnation(index, id).is_none_or(|recorded| recorded == incarnation)
     }
 
     /// Whether packets pass between two nodes that run.
     pub(super) fn may_talk(&self, one: NodeIndex, other: NodeIndex) -> bool {
         let passes = |from, to| self.network.links[self.network.link(from, to)].passes();
-        let awake = |index: NodeIndex| self.sites[index].is_awake(self.time);
+        let awake = |index: NodeIndex| self.nodes[index].is_awake(self.time);
         passes(one, other) && passes(other, one) && awake(one) && awake(other)
     }
 
@@ -360,7 +360,7 @@ impl World {
     fn latency(&mut self) -> u64 {
         let (latency, jitter) = match self.is_calm {
             true => (200 * MICROSECOND, 100 * MICROSECOND),
-            false => (self.weather.latency, self.weather.jitter),
+            false => (self.profile.latency, self.profile.jitter),
         };
         latency + self.random.around(jitter) + 1
     }
@@ -371,7 +371,7 @@ impl World {
     }
 
     const fn now_loss(&self) -> u64 {
-        self.rough(self.weather.loss)
+        self.rough(self.profile.loss)
     }
 }
 

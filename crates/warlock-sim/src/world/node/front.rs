@@ -19,8 +19,8 @@ use warlock_paxos::{Instant, LogTime};
 use warlock_resp::RequestSpans;
 
 use super::super::World;
+use super::super::profile::MICROSECOND;
 use super::super::queue::{Event, NodeIndex};
-use super::super::weather::MICROSECOND;
 
 /// The clock that sessions read anew at each read of local state.
 #[derive(Clone, Debug, Default)]
@@ -223,23 +223,23 @@ impl World {
     }
 
     fn arrive(&mut self, client: usize, connection: u32, arrived: Arrived) {
-        let Some(index) = self.connected_site(client, connection) else { return };
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(index) = self.connected_node(client, connection) else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         process.front.arrived.push(((client, connection), arrived));
         self.turn_soon(index);
     }
 
     /// The core answers the worker.
     pub(super) fn answer(&mut self, index: NodeIndex, answer: Answer) {
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         process.front.answers.push(answer);
         self.turn_soon(index);
     }
 
     fn turn_soon(&mut self, index: NodeIndex) {
         let span =
-            self.random.between(1, 20) * MICROSECOND + self.random.below(self.weather.step + 1);
-        let Some(process) = &mut self.sites[index].process else { return };
+            self.random.between(1, 20) * MICROSECOND + self.random.below(self.profile.step + 1);
+        let Some(process) = &mut self.nodes[index].process else { return };
         if !process.front.has_turn {
             process.front.has_turn = true;
             self.turn_at(index, self.time + span);
@@ -248,7 +248,7 @@ impl World {
 
     /// Plans a turn, beside those that are planned.
     fn turn_at(&mut self, index: NodeIndex, at: u64) {
-        let start = self.sites[index].start;
+        let start = self.nodes[index].start;
         self.queue.push(at.max(self.time), Event::Turn { node: index, start });
     }
 
@@ -256,10 +256,10 @@ impl World {
     pub(in super::super) fn turn(&mut self, index: NodeIndex) {
         self.observe_turn(index);
         let now = self.now(index).boot;
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         let Done { asks, replies, closed } = process.front.turn(now);
         if let Some(until) = process.front.turn.held_until() {
-            self.turn_at(index, self.sites[index].clock.when(until));
+            self.turn_at(index, self.nodes[index].clock.when(until));
         }
         for ((client, connection), bytes) in replies {
             self.send_to_client(client, connection, &bytes);
@@ -274,7 +274,7 @@ impl World {
         for ask in asks {
             let is_long = matches!(&ask, WorkerRequest::Write(chunk) if chunk.weight > 0);
             self.counters.long_commands += u64::from(is_long);
-            if self.sites[index].process.is_none() {
+            if self.nodes[index].process.is_none() {
                 return;
             }
             self.embedded(index).with_host(|host, now, out| host.handle_ask(now, ask, out));

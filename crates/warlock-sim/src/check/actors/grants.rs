@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::audience::{Claim, DeedId, Fate, Journal, Move};
+use crate::actors::{Claim, DeedId, Fate, Journal, Move};
 use crate::check::Violation;
 
 /// A request for a lock that is known to have been granted.

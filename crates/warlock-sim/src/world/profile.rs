@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::audience::Cast;
+use super::actors::Cast;
 use super::operator::Changes;
 use crate::random::Random;
 use crate::run::Options;
@@ -81,7 +81,7 @@ pub(super) struct Mix {
 
 /// The options of one run. Spans are in nanoseconds, chances in parts of a million.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Weather {
+pub(super) struct FaultProfile {
     pub(super) nodes: usize,
     pub(super) clients: usize,
     pub(super) storm: u64,
@@ -163,57 +163,57 @@ impl Slow {
 /// Keeps what is drawn for slow links apart from all else of the seed.
 const SLOW_SALT: u64 = 0x510e_527f_ade6_82d1;
 
-impl Weather {
+impl FaultProfile {
     /// Draws the options of a run.
     pub(super) fn drawn(seed: u64, random: &mut Random, options: &Options) -> Self {
-        let mut weather = Self::drawn_without_changes(random, options);
-        weather.changes = Changes::drawn(seed, options);
-        weather.slow = Slow::drawn(seed);
-        weather.cast = Cast::drawn(seed);
-        if weather.cast.has_queues && weather.slow.long_command > 200 {
+        let mut profile = Self::drawn_without_changes(random, options);
+        profile.changes = Changes::drawn(seed, options);
+        profile.slow = Slow::drawn(seed);
+        profile.cast = Cast::drawn(seed);
+        if profile.cast.has_queues && profile.slow.long_command > 200 {
             // Only then does it show who came first.
-            weather.slow.long_command = LONG_COMMAND;
+            profile.slow.long_command = LONG_COMMAND;
         }
-        if weather.cast.has_short_log {
-            (weather.segment_bytes, weather.snapshot_after) = (12 * 1024, 8 * 1024);
-            (weather.log_kept, weather.request_timeout) = (0, 3 * SECOND);
-            (weather.value_bytes, weather.mix.registers) = (2_000, 30);
-            weather.weights.pause += 6;
+        if profile.cast.has_short_log {
+            (profile.segment_bytes, profile.snapshot_after) = (12 * 1024, 8 * 1024);
+            (profile.log_kept, profile.request_timeout) = (0, 3 * SECOND);
+            (profile.value_bytes, profile.mix.registers) = (2_000, 30);
+            profile.weights.pause += 6;
         }
-        if weather.cast.has_eviction {
+        if profile.cast.has_eviction {
             // What the other clients write must fit, and must not be taken from them.
-            (weather.value_bytes, weather.mix.expiring) = (0, 0);
+            (profile.value_bytes, profile.mix.expiring) = (0, 0);
         }
         // From a source of its own: all else is as if there were no such fault.
         let mut flips = Random::new(seed ^ FLIPS);
         let often = flips.between(1, 6);
-        weather.weights.memory_flip =
-            if flips.chance(200) && weather.unreliable == 0 { often } else { 0 };
+        profile.weights.memory_flip =
+            if flips.chance(200) && profile.unreliable == 0 { often } else { 0 };
         let mut copies = Random::new(seed ^ COPIES);
         let often = copies.between(1, 6);
-        weather.weights.second_copy = if copies.chance(250) { often } else { 0 };
+        profile.weights.second_copy = if copies.chance(250) { often } else { 0 };
         let mut addresses = Random::new(seed ^ ADDRESSES);
         let often = addresses.between(10, 30);
-        weather.weights.address = if addresses.chance(250) { often } else { 0 };
+        profile.weights.address = if addresses.chance(250) { often } else { 0 };
         let mut applying = Random::new(seed ^ APPLYING);
-        weather.long_batch = applying.pick(&[0, 100, 200, 1_000, usize::MAX, usize::MAX]);
-        weather.applying = applying.pick(&[1, 20, 300, 4_000]) * MILLISECOND;
+        profile.long_batch = applying.pick(&[0, 100, 200, 1_000, usize::MAX, usize::MAX]);
+        profile.applying = applying.pick(&[1, 20, 300, 4_000]) * MILLISECOND;
         let mut local = Random::new(seed ^ LOCAL);
-        (weather.has_local_limits, weather.is_upgrade_manual) =
+        (profile.has_local_limits, profile.is_upgrade_manual) =
             (local.chance(300), local.chance(400));
         if Random::new(seed ^ BLACKOUTS).chance(30) {
             // Among other faults hardly any outage can be measured.
-            weather.unreliable = 0;
-            weather.weights = Weights { blackout: 1, ..Weights::default() };
-            weather.fault_every = 5 * SECOND;
+            profile.unreliable = 0;
+            profile.weights = Weights { blackout: 1, ..Weights::default() };
+            profile.fault_every = 5 * SECOND;
         }
-        if weather.changes.every > 0 {
+        if profile.changes.every > 0 {
             // Whoever is a minority of one membership may be all of another: no disk breaks its
             // promises where nodes come and go, but for directories that are lost whole.
-            weather.unreliable = 0;
-            weather.weights = weather.weights.without_broken_promises();
+            profile.unreliable = 0;
+            profile.weights = profile.weights.without_broken_promises();
         }
-        weather
+        profile
     }
 
     fn drawn_without_changes(random: &mut Random, options: &Options) -> Self {
@@ -341,10 +341,10 @@ impl Mix {
 }
 
 /// The options as a failure reports them: one fact a line.
-impl fmt::Display for Weather {
+impl fmt::Display for FaultProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = format!("{self:?}");
-        let inner = text.trim_start_matches("Weather { ").trim_end_matches(" }");
+        let inner = text.trim_start_matches("FaultProfile { ").trim_end_matches(" }");
         for part in inner.split(", ") {
             writeln!(f, "  {part}")?;
         }

@@ -8,8 +8,8 @@ use warlock_paxos::{Output, Record, Slot};
 use warlock_wal::WalError;
 
 use super::super::World;
+use super::super::profile::MILLISECOND;
 use super::super::queue::{Event, NodeIndex};
-use super::super::weather::MILLISECOND;
 use super::Process;
 
 /// How many leases a log may hang under a master: one until it is noticed, and room for wrong
@@ -72,7 +72,7 @@ impl World {
     /// Queues work for the log thread. What needs no record and waits for none is done at once.
     pub(super) fn write_log(&mut self, index: NodeIndex, op: LogOp) {
         let now = self.now(index).boot;
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         match op {
             LogOp::Persist { record: None, then } if process.is_synced() => {
                 process.node.persisted(now, then);
@@ -89,35 +89,35 @@ impl World {
     }
 
     fn queue_log(&mut self, index: NodeIndex, op: LogOp) {
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         process.log.push_back(op);
     }
 
     /// Lets the log thread take everything that queued, if it is idle.
     fn sync_soon(&mut self, index: NodeIndex) {
-        let (time, start) = (self.time, self.sites[index].start);
-        let site = &mut self.sites[index];
-        let Some(process) = &mut site.process else { return };
+        let (time, start) = (self.time, self.nodes[index].start);
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else { return };
         if !process.syncing.is_empty() || process.log.is_empty() {
             return;
         }
         process.syncing.extend(process.log.drain(..));
         process.syncing_since = time;
-        let at = site.disk_latency.draw_end(time, &mut self.random);
+        let at = node.disk_latency.draw_end(time, &mut self.random);
         self.queue.push(at, Event::LogDone { node: index, start });
     }
 
     /// The log thread has done its group: what waited for it follows.
     pub(in super::super) fn log_done(&mut self, index: NodeIndex) {
-        if let Some(stall) = self.sites[index].disk_latency.stall(self.time) {
-            let start = self.sites[index].start;
+        if let Some(stall) = self.nodes[index].disk_latency.stall(self.time) {
+            let start = self.nodes[index].start;
             self.queue.push(stall, Event::LogDone { node: index, start });
             return;
         }
         self.observe_stuck_disk(index);
         let now = self.now(index).boot;
-        let site = &mut self.sites[index];
-        let Some(process) = &mut site.process else { return };
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else { return };
         let removed = process.wal.stats().segments_removed;
         let records = match process.write_group() {
             Ok(records) => records,
@@ -125,7 +125,7 @@ impl World {
                 self.counters.log_without_room += 1;
                 // What is behind may make room.
                 process.syncing.extend(process.log.drain(..));
-                let start = site.start;
+                let start = node.start;
                 let at = self.time + ROOM_LOOK;
                 self.queue.push(at, Event::LogDone { node: index, start });
                 return;
@@ -136,13 +136,13 @@ impl World {
             }
         };
         if records {
-            site.trust.syncs_since_damage += 1;
+            node.trust.syncs_since_damage += 1;
         }
         self.counters.segments_removed += process.wal.stats().segments_removed - removed;
         for op in std::mem::take(&mut process.syncing) {
             if let LogOp::Persist { record, then } = op {
                 self.observe_durable(index, record.as_ref());
-                let Some(process) = &mut self.sites[index].process else { return };
+                let Some(process) = &mut self.nodes[index].process else { return };
                 record.iter().for_each(|record| process.starts.own_memory().note(record));
                 process.node.persisted(now, then);
             }
@@ -154,7 +154,7 @@ impl World {
     /// For how long the log of a node has hung with something that is to be answered, if it has for
     /// longer than anybody may take to notice.
     pub(in super::super) fn hung_for(&self, index: NodeIndex) -> Option<u64> {
-        let process = self.sites[index].process.as_ref()?;
+        let process = self.nodes[index].process.as_ref()?;
         let mut ops = process.syncing.iter();
         let is_answer_waiting = ops.any(|op| matches!(op, LogOp::Persist { .. }));
         let stuck = self.time - process.syncing_since;
@@ -164,9 +164,9 @@ impl World {
 
     /// A disk that hangs ends the mastership (P8): the others could go on without this node.
     fn observe_stuck_disk(&mut self, index: NodeIndex) {
-        let id = self.sites[index].id;
+        let id = self.nodes[index].id;
         let Some(stuck) = self.hung_for(index) else { return };
-        let Some(process) = &self.sites[index].process else { return };
+        let Some(process) = &self.nodes[index].process else { return };
         let Some(ballot) = process.node.leader.leads() else {
             self.counters.follower_hung += 1;
             return;
@@ -178,7 +178,7 @@ impl World {
 
     /// Gives work to the snapshot thread.
     pub(super) fn order(&mut self, index: NodeIndex, job: SnapshotJob) {
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         process.desk.give(job);
         if process.desk_at.is_none() {
             self.begin_step(index);
@@ -187,18 +187,18 @@ impl World {
 
     /// The snapshot thread makes a step, which takes a while: meanwhile everything else goes on.
     fn begin_step(&mut self, index: NodeIndex) {
-        let (time, start) = (self.time, self.sites[index].start);
-        let site = &mut self.sites[index];
-        let at = site.disk_latency.draw_end(time, &mut self.random);
-        let Some(process) = &mut site.process else { return };
+        let (time, start) = (self.time, self.nodes[index].start);
+        let node = &mut self.nodes[index];
+        let at = node.disk_latency.draw_end(time, &mut self.random);
+        let Some(process) = &mut node.process else { return };
         process.desk_at = Some(at);
         self.queue.push(at, Event::JobDone { node: index, start });
     }
 
     /// Has the disk finish at once what it is doing.
     pub(in super::super) fn finish_io(&mut self, index: NodeIndex) {
-        let (time, start) = (self.time, self.sites[index].start);
-        let Some(process) = &mut self.sites[index].process else { return };
+        let (time, start) = (self.time, self.nodes[index].start);
+        let Some(process) = &mut self.nodes[index].process else { return };
         if !process.syncing.is_empty() {
             self.queue.push(time, Event::LogDone { node: index, start });
         }
@@ -211,8 +211,8 @@ impl World {
     /// A snapshot could not be written, and the next is not tried at once. Who needs one of a node
     /// with an engine waits for that, so any master counts as known from then on only.
     fn observe_unwritten(&mut self, index: NodeIndex, error: &str) {
-        self.trace_site(index, || format!("cannot write a snapshot: {error}"));
-        if self.weather.has_backends {
+        self.trace_node(index, || format!("cannot write a snapshot: {error}"));
+        if self.profile.has_backends {
             self.rest_end = self.time + SNAPSHOT_REST.nanos();
         }
     }
@@ -220,7 +220,7 @@ impl World {
     /// The snapshot thread has made a step.
     pub(in super::super) fn job_done(&mut self, index: NodeIndex) {
         let time = self.time;
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         // Of several events for one step, the first counts.
         if process.desk_at.is_none_or(|at| at > time) {
             return;
@@ -234,7 +234,7 @@ impl World {
             node.with_host(|host, now, out| host.handle_snapshot_event(now, event, out));
         }
         self.settle(index);
-        let Some(process) = &self.sites[index].process else { return };
+        let Some(process) = &self.nodes[index].process else { return };
         if !process.desk.is_idle() && process.desk_at.is_none() {
             self.begin_step(index);
         }
@@ -244,20 +244,20 @@ impl World {
     /// whether it did.
     pub(in super::super) fn crash_in_io(&mut self, index: NodeIndex) -> bool {
         let steps = self.random.between(1, 5);
-        let site = &mut self.sites[index];
-        let Some(process) = &mut site.process else { return false };
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else { return false };
         if !process.syncing.is_empty() {
-            site.disk.crash_at(site.disk.steps() + steps);
+            node.disk.crash_at(node.disk.steps() + steps);
             // Fails where the power went, which is the point; the process is gone anyway.
             let _ = process.write_group();
         } else if !process.desk.is_idle() {
-            site.disk.crash_at(site.disk.steps() + steps);
-            while !process.desk.is_idle() && !site.disk.is_crashed() {
+            node.disk.crash_at(node.disk.steps() + steps);
+            while !process.desk.is_idle() && !node.disk.is_crashed() {
                 let _ = process.desk.step();
             }
         } else {
             return false;
         }
-        site.disk.is_crashed()
+        node.disk.is_crashed()
     }
 }

@@ -14,7 +14,7 @@ mod story;
 mod timeouts;
 
 use super::{TtlBound, Violation};
-use crate::audience::Journal;
+use crate::actors::Journal;
 
 /// Judges the journal of a run that has been closed, or has had time enough for that.
 ///

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::audience::{Claim, DeedId, Fate, Heard, Hearing, Journal, Move, Queue, What};
+use crate::actors::{Claim, DeedId, Fate, Heard, Hearing, Journal, Move, Queue, What};
 use crate::check::Violation;
 
 pub(super) const MILLISECOND: u64 = 1_000_000;

@@ -1,6 +1,6 @@
 //! A script happens once and whole, or, if it is beyond its budget and only then, not at all.
 
-use crate::audience::{Effort, Fate, Journal, Move};
+use crate::actors::{Effort, Fate, Journal, Move};
 use crate::check::Violation;
 
 /// Needs a journal in which one actor runs all scripts.

@@ -1,6 +1,6 @@
 //! Once the faults are over nobody waits beside an element, and no connection stays open and deaf.
 
-use crate::audience::Journal;
+use crate::actors::Journal;
 use crate::check::Violation;
 
 pub(super) fn nobody_left(journal: &Journal) -> Result<(), Violation> {
@@ -22,7 +22,7 @@ pub(super) fn nobody_left(journal: &Journal) -> Result<(), Violation> {
 mod tests {
     use super::super::story::assert_says;
     use super::*;
-    use crate::audience::{Heard, Queue, What};
+    use crate::actors::{Heard, Queue, What};
 
     #[test]
     fn whoever_is_left_behind_is_found() {

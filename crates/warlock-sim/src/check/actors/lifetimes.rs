@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::audience::{DeedId, Fate, Journal, Move};
+use crate::actors::{DeedId, Fate, Journal, Move};
 use crate::check::{TtlBound, Violation};
 
 /// What the one actor knows that has a lock or a session. Its moves are executed in their order,
@@ -72,7 +72,7 @@ pub(super) fn as_long_as_asked(journal: &Journal, bound: &TtlBound) -> Result<()
 mod tests {
     use super::super::story::{EXCLUSIVE, assert_says};
     use super::*;
-    use crate::audience::Claim;
+    use crate::actors::Claim;
 
     const GONE: Fate = Fate::Done(None);
     const THERE: Fate = Fate::Number(7);

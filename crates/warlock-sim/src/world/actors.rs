@@ -1,13 +1,13 @@
-//! Connects the [client actors](crate::audience) to the nodes, in the runs that have any.
+//! Connects the [client actors](crate::actors) to the nodes, in the runs that have any.
 //!
 //! To a node they are ordinary clients, numbered after the others.
 
 use bytes::Bytes;
 
 use super::World;
+use super::profile::{FaultProfile, LONG_COMMAND, MICROSECOND, MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
-use super::weather::{LONG_COMMAND, MICROSECOND, MILLISECOND, SECOND, Weather};
-use crate::audience::{Actor, Journal, Pace, Phase, Role, Step};
+use crate::actors::{Actor, Journal, Pace, Phase, Role, Step};
 use crate::check::Violation;
 use crate::random::Random;
 
@@ -39,7 +39,7 @@ pub(super) struct Cast {
 }
 
 /// The actors, and their connections.
-pub(super) struct Audience {
+pub(super) struct ClientActors {
     random: Random,
     seats: Vec<Seat>,
     /// Every connection that there has been: a node may hear late of the end of one.
@@ -101,14 +101,14 @@ impl Cast {
     }
 }
 
-impl Audience {
+impl ClientActors {
     pub(super) const fn is_empty(&self) -> bool {
         self.seats.is_empty()
     }
 
-    pub(super) fn new(seed: u64, weather: &Weather) -> Self {
-        let Cast { think, stay, .. } = weather.cast;
-        let patience_ns = weather.request_timeout + 1500 * MILLISECOND;
+    pub(super) fn new(seed: u64, profile: &FaultProfile) -> Self {
+        let Cast { think, stay, .. } = profile.cast;
+        let patience_ns = profile.request_timeout + 1500 * MILLISECOND;
         let seat = |(number, role)| {
             let think_ns = if role == Role::Closer { 50 * MILLISECOND } else { think };
             let pace = Pace { think_ns, stay_ns: stay, patience_ns };
@@ -116,10 +116,10 @@ impl Audience {
         };
         Self {
             random: Random::new(!seed ^ SALT),
-            seats: weather.cast.roles().into_iter().enumerate().map(seat).collect(),
+            seats: profile.cast.roles().into_iter().enumerate().map(seat).collect(),
             lines: Vec::new(),
             journal: Journal {
-                hides_places: weather.slow.long_command < LONG_COMMAND,
+                hides_places: profile.slow.long_command < LONG_COMMAND,
                 ..Journal::default()
             },
         }
@@ -139,13 +139,13 @@ impl World {
     }
 
     /// Has all actors begin.
-    pub(super) fn seat_audience(&mut self) {
-        (0..self.audience.seats.len()).for_each(|actor| self.follow(actor, Step::Rest));
+    pub(super) fn seat_actors(&mut self) {
+        (0..self.actors.seats.len()).for_each(|actor| self.follow(actor, Step::Rest));
     }
 
     /// Something may be due for an actor.
     pub(super) fn wake_actor(&mut self, actor: usize) {
-        let Audience { seats, journal, .. } = &mut self.audience;
+        let ClientActors { seats, journal, .. } = &mut self.actors;
         if seats[actor].woken_at == self.time {
             seats[actor].woken_at = u64::MAX;
             let step = seats[actor].actor.step(self.time, journal);
@@ -156,10 +156,10 @@ impl World {
     /// Does what an actor wants, and wakes it when it wants more.
     fn follow(&mut self, actor: usize, step: Step) {
         let (client, now) = (self.clients.len() + actor, self.time);
-        let Audience { seats, lines, random, .. } = &mut self.audience;
+        let ClientActors { seats, lines, random, .. } = &mut self.actors;
         let seat = &mut seats[actor];
         let mut arrival =
-            |line: u32| Audience::arrival(random, now, &mut lines[line as usize].last_to_node);
+            |line: u32| ClientActors::arrival(random, now, &mut lines[line as usize].last_to_node);
         match (step, seat.line) {
             (Step::Connect, _) => return self.connect_actor(actor),
             (Step::Send(bytes), Some(connection)) => {
@@ -184,46 +184,51 @@ impl World {
 
     /// Actors know where the members are, more or less; in the end exactly.
     fn connect_actor(&mut self, actor: usize) {
-        let node = self.audience.random.index(self.sites.len());
-        let (site, time) = (&self.sites[node], self.time);
-        let is_member = self.is_member(node) && !site.is_replaced;
-        let is_astray = !self.is_calm && self.audience.random.chance(100);
-        if site.process.is_none() || !(is_member || is_astray) {
+        let node = self.actors.random.index(self.nodes.len());
+        let (sim_node, time) = (&self.nodes[node], self.time);
+        let is_member = self.is_member(node) && !sim_node.is_replaced;
+        let is_astray = !self.is_calm && self.actors.random.chance(100);
+        if sim_node.process.is_none() || !(is_member || is_astray) {
             return self.follow(actor, Step::Rest);
         }
-        let Audience { seats, lines, .. } = &mut self.audience;
+        let ClientActors { seats, lines, .. } = &mut self.actors;
         seats[actor].line = Some(u32::try_from(lines.len()).expect("few connections"));
-        lines.push(Line { node, start: Some(site.start), last_to_node: time, last_to_actor: time });
-        self.trace.line(time, "actor", || format!("a{actor} connects with {}", site.id));
-        let step = seats[actor].actor.connected(site.id.number(), time);
+        lines.push(Line {
+            node,
+            start: Some(sim_node.start),
+            last_to_node: time,
+            last_to_actor: time,
+        });
+        self.trace.line(time, "actor", || format!("a{actor} connects with {}", sim_node.id));
+        let step = seats[actor].actor.connected(sim_node.id.number(), time);
         self.follow(actor, step);
     }
 
     /// The process that the connection of an actor is with, if that still has it.
-    pub(super) fn site_of_line(&self, connection: u32) -> Option<NodeIndex> {
-        let line = &self.audience.lines[connection as usize];
-        (line.start == Some(self.sites[line.node].start)).then_some(line.node)
+    pub(super) fn node_of_line(&self, connection: u32) -> Option<NodeIndex> {
+        let line = &self.actors.lines[connection as usize];
+        (line.start == Some(self.nodes[line.node].start)).then_some(line.node)
     }
 
     /// A node sends bytes to an actor.
     pub(super) fn send_to_actor(&mut self, client: usize, connection: u32, bytes: &[u8]) {
-        let Audience { lines, random, .. } = &mut self.audience;
+        let ClientActors { lines, random, .. } = &mut self.actors;
         let at =
-            Audience::arrival(random, self.time, &mut lines[connection as usize].last_to_actor);
+            ClientActors::arrival(random, self.time, &mut lines[connection as usize].last_to_actor);
         let bytes = Bytes::copy_from_slice(bytes);
         self.queue.push(at, Event::ToClient { client, connection, bytes });
     }
 
     /// A node closes the connection of an actor; says when that notices.
     pub(super) fn close_line(&mut self, connection: u32) -> u64 {
-        let line = &mut self.audience.lines[connection as usize];
+        let line = &mut self.actors.lines[connection as usize];
         line.start = None;
-        Audience::arrival(&mut self.audience.random, self.time, &mut line.last_to_actor)
+        ClientActors::arrival(&mut self.actors.random, self.time, &mut line.last_to_actor)
     }
 
     /// Bytes of its node reach an actor.
     pub(super) fn reach_actor(&mut self, actor: usize, connection: u32, bytes: &[u8]) {
-        let Audience { seats, journal, .. } = &mut self.audience;
+        let ClientActors { seats, journal, .. } = &mut self.actors;
         if seats[actor].line == Some(connection) {
             self.trace.mix_bytes(bytes);
             self.trace.line(self.time, "actor", || format!("a{actor} gets {}", shown(bytes)));
@@ -234,7 +239,7 @@ impl World {
 
     /// An actor notices that its connection is closed.
     pub(super) fn actor_closed(&mut self, actor: usize, connection: u32) {
-        let Audience { seats, journal, .. } = &mut self.audience;
+        let ClientActors { seats, journal, .. } = &mut self.actors;
         if seats[actor].line.take_if(|line| *line == connection).is_some() {
             self.trace.line(self.time, "actor", || format!("a{actor} loses its connection"));
             seats[actor].actor.closed(self.time, journal);
@@ -243,25 +248,25 @@ impl World {
     }
 
     /// Lets the closer do its work in a cluster that has been healthy since `healthy`.
-    pub(super) fn close_audience(&mut self, healthy: u64) -> Result<(), Violation> {
-        if self.audience.seats.is_empty() {
+    pub(super) fn close_actors(&mut self, healthy: u64) -> Result<(), Violation> {
+        if self.actors.seats.is_empty() {
             return Ok(());
         }
-        let settled = healthy + FORGOTTEN_AFTER + self.weather.applying;
+        let settled = healthy + FORGOTTEN_AFTER + self.profile.applying;
         self.run_until(settled.max(self.time), |_| false)?;
-        self.audience.journal.note_settled(healthy, self.time);
-        self.audience.journal.phase = Phase::Closing;
+        self.actors.journal.note_settled(healthy, self.time);
+        self.actors.journal.phase = Phase::Closing;
         let end = self.time + CLOSE;
-        while self.time < end && !self.audience.journal.is_complete() {
+        while self.time < end && !self.actors.journal.is_complete() {
             self.run_until(self.time + 50 * MILLISECOND, |_| false)?;
         }
-        self.count_audience();
+        self.count_actors();
         let bound = crate::judge::ttl_bound(&self.time_losses, Self::RHO_PER_MILLE);
-        crate::check::judge_journal(&self.audience.journal, &bound)
+        crate::check::judge_journal(&self.actors.journal, &bound)
     }
 
-    fn count_audience(&mut self) {
-        let (tally, counters) = (self.audience.journal.tally(), &mut self.counters);
+    fn count_actors(&mut self) {
+        let (tally, counters) = (self.actors.journal.tally(), &mut self.counters);
         counters.popped = tally.popped;
         counters.delivered_in_group = tally.delivered;
         counters.wait_timed_out = tally.timed_out;
@@ -272,7 +277,7 @@ impl World {
         counters.listener_dismissed = tally.dismissed;
         (counters.grants, counters.fenced) = (tally.grants, tally.fenced);
         (counters.scripts, counters.scripts_undone) = (tally.scripts, tally.scripts_undone);
-        let processes = self.sites.iter().filter_map(|site| site.process.as_ref());
+        let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
         counters.evicted = processes.map(|it| it.shared.store.evicted()).max().unwrap_or(0);
     }
 }

@@ -4,7 +4,7 @@
 //! passes within a turn of a node, a pop that is sent in one piece with a write is in the log when
 //! that write is answered. Consumers of a group are promised no such order.
 
-use crate::audience::{DeedId, Journal, Queue, What};
+use crate::actors::{DeedId, Journal, Queue, What};
 use crate::check::Violation;
 
 /// Needs a journal in which all that was taken was pushed.
@@ -41,7 +41,7 @@ pub(super) fn first_come_first_served(journal: &Journal) -> Result<(), Violation
 mod tests {
     use super::super::story::assert_says;
     use super::*;
-    use crate::audience::Fate;
+    use crate::actors::Fate;
 
     /// Two waits, of which the one that begins at 1 gets the later element.
     fn overtaken(second_asks: u64) -> Result<(), Violation> {

@@ -4,7 +4,7 @@
 //! it has been told of every change that was over before that message was published: whether the
 //! key was written, deleted, flushed, evicted, or found to have expired.
 
-use crate::audience::{CACHED_KEYS, DeedId, Fate, Heard, Journal, What};
+use crate::actors::{CACHED_KEYS, DeedId, Fate, Heard, Journal, What};
 use crate::check::Violation;
 
 /// Needs a journal in which all that was heard was published.

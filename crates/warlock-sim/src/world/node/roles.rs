@@ -4,9 +4,9 @@ use warlock_node::{Work, assembly};
 use warlock_paxos::{Boot, Event as RoleEvent, NodeEffect, NodeId, Notice};
 
 use super::super::World;
+use super::super::profile::MILLISECOND;
 use super::super::queue::{Event, NodeIndex};
-use super::super::weather::MILLISECOND;
-use super::Site;
+use super::SimNode;
 use super::log::LogOp;
 
 /// Local deliveries at one moment, after which something is wrong.
@@ -18,15 +18,15 @@ impl World {
     pub(in super::super) fn settle(&mut self, index: NodeIndex) {
         for _ in 0..DELIVERIES_MAX {
             self.carry_out(index);
-            let step = self.weather.step;
+            let step = self.profile.step;
             let late = step > 0 && self.random.chance(120);
             let now = self.now(index);
-            let Some(process) = &mut self.sites[index].process else { return };
+            let Some(process) = &mut self.nodes[index].process else { return };
             if late && process.node.has_waiting() {
                 if !process.has_work {
                     process.has_work = true;
                     let at = self.time + self.random.between(1, step);
-                    let start = self.sites[index].start;
+                    let start = self.nodes[index].start;
                     self.queue.push(at, Event::Work { node: index, start });
                 }
                 break;
@@ -42,14 +42,14 @@ impl World {
 
     /// Like [`settle`](Self::settle), but draws no random number if the process has ended.
     pub(super) fn settle_if_running(&mut self, index: NodeIndex) {
-        if self.sites[index].process.is_some() {
+        if self.nodes[index].process.is_some() {
             self.settle(index);
         }
     }
 
     /// Goes on with what the mailboxes hold.
     pub(in super::super) fn work(&mut self, index: NodeIndex) {
-        if let Some(process) = &mut self.sites[index].process {
+        if let Some(process) = &mut self.nodes[index].process {
             process.has_work = false;
         }
         self.settle(index);
@@ -57,11 +57,11 @@ impl World {
 
     /// Wakes the roles of which something is due.
     pub(in super::super) fn timer(&mut self, index: NodeIndex) {
-        if !self.sites[index].scheduler.fire_timer(self.time) {
+        if !self.nodes[index].scheduler.fire_timer(self.time) {
             return;
         }
         let now = self.now(index);
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         if process.node.next_timeout().is_some_and(|at| at <= now.boot) {
             process.node.handle_timeout(now.boot, now.wall);
             self.settle(index);
@@ -73,17 +73,17 @@ impl World {
     /// Sees to it that the node is woken when something is due next.
     pub(in super::super) fn arm_timer(&mut self, index: NodeIndex) {
         let time = self.time;
-        let site = &mut self.sites[index];
-        let Some(process) = &site.process else { return };
+        let node = &mut self.nodes[index];
+        let Some(process) = &node.process else { return };
         let Some(due) = process.node.next_timeout() else { return };
-        if let Some(at) = site.scheduler.arm_timer(site.clock.when(due).max(time)) {
+        if let Some(at) = node.scheduler.arm_timer(node.clock.when(due).max(time)) {
             self.queue.push(at, Event::Timer { node: index });
         }
     }
 
     fn carry_out(&mut self, index: NodeIndex) {
         loop {
-            let Some(process) = &mut self.sites[index].process else { return };
+            let Some(process) = &mut self.nodes[index].process else { return };
             let effects = process.node.take_effects();
             if effects.is_empty() {
                 return;
@@ -96,7 +96,7 @@ impl World {
                     }
                     NodeEffect::Notify(notice) => self.notice(index, notice),
                 }
-                if self.sites[index].process.is_none() {
+                if self.nodes[index].process.is_none() {
                     return;
                 }
             }
@@ -113,7 +113,7 @@ impl World {
             self.change_answered(index, *ticket, verdict);
         }
         let is_retired = matches!(notice, Notice::Retired);
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         if let Notice::Serve(end) = &notice {
             process.serves = *end;
         }
@@ -135,7 +135,7 @@ impl World {
     /// Lets the replica go on unless the batch takes long.
     fn go_on_behind_batch(&mut self, index: NodeIndex) {
         let now = self.now(index).boot;
-        if let Some(process) = self.sites[index].process.as_mut().filter(|it| it.work.is_none()) {
+        if let Some(process) = self.nodes[index].process.as_mut().filter(|it| it.work.is_none()) {
             process.node.applied(now);
         }
     }
@@ -143,22 +143,22 @@ impl World {
     /// The applying thread begins with a long batch; meanwhile everything else goes on.
     pub(super) fn begin_work(&mut self, index: NodeIndex, mut work: Box<Work>) {
         // What clients then wait for must not be that.
-        let most = if self.is_calm { MILLISECOND } else { self.weather.applying };
+        let most = if self.is_calm { MILLISECOND } else { self.profile.applying };
         let at = self.time + self.random.below(most) + 1;
-        let start = self.sites[index].start;
+        let start = self.nodes[index].start;
         // The state may have all of it long before the roles hear that.
         let is_early = self.random.below(2) == 0;
         if is_early {
             work.run();
         }
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         process.work = Some((work, is_early));
         self.queue.push(at, Event::Applied { node: index, start });
     }
 
     /// The applying thread is done with a long batch.
     pub(in super::super) fn applied(&mut self, index: NodeIndex) {
-        let Some(process) = &mut self.sites[index].process else { return };
+        let Some(process) = &mut self.nodes[index].process else { return };
         let Some((mut work, is_done)) = process.work.take() else { return };
         if !is_done {
             work.run();
@@ -173,9 +173,9 @@ impl World {
     /// The watcher of a process says that it has ended. Some nodes never hear it, and some when the
     /// next process of that node leads.
     pub(in super::super) fn send_obituaries(&mut self, index: NodeIndex) {
-        let Site { id: dead, process: Some(process), .. } = &self.sites[index] else { return };
+        let SimNode { id: dead, process: Some(process), .. } = &self.nodes[index] else { return };
         let (dead, Some(start)) = (*dead, process.starts.life().starts.newest()) else { return };
-        for node in (0..self.sites.len()).filter(|node| *node != index) {
+        for node in (0..self.nodes.len()).filter(|node| *node != index) {
             let latest = self.random.pick(&[0, 1, 1, 1, 20, 5000]) * MILLISECOND;
             if latest > 0 {
                 let at = self.time + self.random.between(1, latest);
@@ -187,7 +187,7 @@ impl World {
     pub(in super::super) fn hear_obituary(&mut self, index: NodeIndex, dead: NodeId, start: Boot) {
         if assembly::handle_death(&mut self.embedded(index), dead, start) {
             self.counters.proven_deaths += 1;
-            self.trace_site(index, || format!("hears that {dead} has died"));
+            self.trace_node(index, || format!("hears that {dead} has died"));
             self.settle(index);
         }
     }
