@@ -25,11 +25,12 @@ pub use api::shared::{
 pub use apply::machine::{Machine, ReplyLimits, Work};
 pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement};
 pub use cluster::disaster::{Survivor, lineage_after, restore};
+pub use cluster::operator::changes::{JoinReply, JoinRequest};
 pub use cluster::proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
 pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates, outdated};
 pub use cluster::starts::{Rejection, StartRegister, StartRejection};
 pub use health::overview::{Overview, PeerFacts};
-pub use host::{Control, Effect, Fatal, Host, HostOptions, JoinReply, JoinRequest, LogUse, TICK};
+pub use host::{Control, Effect, Fatal, Host, HostOptions, LogUse, TICK};
 pub use snapshot::backup::{Backup, BackupError};
 pub use snapshot::worker::{Downloader, SnapshotEvent, SnapshotJob, SnapshotWorker};
 pub use util::date::Date;

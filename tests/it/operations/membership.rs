@@ -350,7 +350,7 @@ fn of_two_operators_only_one_is_obeyed() {
         let warlock_resp::Value::Error(text) = second else { panic!("{second:?}") };
         if text.starts_with("CLUSTERDOWN") { Err(text) } else { Ok(text) }
     });
-    assert!(text.starts_with("REFUSED v") && text.ends_with("look again"), "{text}");
+    assert!(text.starts_with("REFUSED v") && text.ends_with("[view-changed]"), "{text}");
 }
 
 fn left(others: &[u16], master: u16, gone: u16) -> Vec<u64> {
@@ -455,7 +455,7 @@ fn who_comes_without_its_data_gets_no_second_cluster_and_no_second_vote() {
     cluster.node_mut(3).kill();
     fs::remove_dir_all(&cluster.node(3).data).unwrap();
     cluster.node_mut(3).start();
-    cluster.node(3).await_log("remove the old member, and this node joins");
+    cluster.node(3).await_log("this node joins after: warlock-admin remove n3");
     done(cluster.node(1), &["remove", "n3"]);
     await_voters(cluster.node(3), &[1, 2, 4]);
     assert_eq!(cluster.node(3).connect().text(&["GET", "lock"]), "a");

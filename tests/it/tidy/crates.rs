@@ -80,6 +80,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "serde",
             "serde_json",
             "sha2",
+            "thiserror",
             "tracing",
             "warlock-errors",
             "warlock-paxos",

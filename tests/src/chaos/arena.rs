@@ -369,7 +369,7 @@ impl Arena {
                 }
             }
             // Whoever asked before may have been obeyed and not been told.
-            if seen.ends_with("is no member") { Ok(()) } else { Err(seen) }
+            if seen.contains("is no member") { Ok(()) } else { Err(seen) }
         });
         done.map_err(|seen| format!("{words:?} is not done: {seen}"))
     }

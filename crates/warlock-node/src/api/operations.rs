@@ -1,88 +1,126 @@
-//! What operators ask of a cluster, as `WARLOCK` takes it, and the plans that it answers with.
+//! Operator commands: their syntax under `WARLOCK`, and their refusals.
 
 use serde::Serialize;
-use warlock_paxos::{Change, Membership, NodeId, Seat, Slot, View};
+use warlock_errors::ErrorCode;
+use warlock_paxos::{Change, Membership, NodeId, Slot, View};
 use warlock_resp::Request;
 
-/// Something that an operator wants done and that takes more than this node's own opinion.
+use super::replies::NO_MASTER;
+use super::worker::ConnectionId;
+
+/// The connection that waits for the reply to an operation, with the index of its worker.
+pub(crate) type Client = (usize, ConnectionId);
+
+/// An operator command that the host must handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Another membership.
+    /// Change the membership.
     Change(MembershipRequest),
-    /// Another master: the node named, or the fittest.
+    /// Transfer the leadership to this node, or to the best candidate.
     Transfer(Option<NodeId>),
-    /// This node, which belongs to no cluster yet, shall join the one of which a member listens for
-    /// peers at `address`.
+    /// Join a cluster. This node must not belong to one yet.
     Join {
-        /// `host:port`.
+        /// The peer address of a member, as `host:port`.
         address: String,
-        /// It shall have no vote.
+        /// Join without a vote.
         observer: bool,
     },
-    /// The newest feature version shall take effect, although `cluster.upgrade` is `manual`.
+    /// Put the newest feature version into force, although `cluster.upgrade` is `manual`.
     FinishUpgrade,
-    /// This node shall forget its state, and get it from its peers.
+    /// Discard this node's state, and get it again from its peers.
     Reset,
-    /// A client wants to wait until a snapshot has what this node has applied by now.
+    /// Wait for a snapshot of everything that this node has applied.
     Save,
-    /// A client wants to copy a snapshot of what this node has applied by now.
+    /// Take such a snapshot for the client to copy.
     Backup,
-    /// It wants a part of that.
+    /// Read a part of that snapshot.
     BackupPart {
         /// The snapshot covers every slot below.
         slot: Slot,
-        /// First byte wanted.
+        /// The first byte of the part.
         offset: u64,
     },
 }
 
-/// A change of the membership as it is asked for.
+/// A membership change as an operator requests it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembershipRequest {
-    /// What shall be.
-    pub what: What,
-    /// The view that the asker saw; the one in force if it does not say.
+    /// The change.
+    pub edit: MembershipEdit,
+    /// The view that the operator saw. The default is the current one.
     pub view: Option<View>,
-    /// Only say what would be.
+    /// Only report the result.
     pub dry_run: bool,
 }
 
-/// What an operator wants of the membership.
+/// The membership changes that an operator can request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
-    /// An observer gets a vote.
+pub enum MembershipEdit {
+    /// Make an observer a voter.
     Promote(NodeId),
-    /// A node goes.
+    /// Remove a member.
     Remove(NodeId),
-    /// This node goes.
+    /// Remove this node.
     Leave,
-    /// The second node gets the vote of the first, which goes.
+    /// Remove the first node, and give its vote to the second.
     Replace(NodeId, NodeId),
-    /// Exactly these nodes shall vote.
+    /// Make exactly these nodes the voters.
     Voters(Vec<NodeId>),
-    /// The others reach a node at this address from now on.
+    /// Give a member a new peer address.
     Readdress(NodeId, String),
 }
 
-impl What {
-    /// The change of `membership` that brings it about, asked of `local`.
-    ///
-    /// # Errors
-    /// The reason, if a node that is to be replaced has no vote, or the other one has.
-    pub fn change(self, local: NodeId, membership: &Membership) -> Result<Change, String> {
+/// Why an operation was not carried out. Its `Display` form is the error reply.
+///
+/// Released tools match phrases of some messages, which `warlock-errors` lists.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum OperatorError {
+    #[error("REFUSED {1} [{0}]")]
+    Refused(ErrorCode, String),
+    /// The same command may succeed shortly.
+    #[error("TRYAGAIN {1} [{0}]")]
+    TryAgain(ErrorCode, String),
+    /// Names the master, and its client address.
+    #[error("NOTMASTER {0} {1}")]
+    NotMaster(NodeId, String),
+    #[error("{NO_MASTER}")]
+    NoMaster,
+    #[error("UNKNOWN the master changed before the decision; look at WARLOCK MEMBERSHIP")]
+    Unknown,
+}
+
+impl OperatorError {
+    pub(crate) fn refused(code: ErrorCode, message: impl ToString) -> Self {
+        Self::Refused(code, message.to_string())
+    }
+
+    pub(crate) fn try_again(code: ErrorCode, message: impl ToString) -> Self {
+        Self::TryAgain(code, message.to_string())
+    }
+}
+
+impl MembershipEdit {
+    /// The corresponding change of `membership`, if the request was sent to `local`.
+    pub(crate) fn change(
+        self,
+        local: NodeId,
+        membership: &Membership,
+    ) -> Result<Change, OperatorError> {
         Ok(match self {
             Self::Promote(node) => Change::Promote { node },
             Self::Remove(node) => Change::Remove { node },
             Self::Leave => Change::Remove { node: local },
             Self::Voters(voters) => Change::SetVoters { voters },
             Self::Readdress(node, address) => Change::Readdress { node, address },
+            Self::Replace(old, _) if !membership.is_voter(old) => {
+                let message = format!("{old} has no vote that another node could get");
+                return Err(OperatorError::refused(ErrorCode::NotAVoter, message));
+            }
+            Self::Replace(_, new) if membership.is_voter(new) => {
+                let message = format!("{new} has a vote already: name an observer");
+                return Err(OperatorError::refused(ErrorCode::AlreadyAVoter, message));
+            }
             Self::Replace(old, new) => {
-                if !membership.is_voter(old) {
-                    return Err(format!("{old} has no vote that another node could get"));
-                }
-                if membership.is_voter(new) {
-                    return Err(format!("{new} has a vote already: name an observer"));
-                }
                 let others = membership.voters().iter().copied().filter(|&node| node != old);
                 Change::SetVoters { voters: others.chain([new]).collect() }
             }
@@ -93,7 +131,7 @@ impl What {
 const SYNTAX: &str = "ERR syntax error. Try WARLOCK HELP.";
 
 impl Operation {
-    /// The operation that a `WARLOCK` command asks for, or `SAVE`; `None` if it asks for none.
+    /// Parses `SAVE` or a `WARLOCK` command; `None` if the command is not an operation.
     ///
     /// # Errors
     /// The error reply.
@@ -133,19 +171,19 @@ fn change(verb: &[u8], rest: &[&[u8]]) -> Result<Operation, String> {
             operands.push(*word);
         }
     }
-    let what = wanted(verb, &operands)?;
-    Ok(Operation::Change(MembershipRequest { what, view, dry_run }))
+    let edit = edit(verb, &operands)?;
+    Ok(Operation::Change(MembershipRequest { edit, view, dry_run }))
 }
 
-fn wanted(verb: &[u8], operands: &[&[u8]]) -> Result<What, String> {
+fn edit(verb: &[u8], operands: &[&[u8]]) -> Result<MembershipEdit, String> {
     Ok(match (verb, operands) {
-        (b"PROMOTE", [it]) => What::Promote(node(it)?),
-        (b"REMOVE", [it]) => What::Remove(node(it)?),
-        (b"LEAVE", []) => What::Leave,
-        (b"REPLACE", [old, new]) => What::Replace(node(old)?, node(new)?),
-        (b"READDRESS", [it, at]) => What::Readdress(node(it)?, address(at)?),
+        (b"PROMOTE", [it]) => MembershipEdit::Promote(node(it)?),
+        (b"REMOVE", [it]) => MembershipEdit::Remove(node(it)?),
+        (b"LEAVE", []) => MembershipEdit::Leave,
+        (b"REPLACE", [old, new]) => MembershipEdit::Replace(node(old)?, node(new)?),
+        (b"READDRESS", [it, at]) => MembershipEdit::Readdress(node(it)?, address(at)?),
         (b"VOTERS", [_, ..]) => {
-            What::Voters(operands.iter().map(|it| node(it)).collect::<Result<_, _>>()?)
+            MembershipEdit::Voters(operands.iter().map(|it| node(it)).collect::<Result<_, _>>()?)
         }
         _ => return Err(SYNTAX.to_owned()),
     })
@@ -179,7 +217,7 @@ fn join(rest: &[&[u8]]) -> Result<Operation, String> {
     Ok(Operation::Join { address: self::address(address)?, observer })
 }
 
-/// Where a node listens for peers.
+/// Parses a peer address.
 fn address(word: &[u8]) -> Result<String, String> {
     let address = String::from_utf8(word.to_vec()).map_err(|_| SYNTAX)?;
     match address.rsplit_once(':') {
@@ -194,7 +232,7 @@ fn number<T: std::str::FromStr>(word: &[u8]) -> Option<T> {
     std::str::from_utf8(word).ok()?.parse().ok()
 }
 
-/// A node as `3` or `n3`.
+/// Parses a node, written as `3` or `n3`.
 fn node(word: &[u8]) -> Result<NodeId, String> {
     let digits = word.strip_prefix(b"n").unwrap_or(word);
     let node = number(digits).filter(|&id: &u16| id > 0).map(NodeId::new);
@@ -204,11 +242,11 @@ fn node(word: &[u8]) -> Result<NodeId, String> {
 /// A membership as JSON: a public interface.
 #[derive(Debug, Serialize)]
 pub struct MembershipFacts {
-    /// The node that says so.
+    /// The node that replies.
     node: u16,
     /// Number of the view; zero if the node belongs to no cluster yet.
     view: u64,
-    /// The voters of the view before still count in elections.
+    /// The voters of the previous view still count in elections.
     transitional: bool,
     members: Vec<MemberFacts>,
 }
@@ -243,87 +281,6 @@ impl MembershipFacts {
     }
 }
 
-/// What a change leads to, as JSON: a public interface.
-#[derive(Debug, Serialize)]
-pub struct Plan {
-    /// Whether the change was only looked at.
-    dry_run: bool,
-    before: Side,
-    /// Once it is stable.
-    after: Side,
-    /// The voters change, so that two views follow each other.
-    transitional: bool,
-    /// Who decides: a majority of the first, then one of the second.
-    must_answer: Vec<Majority>,
-    /// More voters must answer than before for the cluster to go on, or fewer may fail.
-    quorum_at_risk: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct Side {
-    view: u64,
-    voters: Vec<u16>,
-    observers: Vec<u16>,
-    /// How many voters may fail while the others go on.
-    survives: usize,
-}
-
-#[derive(Debug, Serialize)]
-struct Majority {
-    of: Vec<u16>,
-    quorum: usize,
-}
-
-impl Plan {
-    /// The plan of a change from `before` to `next`; `up` says who answers now.
-    #[must_use]
-    pub fn new(
-        before: &Membership,
-        next: &Membership,
-        up: impl Fn(NodeId) -> bool,
-        dry_run: bool,
-    ) -> Self {
-        let transitional = next.is_transitional();
-        let after = if transitional { next.stabilised() } else { next.clone() };
-        let majority = |membership: &Membership| Majority {
-            of: numbers(membership.voters()),
-            quorum: membership.quorum(),
-        };
-        let must_answer = match transitional {
-            true => vec![majority(before), majority(&after)],
-            false => vec![majority(before)],
-        };
-        let spare = |membership: &Membership| {
-            let answering = membership.voters().iter().filter(|&&node| up(node)).count();
-            answering.saturating_sub(membership.quorum())
-        };
-        let quorum_at_risk = transitional && spare(&after) == 0 && spare(&after) < spare(before);
-        Self {
-            dry_run,
-            before: side(before),
-            after: side(&after),
-            transitional,
-            must_answer,
-            quorum_at_risk,
-        }
-    }
-}
-
-fn side(membership: &Membership) -> Side {
-    let voters = membership.voters();
-    let observers = membership.members().iter().filter(|member| member.seat == Seat::Observer);
-    Side {
-        view: membership.view().number(),
-        voters: numbers(voters),
-        observers: observers.map(|member| member.node.number()).collect(),
-        survives: voters.len().saturating_sub(membership.quorum()),
-    }
-}
-
-fn numbers(nodes: &[NodeId]) -> Vec<u16> {
-    nodes.iter().map(|node| node.number()).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans, encode_request};
@@ -345,22 +302,25 @@ mod tests {
         NodeId::new(number)
     }
 
-    fn wish(what: What) -> Option<Result<Operation, String>> {
-        Some(Ok(Operation::Change(MembershipRequest { what, view: None, dry_run: false })))
+    fn wish(edit: MembershipEdit) -> Option<Result<Operation, String>> {
+        Some(Ok(Operation::Change(MembershipRequest { edit, view: None, dry_run: false })))
     }
 
     #[test]
     fn operations_are_understood() {
-        assert_eq!(parse("WARLOCK promote 4"), wish(What::Promote(node(4))));
-        assert_eq!(parse("WARLOCK REMOVE n4"), wish(What::Remove(node(4))));
-        assert_eq!(parse("WARLOCK LEAVE"), wish(What::Leave));
-        assert_eq!(parse("WARLOCK REPLACE 1 4"), wish(What::Replace(node(1), node(4))));
-        assert_eq!(parse("WARLOCK VOTERS 1 2"), wish(What::Voters(vec![node(1), node(2)])));
-        let moved = What::Readdress(node(4), "[::1]:7".into());
+        assert_eq!(parse("WARLOCK promote 4"), wish(MembershipEdit::Promote(node(4))));
+        assert_eq!(parse("WARLOCK REMOVE n4"), wish(MembershipEdit::Remove(node(4))));
+        assert_eq!(parse("WARLOCK LEAVE"), wish(MembershipEdit::Leave));
+        assert_eq!(parse("WARLOCK REPLACE 1 4"), wish(MembershipEdit::Replace(node(1), node(4))));
+        assert_eq!(
+            parse("WARLOCK VOTERS 1 2"),
+            wish(MembershipEdit::Voters(vec![node(1), node(2)]))
+        );
+        let moved = MembershipEdit::Readdress(node(4), "[::1]:7".into());
         assert_eq!(parse("WARLOCK READDRESS n4 [::1]:7"), wish(moved));
-        let what = What::Remove(node(1));
+        let edit = MembershipEdit::Remove(node(1));
         let view = Some(View::new(7));
-        let dry = Operation::Change(MembershipRequest { what, view, dry_run: true });
+        let dry = Operation::Change(MembershipRequest { edit, view, dry_run: true });
         assert_eq!(parse("WARLOCK REMOVE 1 VIEW 7 DRYRUN"), Some(Ok(dry)));
         assert_eq!(parse("WARLOCK TRANSFER"), Some(Ok(Operation::Transfer(None))));
         assert_eq!(parse("WARLOCK TRANSFER 2"), Some(Ok(Operation::Transfer(Some(node(2))))));
@@ -375,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn wrong_syntax_is_an_error() {
         for wrong in [
             "WARLOCK PROMOTE",
             "WARLOCK PROMOTE 1 2",
@@ -411,31 +371,14 @@ mod tests {
     #[test]
     fn a_replacement_keeps_the_other_voters() {
         let three = Membership::new(View::new(1), (1..=3).map(node));
-        let change = What::Replace(node(2), node(4)).change(node(1), &three);
+        let change = MembershipEdit::Replace(node(2), node(4)).change(node(1), &three);
         let voters = vec![node(1), node(3), node(4)];
         assert_eq!(change, Ok(Change::SetVoters { voters }));
-        let unknown = What::Replace(node(9), node(4)).change(node(1), &three);
-        assert_eq!(unknown, Err("n9 has no vote that another node could get".to_owned()));
-        let voter = What::Replace(node(2), node(3)).change(node(1), &three);
-        assert_eq!(voter, Err("n3 has a vote already: name an observer".to_owned()));
-        let leave = What::Leave.change(node(1), &three);
+        let unknown = MembershipEdit::Replace(node(9), node(4)).change(node(1), &three);
+        assert!(matches!(unknown, Err(OperatorError::Refused(ErrorCode::NotAVoter, _))));
+        let voter = MembershipEdit::Replace(node(2), node(3)).change(node(1), &three);
+        assert!(matches!(voter, Err(OperatorError::Refused(ErrorCode::AlreadyAVoter, _))));
+        let leave = MembershipEdit::Leave.change(node(1), &three);
         assert_eq!(leave, Ok(Change::Remove { node: node(1) }));
-    }
-
-    #[test]
-    fn a_plan_says_who_must_answer_and_what_is_at_risk() {
-        let three = Membership::new(View::new(1), (1..=3).map(node));
-        let next = three.changed(&Change::Remove { node: node(3) }).unwrap();
-        let json = |up: fn(NodeId) -> bool| {
-            serde_json::to_value(Plan::new(&three, &next, up, true)).unwrap()
-        };
-        let plan = json(|_| true);
-        assert_eq!(plan["before"]["voters"], serde_json::json!([1, 2, 3]));
-        assert_eq!(plan["after"]["view"], 3);
-        assert_eq!(plan["after"]["survives"], 0);
-        assert_eq!(plan["must_answer"][1], serde_json::json!({ "of": [1, 2], "quorum": 2 }));
-        assert_eq!(plan["quorum_at_risk"], true, "none may fail any more");
-        let dead = json(|node| node.number() != 3);
-        assert_eq!(dead["quorum_at_risk"], false, "without the dead one it is no worse");
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod disaster;
+pub(crate) mod operator;
 pub(crate) mod proof;
 pub(crate) mod recovery;
 pub(crate) mod starts;

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde_json::json;
+use warlock_errors::ErrorCode;
 use warlock_paxos::limits::SNAPSHOT_CHUNK_BYTES;
 use warlock_paxos::{Instant, Slot, SnapshotChunk};
 
-use super::operating::{Client, answer};
+use super::operating::answer;
 use super::{Effect, Host};
 use crate::api::limits::{BACKUP_TIME_MAX, BACKUPS_MAX, SNAPSHOT_STREAM_IDLE};
+use crate::api::operations::{Client, OperatorError};
 use crate::snapshot::worker::{Downloader, SnapshotJob};
 
 /// The backups under way.
@@ -81,19 +83,21 @@ impl Backups {
 
 impl Host {
     /// Why no snapshot is taken now, if there is a reason.
-    fn check_saving(&self) -> Result<(), String> {
+    fn check_saving(&self) -> Result<(), OperatorError> {
         if self.applied == Slot::FIRST {
-            return Err("REFUSED there is nothing to back up: nothing was ever written".to_owned());
+            let message = "there is nothing to back up: nothing was ever written";
+            return Err(OperatorError::refused(ErrorCode::NothingToBackUp, message));
         }
         if self.comparison.fenced.is_some() {
-            return Err("REFUSED the state of this node is not known to be right".to_owned());
+            let message = "the data of this node differs from that of other nodes";
+            return Err(OperatorError::refused(ErrorCode::StateDiverged, message));
         }
         Ok(())
     }
 
     /// Has a snapshot taken of everything that is applied by now, and `client` told when it is
     /// complete.
-    pub(super) fn begin_save(&mut self, client: Client) -> Result<(), String> {
+    pub(super) fn begin_save(&mut self, client: Client) -> Result<(), OperatorError> {
         self.check_saving()?;
         self.backups.saving.push((client, self.applied));
         self.snapshots.wanted = true;
@@ -101,10 +105,10 @@ impl Host {
     }
 
     /// Has a snapshot taken of everything that is applied by now, for `client` to copy.
-    pub(super) fn begin_backup(&mut self, client: Client) -> Result<(), String> {
+    pub(super) fn begin_backup(&mut self, client: Client) -> Result<(), OperatorError> {
         self.check_saving()?;
         if !self.backups.has_room() {
-            return Err(CROWDED.to_owned());
+            return Err(OperatorError::try_again(ErrorCode::TooManyBackups, CROWDED));
         }
         self.backups.waiting.push((client, self.applied));
         self.snapshots.wanted = true;
@@ -119,9 +123,9 @@ impl Host {
         slot: Slot,
         offset: u64,
         out: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), OperatorError> {
         if !self.backups.copies.contains_key(&client) && !self.backups.has_room() {
-            return Err(CROWDED.to_owned());
+            return Err(OperatorError::try_again(ErrorCode::TooManyBackups, CROWDED));
         }
         self.backups.begin(now, client, Question::Part);
         out.push(read(client, slot, offset));
@@ -145,7 +149,8 @@ impl Host {
     pub(super) fn refuse_backups(&mut self, error: &str, out: &mut Vec<Effect>) {
         let saving = std::mem::take(&mut self.backups.saving);
         for (client, _) in std::mem::take(&mut self.backups.waiting).into_iter().chain(saving) {
-            answer(client, Err(format!("REFUSED cannot write a snapshot: {error}")), out);
+            let message = format!("cannot write a snapshot: {error}");
+            answer(client, Err(OperatorError::refused(ErrorCode::SnapshotFailed, message)), out);
         }
     }
 
@@ -162,8 +167,9 @@ impl Host {
         let is_last = offset + bytes.len() as u64 >= total;
         let question = std::mem::replace(&mut copy.question, Question::None);
         let outcome = match question {
-            _ if total == 0 => Err(format!(
-                "REFUSED the snapshot of {slot} is gone: the backup took too long. Begin anew"
+            _ if total == 0 => Err(OperatorError::refused(
+                ErrorCode::BackupExpired,
+                format!("the backup took too long, and the snapshot of {slot} was deleted"),
             )),
             Question::Whole => {
                 let node = self.options.node.number();
@@ -194,7 +200,7 @@ const fn read((worker, connection): Client, slot: Slot, offset: u64) -> Effect {
     Effect::Snapshot(SnapshotJob::Read { to, slot: Some(slot), offset })
 }
 
-const CROWDED: &str = "TRYAGAIN as many backups of this node are being made as it allows";
+const CROWDED: &str = "this node is serving its maximum number of backups";
 
 #[cfg(test)]
 mod tests {

@@ -1,12 +1,13 @@
 //! The effects that the host returns. [`route_effect`](crate::assembly::route_effect) carries them
 //! out.
 
-use warlock_paxos::{Incarnation, LogTime, Membership, NodeId, Slot, SnapshotChunk};
+use warlock_paxos::{LogTime, Membership, NodeId, Slot, SnapshotChunk};
 use warlock_wal::WalError;
 
 use crate::api::roles::{ToAcceptor, ToLeader, ToReplica};
 use crate::api::worker::Answer;
 use crate::apply::machine::Work;
+use crate::cluster::operator::changes::JoinReply;
 use crate::snapshot::worker::SnapshotJob;
 
 /// Why a node stops without being asked to.
@@ -31,32 +32,6 @@ pub enum Fatal {
     Reset(Slot),
     /// The state in memory is damaged: restart and rebuild it from disk.
     Recompute,
-}
-
-/// A node that wants to belong to the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JoinRequest {
-    /// The id that it wishes for, if any.
-    pub node: Option<NodeId>,
-    /// Its data directory (P7).
-    pub incarnation: Incarnation,
-    /// Where it listens for peers.
-    pub address: String,
-    /// It wants no vote.
-    pub observer: bool,
-}
-
-/// The answer to a [`JoinRequest`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum JoinReply {
-    /// The node is part of this membership; if it has no vote and wants one, it must ask again.
-    Member(Membership),
-    /// Only the master can tell, which listens for peers here.
-    Elsewhere(String),
-    /// Not now: ask again. Says why, and the membership that the node is part of so far.
-    Later(String, Option<Membership>),
-    /// No, and asking again does not help.
-    Refused(String),
 }
 
 /// A change in this node's relation to its cluster.

@@ -15,7 +15,6 @@ mod liveness;
 mod log_plan;
 mod operating;
 mod succession;
-mod upgrading;
 mod write_backs;
 
 use std::collections::BTreeMap;
@@ -39,6 +38,8 @@ use crate::api::worker::{Answer, Chunk, ConnectionId, WorkerRequest};
 use crate::apply::ledger::Ledger;
 use crate::apply::machine::{Machine, Outbox};
 use crate::apply::uploads::{Hopeless, Uploads};
+use crate::cluster::operator::changes::PendingChanges;
+use crate::cluster::operator::reset::Reset;
 use crate::health::memory::Memory;
 use crate::health::overview::{Overview, PeerFacts};
 use crate::health::reserve::Reserve;
@@ -47,11 +48,10 @@ use crate::snapshot::worker::{Downloader, SnapshotEvent, SnapshotJob, nothing_of
 use crate::util::throttle::LogThrottle;
 use backups::Backups;
 use disk_reads::DiskReads;
-pub use effect::{Control, Effect, Fatal, JoinReply, JoinRequest};
+pub use effect::{Control, Effect, Fatal};
 use held_back::HeldBack;
 use liveness::ClientLiveness;
 use log_plan::LogPlan;
-use operating::{Client, Operations};
 use succession::Succession;
 use write_backs::WriteBacks;
 
@@ -143,15 +143,12 @@ pub struct Host {
     next_read: u64,
     /// Commands that wait because too many are on their way through the log.
     held_back: HeldBack,
-    /// When this node asked to forget its state, and who waits for the answer.
-    reset_asked: Option<(Instant, Option<Client>)>,
-    /// It is stopping in order to forget its state, which a newer snapshot would prevent.
-    is_resetting: bool,
+    reset: Reset,
     uploads: Uploads,
     attendance: ClientLiveness,
     succession: Succession,
     waits: Vec<Wait>,
-    operations: Operations,
+    changes: PendingChanges,
     held: BTreeMap<NodeId, Slot>,
     snapshots: SnapshotPlan,
     write_backs: WriteBacks,
@@ -176,8 +173,6 @@ pub struct Host {
     unwritten: LogThrottle,
     /// Snapshots of peers cannot be taken in.
     unusable: LogThrottle,
-    /// Changes of the membership are refused.
-    refused: LogThrottle,
     /// Why there is no master, as the log said last, and when it did; before that nothing, and
     /// since when there is none.
     vacancy: Option<(String, Instant)>,
@@ -265,7 +260,6 @@ impl Host {
             full: LogThrottle::default(),
             unwritten: LogThrottle::default(),
             unusable: LogThrottle::default(),
-            refused: LogThrottle::default(),
             options,
             uploads,
             attendance: ClientLiveness::new(machine.workers()),
@@ -287,10 +281,9 @@ impl Host {
             reads: BTreeMap::new(),
             next_read: 1,
             held_back: HeldBack::default(),
-            reset_asked: None,
-            is_resetting: false,
+            reset: Reset::default(),
             waits: Vec::new(),
-            operations: Operations::default(),
+            changes: PendingChanges::default(),
             held: BTreeMap::new(),
             comparison: Comparison::default(),
             disk_reads: DiskReads::default(),
@@ -337,7 +330,7 @@ impl Host {
                 self.operate(now, (worker, connection), operation, out);
             }
             WorkerRequest::Forget { worker, connection } => {
-                self.operations.forget((worker, connection));
+                self.changes.forget((worker, connection));
                 self.backups.forget((worker, connection), out);
                 if let Some(chunk) = self.uploads.forget(worker, connection) {
                     refuse(&chunk, NOT_EXECUTED, out);
@@ -856,7 +849,7 @@ impl Host {
             plan.missed = Some((log, ballot));
             return;
         }
-        let rests = self.is_resetting || plan.rests_until.is_some_and(|until| now < until);
+        let rests = self.reset.has_begun() || plan.rests_until.is_some_and(|until| now < until);
         if plan.running || rests || self.applied == Slot::FIRST || self.replay_end.is_some() {
             return;
         }

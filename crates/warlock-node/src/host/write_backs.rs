@@ -90,7 +90,7 @@ impl Host {
             return;
         }
         let store = self.shared.store.clone();
-        let Some(_short) = store.keep_short().filter(|_| !self.is_resetting) else { return };
+        let Some(_short) = store.keep_short().filter(|_| !self.reset.has_begun()) else { return };
         let meta = self.snapshot_meta(self.write_backs.ballot);
         let (slot, label) = (meta.slot, label(self.options.incarnation, &meta));
         let job = self.machine().applier().write_back(label);

@@ -13,22 +13,28 @@ fn rig() -> Rig {
 #[test]
 fn a_change_that_cannot_be_is_refused_with_the_reason() {
     let mut rig = rig();
-    rig.expect("WARLOCK LEAVE\r\n", "-REFUSED there would be no voter left\r\n");
-    rig.expect("WARLOCK REMOVE 1 DRYRUN\r\n", "-REFUSED there would be no voter left\r\n");
-    rig.expect("WARLOCK PROMOTE 9\r\n", "-REFUSED n9 is no member\r\n");
+    rig.expect("WARLOCK LEAVE\r\n", "-REFUSED there would be no voter left [last-voter]\r\n");
+    rig.expect(
+        "WARLOCK REMOVE 1 DRYRUN\r\n",
+        "-REFUSED there would be no voter left [last-voter]\r\n",
+    );
+    rig.expect("WARLOCK PROMOTE 9\r\n", "-REFUSED n9 is no member [not-a-member]\r\n");
     rig.expect(
         "WARLOCK REPLACE 2 1\r\n",
-        "-REFUSED n2 has no vote that another node could get\r\n",
+        "-REFUSED n2 has no vote that another node could get [not-a-voter]\r\n",
     );
-    rig.expect("WARLOCK REMOVE 1 VIEW 7\r\n", "-REFUSED v1 is in force, look again\r\n");
-    rig.expect("WARLOCK TRANSFER 1\r\n", "-REFUSED n1 is the master already\r\n");
-    rig.expect("WARLOCK TRANSFER\r\n", "-REFUSED there is no other voter\r\n");
+    rig.expect(
+        "WARLOCK REMOVE 1 VIEW 7\r\n",
+        "-REFUSED v1 is in force, look again [view-changed]\r\n",
+    );
+    rig.expect("WARLOCK TRANSFER 1\r\n", "-REFUSED n1 is already the master [no-change]\r\n");
+    rig.expect("WARLOCK TRANSFER\r\n", "-REFUSED there is no other voter [no-successor]\r\n");
     rig.expect("WARLOCK PROMOTE x\r\n", "-ERR a node is a number from 1 to 65535\r\n");
-    let alone = "-REFUSED of the other voters fewer answer than are a quorum, which is 1: what \
-                 only this node holds would be lost\r\n";
+    let alone = "-REFUSED fewer other voters respond than the quorum of 1: data that only this \
+                 node has would be lost [reset-unsafe]\r\n";
     rig.expect("WARLOCK RESET\r\n", alone);
-    let member = "-REFUSED this node belongs to a cluster already: v1[n1]; a node of a new data \
-                  directory can join\r\n";
+    let member = "-REFUSED this node belongs to a cluster already: v1[n1]; only a node with an \
+                  empty data directory can join [already-in-cluster]\r\n";
     rig.expect("WARLOCK JOIN host:1\r\n", member);
 }
 
@@ -37,7 +43,7 @@ fn replies_keep_their_order_around_an_operation() {
     let mut rig = rig();
     rig.expect(
         "SET k w\r\nWARLOCK LEAVE\r\nGET k\r\n",
-        "+OK\r\n-REFUSED there would be no voter left\r\n$1\r\nw\r\n",
+        "+OK\r\n-REFUSED there would be no voter left [last-voter]\r\n$1\r\nw\r\n",
     );
 }
 

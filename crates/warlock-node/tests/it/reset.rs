@@ -19,6 +19,7 @@ use warlock_wal::{FaultyDisk, Outcome};
 
 use crate::rig::{Rig, options};
 
+const LAGGING: &str = "TRYAGAIN the other voters have not caught up [node-lagging]";
 const NOW: Instant = Instant::from_nanos(1_000_000_000);
 const MASTER: u16 = 2;
 
@@ -165,7 +166,7 @@ fn two_nodes_do_not_forget_at_the_same_time() {
     Directive::Reset(&3_u16.to_le_bytes()).encode(&mut commands);
     node.decide(3, commands.into(), Vec::new());
     let refused = node.reset().expect_err("n3 has just forgotten what it said to have");
-    assert!(refused.starts_with("TRYAGAIN another node"), "{refused}");
+    assert!(refused.ends_with("[reset-not-granted]"), "{refused}");
 }
 
 #[test]
@@ -173,7 +174,7 @@ fn a_node_whose_snapshot_covers_what_others_lack_is_not_reset() {
     let mut node = Follower::new(3, 600);
     node.hear(2, 900);
     node.hear(3, 599);
-    assert_eq!(node.reset(), Err("TRYAGAIN the other voters have not caught up".to_owned()));
+    assert_eq!(node.reset(), Err(LAGGING.to_owned()));
     node.hear(3, 600);
     assert_eq!(node.reset(), Ok(600));
 }
@@ -185,11 +186,11 @@ fn a_node_that_was_just_reset_has_nothing_on_record_whatever_it_said_before() {
     node.hear(3, 900);
     node.host.handle_peer_down(NOW, NodeId::new(3), &mut Vec::new());
     let refused = node.reset().expect_err("n2 alone is no quorum");
-    assert!(refused.starts_with("REFUSED of the other voters fewer answer"), "{refused}");
+    assert!(refused.ends_with("[reset-unsafe]"), "{refused}");
     let facts = PeerFacts::default();
     node.host.note_peer(NOW, NodeId::new(3), facts);
     node.hear(3, 1);
-    assert_eq!(node.reset(), Err("TRYAGAIN the other voters have not caught up".to_owned()));
+    assert_eq!(node.reset(), Err(LAGGING.to_owned()));
 }
 
 /// A directory with a snapshot and a log behind it, and what a node starts from with it.

@@ -195,13 +195,14 @@ impl Refusal {
     }
 }
 
+/// Released tools match some of these phrases, which `warlock-errors` lists.
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotMaster { master: Some(node) } => write!(f, "{node} is the master, ask it"),
-            Self::NotMaster { master: None } => f.write_str("there is no master in sight"),
-            Self::NotSettled => f.write_str("the master has just started, ask again"),
-            Self::ChangeInFlight => f.write_str("another change is in flight, ask again"),
+            Self::NotMaster { master: Some(node) } => write!(f, "{node} is the master"),
+            Self::NotMaster { master: None } => f.write_str("no master is known"),
+            Self::NotSettled => f.write_str("the master was just elected"),
+            Self::ChangeInFlight => f.write_str("another change is in progress"),
             Self::WrongView { in_force } => write!(f, "{in_force} is in force, look again"),
             Self::WouldLoseQuorum { present, quorum, faulty } => {
                 write!(
@@ -209,14 +210,14 @@ impl fmt::Display for Refusal {
                     "of the new voters only {present} can be counted on, {quorum} are needed"
                 )?;
                 faulty.map_or(Ok(()), |(node, fault)| {
-                    write!(f, ": {node} answers, but {fault}; mend it first, or remove {node}")
+                    write!(f, ": {node} answers, but {fault}; fix it first, or remove {node}")
                 })
             }
-            Self::NoIdLeft => f.write_str("every node id was used before"),
+            Self::NoIdLeft => f.write_str("all node ids are used up"),
             Self::UnknownNode { node } => write!(f, "{node} is no member"),
             Self::NoChange => f.write_str("nothing would change"),
             Self::NotCaughtUp { node, held, decided } => {
-                write!(f, "{node} holds what is below {held}, the log is decided below {decided}")
+                write!(f, "{node} has not caught up: it is at {held}, the log at {decided}")
             }
             Self::NotRunning { node } => write!(f, "{node} does not answer"),
             Self::NotThere { node, address, found } => {
@@ -226,7 +227,7 @@ impl fmt::Display for Refusal {
             Self::NoVoters => f.write_str("there would be no voter left"),
             Self::TooManyVoters => write!(f, "more than {VOTERS_MAX} voters"),
             Self::TooManyObservers => {
-                write!(f, "more than {OBSERVERS_MAX} observers: remove those that are gone")
+                write!(f, "more than {OBSERVERS_MAX} observers: remove unused ones")
             }
             Self::AddressTooLong => {
                 write!(f, "the address has more than {ADDRESS_BYTES_MAX} bytes")
