@@ -1,23 +1,25 @@
-//! Fills a cluster from an RDB file, or from a Redis that runs.
+//! Imports an RDB file or a running Redis into a cluster.
 //!
-//! A copy is read (`rdb`), made into commands (`load`), and written exactly once (`writer`). Of a
-//! server, it comes as to a replica (`source`, `spool`), and so do the writes behind it (`follow`,
-//! `holding`). All of that is one thread that blocks; the runtime only shows how far it is, and
-//! listens for signals.
+//! `job` runs the steps. `warlock-rdb` decodes the copy, `load` and `rewrite` turn it into commands,
+//! and `writer` executes them exactly once. A running Redis sends its copy and later writes as it
+//! would to a replica (`source`, `spool`, `follow`, `deadlines`). All this runs on one blocking
+//! thread; the async runtime only shows the progress and handles signals.
 
 mod cluster;
+mod connection;
+mod deadlines;
+mod endpoint;
 mod follow;
-mod holding;
 mod job;
 mod limits;
 mod load;
+mod preflight;
 mod progress;
 mod report;
 mod rewrite;
 mod source;
 mod spool;
 mod verify;
-mod wire;
 mod writer;
 
 use std::process::ExitCode;
@@ -35,13 +37,13 @@ use crate::arguments::{Arguments, Import};
 use crate::failure::{Failure, Kind};
 use crate::output::Output;
 
-/// Time between two looks at how far it is.
+/// Time between two updates of the progress.
 const TICK: Duration = Duration::from_millis(200);
 
-/// Imports as `wish` says, and gives the exit status.
+/// Runs an import, and returns the exit status.
 pub(crate) async fn import(
     arguments: &Arguments,
-    wish: &Import,
+    options: &Import,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     let listen = |kind| signal(kind).expect("the system lets a process listen for signals");
@@ -49,11 +51,11 @@ pub(crate) async fn import(
         (listen(SignalKind::interrupt()), listen(SignalKind::terminate()));
     let progress = Arc::new(Progress::new(*output));
     let (done_tx, mut done_rx) = oneshot::channel();
-    let (addresses, patience) = (arguments.addr.clone(), arguments.timeout());
-    let (wish, shared) = (wish.clone(), Arc::clone(&progress));
+    let (addresses, timeout) = (arguments.addr.clone(), arguments.timeout());
+    let (options, shared) = (options.clone(), Arc::clone(&progress));
     thread::spawn(move || {
         let mut report = Report::default();
-        let result = job::run(&wish, &addresses, patience, &shared, &mut report);
+        let result = job::run(&options, &addresses, timeout, &shared, &mut report);
         let _abandoned = done_tx.send((result, report));
     });
     let mut ticks = interval(TICK);
@@ -73,7 +75,7 @@ pub(crate) async fn import(
         }
     };
     output.progress_end();
-    // What was skipped before a failure is worth knowing too, but a program gets one or the other.
+    // The report is useful after a failure too, but JSON output is a single object.
     if result.is_ok() || (report.method.is_some() && !output.json) {
         report.print(output);
     }
@@ -95,25 +97,25 @@ fn interrupted(phase: Phase) -> Failure {
     Failure { kind, message: message.to_owned(), next }
 }
 
-/// A side does not do what an import needs.
+/// The source or the cluster rejected a command that the import needs.
 fn refusal(what: &str, text: &str) -> Failure {
     Failure {
         kind: Kind::Refused,
         message: format!("{what} failed: {text}"),
-        next: "wait until both sides serve, and name a user of the source who may read everything",
+        next: "check that source and cluster are up, and that the source's user may read all keys",
     }
 }
 
-/// What was being read does not go on.
-fn broken_off(error: &io::Error) -> Failure {
+/// Reading the file or the replication stream failed.
+fn read_failed(error: &io::Error) -> Failure {
     Failure {
         kind: Kind::Refused,
-        message: format!("cannot read on: {error}"),
-        next: "import again, into an empty cluster; the log of a server may say what happened",
+        message: format!("cannot read the source: {error}"),
+        next: "import again, into an empty cluster; the log of the source may show the cause",
     }
 }
 
-/// The date of this machine, in milliseconds since 1970.
+/// The wall-clock time of this machine, in milliseconds since 1970.
 fn now_ms() -> u64 {
     let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

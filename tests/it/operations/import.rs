@@ -228,11 +228,11 @@ fn no_import_ends_well_after_either_side_has_become_unfit() {
     redis.run("SET k v");
     let follower = level(&cluster, &redis, &[]);
     client.ok(&["FLUSHALL"]);
-    end(follower, 4, "somebody else has changed");
+    end(follower, 4, "another client has changed");
     client.ok(&["SET", "lock", "me", "NX"]);
     let follower = level(&cluster, &redis, &["--replace"]);
     redis.run("FLUSHALL");
-    end(follower, 9, "keys of others");
+    end(follower, 9, "unrelated keys");
     assert_eq!(client.text(&["GET", "lock"]), "me");
     let follower = level(&cluster, &redis, &["--replace"]);
     client.ok(&["CONFIG", "SET", "maxmemory-policy", "allkeys-random"]);

@@ -1,40 +1,65 @@
-//! The cluster that is filled: whichever of its nodes answers.
+//! The connection to the target cluster, with failover between its nodes.
 
-use std::thread;
+use std::fmt::Display;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use serde_json::Value as Json;
 use warlock_resp::Value;
 
-use super::limits::{ANSWER_MAX, PAUSE};
-use super::wire::{Requests, SILENCE, Side, Wire, bytes, is_timeout};
+use super::connection::{Connection, Requests, bytes, is_timeout};
+use super::endpoint::Endpoint;
+use super::limits::{PAUSE, REPLY_TIMEOUT};
 use crate::failure::{Failure, Kind};
 
-/// A connection to one node, and where the others are.
+/// A connection to one node, and the addresses of the others.
 pub(super) struct Cluster {
     name: Json,
-    /// Where its members listen for clients, as they say.
+    /// The client addresses of its members, from `WARLOCK STATUS`.
     members: Vec<String>,
-    /// The node to ask is the first.
+    /// The first is the node in use.
     addresses: Vec<String>,
-    wire: Option<Wire>,
-    patience: Duration,
+    connection: Option<Connection>,
+    timeout: Duration,
+}
+
+/// Why one attempt on one node failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AttemptError {
+    /// The node did not answer the requests, and may still execute them.
+    #[error("no answer in time")]
+    Unresponsive,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("the server is not a Warlock node: {reply}")]
+    NotWarlock { reply: String },
+    #[error("{address} belongs to another cluster")]
+    OtherCluster { address: String },
+    /// An error reply after which a retry may succeed.
+    #[error("{0}")]
+    Transient(String),
 }
 
 impl Cluster {
-    /// Asks the first of the nodes that answers where all others are. Later the cluster may be away
-    /// for as long as `patience`.
-    pub(super) fn find(addresses: &[String], patience: Duration) -> Result<Self, Failure> {
+    /// Connects to the first node that answers, and learns the other members from it. Later
+    /// requests are retried for up to `timeout`.
+    pub(super) fn find(addresses: &[String], timeout: Duration) -> Result<Self, Failure> {
         let mut reasons = Vec::new();
         for address in addresses {
-            match greet(address, patience) {
-                Ok((wire, status)) => {
+            match connect(address, timeout) {
+                Ok((connection, status)) => {
                     let members = members(&status);
                     let others = addresses.iter().chain(&members).filter(|it| *it != address);
                     let others = others.cloned();
                     let addresses = [address.clone()].into_iter().chain(others).collect();
                     let name = status["cluster"].clone();
-                    return Ok(Self { name, members, addresses, wire: Some(wire), patience });
+                    return Ok(Self {
+                        name,
+                        members,
+                        addresses,
+                        connection: Some(connection),
+                        timeout,
+                    });
                 }
                 Err(reason) => reasons.push(format!("{address}: {reason}")),
             }
@@ -48,7 +73,7 @@ impl Cluster {
 
     /// One try on one node. After an error, any of the requests may have been executed or may still
     /// be, and the next try has a new connection.
-    pub(super) fn attempt(&mut self, requests: &Requests) -> Result<Vec<Value>, String> {
+    pub(super) fn attempt(&mut self, requests: &Requests) -> Result<Vec<Value>, AttemptError> {
         let result = self.exchange_once(requests);
         if result.is_err() {
             self.addresses.rotate_left(1);
@@ -56,23 +81,23 @@ impl Cluster {
         result
     }
 
-    /// Whether this reply to `WARLOCK STATUS` is one of its own.
+    /// Whether this reply to `WARLOCK STATUS` came from a node of this cluster.
     pub(super) fn is(&self, status: &Value) -> bool {
         let status: Json = serde_json::from_slice(bytes(status)).unwrap_or_default();
         status["cluster"] == self.name && members(&status) == self.members
     }
 
-    /// The node that is asked.
+    /// The address of the node in use.
     pub(super) fn address(&self) -> &str {
         &self.addresses[0]
     }
 
-    /// Waits before another try, unless those since `began` have taken too long.
-    pub(super) fn pause(&self, began: Instant, reason: &str) -> Result<(), Failure> {
-        if began.elapsed() >= self.patience {
+    /// Waits before a retry, or fails if the timeout has passed since `began`.
+    pub(super) fn pause(&self, began: Instant, reason: impl Display) -> Result<(), Failure> {
+        if began.elapsed() >= self.timeout {
             return Err(Failure {
                 kind: Kind::TimedOut,
-                message: format!("the cluster did not go on for {:?}: {reason}", self.patience),
+                message: format!("the cluster made no progress for {:?}: {reason}", self.timeout),
                 next: "see what is wrong with `warlock-admin status`; --timeout waits longer",
             });
         }
@@ -80,27 +105,27 @@ impl Cluster {
         Ok(())
     }
 
-    fn exchange_once(&mut self, requests: &Requests) -> Result<Vec<Value>, String> {
-        let mut wire = match self.wire.take() {
-            Some(wire) => wire,
-            None => match greet(&self.addresses[0], self.patience)? {
-                (wire, status) if status["cluster"] == self.name => wire,
-                _ => return Err(format!("{} belongs to another cluster", self.addresses[0])),
+    fn exchange_once(&mut self, requests: &Requests) -> Result<Vec<Value>, AttemptError> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => match connect(&self.addresses[0], self.timeout)? {
+                (connection, status) if status["cluster"] == self.name => connection,
+                _ => return Err(AttemptError::OtherCluster { address: self.address().to_owned() }),
             },
         };
-        let replies = wire.exchange(requests).map_err(|error| match is_timeout(&error) {
-            true => SILENCE.to_owned(),
-            false => error.to_string(),
+        let replies = connection.exchange(requests).map_err(|error| match is_timeout(&error) {
+            true => AttemptError::Unresponsive,
+            false => error.into(),
         })?;
         if let Some(text) = replies.iter().find_map(passing_error) {
-            return Err(text.to_owned());
+            return Err(AttemptError::Transient(text.to_owned()));
         }
-        self.wire = Some(wire);
+        self.connection = Some(connection);
         Ok(replies)
     }
 }
 
-impl Side for Cluster {
+impl Endpoint for Cluster {
     fn exchange(&mut self, requests: &Requests) -> Result<Vec<Value>, Failure> {
         let began = Instant::now();
         loop {
@@ -112,18 +137,17 @@ impl Side for Cluster {
     }
 }
 
-/// Connects, and makes sure that it is no Redis: the source often has the default address.
-fn greet(address: &str, patience: Duration) -> Result<(Wire, Json), String> {
-    let wire = Wire::open(address, patience.min(ANSWER_MAX));
-    let mut wire = wire.map_err(|error| error.to_string())?;
-    let reply = wire.call(&[b"WARLOCK", b"STATUS"]).map_err(|error| error.to_string())?;
-    let status = serde_json::from_slice(bytes(&reply)).map_err(|_| {
-        format!("no Warlock answers there: {}", String::from_utf8_lossy(bytes(&reply)))
+/// Connects, and checks that the server is a Warlock node: the source often has the default address.
+fn connect(address: &str, timeout: Duration) -> Result<(Connection, Json), AttemptError> {
+    let mut connection = Connection::open(address, timeout.min(REPLY_TIMEOUT))?;
+    let reply = connection.call(&[b"WARLOCK", b"STATUS"])?;
+    let status = serde_json::from_slice(bytes(&reply)).map_err(|_| AttemptError::NotWarlock {
+        reply: String::from_utf8_lossy(bytes(&reply)).into_owned(),
     })?;
-    // Else a node that poses as one of a Redis Cluster would send it to the master.
+    // Otherwise a node that emulates Redis Cluster would redirect the import to the master.
     let name: [&[u8]; 4] = [b"CLIENT", b"SETINFO", b"LIB-NAME", b"warlock-admin"];
-    wire.call(&name).map_err(|error| error.to_string())?;
-    Ok((wire, status))
+    connection.call(&name)?;
+    Ok((connection, status))
 }
 
 fn members(status: &Json) -> Vec<String> {

@@ -1,17 +1,17 @@
-//! The writes behind a copy: those of a source that runs, or the end of an append-only file.
+//! Replays the writes after a copy: a replication stream, or the tail of an append-only file.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::time::{Duration, Instant};
 
-use super::holding::Holding;
+use super::connection::parse;
+use super::deadlines::HeldDeadlines;
 use super::limits::{BATCHES_UNDIVIDED, DATABASES, PAUSE, READ_LENGTH};
 use super::progress::{Phase, Progress};
 use super::report::Reason;
 use super::source::Source;
 use super::spool::Spool;
-use super::wire::parse;
 use super::writer::{Purpose, Writer};
-use super::{broken_off, refusal};
+use super::{read_failed, refusal};
 use crate::failure::Failure;
 
 /// The cluster is level if it has within this time what the source had.
@@ -20,7 +20,7 @@ const LEVEL_WITHIN: Duration = Duration::from_secs(1);
 /// Repeats commands in the cluster.
 pub(super) struct Follower<'a> {
     pub(super) writer: &'a mut Writer,
-    pub(super) holding: &'a mut Holding,
+    pub(super) deadlines: &'a mut HeldDeadlines,
     /// Writes that were repeated.
     pub(super) writes: &'a mut u64,
     /// The cluster may hold keys of others.
@@ -64,11 +64,11 @@ impl Follower<'_> {
 
     /// Repeats the commands of a file. Says whether the last of them is whole.
     pub(super) fn replay(&mut self, input: &mut impl BufRead) -> Result<bool, Failure> {
-        while !input.fill_buf().map_err(|error| broken_off(&error))?.is_empty() {
+        while !input.fill_buf().map_err(|error| read_failed(&error))?.is_empty() {
             match self.read_unit(input) {
                 Ok(unit) => self.repeat_unit(unit)?,
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
-                Err(error) => return Err(broken_off(&error)),
+                Err(error) => return Err(read_failed(&error)),
             }
             if self.writer.fills(1) {
                 self.writer.flush()?;
@@ -79,13 +79,13 @@ impl Follower<'_> {
 
     /// Has one batch executed, of what has come or comes soon.
     fn step(&mut self, input: &mut BufReader<Spool>) -> Result<(), Failure> {
-        let mut patience = PAUSE;
+        let mut timeout = PAUSE;
         while !self.writer.fills(1)
-            && (!input.buffer().is_empty() || input.get_ref().is_ready(patience))
+            && (!input.buffer().is_empty() || input.get_ref().is_ready(timeout))
         {
-            let unit = self.read_unit(input).map_err(|error| broken_off(&error))?;
+            let unit = self.read_unit(input).map_err(|error| read_failed(&error))?;
             self.repeat_unit(unit)?;
-            patience = Duration::ZERO;
+            timeout = Duration::ZERO;
         }
         self.writer.flush()?;
         input.get_ref().acknowledge(self.offset);
@@ -146,7 +146,7 @@ impl Follower<'_> {
             // Its condition was met in the source, and would be misled by a deadline that is held.
             words.truncate(3);
         }
-        self.holding.adapt(&mut words);
+        self.deadlines.adapt(&mut words);
         self.writer.push(database, purpose, words.iter().map(Vec::as_slice));
         *self.writes += u64::from(purpose != Purpose::Message);
         Ok(())

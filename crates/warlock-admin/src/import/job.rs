@@ -1,4 +1,4 @@
-//! The steps of an import in their order, for each kind of source.
+//! The steps of an import, for a file and for a running server.
 
 use std::env;
 use std::fs::File;
@@ -10,32 +10,34 @@ use warlock_rdb::{Event, read_dump, read_file};
 use warlock_resp::Value;
 
 use super::cluster::Cluster;
+use super::connection::{Requests, bytes};
+use super::deadlines::HeldDeadlines;
+use super::endpoint::Endpoint;
 use super::follow::Follower;
-use super::holding::Holding;
 use super::limits::{CLOCK_TOLERANCE_MS, NEAR_MS, READ_LENGTH};
 use super::load::Loader;
+use super::preflight::{refuse_if_cut_off, refuse_if_evicting, refuse_unless_fit};
 use super::progress::{Phase, Progress};
-use super::report::{Report, counted};
+use super::report::Report;
 use super::source::{Replication, Source, line};
 use super::spool::Spool;
-use super::wire::{Requests, Side, bytes, items};
-use super::writer::{MARKER, MARKER_DATABASE, Writer};
-use super::{broken_off, now_ms, refusal, verify};
+use super::writer::Writer;
+use super::{now_ms, read_failed, refusal, verify};
 use crate::arguments::Import;
 use crate::failure::{Failure, Kind};
 
-/// Does all that `wish` says. The report tells how far it got, also after a failure.
+/// Runs the import. `report` records how far it got, even after a failure.
 pub(super) fn run(
-    wish: &Import,
+    options: &Import,
     addresses: &[String],
-    patience: Duration,
+    timeout: Duration,
     progress: &Progress,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    let mut source = server(wish, patience)?;
-    report.source.clone_from(source.as_ref().map_or(&wish.source, |source| &source.address));
-    let file = source.is_none().then(|| open(&wish.source)).transpose()?;
-    let mut cluster = Cluster::find(addresses, patience)?;
+    let mut source = server(options, timeout)?;
+    report.source.clone_from(source.as_ref().map_or(&options.source, |source| &source.address));
+    let file = source.is_none().then(|| open(&options.source)).transpose()?;
+    let mut cluster = Cluster::find(addresses, timeout)?;
     if let Some(source) = &mut source
         && cluster.is(&source.call(&[b"WARLOCK", b"STATUS"]).unwrap_or(Value::Null))
     {
@@ -45,29 +47,29 @@ pub(super) fn run(
             next: "name the old server as redis://HOST:PORT, and the cluster with --addr",
         });
     }
-    if !wish.verify_only {
-        refuse_unless_fit(&mut cluster, wish)?;
+    if !options.verify_only {
+        refuse_unless_fit(&mut cluster, options)?;
     }
     let ahead_ms = cluster.clock_ahead_ms()?.unwrap_or(0);
-    let holding = Holding::new(false, 0);
-    let (writer, is_shared) = (Writer::new(cluster)?, wish.replace);
-    let mut job = Job { writer, holding, is_shared, ahead_ms, progress, report };
+    let deadlines = HeldDeadlines::new(false, 0);
+    let (writer, is_shared) = (Writer::new(cluster)?, options.replace);
+    let mut job = Job { writer, deadlines, is_shared, ahead_ms, progress, report };
     if let Some(source) = &mut source {
-        job.look_at(source)?;
+        job.inspect(source)?;
     }
-    if !wish.verify_only {
+    if !options.verify_only {
         let copied = match &mut source {
-            Some(source) => job.take_server(source, wish),
+            Some(source) => job.take_server(source, options),
             None => file.map_or(Ok(()), |file| job.take_file(file)),
         };
-        // What was so at the beginning has to be so to the end.
+        // The preconditions must still hold at the end.
         let copied = copied
             .and_then(|()| source.as_mut().map_or(Ok(()), refuse_if_cut_off))
             .and_then(|()| refuse_if_evicting(&mut job.writer.cluster));
         job.finish(copied)?;
     }
-    if let Some(source) = source.as_mut().filter(|_| wish.verify || wish.verify_only) {
-        let compared = verify::compare(source, &mut job.writer.cluster, wish.replace, progress)?;
+    if let Some(source) = source.as_mut().filter(|_| options.verify || options.verify_only) {
+        let compared = verify::compare(source, &mut job.writer.cluster, options.replace, progress)?;
         job.report.verified = Some(compared);
     }
     Ok(())
@@ -75,18 +77,18 @@ pub(super) fn run(
 
 struct Job<'a> {
     writer: Writer,
-    holding: Holding,
-    /// The cluster may hold keys of others.
+    deadlines: HeldDeadlines,
+    /// The cluster may hold unrelated keys.
     is_shared: bool,
-    /// By so much the date of the cluster is ahead of that of this machine.
+    /// The offset of the cluster's wall clock from this machine's.
     ahead_ms: i64,
     progress: &'a Progress,
     report: &'a mut Report,
 }
 
 impl Job<'_> {
-    /// Warns of what is unusual about a source.
-    fn look_at(&mut self, source: &mut Source) -> Result<(), Failure> {
+    /// Warns about a source that may give an incomplete import.
+    fn inspect(&mut self, source: &mut Source) -> Result<(), Failure> {
         if let Some(ahead_ms) = source.clock_ahead_ms()? {
             self.compare_clocks("the source", ahead_ms);
         }
@@ -105,14 +107,14 @@ impl Job<'_> {
         let mut input = BufReader::with_capacity(READ_LENGTH, file);
         // The checksum is at the end, and nothing of a damaged file is to get into the cluster.
         let info = read_file::<Failure>(&mut input, &mut |_| Ok(()))?;
-        let has_commands = !input.fill_buf().map_err(|error| broken_off(&error))?.is_empty();
-        input.rewind().map_err(|error| broken_off(&error))?;
+        let has_commands = !input.fill_buf().map_err(|error| read_failed(&error))?.is_empty();
+        input.rewind().map_err(|error| read_failed(&error))?;
         let written_ms = info.written_s.unwrap_or(0).saturating_mul(1000);
         match i64::try_from(written_ms.saturating_sub(now_ms())) {
             Ok(ahead_ms @ 1..) => self.compare_clocks("the writer of the file", ahead_ms),
             _ => self.compare_clocks("this machine", 0),
         }
-        self.holding = Holding::new(has_commands, self.ahead_ms);
+        self.deadlines = HeldDeadlines::new(has_commands, self.ahead_ms);
         self.copy("file", info.keys, |loader| read_file(&mut input, &mut |it| loader.visit(it)))?;
         if !self.follower(0, 0).replay(&mut input)? {
             self.warn("the file ends within a command or a transaction, which is left out".into());
@@ -120,26 +122,26 @@ impl Job<'_> {
         Ok(())
     }
 
-    fn take_server(&mut self, source: &mut Source, wish: &Import) -> Result<(), Failure> {
+    fn take_server(&mut self, source: &mut Source, options: &Import) -> Result<(), Failure> {
         let databases = source.databases()?;
         let keys = databases.iter().map(|(_, keys)| keys).sum();
-        let answer = if wish.scan { None } else { Some(source.replicate(wish.follow)?) };
+        let answer = if options.scan { None } else { Some(source.replicate(options.follow)?) };
         match answer {
             Some(Replication::Granted { stream, offset }) => {
-                let spool = Spool::start(stream, wish.follow).map_err(|error| Failure {
+                let spool = Spool::start(stream, options.follow).map_err(|error| Failure {
                     kind: Kind::Refused,
                     message: format!("cannot make a temporary file: {error}"),
-                    next: "name a directory in TMPDIR that has room for the source's RDB file",
+                    next: "name a directory in TMPDIR that has space for the source's RDB file",
                 })?;
                 let mut input = BufReader::with_capacity(READ_LENGTH, spool);
-                self.holding = Holding::new(wish.follow, self.ahead_ms);
+                self.deadlines = HeldDeadlines::new(options.follow, self.ahead_ms);
                 let began = Instant::now();
                 let database = self.receive(&mut input, keys)?;
-                if wish.follow {
+                if options.follow {
                     let progress = self.progress;
                     self.follower(database, offset).follow(&mut input, source, progress)?;
                 }
-                if wish.follow && began.elapsed() > Duration::from_millis(NEAR_MS) {
+                if options.follow && began.elapsed() > Duration::from_millis(NEAR_MS) {
                     self.warn(
                         "it took more than an hour, so keys may have expired here before a write \
                          of their last moment arrived: compare with --verify-only"
@@ -148,7 +150,7 @@ impl Job<'_> {
                 }
                 return Ok(());
             }
-            Some(Replication::Refused(reason)) if wish.follow => {
+            Some(Replication::Refused(reason)) if options.follow => {
                 return Err(Failure {
                     kind: Kind::Refused,
                     message: format!(
@@ -170,23 +172,23 @@ impl Job<'_> {
         })
     }
 
-    /// Loads the copy that a replica gets, and says in which database the writes behind it begin.
+    /// Loads the copy of a full resynchronisation. Returns the database of the writes after it.
     fn receive(&mut self, input: &mut BufReader<Spool>, keys: u64) -> Result<u64, Failure> {
-        let head = line(input).map_err(|error| broken_off(&error))?;
+        let head = line(input).map_err(|error| read_failed(&error))?;
         let size = head.strip_prefix('$').ok_or_else(|| refusal("PSYNC", &head))?;
-        // A source that writes no file knows no length, and ends with the mark that it names.
+        // A diskless transfer has no length, and ends with the mark that it announces.
         let mark = size.strip_prefix("EOF:").unwrap_or_default();
         let info =
             self.copy("replication", keys, |loader| read_file(input, &mut |it| loader.visit(it)))?;
         let mut end = vec![0; mark.len()];
-        input.read_exact(&mut end).map_err(|error| broken_off(&error))?;
+        input.read_exact(&mut end).map_err(|error| read_failed(&error))?;
         if end != mark.as_bytes() {
             return Err(refusal("PSYNC", "the copy does not end with its mark"));
         }
         Ok(info.replication_database)
     }
 
-    /// Loads what `feed` gives, of about so many keys.
+    /// Loads the events that `feed` produces; `keys` is an estimate for the progress.
     fn copy<T>(
         &mut self,
         method: &'static str,
@@ -196,7 +198,7 @@ impl Job<'_> {
         let (began, now_ms) = (Instant::now(), self.now_ms());
         self.writer.claim()?;
         self.progress.begin(Phase::Copying, keys);
-        let mut loader = Loader::new(&mut self.writer, &mut self.holding, self.progress, now_ms);
+        let mut loader = Loader::new(&mut self.writer, &mut self.deadlines, self.progress, now_ms);
         let result = feed(&mut loader)?;
         self.report.keys = loader.finish()?;
         self.report.copy_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
@@ -205,9 +207,9 @@ impl Job<'_> {
     }
 
     const fn follower(&mut self, database: u64, offset: u64) -> Follower<'_> {
-        let Self { writer, holding, is_shared, report, .. } = self;
+        let Self { writer, deadlines, is_shared, report, .. } = self;
         let (writes, is_shared) = (&mut report.writes, *is_shared);
-        Follower { writer, holding, writes, is_shared, database, offset }
+        Follower { writer, deadlines, writes, is_shared, database, offset }
     }
 
     /// Leaves the cluster with its true deadlines and without the marker, as far as it can.
@@ -215,14 +217,14 @@ impl Job<'_> {
         let mut result = copied;
         if self.writer.has_sent() || result.is_ok() {
             self.progress.begin(Phase::Finishing, 0);
-            let released = self.holding.release_all(&mut self.writer, self.progress);
+            let released = self.deadlines.release_all(&mut self.writer, self.progress);
             result = result.and(released.and_then(|()| self.writer.finish()));
         }
         self.report.skipped = std::mem::take(&mut self.writer.skipped);
         for address in std::mem::take(&mut self.writer.silent) {
             self.warn(format!(
-                "{address} fell silent with strings of the copy, and may write them once more when \
-                 it goes on: restart it if it still hangs, and else compare with --verify-only"
+                "{address} stopped answering during the copy, and may write some strings again when \
+                 it resumes: restart it if it still hangs, otherwise compare with --verify-only"
             ));
         }
         if self.writer.unanswered > 0 {
@@ -245,7 +247,7 @@ impl Job<'_> {
         })
     }
 
-    /// Warns if a clock that is so far ahead of this machine's does not agree with the cluster.
+    /// Warns if a clock that is `ahead_ms` ahead of this machine's differs from the cluster's.
     fn compare_clocks(&mut self, whose: &str, ahead_ms: i64) {
         let apart_ms = ahead_ms.abs_diff(self.ahead_ms);
         if apart_ms > CLOCK_TOLERANCE_MS {
@@ -264,19 +266,19 @@ impl Job<'_> {
         self.report.warnings.push(text);
     }
 
-    /// The date of the cluster.
+    /// The wall-clock time of the cluster.
     fn now_ms(&self) -> u64 {
         now_ms().saturating_add_signed(self.ahead_ms)
     }
 }
 
-/// The server that `wish` names, if it names no file.
-fn server(wish: &Import, patience: Duration) -> Result<Option<Source>, Failure> {
-    if wish.source.contains("://") {
+/// The server that `options` names, if it names no file.
+fn server(options: &Import, timeout: Duration) -> Result<Option<Source>, Failure> {
+    if options.source.contains("://") {
         let password = env::var_os("REDISCLI_AUTH").filter(|password| !password.is_empty());
-        return Source::at(&wish.source, password.map(OsStringExt::into_vec), patience).map(Some);
+        return Source::at(&options.source, password.map(OsStringExt::into_vec), timeout).map(Some);
     }
-    if wish.follow || wish.scan || wish.verify || wish.verify_only {
+    if options.follow || options.scan || options.verify || options.verify_only {
         return Err(Failure {
             kind: Kind::Usage,
             message: "only a server can be followed, scanned or compared, and no file".to_owned(),
@@ -289,59 +291,13 @@ fn server(wish: &Import, patience: Duration) -> Result<Option<Source>, Failure> 
 fn open(path: &str) -> Result<File, Failure> {
     File::open(path).map_err(|error| Failure {
         kind: Kind::Refused,
-        // What has an at sign may be an address with a password, and without its beginning.
+        // A path with an at sign may be a URL without its scheme, and contain a password.
         message: format!("cannot read {}: {error}", path.rsplit('@').next().unwrap_or(path)),
         next: "name an RDB file, or a server as redis://HOST:PORT",
     })
 }
 
-/// Refuses a cluster in which data would get lost: what it has, or what it is given.
-fn refuse_unless_fit(cluster: &mut Cluster, wish: &Import) -> Result<(), Failure> {
-    // What a node says in `INFO` and `CONFIG` may be old, but not after this read.
-    if cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", MARKER]))?[0] != Value::Null {
-        return Err(Failure {
-            kind: Kind::Refused,
-            message: "another import is under way, or was killed".to_owned(),
-            next: "wait for its end; if none runs, empty the cluster with `exec FLUSHALL`",
-        });
-    }
-    refuse_if_evicting(cluster)?;
-    match cluster.databases()?.iter().map(|(_, keys)| keys).sum::<u64>() {
-        keys if keys == 0 || wish.replace => Ok(()),
-        keys => Err(Failure {
-            kind: Kind::Refused,
-            message: format!("the cluster is not empty: it holds {}", counted(keys, "key")),
-            next: "--replace overwrites those that the source has too, and keeps the others; \
-                   `exec FLUSHALL` with the same --addr deletes all",
-        }),
-    }
-}
-
-fn refuse_if_evicting(cluster: &mut Cluster) -> Result<(), Failure> {
-    let policy = cluster.call(&[b"CONFIG", b"GET", b"maxmemory-policy"])?;
-    if items(&policy).get(1).is_some_and(|policy| bytes(policy) != b"noeviction") {
-        return Err(Failure {
-            kind: Kind::Refused,
-            message: "the cluster evicts keys, so nobody could tell what has arrived".to_owned(),
-            next: "run `exec CONFIG SET maxmemory-policy noeviction`, and set it back afterwards",
-        });
-    }
-    Ok(())
-}
-
-/// Refuses a replica that does not hear its master: both sides would be equal, and old.
-fn refuse_if_cut_off(source: &mut Source) -> Result<(), Failure> {
-    if source.info("replication")?.contains(&("master_link_status".into(), "down".into())) {
-        return Err(Failure {
-            kind: Kind::Refused,
-            message: format!("{} is a replica that is cut off from its master", source.address),
-            next: "import from the master; if that is gone, run REPLICAOF NO ONE on this one first",
-        });
-    }
-    Ok(())
-}
-
-/// Reads a database key by key, for a cluster whose date is `ahead_ms` of this machine's.
+/// Reads a database key by key, for a cluster whose clock is `ahead_ms` ahead of this machine's.
 fn scan(
     source: &mut Source,
     database: u64,

@@ -54,13 +54,13 @@ pub(super) const CLOCK_TOLERANCE_MS: u64 = 1000;
 pub(super) const NEAR_MS: u64 = 60 * 60 * 1000;
 
 /// Longest wait for a connection.
-pub(super) const CONNECT_MAX: Duration = Duration::from_secs(2);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Longest wait for one node to answer, before another one is asked.
-pub(super) const ANSWER_MAX: Duration = Duration::from_secs(10);
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A source that sends its replica nothing for so long is gone: Redis' own `repl-timeout`.
-pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
+pub(super) const SOURCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Pause before something is tried again, and longest wait for what may never come.
 pub(super) const PAUSE: Duration = Duration::from_millis(100);

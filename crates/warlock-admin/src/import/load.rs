@@ -1,8 +1,8 @@
-//! Makes commands of the parts of a copy: few for small keys, and many for one that is large.
+//! Turns the events of a copy into commands: small keys share one, and a large key takes many.
 
 use warlock_rdb::{Error, Event, ValueType};
 
-use super::holding::Holding;
+use super::deadlines::HeldDeadlines;
 use super::limits::{DATABASES, PIECE_LENGTH, PIECE_WORDS};
 use super::progress::Progress;
 use super::report::Reason;
@@ -10,10 +10,10 @@ use super::rewrite::{Piece, rewrite};
 use super::writer::{Purpose, Writer};
 use crate::failure::{Failure, Kind};
 
-/// Takes parts, and gives commands to a writer.
+/// Receives decoded events, and passes commands to a writer.
 pub(super) struct Loader<'a> {
     writer: &'a mut Writer,
-    holding: &'a mut Holding,
+    deadlines: &'a mut HeldDeadlines,
     progress: &'a Progress,
     /// The date of the cluster when the copy began, in milliseconds.
     now_ms: u64,
@@ -41,13 +41,13 @@ enum State {
 impl<'a> Loader<'a> {
     pub(super) const fn new(
         writer: &'a mut Writer,
-        holding: &'a mut Holding,
+        deadlines: &'a mut HeldDeadlines,
         progress: &'a Progress,
         now_ms: u64,
     ) -> Self {
         Self {
             writer,
-            holding,
+            deadlines,
             progress,
             now_ms,
             keys: 0,
@@ -77,7 +77,7 @@ impl<'a> Loader<'a> {
             Event::TooLong => self.skip(Reason::TooLong),
             Event::String(string) => self.string(string)?,
             _ => rewrite(&event, |piece| {
-                self.clear_the_way();
+                self.delete_old_value();
                 match piece {
                     Piece::Element(command, words) => self.add(command, words),
                     Piece::Command(name, words) => self.command(name, words),
@@ -102,7 +102,7 @@ impl<'a> Loader<'a> {
         if database >= DATABASES.into() {
             return self.skip(Reason::Database);
         }
-        let deadline_ms = deadline_ms.map(|deadline| self.holding.hold(deadline));
+        let deadline_ms = deadline_ms.map(|deadline| self.deadlines.hold(deadline));
         if deadline_ms.is_some_and(|deadline| deadline <= self.now_ms) {
             return self.skip(Reason::Expired);
         }
@@ -150,7 +150,7 @@ impl<'a> Loader<'a> {
     }
 
     /// Deletes what the key holds, before the first piece of its new value.
-    fn clear_the_way(&mut self) {
+    fn delete_old_value(&mut self) {
         if std::mem::replace(&mut self.state, State::Begun) == State::Untouched {
             self.command(&["DEL"], &[]);
         }
@@ -200,7 +200,7 @@ impl<'a> Loader<'a> {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let next = match &error {
-            Error::Io(error) => return super::broken_off(error),
+            Error::Io(error) => return super::read_failed(error),
             Error::NotRdb => {
                 "name the dump.rdb of a Redis; a backup of Warlock is for `warlockd restore`"
             }

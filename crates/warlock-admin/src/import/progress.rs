@@ -1,4 +1,4 @@
-//! How far an import is: written by the thread that works, and shown by the one that waits.
+//! The progress of an import: updated by the worker thread, and shown by the main thread.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! What an import has to say at its end.
+//! The summary at the end of an import.
 
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -68,11 +68,11 @@ impl Reason {
             Self::Database => "in a database beyond 15",
             Self::Type => "of a module, or of a type that Warlock does not have",
             Self::TooLong => "with a string of more than 128 MiB",
-            Self::ModuleState => "what modules keep beside the keys",
+            Self::ModuleState => "module state outside of keys",
             Self::KeyRefused => "keys that the cluster refused",
             Self::WriteRefused => "writes that the cluster refused",
             Self::MessageRefused => "messages and scripts that the cluster refused",
-            Self::Sweeping => "would have taken keys of others along, as the cluster is shared",
+            Self::Sweeping => "would have affected unrelated keys, because of --replace",
             Self::RenewedLate => "not in the cluster when the source changed their time to live",
             Self::Missing => "only in the source",
             Self::Extra => "only in the cluster",

@@ -1,30 +1,32 @@
-//! The Redis that still runs.
+//! The connection to a running Redis: its URL, authentication, and the replication handshake.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use percent_encoding::percent_decode_str;
 use warlock_resp::Value;
 
-use super::limits::{READ_LENGTH, SILENCE_MAX};
-use super::wire::{Requests, Side, Wire, bytes};
+use super::connection::{Connection, Requests, bytes};
+use super::endpoint::Endpoint;
+use super::limits::{READ_LENGTH, SOURCE_TIMEOUT};
 use crate::arguments::host_and_port;
 use crate::failure::{Failure, Kind};
 
-/// Where it is, and how to get in. It has no `Debug`, as it holds a password.
+/// The source server. It does not implement `Debug`, because it holds a password.
 pub(super) struct Source {
     pub(super) address: String,
     user: Vec<u8>,
     password: Option<Vec<u8>>,
     timeout: Duration,
-    wire: Option<Wire>,
+    connection: Option<Connection>,
 }
 
-/// What a source says to one who wants to be its replica.
+/// The source's answer to `PSYNC`.
 pub(super) enum Replication {
     /// A copy of everything follows, and then the writes behind this offset.
     Granted { stream: TcpStream, offset: u64 },
-    /// Why not.
+    /// The source's error reply.
     Refused(String),
 }
 
@@ -45,50 +47,54 @@ impl Source {
             Some(("redis" | "valkey", rest)) => rest,
             Some(("rediss" | "valkeys", _)) => {
                 let next = "reach it through a tunnel such as stunnel, or import its RDB file";
-                return Err(wrong("asks for TLS, which import does not speak", next));
+                return Err(wrong("asks for TLS, which import does not support", next));
             }
             _ => return Err(wrong("does not begin with redis://", form)),
         };
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
         let place = place.trim_end_matches('/');
         if place.contains(['/', '?']) {
-            return Err(wrong("goes on behind the port", "end it there: all databases are taken"));
+            return Err(wrong(
+                "has a path or a query",
+                "end it after the port: all databases are imported",
+            ));
         }
         let has_port = place.contains(':') && !place.ends_with(']');
         let address = if has_port { place.to_owned() } else { format!("{place}:6379") };
         let address = host_and_port(&address, "").map_err(|_| wrong("is not understood", form))?;
+        let decode = |text| percent_decode_str(text).collect();
         let (user, written) = login.split_once(':').unwrap_or(("", login));
-        let password = if written.is_empty() { password } else { Some(unescape(written)) };
-        Ok(Self { address, user: unescape(user), password, timeout, wire: None })
+        let password = if written.is_empty() { password } else { Some(decode(written)) };
+        Ok(Self { address, user: decode(user), password, timeout, connection: None })
     }
 
     /// Asks for a copy, on a connection of its own, and for the writes behind it if `follows`.
     pub(super) fn replicate(&self, follows: bool) -> Result<Replication, Failure> {
-        let mut wire = self.connect()?;
+        let mut connection = self.connect()?;
         let mut greeting = Requests::of(&[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"]);
         // Valkey gives no copy with fields that expire to a replica that it takes for an older one.
         greeting.push(&[b"REPLCONF", b"version", b"9.0.0"]);
         if !follows {
             greeting.push(&[b"REPLCONF", b"rdb-only", b"1"]);
         }
-        // Who does not know these does without them.
-        let answer = wire.exchange(&greeting).and_then(|_| {
-            wire.stream.set_read_timeout(Some(SILENCE_MAX))?;
-            wire.stream.write_all(b"*3\r\n$5\r\nPSYNC\r\n$1\r\n?\r\n$2\r\n-1\r\n")?;
-            line(&mut wire.stream)
+        // A source may reject these options without harm.
+        let answer = connection.exchange(&greeting).and_then(|_| {
+            connection.stream.set_read_timeout(Some(SOURCE_TIMEOUT))?;
+            connection.stream.write_all(b"*3\r\n$5\r\nPSYNC\r\n$1\r\n?\r\n$2\r\n-1\r\n")?;
+            line(&mut connection.stream)
         });
         // A proxy may hang up on what it does not know.
         let answer = answer.unwrap_or_else(|error| error.to_string());
         let granted = answer.strip_prefix("+FULLRESYNC ");
         Ok(match granted.and_then(|rest| rest.split(' ').nth(1)?.parse::<i64>().ok()) {
             Some(offset @ 0..) => {
-                Replication::Granted { stream: wire.stream, offset: offset.cast_unsigned() }
+                Replication::Granted { stream: connection.stream, offset: offset.cast_unsigned() }
             }
             _ => Replication::Refused(answer.trim_start_matches('-').to_owned()),
         })
     }
 
-    /// Bytes of writes that it has had for its replicas so far.
+    /// The replication offset of the source.
     pub(super) fn offset(&mut self) -> Result<u64, Failure> {
         let info = self.info("replication")?;
         let field = info.iter().find(|(name, _)| name == "master_repl_offset");
@@ -96,20 +102,20 @@ impl Source {
         offset.ok_or_else(|| super::refusal("INFO", "it names no master_repl_offset"))
     }
 
-    fn connect(&self) -> Result<Wire, Failure> {
-        let mut wire =
-            Wire::open(&self.address, self.timeout).map_err(|error| self.lost(&error))?;
+    fn connect(&self) -> Result<Connection, Failure> {
+        let mut connection =
+            Connection::open(&self.address, self.timeout).map_err(|error| self.lost(&error))?;
         let reply = match &self.password {
-            Some(password) if self.user.is_empty() => wire.call(&[b"AUTH", password]),
-            Some(password) => wire.call(&[b"AUTH", &self.user, password]),
-            None => wire.call(&[b"PING"]),
+            Some(password) if self.user.is_empty() => connection.call(&[b"AUTH", password]),
+            Some(password) => connection.call(&[b"AUTH", &self.user, password]),
+            None => connection.call(&[b"PING"]),
         };
         let reply = reply.map_err(|error| self.lost(&error))?;
         // The text of a refusal may quote the password.
         let message = match (&reply, &self.password) {
             (Value::Error(_), Some(_)) => "does not accept this user and password",
             _ if bytes(&reply).starts_with(b"NOAUTH") => "wants a password",
-            _ => return Ok(wire),
+            _ => return Ok(connection),
         };
         Err(Failure {
             kind: Kind::Refused,
@@ -127,16 +133,18 @@ impl Source {
     }
 }
 
-impl Side for Source {
+impl Endpoint for Source {
     fn exchange(&mut self, requests: &Requests) -> Result<Vec<Value>, Failure> {
         // A server may have closed a connection that was idle.
-        if let Some(Ok(replies)) = self.wire.as_mut().map(|wire| wire.exchange(requests)) {
+        if let Some(Ok(replies)) =
+            self.connection.as_mut().map(|connection| connection.exchange(requests))
+        {
             return Ok(replies);
         }
-        self.wire = None;
-        let mut wire = self.connect()?;
-        let replies = wire.exchange(requests).map_err(|error| self.lost(&error))?;
-        self.wire = Some(wire);
+        self.connection = None;
+        let mut connection = self.connect()?;
+        let replies = connection.exchange(requests).map_err(|error| self.lost(&error))?;
+        self.connection = Some(connection);
         Ok(replies)
     }
 }
@@ -154,19 +162,6 @@ pub(super) fn line(input: &mut impl Read) -> io::Result<String> {
         }
     }
     Err(io::Error::other("a line does not end"))
-}
-
-/// Undoes `%40` and the like. A percent sign that begins no such thing stays.
-fn unescape(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let digits = part.get(..2).filter(|digits| digits.bytes().all(|it| it.is_ascii_hexdigit()));
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend_from_slice(&part.as_bytes()[if byte.is_some() { 2 } else { 0 }..]);
-    }
-    bytes
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
-//! What the source sends to its replica, kept in a temporary file until the cluster takes it.
+//! Buffers the replication stream in a temporary file until the cluster can take it.
 //!
-//! Redis drops a replica that reads slowly (`client-output-buffer-limit`) or says nothing
-//! (`repl-timeout`). So a thread of its own reads as fast as the source sends, and answers,
-//! whatever the cluster does. The file is used from its beginning again whenever all of it was
-//! read.
+//! Redis drops a replica that reads slowly (`client-output-buffer-limit`) or sends nothing
+//! (`repl-timeout`). A dedicated thread therefore reads and acknowledges at the source's pace,
+//! whatever the cluster does. The file is reused from its start whenever it has been drained.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -15,10 +14,10 @@ use std::time::{Duration, Instant};
 
 use warlock_resp::encode_request;
 
-use super::limits::{PAUSE, READ_LENGTH, SILENCE_MAX};
-use super::wire::is_timeout;
+use super::connection::is_timeout;
+use super::limits::{PAUSE, READ_LENGTH, SOURCE_TIMEOUT};
 
-/// The end that is read.
+/// The reading end of the buffer.
 pub(super) struct Spool(Arc<Shared>);
 
 struct Shared {
@@ -26,7 +25,7 @@ struct Shared {
     file: File,
     state: Mutex<State>,
     changed: Condvar,
-    /// The offset up to which the cluster has everything. Who holds it may write to the stream.
+    /// The offset up to which the cluster has everything. Its lock also guards writes to the stream.
     applied: Mutex<u64>,
 }
 
@@ -34,8 +33,20 @@ struct Shared {
 struct State {
     written: u64,
     read: u64,
-    /// Why nothing more will come.
-    ended: Option<String>,
+    ended: Option<Arc<StreamEnd>>,
+}
+
+/// Why the replication stream has ended.
+#[derive(Debug, thiserror::Error)]
+enum StreamEnd {
+    #[error("the source closed the connection")]
+    Closed,
+    #[error("the connection to the source broke: {0}")]
+    Broken(io::Error),
+    #[error("cannot buffer the replication stream in TMPDIR: {0}")]
+    Buffer(io::Error),
+    #[error("the source has sent nothing for {SOURCE_TIMEOUT:?}")]
+    TimedOut,
 }
 
 impl Spool {
@@ -52,7 +63,7 @@ impl Spool {
         let spool = Self(Arc::clone(&shared));
         thread::Builder::new().name("spool".to_owned()).spawn(move || {
             let reason = shared.receive(acknowledges);
-            locked(&shared.state).ended = Some(reason);
+            locked(&shared.state).ended = Some(Arc::new(reason));
             shared.changed.notify_all();
         })?;
         Ok(spool)
@@ -64,10 +75,10 @@ impl Spool {
         self.0.acknowledge();
     }
 
-    /// Whether a read would return at once, after a wait of at most `patience` for that.
-    pub(super) fn is_ready(&self, patience: Duration) -> bool {
+    /// Whether a read would return at once, after a wait of at most `timeout` for that.
+    pub(super) fn is_ready(&self, timeout: Duration) -> bool {
         let state = locked(&self.0.state);
-        let waited = self.0.changed.wait_timeout_while(state, patience, |state| state.is_idle());
+        let waited = self.0.changed.wait_timeout_while(state, timeout, |state| state.is_idle());
         !waited.unwrap_or_else(PoisonError::into_inner).0.is_idle()
     }
 }
@@ -77,8 +88,8 @@ impl Read for Spool {
         let waited = self.0.changed.wait_while(locked(&self.0.state), |state| state.is_idle());
         let mut state = waited.unwrap_or_else(PoisonError::into_inner);
         let waiting = usize::try_from(state.written - state.read).unwrap_or(usize::MAX);
-        if waiting == 0 {
-            return Err(io::Error::other(state.ended.clone().unwrap_or_default()));
+        if let (0, Some(end)) = (waiting, &state.ended) {
+            return Err(io::Error::other(Arc::clone(end)));
         }
         let length = waiting.min(buffer.len());
         self.0.file.read_exact_at(&mut buffer[..length], state.read)?;
@@ -97,38 +108,38 @@ impl Drop for Spool {
 }
 
 impl Shared {
-    /// Copies from the stream into the file as long as it can, and says why it cannot.
-    fn receive(&self, acknowledges: bool) -> String {
+    /// Copies from the stream into the file until the stream ends.
+    fn receive(&self, acknowledges: bool) -> StreamEnd {
         let mut chunk = vec![0; READ_LENGTH];
         let (mut heard, mut answered) = (Instant::now(), Instant::now());
-        while heard.elapsed() < SILENCE_MAX {
+        while heard.elapsed() < SOURCE_TIMEOUT {
             if acknowledges && answered.elapsed() >= PAUSE {
                 self.acknowledge();
                 answered = Instant::now();
             }
             let length = match (&self.stream).read(&mut chunk) {
-                Ok(0) => return "the source closed the connection".to_owned(),
+                Ok(0) => return StreamEnd::Closed,
                 Ok(length) => length,
                 Err(error) if is_timeout(&error) => continue,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return format!("the connection to the source broke: {error}"),
+                Err(error) => return StreamEnd::Broken(error),
             };
             let mut state = locked(&self.state);
             if let Err(error) = self.file.write_all_at(&chunk[..length], state.written) {
-                return format!("what the source sends cannot be kept in TMPDIR: {error}");
+                return StreamEnd::Buffer(error);
             }
             state.written += length as u64;
             self.changed.notify_all();
             heard = Instant::now();
         }
-        format!("the source has sent nothing for {SILENCE_MAX:?}")
+        StreamEnd::TimedOut
     }
 
     fn acknowledge(&self) {
         let applied = locked(&self.applied);
         let (offset, mut request) = (applied.to_string(), Vec::new());
         encode_request([&b"REPLCONF"[..], b"ACK", offset.as_bytes()].into_iter(), &mut request);
-        // A connection that broke says so when it is read.
+        // The next read reports a broken connection.
         let _broken = (&self.stream).write_all(&request);
     }
 }

@@ -1,12 +1,12 @@
-//! Gets each command into the cluster exactly once and in order, whichever node fails.
+//! Executes each command in the cluster exactly once and in order, even if nodes fail.
 //!
-//! Commands go in transactions, one at a time. Each watches a marker key, is sent only if that
-//! holds the number of the one before, and sets it to its own. So after a lost reply the marker
-//! tells what happened, and a transaction that lingers in a paused node fails once another has
-//! taken its place.
+//! Commands are sent in transactions, one at a time. Each watches a marker key, is sent only if the
+//! marker holds the number of the previous transaction, and sets it to its own number. After a lost
+//! reply the marker shows what happened, and a transaction that lingers in a paused node fails once
+//! another has replaced it.
 //!
-//! Only short strings of the copy go in a plain pipeline, which costs the nodes half as much, and
-//! is sent again after a failure: nothing else is written to these keys before it was answered.
+//! Short strings of the copy use a plain pipeline, which costs the nodes half as much. It can be sent
+//! again after a failure, because nothing else writes these keys before it has been answered.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -14,13 +14,14 @@ use std::time::Instant;
 
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
-use super::cluster::Cluster;
+use super::cluster::{AttemptError, Cluster};
+use super::connection::{Requests, bytes, items, parse};
+use super::endpoint::Endpoint;
 use super::limits::{
-    ANSWER_MAX, BATCH_COMMANDS, BATCH_LENGTH, DATABASES, PIPELINE_COMMANDS, PIPELINE_LENGTH,
+    BATCH_COMMANDS, BATCH_LENGTH, DATABASES, PIPELINE_COMMANDS, PIPELINE_LENGTH, REPLY_TIMEOUT,
     REQUEST_LENGTH,
 };
 use super::report::{Reason, Tally};
-use super::wire::{Requests, SILENCE, Side, bytes, items, parse};
 use crate::failure::{Failure, Kind};
 
 /// The marker, which is there as long as an import runs.
@@ -28,17 +29,17 @@ pub(super) const MARKER: &[u8] = b"warlock-admin:import";
 /// Its database: the one that applications use least.
 pub(super) const MARKER_DATABASE: u64 = DATABASES as u64 - 1;
 
-/// Gathers commands, and has them executed.
+/// Batches commands and executes them.
 pub(super) struct Writer {
     pub(super) cluster: Cluster,
-    /// What did not get there.
+    /// What was not imported.
     pub(super) skipped: Tally,
     /// Commands that were executed, and whose replies were lost.
     pub(super) unanswered: u64,
-    /// Nodes that fell silent with a pipeline, which they may still execute.
+    /// Nodes that did not answer a pipeline, and may still execute it.
     pub(super) silent: BTreeSet<String>,
     request_length_max: usize,
-    /// Tells this import from others.
+    /// Distinguishes this import from others.
     name: String,
     transactions: u64,
     /// What the marker holds.
@@ -145,7 +146,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Flushes, and deletes the keys of which only a part arrived. Says how many they were.
+    /// Flushes, and deletes the keys of which only a part arrived. Returns their number.
     pub(super) fn end_copy(&mut self) -> Result<u64, Failure> {
         self.flush()?;
         let broken = std::mem::take(&mut self.broken);
@@ -194,15 +195,15 @@ impl Writer {
             match self.cluster.attempt(&requests) {
                 Ok(replies) => break replies,
                 Err(reason) => {
-                    if reason == SILENCE {
+                    if matches!(reason, AttemptError::Unresponsive) {
                         self.silent.insert(address);
                     }
                     self.cluster.pause(began, &reason)?;
                 }
             }
         };
-        if let Some(full) = replies.iter().map(bytes).find(|text| is_about_room(text)) {
-            return Err(no_room(full));
+        if let Some(full) = replies.iter().map(bytes).find(|text| is_out_of_memory(text)) {
+            return Err(cluster_full(full));
         }
         entries.iter().zip(positions).for_each(|(entry, at)| self.note(entry, &replies[at]));
         Ok(())
@@ -222,7 +223,7 @@ impl Writer {
         }
     }
 
-    /// Goes on without the commands that the cluster does not know, or else with half at a time.
+    /// Retries without the commands that the cluster does not know, or else in two halves.
     fn execute_less(
         &mut self,
         entries: &[Entry],
@@ -281,8 +282,8 @@ impl Writer {
                     continue;
                 }
             };
-            if let Some(full) = queued.iter().map(bytes).find(|text| is_about_room(text)) {
-                return Err(no_room(full));
+            if let Some(full) = queued.iter().map(bytes).find(|text| is_out_of_memory(text)) {
+                return Err(cluster_full(full));
             }
             match queued.pop() {
                 Some(Value::Array(replies)) if replies.len() + 1 == queued.len() => {
@@ -295,7 +296,7 @@ impl Writer {
                     return Ok(Outcome::Refused(reason, queued.collect()));
                 }
                 // Keys are watched in groups, so the writes of others now and then spoil a try.
-                Some(Value::Null) if began.elapsed() < ANSWER_MAX => {}
+                Some(Value::Null) if began.elapsed() < REPLY_TIMEOUT => {}
                 _ => self.cluster.pause(began, "other clients write too much")?,
             }
         }
@@ -364,15 +365,15 @@ impl Writer {
     }
 }
 
-fn is_about_room(text: &[u8]) -> bool {
+fn is_out_of_memory(text: &[u8]) -> bool {
     text.starts_with(b"OOM") || text.starts_with(b"EXECABORT Transaction discarded because of: OOM")
 }
 
-fn no_room(text: &[u8]) -> Failure {
+fn cluster_full(text: &[u8]) -> Failure {
     Failure {
         kind: Kind::Refused,
         message: format!("the cluster is full: {}", String::from_utf8_lossy(text)),
-        next: "raise backend.memory_max, or make room on the disks, and import again",
+        next: "raise backend.memory_max, or free disk space, and import again",
     }
 }
 
@@ -380,9 +381,9 @@ fn displaced() -> Failure {
     Failure {
         kind: Kind::Refused,
         message: format!(
-            "somebody else has changed or deleted the key {} in database {MARKER_DATABASE}",
+            "another client has changed or deleted the key {} in database {MARKER_DATABASE}",
             MARKER.escape_ascii()
         ),
-        next: "run one import at a time, and let nobody flush the cluster meanwhile",
+        next: "run one import at a time, and do not flush the cluster while it runs",
     }
 }

@@ -1,16 +1,16 @@
-//! Keeps keys alive while the cluster is behind the source.
+//! Keeps keys from expiring while the cluster lags behind the source.
 //!
-//! A session that has ten seconds left in the copy may have been renewed a second later, by a
-//! command that gets its turn in a minute. So, as in any replica of Redis, nothing expires until
-//! the source says so: deadlines that are near are moved far into the future, where they can be
-//! told from all others. The cluster may fall behind again at any time, so only when the last write
-//! has arrived does a walk over its keys move them back.
+//! A key with ten seconds left in the copy may be renewed by a command that is replayed a minute
+//! later. As in a Redis replica, keys therefore expire only when the source deletes them: near
+//! deadlines are shifted far into the future, where they cannot be mistaken for real ones. The
+//! cluster can fall behind again at any time, so a scan shifts them back only after the last write.
 
 use warlock_resp::Value;
 
+use super::connection::{Requests, parse};
+use super::endpoint::Endpoint;
 use super::limits::{DATABASES, NEAR_MS};
 use super::progress::Progress;
-use super::wire::{Requests, Side, parse};
 use super::writer::{Purpose, Writer};
 use crate::failure::Failure;
 
@@ -18,7 +18,7 @@ use crate::failure::Failure;
 const SHIFT_MS: u64 = 1 << 44;
 
 /// Whether deadlines are held, and which.
-pub(super) struct Holding {
+pub(super) struct HeldDeadlines {
     is_on: bool,
     /// By so much the date of the cluster is ahead of that of this machine.
     ahead_ms: i64,
@@ -27,7 +27,7 @@ pub(super) struct Holding {
     latest_ms: u64,
 }
 
-impl Holding {
+impl HeldDeadlines {
     /// Holds nothing unless it `is_on`. The date of the cluster is `ahead_ms` of this machine's.
     pub(super) fn new(is_on: bool, ahead_ms: i64) -> Self {
         let earliest_ms = super::now_ms().saturating_add_signed(ahead_ms);
