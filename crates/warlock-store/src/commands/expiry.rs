@@ -210,17 +210,9 @@ impl Options {
     pub(super) fn parse(mut args: Args<'_>) -> Result<Self, CommandError> {
         let mut options = Self::default();
         while !args.is_empty() {
-            match () {
-                () if args.takes("NX") => options.absent = true,
-                () if args.takes("XX") => options.present = true,
-                () if args.takes("GT") => options.later = true,
-                () if args.takes("LT") => options.earlier = true,
-                () => {
-                    let word = String::from_utf8_lossy(args.next()?).into_owned();
-                    return Err(CommandError::Refused(
-                        format!("ERR Unsupported option {word}").into(),
-                    ));
-                }
+            if !options.take(&mut args) {
+                let word = String::from_utf8_lossy(args.next()?);
+                return Err(CommandError::Refused(format!("ERR Unsupported option {word}").into()));
             }
         }
         if options.absent && (options.present || options.later || options.earlier) {
@@ -239,14 +231,19 @@ impl Options {
     /// Takes one of them, if there is any.
     pub(super) fn take_one(args: &mut Args<'_>) -> Self {
         let mut options = Self::default();
-        match () {
-            () if args.takes("NX") => options.absent = true,
-            () if args.takes("XX") => options.present = true,
-            () if args.takes("GT") => options.later = true,
-            () if args.takes("LT") => options.earlier = true,
-            () => {}
-        }
+        options.take(args);
         options
+    }
+
+    fn take(&mut self, args: &mut Args<'_>) -> bool {
+        match () {
+            () if args.takes("NX") => self.absent = true,
+            () if args.takes("XX") => self.present = true,
+            () if args.takes("GT") => self.later = true,
+            () if args.takes("LT") => self.earlier = true,
+            () => return false,
+        }
+        true
     }
 
     pub(super) fn allow(&self, old_ms: Option<u64>, new_ms: u64) -> bool {

@@ -114,87 +114,119 @@ pub(crate) fn serve(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher) {
     while let Some((db, key)) = keyspace.state.clients.blocked.next_ready() {
         let key = keyspace.shared.hasher().key(&key);
         for wanted in [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery] {
-            serve_queue(keyspace, dispatcher, db, key, wanted);
+            Queues { keyspace, dispatcher }.serve_queue(db, key, wanted);
         }
     }
 }
 
-fn serve_queue(
-    keyspace: &mut Keyspace,
-    dispatcher: &mut impl Dispatcher,
-    db: usize,
-    key: Key<'_>,
-    wanted: Wanted,
-) {
-    let mut queued = QueueEntry::front(db, key.hash, wanted);
-    let mut groups_served = BTreeSet::new();
-    while let Some((next, client)) = keyspace.state.clients.blocked.behind(queued)
-        && may_have(keyspace, dispatcher, db, key, wanted)
-    {
-        queued = next;
-        let waiter =
-            Arc::clone(keyspace.state.clients.blocked.waiter(client).expect("it is queued"));
-        if groups_served.contains(&waiter.group) {
-            continue;
-        }
-        // What is given to a client that may be gone may be lost.
-        let is_in_doubt = keyspace.state.clients.is_in_doubt(client.node);
-        if !is_in_doubt && !has_nothing_new(keyspace, &waiter, key) {
-            let key = preferred(keyspace, dispatcher, &waiter, key);
-            if retry(keyspace, dispatcher, client, &waiter, key) {
+/// Serves the queues of keys.
+struct Queues<'a, D> {
+    keyspace: &'a mut Keyspace,
+    dispatcher: &'a mut D,
+}
+
+impl<D: Dispatcher> Queues<'_, D> {
+    fn serve_queue(&mut self, db: usize, key: Key<'_>, wanted: Wanted) {
+        let mut queued = QueueEntry::front(db, key.hash, wanted);
+        let mut groups_served = BTreeSet::new();
+        while let Some((next, client)) = self.keyspace.state.clients.blocked.behind(queued)
+            && self.may_have(db, key, wanted)
+        {
+            queued = next;
+            let waiter = Arc::clone(
+                self.keyspace.state.clients.blocked.waiter(client).expect("it is queued"),
+            );
+            if groups_served.contains(&waiter.group) {
                 continue;
             }
-        }
-        match wanted {
-            Wanted::Element | Wanted::Member if is_in_doubt => return,
-            Wanted::Delivery => drop(groups_served.insert(waiter.group.clone())),
-            Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Grant { .. } => {}
+            // What is given to a client that may be gone may be lost.
+            let is_in_doubt = self.keyspace.state.clients.is_in_doubt(client.node);
+            if !is_in_doubt && !has_nothing_new(self.keyspace, &waiter, key) {
+                let key = self.preferred(&waiter, key);
+                if self.retry(client, &waiter, key) {
+                    continue;
+                }
+            }
+            match wanted {
+                Wanted::Element | Wanted::Member if is_in_doubt => return,
+                Wanted::Delivery => drop(groups_served.insert(waiter.group.clone())),
+                Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Grant { .. } => {}
+            }
         }
     }
-}
 
-/// The key at which to serve a client whose turn it is at `key`. One step may have filled several
-/// of its keys, and it has listed them by priority.
-fn preferred<'k>(
-    keyspace: &Keyspace,
-    dispatcher: &impl Dispatcher,
-    waiter: &'k Waiter,
-    key: Key<'k>,
-) -> Key<'k> {
-    let Waiter { db, wanted, place, .. } = *waiter;
-    let is_its_turn = |other: &Key<'_>| {
-        let first =
-            keyspace.state.clients.blocked.behind(QueueEntry::front(db.into(), other.hash, wanted));
-        first.is_some_and(|(queued, _)| queued.place == place)
-            && may_have(keyspace, dispatcher, db.into(), *other, wanted)
-    };
-    let before = waiter.keys.iter().take_while(|it| wanted < Wanted::Entry && *it != key.bytes);
-    before.map(|other| keyspace.shared.hasher().key(other)).find(is_its_turn).unwrap_or(key)
-}
+    /// The key at which to serve a client whose turn it is at `key`. One step may have filled several
+    /// of its keys, and it has listed them by priority.
+    fn preferred<'k>(&self, waiter: &'k Waiter, key: Key<'k>) -> Key<'k> {
+        let Waiter { db, wanted, place, .. } = *waiter;
+        let is_its_turn = |other: &Key<'_>| {
+            let first = self.keyspace.state.clients.blocked.behind(QueueEntry::front(
+                db.into(),
+                other.hash,
+                wanted,
+            ));
+            first.is_some_and(|(queued, _)| queued.place == place)
+                && self.may_have(db.into(), *other, wanted)
+        };
+        let before = waiter.keys.iter().take_while(|it| wanted < Wanted::Entry && *it != key.bytes);
+        before
+            .map(|other| self.keyspace.shared.hasher().key(other))
+            .find(is_its_turn)
+            .unwrap_or(key)
+    }
 
-/// Whether a key is of the type that has what is wanted.
-fn may_have(
-    keyspace: &Keyspace,
-    dispatcher: &impl Dispatcher,
-    db: usize,
-    key: Key<'_>,
-    wanted: Wanted,
-) -> bool {
-    let mut scope = keyspace.view(db);
-    let kind = match keyspace.shared.redis {
-        Some(_) => match &dispatcher.ask_redis(&scope, &[b"TYPE", key.bytes])[..] {
-            b"+list\r\n" => Some(Kind::List),
-            b"+zset\r\n" => Some(Kind::SortedSet),
-            b"+stream\r\n" => Some(Kind::Stream),
-            _ => None,
-        },
-        None => scope.get(key).ok().flatten().map(|item| item.kind()),
-    };
-    match wanted {
-        Wanted::Element => kind == Some(Kind::List),
-        Wanted::Member => kind == Some(Kind::SortedSet),
-        Wanted::Entry => kind == Some(Kind::Stream),
-        Wanted::Delivery | Wanted::Grant { .. } => true,
+    /// Whether a key is of the type that has what is wanted.
+    fn may_have(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
+        let mut scope = self.keyspace.view(db);
+        let kind = match self.keyspace.shared.redis {
+            Some(_) => match &self.dispatcher.ask_redis(&scope, &[b"TYPE", key.bytes])[..] {
+                b"+list\r\n" => Some(Kind::List),
+                b"+zset\r\n" => Some(Kind::SortedSet),
+                b"+stream\r\n" => Some(Kind::Stream),
+                _ => None,
+            },
+            None => scope.get(key).ok().flatten().map(|item| item.kind()),
+        };
+        match wanted {
+            Wanted::Element => kind == Some(Kind::List),
+            Wanted::Member => kind == Some(Kind::SortedSet),
+            Wanted::Entry => kind == Some(Kind::Stream),
+            Wanted::Delivery | Wanted::Grant { .. } => true,
+        }
+    }
+
+    /// Executes the command of a blocked client again; says whether that has ended its wait.
+    fn retry(&mut self, client: Client, waiter: &Waiter, key: Key<'_>) -> bool {
+        let mut spans = RequestSpans::default();
+        let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
+            return false;
+        };
+        let Some(caller) = head.caller else { return false };
+        let mut bytes = Vec::new();
+        let mut reply = ReplyWriter::new(&mut bytes, caller.protocol);
+        reply.bound(self.keyspace.state.events.room_for_reply());
+        if !self.keyspace.state.clients.is_own(client) {
+            reply.limit(0);
+        }
+        self.keyspace.state.author =
+            self.keyspace.state.clients.is_own(client).then_some(client.connection);
+        let has_replied =
+            self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
+        self.keyspace.state.author = None;
+        if !has_replied {
+            return false;
+        }
+        #[expect(clippy::disallowed_methods, reason = "the command has been executed")]
+        if reply.is_out_of_bounds() {
+            reply.take_back_to(0);
+            reply.error(LOST_REPLY);
+        }
+        let mut scope = self.keyspace.scope(CLIENTS);
+        if !mutant!(ServedStaysParked) {
+            leave_queues(&mut scope, client);
+        }
+        tell(&mut scope, client, Event::Woken { connection: client.connection, reply: bytes });
+        true
     }
 }
 
@@ -212,44 +244,6 @@ fn has_nothing_new(keyspace: &Keyspace, waiter: &Waiter, key: Key<'_>) -> bool {
     }
     let mut seen = waiter.keys.iter().zip(&waiter.seen).filter(|(it, _)| *it == key.bytes);
     seen.all(|(_, &[ms, sequence])| newest <= Some(Id { ms, sequence }))
-}
-
-/// Executes the command of a blocked client again; says whether that has ended its wait.
-fn retry(
-    keyspace: &mut Keyspace,
-    dispatcher: &mut impl Dispatcher,
-    client: Client,
-    waiter: &Waiter,
-    key: Key<'_>,
-) -> bool {
-    let mut spans = RequestSpans::default();
-    let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
-        return false;
-    };
-    let Some(caller) = head.caller else { return false };
-    let mut bytes = Vec::new();
-    let mut reply = ReplyWriter::new(&mut bytes, caller.protocol);
-    reply.bound(keyspace.state.events.room_for_reply());
-    if !keyspace.state.clients.is_own(client) {
-        reply.limit(0);
-    }
-    keyspace.state.author = keyspace.state.clients.is_own(client).then_some(client.connection);
-    let has_replied = dispatcher.retry(keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
-    keyspace.state.author = None;
-    if !has_replied {
-        return false;
-    }
-    #[expect(clippy::disallowed_methods, reason = "the command has been executed")]
-    if reply.is_out_of_bounds() {
-        reply.take_back_to(0);
-        reply.error(LOST_REPLY);
-    }
-    let mut scope = keyspace.scope(CLIENTS);
-    if !mutant!(ServedStaysParked) {
-        leave_queues(&mut scope, client);
-    }
-    tell(&mut scope, client, Event::Woken { connection: client.connection, reply: bytes });
-    true
 }
 
 /// Answers a blocked client with an error, or as if its time were up. Says whether it waited.
