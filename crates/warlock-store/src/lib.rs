@@ -21,11 +21,11 @@
 //! | `apply` | the applier and the reader |
 //! | `commands` | the command table, the commands, and the executor that runs them |
 //! | `features` | locks, blocked clients, subscriptions, scripts, eviction, settings |
-//! | `snapshot` | snapshots, restores, write-backs and `DUMP` payloads |
+//! | `snapshot` | snapshots, restores and write-backs |
 //! | `keyspace` | the state, and the scope through which a step accesses it |
 //! | `storage` | tables in memory or on disk; the connection to a backing Redis |
 //! | `log` | the encoding of log entries |
-//! | `value` | items, and the values of each type |
+//! | `value` | items, the values of each type, and their `DUMP` payloads |
 //! | `base` | limits, errors, deadlines, hashing, numbers, patterns |
 
 mod apply;
