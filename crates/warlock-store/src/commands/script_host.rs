@@ -313,7 +313,7 @@ impl Dispatcher for Commands<'_, '_> {
             Class::Read | Class::Write
                 if step.scope.shared.redis.is_some() && spec.is_proxied() =>
             {
-                step.proxy(spec)
+                step.proxy(spec);
             }
             Class::Read | Class::Write => step.execute(spec),
         }

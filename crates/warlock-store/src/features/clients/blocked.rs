@@ -155,8 +155,8 @@ impl<D: Dispatcher> Queues<'_, D> {
         }
     }
 
-    /// The key at which to serve a client whose turn it is at `key`. One step may have filled several
-    /// of its keys, and it has listed them by priority.
+    /// The key at which to serve a client whose turn it is at `key`. One step may have filled
+    /// several of its keys, and it has listed them by priority.
     fn preferred<'k>(&self, waiter: &'k Waiter, key: Key<'k>) -> Key<'k> {
         let Waiter { db, wanted, place, .. } = *waiter;
         let is_its_turn = |other: &Key<'_>| {
