@@ -12,45 +12,24 @@
 //!
 //! `docs/internals/format.md` describes the files.
 
-mod block;
 mod disk;
-mod end;
 mod error;
-mod faulty_disk;
-mod foundation;
-mod frame;
-mod freeing;
-mod fs_disk;
 mod identity;
-mod key;
 pub mod limits;
-mod lineage;
-mod log_reader;
-mod mark;
-mod opening;
-mod past_cache;
-mod recovered;
-mod recovery;
-mod segment;
+mod log;
 mod snapshot;
-mod views;
-mod wal;
-mod zeros;
 
+pub use disk::faulty::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
+pub use disk::fs::{FsDisk, FsFile};
 pub use disk::{Disk, DiskFile};
 pub use error::{IoError, WalError};
-pub use faulty_disk::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
-pub use foundation::Foundation;
-pub use fs_disk::{FsDisk, FsFile};
+pub use identity::bootstrap::Foundation;
+pub use identity::key::{ClusterId, ClusterKey, Secret};
+pub use identity::lineage::{Claim, Lineage, Rivals};
+pub use identity::membership::holds_membership;
 pub use identity::{Encounters, FILE as IDENTITY_FILE, Identity, IdentityError, Notes};
-pub use key::{ClusterId, ClusterKey, Secret};
-pub use lineage::{Claim, Lineage, Rivals};
-pub use log_reader::LogReader;
-pub use opening::FoundLog;
-pub use recovered::{Note, Recovered, Tail};
+pub use log::{FoundLog, LogReader, Note, Recovered, Tail, Wal, WalOptions, WalStats};
 pub use snapshot::{
     NewestSnapshot, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotWriter,
     Snapshots,
 };
-pub use views::holds_membership;
-pub use wal::{Wal, WalOptions, WalStats};

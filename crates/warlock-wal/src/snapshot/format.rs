@@ -4,9 +4,9 @@ use bytes::{Buf, BufMut};
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, View};
 
 use super::SnapshotMeta;
-use crate::key::ClusterKey;
+use crate::identity::key::ClusterKey;
+use crate::identity::lineage::Lineage;
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, MEMBERSHIP_BYTES_MAX};
-use crate::lineage::Lineage;
 
 /// Newest version of the snapshot format that this program knows.
 pub(super) const VERSION: u32 = 1;

@@ -12,9 +12,9 @@ use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, mutant};
 use crate::disk::Disk;
 use crate::error::{Doing, IoError};
 use crate::identity::Owner;
-use crate::key::{ClusterId, ClusterKey};
+use crate::identity::key::{ClusterId, ClusterKey};
+use crate::identity::lineage::Lineage;
 use crate::limits::SNAPSHOTS_KEPT;
-use crate::lineage::Lineage;
 
 pub use read::SnapshotReader;
 pub use write::{SnapshotReceiver, SnapshotWriter};

@@ -6,8 +6,8 @@ use super::verify::{Flaw, Verifier};
 use super::{SnapshotError, SnapshotMeta};
 use crate::disk::DiskFile;
 use crate::error::Doing;
-use crate::key::ClusterKey;
-use crate::lineage::Lineage;
+use crate::identity::key::ClusterKey;
+use crate::identity::lineage::Lineage;
 
 /// An open snapshot.
 #[derive(Debug)]

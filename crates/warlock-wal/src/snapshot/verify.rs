@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::format::{self, CHUNK_HEAD_LENGTH, FOOTER_LENGTH, HEADER_LENGTH, Header, Tally};
 use super::{SnapshotError, SnapshotMeta};
-use crate::key::ClusterKey;
+use crate::identity::key::ClusterKey;
+use crate::identity::lineage::Lineage;
 use crate::limits::SNAPSHOT_CHUNK_BYTES_MAX;
-use crate::lineage::Lineage;
 
 /// Says how many bytes it needs next, takes them, and gives the chunks among them.
 #[derive(Debug)]

@@ -10,12 +10,12 @@ use super::verify::{Flaw, Verifier};
 use super::{SnapshotError, SnapshotMeta, Snapshots};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
-use crate::foundation;
 use crate::identity::Owner;
-use crate::key::ClusterKey;
+use crate::identity::bootstrap;
+use crate::identity::key::ClusterKey;
+use crate::identity::lineage::Lineage;
 use crate::limits::{SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
-use crate::lineage::Lineage;
-use crate::segment::TEMPORARY_SUFFIX;
+use crate::log::segment::TEMPORARY_SUFFIX;
 
 /// A snapshot being written. Until [`finish`](Self::finish) returned it does not exist; dropping
 /// the writer gives it up.
@@ -245,7 +245,7 @@ impl<D: Disk> Temporary<D> {
         let name = match origin {
             _ if mutant!(SnapshotWithoutRename) => name,
             Origin::Own => format!("{name}.own{TEMPORARY_SUFFIX}"),
-            Origin::Foundation => foundation::FILE.to_owned(),
+            Origin::Foundation => bootstrap::FILE.to_owned(),
             Origin::Peer => format!("{name}.peer{TEMPORARY_SUFFIX}"),
         };
         let created = match origin {
@@ -277,7 +277,7 @@ impl<D: Disk> Drop for Temporary<D> {
         if !self.is_installed {
             // If this fails, the file is removed when the log is opened the next time.
             let _ = self.snapshots.disk.remove(&self.name);
-            if self.name == foundation::FILE {
+            if self.name == bootstrap::FILE {
                 // Whoever starts the node now must not take the directory for a new one.
                 let _ = self.snapshots.disk.create(&self.name);
             }

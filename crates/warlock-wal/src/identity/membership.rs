@@ -11,11 +11,11 @@ use warlock_paxos::{
     Ballot, MembershipRecord, NodeId, Reconfiguration, View, decode_membership, encode_membership,
 };
 
-use crate::block::{self, HEAD_LENGTH};
+use crate::disk::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::limits::{MEMBERSHIP_BYTES_MAX, PAGE};
-use crate::segment::TEMPORARY_SUFFIX;
+use crate::log::segment::TEMPORARY_SUFFIX;
 
 pub(crate) const FILE: &str = "membership";
 const MAGIC: &[u8; 8] = b"WLKviews";

@@ -21,7 +21,7 @@ use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::io::Errno;
 
-use crate::segment::TEMPORARY_SUFFIX;
+use crate::log::segment::TEMPORARY_SUFFIX;
 
 /// Bytes given back in one step.
 const STEP_BYTES: u64 = 1024 * 1024;

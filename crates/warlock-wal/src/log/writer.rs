@@ -6,15 +6,15 @@ use std::io::IoSlice;
 use warlock_paxos::{Ballot, Durable, Record, Slot, mutant};
 
 use crate::disk::{Disk, DiskFile};
-use crate::end::{End, EndFile};
 use crate::error::{Doing, IoError, WalError};
-use crate::frame::Gathered;
+use crate::identity::membership::Views;
 use crate::limits::{PAGE_BYTES, PREPARE_BYTES, SECTOR, SEGMENT_BYTES};
-use crate::mark::{Kind, MARK_LENGTH, Mark, Summary};
-use crate::opening::FoundLog;
-use crate::recovered::{Recovered, before};
-use crate::segment::{self, SegmentHeader};
-use crate::views::Views;
+use crate::log::end::{End, EndFile};
+use crate::log::frame::Gathered;
+use crate::log::mark::{Kind, MARK_LENGTH, Mark, Summary};
+use crate::log::open::FoundLog;
+use crate::log::recovered::{Recovered, before};
+use crate::log::segment::{self, SegmentHeader};
 
 /// How to keep the log.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@ use warlock_paxos::{
     Ballot, Batch, MembershipRecord, PValue, Reconfiguration, Slot, SlotRange, mutant,
 };
 
-use crate::mark::Summary;
+use crate::log::mark::Summary;
 use crate::snapshot::SnapshotMeta;
 
 /// Everything that acceptor and replica start from.

@@ -8,7 +8,7 @@ use warlock_paxos::mutant;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
 use crate::limits::{PAGE, PAGE_BYTES};
-use crate::mark::Summary;
+use crate::log::mark::Summary;
 
 /// Newest version of the log format that this program knows.
 pub(crate) const VERSION: u32 = 1;

@@ -11,10 +11,10 @@ use warlock_paxos::{Batch, Slot};
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
-use crate::frame::{self, Entry};
 use crate::limits::{PAGE, PAGE_BYTES};
-use crate::mark::{Kind, MARK_LENGTH, Mark};
-use crate::segment::{self, HeaderPage, SegmentHeader};
+use crate::log::frame::{self, Entry};
+use crate::log::mark::{Kind, MARK_LENGTH, Mark};
+use crate::log::segment::{self, HeaderPage, SegmentHeader};
 
 /// A reader of the log of one data directory, which goes on where it stopped.
 #[derive(Debug)]

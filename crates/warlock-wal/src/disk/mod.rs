@@ -1,5 +1,12 @@
 //! What the crate needs of a disk: one flat directory of files, and explicit durability.
 
+pub(crate) mod block;
+mod direct;
+pub(crate) mod faulty;
+pub(crate) mod fs;
+mod reclaim;
+pub(crate) mod zeros;
+
 use std::fmt::Debug;
 use std::io::{self, IoSlice};
 

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use crate::disk::zeros::{ZEROS, is_zero};
 use crate::limits::PAGE;
-use crate::zeros::{ZEROS, is_zero};
 
 /// Bytes that are copied only where two copies differ.
 #[derive(Clone, Debug, Default)]

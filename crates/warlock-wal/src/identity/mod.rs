@@ -1,5 +1,10 @@
 //! The identity of a data directory (P7). See `docs/internals/format-identity.md`.
 
+pub(crate) mod bootstrap;
+pub(crate) mod key;
+pub(crate) mod lineage;
+pub(crate) mod membership;
+
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 
@@ -9,16 +14,14 @@ use warlock_paxos::{
     decode_membership, encode_membership,
 };
 
-use crate::block::{self, HEAD_LENGTH};
+use crate::disk::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
-use crate::foundation;
-use crate::key::{ClusterKey, Secret};
+use crate::identity::key::{ClusterKey, Secret};
+use crate::identity::lineage::{Lineage, Rivals};
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, MET_MAX, PAGE, PAGE_BYTES};
-use crate::lineage::{Lineage, Rivals};
-use crate::segment::{self, TEMPORARY_SUFFIX};
+use crate::log::segment::{self, TEMPORARY_SUFFIX};
 use crate::snapshot;
-use crate::views;
 
 /// The name of the file.
 pub const FILE: &str = "identity";
@@ -136,7 +139,7 @@ impl<D: Disk> Identity<D> {
                 let has = |is: fn(&str) -> bool| names.iter().any(|name| is(name));
                 return match () {
                     () if has(is_of_used_directory) => Err(IdentityError::Damaged),
-                    () if has(|name| name == foundation::FILE) => Err(IdentityError::Unfounded),
+                    () if has(|name| name == bootstrap::FILE) => Err(IdentityError::Unfounded),
                     () => Ok(None),
                 };
             }
@@ -533,7 +536,7 @@ fn take_met(from: &mut &[u8]) -> (NodeId, (Boot, Durable)) {
 pub(crate) fn is_of_used_directory(name: &str) -> bool {
     segment::first_in_name(name).is_some()
         || snapshot::slot_in_name(name).is_some()
-        || name == views::FILE
+        || name == membership::FILE
 }
 
 fn decode<D: Disk>(disk: D, bytes: &[u8]) -> Result<Identity<D>, IdentityError> {

@@ -8,15 +8,15 @@
 use bytes::Bytes;
 use warlock_paxos::{Slot, SlotRange, mutant};
 
+use crate::disk::zeros::is_zero;
 use crate::disk::{Disk, DiskFile};
-use crate::end::End;
 use crate::error::{Doing, IoError, WalError};
-use crate::frame::{self, Entry};
 use crate::limits::{PAGE, PAGE_BYTES, SCAN_BYTES, SECTOR};
-use crate::mark::{Found, Kind, MARK_LENGTH, Mark, Summary};
-use crate::recovered::{Note, Slots, Tail};
-use crate::segment::{self, HeaderPage, SegmentHeader};
-use crate::zeros::is_zero;
+use crate::log::end::End;
+use crate::log::frame::{self, Entry};
+use crate::log::mark::{Found, Kind, MARK_LENGTH, Mark, Summary};
+use crate::log::recovered::{Note, Slots, Tail};
+use crate::log::segment::{self, HeaderPage, SegmentHeader};
 
 /// What was read from all segments.
 pub(crate) struct Scan<F> {

@@ -7,7 +7,7 @@
 use bytes::{Buf, BufMut};
 use warlock_paxos::limits::ADDRESS_BYTES_MAX;
 
-use crate::key::ClusterKey;
+use crate::identity::key::ClusterKey;
 
 /// Nobody starts the disks again of a cluster that ended so many times ago.
 const ENDS_MAX: usize = 16;

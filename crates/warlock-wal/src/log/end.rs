@@ -9,12 +9,12 @@ use std::io::{self, IoSlice};
 use bytes::{Buf, BufMut};
 use warlock_paxos::Boot;
 
-use crate::block::{self, HEAD_LENGTH};
+use crate::disk::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::NO_START;
 use crate::limits::{PAGE, PAGE_BYTES, SECTOR};
-use crate::segment::TEMPORARY_SUFFIX;
+use crate::log::segment::TEMPORARY_SUFFIX;
 
 pub(crate) const FILE: &str = "log-end";
 const MAGIC: &[u8; 8] = b"WLKlgend";

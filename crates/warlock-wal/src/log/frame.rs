@@ -5,9 +5,9 @@ use std::io::IoSlice;
 use bytes::{Buf, BufMut, Bytes};
 use warlock_paxos::{Ballot, Batch, NodeId, Slot, SlotRange, View};
 
+use crate::disk::zeros::{ZEROS, is_zero};
 use crate::limits::{PAGE_BYTES, SECTOR};
-use crate::mark::{ENTRY_LENGTH, Kind, MARK_LENGTH, Mark, Summary};
-use crate::zeros::{ZEROS, is_zero};
+use crate::log::mark::{ENTRY_LENGTH, Kind, MARK_LENGTH, Mark, Summary};
 
 const ACCEPT: u8 = 1;
 const LEARN: u8 = 2;

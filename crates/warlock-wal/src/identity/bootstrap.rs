@@ -7,14 +7,14 @@
 use warlock_paxos::{Incarnation, LogTime, MembershipRecord, NodeId, Slot};
 
 use crate::disk::Disk;
-use crate::end;
 use crate::error::Doing;
+use crate::identity::key::{ClusterKey, Secret};
+use crate::identity::lineage::Lineage;
+use crate::identity::membership::Views;
 use crate::identity::{Identity, IdentityError, is_of_used_directory};
-use crate::key::{ClusterKey, Secret};
-use crate::lineage::Lineage;
-use crate::segment::TEMPORARY_SUFFIX;
+use crate::log::end;
+use crate::log::segment::TEMPORARY_SUFFIX;
 use crate::snapshot;
-use crate::views::Views;
 
 /// The state, as long as it is not in its place.
 pub(crate) const FILE: &str = "foundation.tmp";

@@ -10,17 +10,17 @@ use std::collections::VecDeque;
 use warlock_paxos::{Ballot, MembershipRecord, Slot, SlotRange, decode_membership, mutant};
 
 use crate::disk::{Disk, DiskFile};
-use crate::end::{End, EndFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::Owner;
+use crate::identity::membership::{self, Views};
 use crate::limits::{LOST_FRAMES, PAGE_BYTES, SEGMENT_BYTES_MIN};
-use crate::mark::Summary;
-use crate::recovered::{Note, Recovered, Slots, Tail};
-use crate::recovery::{self, LastSegment, Scan};
-use crate::segment::{self, SegmentHeader, TEMPORARY_SUFFIX};
+use crate::log::end::{End, EndFile};
+use crate::log::mark::Summary;
+use crate::log::recovered::{Note, Recovered, Slots, Tail};
+use crate::log::recovery::{self, LastSegment, Scan};
+use crate::log::segment::{self, SegmentHeader, TEMPORARY_SUFFIX};
+use crate::log::writer::{Active, Closed, Wal, WalOptions, write_seal};
 use crate::snapshot::{SnapshotMeta, Snapshots};
-use crate::views::{self, Views};
-use crate::wal::{Active, Closed, Wal, WalOptions, write_seal};
 
 /// A log that was read and not touched.
 #[derive(Debug)]
@@ -151,7 +151,7 @@ impl<D: Disk> FoundLog<D> {
         if end.boot != 0 && options.syncs {
             disk.sync_all().doing("sync", ".")?;
         }
-        if names.iter().any(|name| name == views::FILE) {
+        if names.iter().any(|name| name == membership::FILE) {
             // A rename whose sync failed once may not be durable whatever a later sync says.
             views.store(&disk)?;
         }

@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use rustix::fs::{Advice, AtFlags, FallocateFlags, FlockOperation, OFlags, StatxFlags};
 use rustix::io::{Errno, retry_on_intr};
 
+use crate::disk::direct::{Part, is_misaligned, is_past_cache, use_cache};
+use crate::disk::reclaim::Freeing;
 use crate::disk::{Disk, DiskFile, removed};
-use crate::freeing::Freeing;
-use crate::past_cache::{Part, is_misaligned, is_past_cache, use_cache};
 
 const LOCK_FILE: &str = "lock";
 
@@ -135,7 +135,7 @@ impl FsDisk {
     /// # Errors
     /// Whatever the system reports.
     pub fn free(&self) -> io::Result<u64> {
-        crate::freeing::free_bytes(&self.directory.handle)
+        crate::disk::reclaim::free_bytes(&self.directory.handle)
     }
 
     /// Bytes read from all files so far, by every handle: the progress of a recovery.

@@ -9,7 +9,7 @@ use super::faults::{Failure, Outcome};
 use super::pages::Pages;
 use crate::disk::removed;
 use crate::limits::SECTOR;
-use crate::segment::TEMPORARY_SUFFIX;
+use crate::log::segment::TEMPORARY_SUFFIX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FileId(u64);

@@ -1,0 +1,16 @@
+//! The write-ahead log: a sequence of frames in segment files. See `docs/internals/format-log.md`.
+
+pub(crate) mod end;
+mod frame;
+mod mark;
+mod open;
+mod reader;
+mod recovered;
+mod recovery;
+pub(crate) mod segment;
+mod writer;
+
+pub use open::FoundLog;
+pub use reader::LogReader;
+pub use recovered::{Note, Recovered, Tail};
+pub use writer::{Wal, WalOptions, WalStats};
