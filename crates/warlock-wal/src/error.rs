@@ -1,10 +1,10 @@
-//! What can go wrong, and what to do then.
+//! The errors of the disk, the log and snapshots.
 
 use std::io;
 
 use rustix::io::Errno;
 
-use crate::snapshot::SnapshotError;
+use crate::layout::SNAPSHOT_VERSION;
 
 /// An operation of the disk failed.
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +43,7 @@ impl<T> Doing<T> for io::Result<T> {
     }
 }
 
-/// Why the log cannot be opened or go on. All but [`Full`](Self::Full) stop the node.
+/// Why the log cannot be opened or written. All but [`Full`](Self::Full) stop the node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WalError {
@@ -85,4 +85,46 @@ impl WalError {
     pub(crate) fn of_new_file(error: IoError) -> Self {
         if error.is_full() { Self::Full(error) } else { Self::Io(error) }
     }
+}
+
+/// Why a snapshot cannot be written, read or received.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SnapshotError {
+    /// The disk failed. The snapshot is absent; the log is not affected.
+    #[error(transparent)]
+    Io(#[from] IoError),
+    /// The file is not what was written.
+    #[error("{file} is damaged at byte {offset}")]
+    Damaged {
+        /// The file.
+        file: String,
+        /// Where it stops making sense, in bytes from its start.
+        offset: u64,
+    },
+    /// A later version of the program wrote the file.
+    #[error(
+        "{file} has format version {version}, this program knows up to {SNAPSHOT_VERSION}: \
+         upgrade it"
+    )]
+    NewerVersion {
+        /// The file.
+        file: String,
+        /// Its format version.
+        version: u32,
+    },
+    /// There is no such snapshot, any more or yet.
+    #[error("there is no {file}")]
+    Absent {
+        /// The file that it would be in.
+        file: String,
+    },
+    /// A received part does not follow the one before.
+    #[error("snapshot part at byte {came} came, {due} is due")]
+    OutOfOrder {
+        /// The position of the part that is due.
+        due: u64,
+        /// The position of the part that came.
+        came: u64,
+    },
 }

@@ -10,11 +10,13 @@
 //! All access goes through the [`Disk`] trait: [`FsDisk`] is a real directory, [`FaultyDisk`] the
 //! double in memory that loses power, tears and reorders writes, and fails on demand.
 //!
-//! `docs/internals/format.md` describes the files.
+//! The modules are layers, highest first: `log`, `snapshot`, `identity`, `disk`, `error`, `layout`
+//! and `limits`. `docs/internals/format.md` describes the files.
 
 mod disk;
 mod error;
 mod identity;
+mod layout;
 pub mod limits;
 mod log;
 mod snapshot;
@@ -22,14 +24,14 @@ mod snapshot;
 pub use disk::faulty::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
 pub use disk::fs::{FsDisk, FsFile};
 pub use disk::{Disk, DiskFile};
-pub use error::{IoError, WalError};
-pub use identity::bootstrap::Foundation;
+pub use error::{IoError, SnapshotError, WalError};
+pub use identity::bootstrap::InitialState;
 pub use identity::key::{ClusterId, ClusterKey, Secret};
 pub use identity::lineage::{Claim, Lineage, Rivals};
 pub use identity::membership::holds_membership;
-pub use identity::{Encounters, FILE as IDENTITY_FILE, Identity, IdentityError, Notes};
+pub use identity::{Identity, IdentityError, Notes, PeerBoots};
+pub use layout::IDENTITY_FILE;
 pub use log::{FoundLog, LogReader, Note, Recovered, Tail, Wal, WalOptions, WalStats};
 pub use snapshot::{
-    NewestSnapshot, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotWriter,
-    Snapshots,
+    NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotWriter, Snapshots,
 };

@@ -24,7 +24,7 @@ fuzz_target!(|data: &[u8]| {
     write(&disk, &content);
     let Ok(loaded) = Identity::load(disk.clone()) else { return };
     let mut identity = loaded.expect("the file is there");
-    identity.begin_start(77, Span::from_millis(500)).expect("the double works");
+    identity.record_boot(77, Span::from_millis(500)).expect("the double works");
     let key = ClusterKey { id: ClusterId::new(7), secret: Secret::new([7; 32]) };
     identity.record_admission(NodeId::new(7), key, Lineage::NONE).expect("the double works");
     let again = Identity::load(disk).expect("it was just written").expect("the file is there");

@@ -12,8 +12,8 @@ use warlock_paxos::{
 };
 use warlock_store::{Audit, SnapshotStep};
 use warlock_wal::{
-    Claim, Disk, DiskFile, Foundation, Identity, Lineage, Recovered, SnapshotMeta, SnapshotReader,
-    Snapshots, WalOptions,
+    Claim, Disk, DiskFile, Identity, InitialState, Lineage, Recovered, SnapshotMeta,
+    SnapshotReader, Snapshots, WalOptions,
 };
 
 use crate::apply::machine::{Decided, Machine};
@@ -100,7 +100,7 @@ fn found<D: Disk>(
     founding.listened();
     let (key, first) = founding.due().ok_or("F1: one node founds a cluster alone")?;
     let audit = Audit::new(options.shards);
-    let writer = Snapshots::new(disk.clone()).lay(&meta, &key, &lineage);
+    let writer = Snapshots::new(disk.clone()).begin_initial(&meta, &key, &lineage);
     let mut writer = writer.map_err(|error| error.to_string())?;
     while let Some(chunk) = next_chunk()? {
         audit.chunk(&chunk).map_err(|error| error.to_string())?;
@@ -113,9 +113,9 @@ fn found<D: Disk>(
     }
     writer.leave().map_err(|error| error.to_string())?;
     let wish = Some(options.node).filter(|wish| *wish != node);
-    let foundation = Foundation { key, lineage, clocks, first, wish, slot };
+    let foundation = InitialState { key, lineage, clocks, first, requested_id: wish, slot };
     let incarnation = incarnation_of(&seed);
-    Identity::found(disk, options.cluster, node, incarnation, seed, foundation)
+    Identity::bootstrap(disk, options.cluster, node, incarnation, seed, foundation)
         .map(drop)
         .map_err(|error| error.to_string())
 }

@@ -177,7 +177,7 @@ impl<D: Disk> Recovery<D> {
         let (mut wal, mut recovered) = open(found, &identity, membership.is_some())?;
         // Only now: a first start that ends before it has a log may make one the next time.
         let earlier_grant = identity.longest_grant();
-        let begun = identity.begin_start(options.entropy, options.grant);
+        let begun = identity.record_boot(options.entropy, options.grant);
         begun.map_err(|error| error.to_string())?;
         if !options.syncs {
             // Peers will know this start, and take a directory without it for an older copy.
@@ -314,7 +314,7 @@ pub(crate) fn own_identity<D: Disk>(
     let mut found = Identity::load(disk.clone()).map_err(|error| error.to_string())?;
     if let Some(identity) = &mut found {
         identity.expect(options.cluster, options.node).map_err(|error| error.to_string())?;
-        identity.settle().map_err(|error| error.to_string())?;
+        identity.complete_bootstrap().map_err(|error| error.to_string())?;
     }
     Ok(found)
 }

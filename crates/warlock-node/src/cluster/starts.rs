@@ -18,7 +18,7 @@ use warlock_paxos::{
     limits::{WALL_AHEAD_ERROR_MICROS, WALL_CLOCK_MICROS},
     mutant,
 };
-use warlock_wal::{Encounters, Notes};
+use warlock_wal::{Notes, PeerBoots};
 
 /// How long the word of a peer counts that another copy runs; it is repeated with each attempt to
 /// connect.
@@ -134,7 +134,7 @@ pub struct StartRegister {
     /// What is on record of the two.
     written: (bool, Option<LogTime>),
     /// What all members were told last, and when.
-    told: (Encounters, Instant),
+    told: (PeerBoots, Instant),
     write_at: Instant,
 }
 
@@ -205,7 +205,7 @@ impl StartRegister {
             clocks_unwritten: None,
             clock_set: None,
             written: (notes.is_barred, notes.clocks),
-            told: (Encounters::new(), now),
+            told: (PeerBoots::new(), now),
             write_at: now,
         }
     }
@@ -298,7 +298,7 @@ impl StartRegister {
         Notes { met: self.met_all(), is_barred: self.is_barred, clocks: self.clocks }
     }
 
-    fn met_all(&self) -> Encounters {
+    fn met_all(&self) -> PeerBoots {
         let met = self.members.iter();
         met.map(|(&node, known)| (node, (known.start, known.memory))).collect()
     }

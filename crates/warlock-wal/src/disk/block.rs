@@ -1,10 +1,34 @@
-//! The block that small files consist of, twice: magic, checksum, version, length, and what the
-//! file is for. See `docs/internals/format.md`.
+//! The checksummed block that the small files store twice: magic, checksum, version, length and
+//! content. See `docs/internals/format.md`.
 
-use bytes::Buf;
+use bytes::{Buf, BufMut};
+
+use crate::limits::PAGE;
 
 /// Magic, checksum, version and length.
 pub(crate) const HEAD_LENGTH: usize = 8 + 4 + 4 + 4;
+
+/// Starts a block. [`seal`] fills in its checksum and length.
+pub(crate) fn begin(magic: &[u8; 8], version: u32) -> Vec<u8> {
+    let mut block = magic.to_vec();
+    [0, version, 0].into_iter().for_each(|field| block.put_u32_le(field));
+    block
+}
+
+/// Pads a block to whole pages, and completes its head.
+pub(crate) fn seal(mut block: Vec<u8>) -> Vec<u8> {
+    block.resize(block.len().next_multiple_of(PAGE), 0);
+    let length = u32::try_from(block.len()).expect("a block has few pages");
+    block[16..20].copy_from_slice(&length.to_le_bytes());
+    let checksum = checksum(&block);
+    block[8..12].copy_from_slice(&checksum.to_le_bytes());
+    block
+}
+
+/// The first undamaged copy of the block in a file.
+pub(crate) fn find<'a>(file: &'a [u8], magic: &[u8; 8], length_min: usize) -> Option<&'a [u8]> {
+    (0..file.len()).step_by(PAGE).find_map(|start| good(&file[start..], magic, length_min))
+}
 
 /// The block at the start of `bytes`, if it is undamaged and has at least `length_min` bytes.
 pub(crate) fn good<'a>(bytes: &'a [u8], magic: &[u8; 8], length_min: usize) -> Option<&'a [u8]> {
@@ -19,7 +43,7 @@ pub(crate) fn good<'a>(bytes: &'a [u8], magic: &[u8; 8], length_min: usize) -> O
     (stored == checksum(block)).then_some(block)
 }
 
-/// Of everything but itself.
+/// The checksum of a block, which covers all its other bytes.
 pub(crate) fn checksum(block: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&block[..8]), &block[12..])
 }

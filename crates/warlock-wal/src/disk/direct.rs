@@ -1,4 +1,4 @@
-//! Writing a file to the disk and not to the cache, one part after the other.
+//! Sequential writes with direct I/O, which bypass the page cache.
 
 use std::fs::File;
 use std::io::{self, IoSlice};

@@ -1,4 +1,4 @@
-//! A real directory.
+//! A [`Disk`] on a directory of the file system.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -12,7 +12,7 @@ use rustix::fs::{Advice, AtFlags, FallocateFlags, FlockOperation, OFlags, StatxF
 use rustix::io::{Errno, retry_on_intr};
 
 use crate::disk::direct::{Part, is_misaligned, is_past_cache, use_cache};
-use crate::disk::reclaim::Freeing;
+use crate::disk::reclaim::Reclaimer;
 use crate::disk::{Disk, DiskFile, removed};
 
 const LOCK_FILE: &str = "lock";
@@ -28,7 +28,7 @@ const SLICES_MAX: usize = 1024;
 pub struct FsDisk {
     directory: Arc<Directory>,
     bytes_read: Arc<AtomicU64>,
-    freeing: Arc<Mutex<Freeing>>,
+    freeing: Arc<Mutex<Reclaimer>>,
     syncs: bool,
     frees_slowly: bool,
 }
@@ -47,7 +47,7 @@ pub struct FsFile {
     /// Only of a file that is written past the cache.
     part: Option<Mutex<Part>>,
     bytes_read: Arc<AtomicU64>,
-    freeing: Arc<Mutex<Freeing>>,
+    freeing: Arc<Mutex<Reclaimer>>,
     syncs: bool,
 }
 
@@ -79,7 +79,7 @@ impl FsDisk {
         Ok(Self {
             directory: Arc::new(directory),
             bytes_read: Arc::default(),
-            freeing: Arc::new(Mutex::new(Freeing::new(path.join(RESERVE_FILE)))),
+            freeing: Arc::new(Mutex::new(Reclaimer::new(path.join(RESERVE_FILE)))),
             syncs: true,
             frees_slowly: false,
         })
@@ -305,7 +305,7 @@ impl FsFile {
             file: File::open(path)?,
             part: None,
             bytes_read: Arc::default(),
-            freeing: Arc::new(Mutex::new(Freeing::none())),
+            freeing: Arc::new(Mutex::new(Reclaimer::none())),
             syncs: true,
         })
     }

@@ -1,4 +1,4 @@
-//! What the crate needs of a disk: one flat directory of files, and explicit durability.
+//! The [`Disk`] trait: one flat directory of files, with explicit durability.
 
 pub(crate) mod block;
 mod direct;

@@ -1,13 +1,12 @@
-//! Giving the space of large files back bit by bit, and keeping some for a full disk.
+//! Frees the space of large files gradually, and keeps a reserve for a full disk.
 //!
-//! A file system that discards what it frees keeps the disk busy with it: 350 MiB at once hold the
-//! syncs of the log up for 25 ms. A file that is removed while it is open keeps its space, and is
-//! made shorter step by step; should the process end, the system frees all of it.
+//! A file system that discards freed blocks keeps the disk busy: freeing 350 MiB at once delays the
+//! syncs of the log by 25 ms. A file that is removed while open keeps its space, and is then
+//! truncated step by step. If the process exits, the system frees the rest.
 //!
-//! That would also cut the file for everybody else who has it: under another name, as backups made
-//! of hard links do, or open, as a program does that copies it. Nothing tells who has a file open.
-//! But a file is watched from its creation on, and whoever opens it gives a sign, this process
-//! included. After that its space is left to the system, like that of any file with another name.
+//! Truncation would also affect other users of the file: a backup made of hard links, or a program
+//! that is copying it. Open handles cannot be listed, so each file is watched from its creation for
+//! any open, even by this process. A file that was opened, or has another link, is never truncated.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -17,11 +16,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use crate::layout::TEMPORARY_SUFFIX;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::io::Errno;
-
-use crate::log::segment::TEMPORARY_SUFFIX;
 
 /// Bytes given back in one step.
 const STEP_BYTES: u64 = 1024 * 1024;
@@ -32,9 +30,9 @@ const SMALL_BYTES: u64 = 8 * STEP_BYTES;
 /// Files that are watched at a time, as each is kept open; the space of others is freed at once.
 const PRESENT_MAX: usize = 32;
 
-/// The files of a directory that nobody else has ever opened, and what is set aside there.
+/// Tracks the files that are safe to truncate, and the directory's reserve of space.
 #[derive(Debug)]
-pub(crate) struct Freeing {
+pub(crate) struct Reclaimer {
     /// Where space is set aside.
     place: PathBuf,
     reserve: Option<File>,
@@ -46,7 +44,7 @@ pub(crate) struct Freeing {
     removed: Vec<Untouched>,
 }
 
-/// A file that was created by this process, and that nobody has opened since.
+/// A file that was created by this process, and has not been opened since.
 #[derive(Debug)]
 struct Untouched {
     file: File,
@@ -67,7 +65,7 @@ impl Untouched {
     }
 }
 
-impl Freeing {
+impl Reclaimer {
     /// Knows of nothing but what an earlier process set aside in the file at `reserve`.
     pub(crate) fn new(place: PathBuf) -> Self {
         let reserve = OpenOptions::new().write(true).open(&place).ok();
@@ -233,7 +231,7 @@ mod tests {
     #[test]
     fn a_long_log_takes_no_more_open_files() {
         let directory = tempfile::tempdir().unwrap();
-        let mut freeing = Freeing::none();
+        let mut freeing = Reclaimer::none();
         for number in 0..2 * PRESENT_MAX {
             let path = directory.path().join(number.to_string());
             freeing.watch(&File::create(&path).unwrap(), &path);

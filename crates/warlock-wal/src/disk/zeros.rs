@@ -1,4 +1,4 @@
-//! Bytes that were never written, and those that are written as if they were not.
+//! Detects and supplies zero bytes, which is what unwritten space reads as.
 
 use crate::limits::PAGE;
 

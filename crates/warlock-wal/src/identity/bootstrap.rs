@@ -1,8 +1,8 @@
-//! The state that a cluster of one node begins with, in the place of whatever the directory held.
+//! Replaces the content of a data directory with the initial state of a new one-node cluster.
 //!
-//! The state is written first, under a name that counts for nothing. Then one rename gives the
-//! directory another identity. Before it, the directory is what it was; from then on it belongs to
-//! the new cluster, and whoever opens it next puts the state in its place, should that not be done.
+//! The state is first written under a temporary name. One rename then gives the directory its new
+//! identity. Before that rename the directory is unchanged. After it, the directory belongs to the
+//! new cluster, and the next start installs the state if that was interrupted.
 
 use warlock_paxos::{Incarnation, LogTime, MembershipRecord, NodeId, Slot};
 
@@ -10,18 +10,15 @@ use crate::disk::Disk;
 use crate::error::Doing;
 use crate::identity::key::{ClusterKey, Secret};
 use crate::identity::lineage::Lineage;
-use crate::identity::membership::Views;
-use crate::identity::{Identity, IdentityError, is_of_used_directory};
-use crate::log::end;
-use crate::log::segment::TEMPORARY_SUFFIX;
-use crate::snapshot;
+use crate::identity::membership::StoredMembership;
+use crate::identity::{Identity, IdentityError};
+use crate::layout::{
+    DAMAGED_SUFFIX, INITIAL_STATE_FILE, LOG_END_FILE, TEMPORARY_SUFFIX, shows_use, snapshot_name,
+};
 
-/// The state, as long as it is not in its place.
-pub(crate) const FILE: &str = "foundation.tmp";
-
-/// What a cluster of one node is founded with.
+/// What a new one-node cluster starts with.
 #[derive(Clone, Debug)]
-pub struct Foundation {
+pub struct InitialState {
     /// The new cluster.
     pub key: ClusterKey,
     /// The clusters whose state that was.
@@ -31,13 +28,14 @@ pub struct Foundation {
     /// Its first membership, which is in force.
     pub first: MembershipRecord,
     /// The id that the settings of its node name, if that is another one.
-    pub wish: Option<NodeId>,
-    /// Its state: what [`Snapshots::lay`](crate::Snapshots::lay) wrote of the slots below.
+    pub requested_id: Option<NodeId>,
+    /// Its state: what [`Snapshots::begin_initial`](crate::Snapshots::begin_initial) wrote of the
+    /// slots below.
     pub slot: Slot,
 }
 
 impl<D: Disk> Identity<D> {
-    /// Gives the directory to a new cluster of `node` alone, and what it held before to nobody.
+    /// Makes the directory that of a new cluster of `node` alone, and discards its old content.
     ///
     /// # Errors
     /// [`IdentityError::Io`]. The directory is then what it was, or belongs to the new cluster.
@@ -45,55 +43,57 @@ impl<D: Disk> Identity<D> {
     /// # Panics
     /// If the name of the cluster is longer than
     /// [`CLUSTER_NAME_BYTES_MAX`](crate::limits::CLUSTER_NAME_BYTES_MAX).
-    pub fn found(
+    pub fn bootstrap(
         disk: D,
         cluster: &str,
         node: NodeId,
         incarnation: Incarnation,
         seed: Secret,
-        foundation: Foundation,
+        initial_state: InitialState,
     ) -> Result<Self, IdentityError> {
-        let Foundation { key, lineage, clocks, first, wish, slot } = foundation;
+        let InitialState { key, lineage, clocks, first, requested_id, slot } = initial_state;
         let mut identity = Self::new(disk, cluster, node, incarnation, seed);
         (identity.key, identity.founding) = (Some(key), Some(first));
         identity.notes.clocks = clocks;
-        (identity.lineage, identity.wish, identity.foundation) = (lineage, wish, Some(slot));
+        (identity.lineage, identity.requested_id, identity.initial_state) =
+            (lineage, requested_id, Some(slot));
         // The state must not get lost behind the identity that names it.
         identity.disk.sync_directory().doing("sync", ".")?;
         identity.store()?;
-        identity.settle()?;
+        identity.complete_bootstrap()?;
         Ok(identity)
     }
 
-    /// Ends what [`found`](Self::found) began, if it could not. To be called before anything else
-    /// in the directory is read.
+    /// Ends what [`bootstrap`](Self::bootstrap) began, if it could not. To be called before
+    /// anything else in the directory is read.
     ///
     /// # Errors
     /// [`IdentityError::Io`]; it can be tried again.
-    pub fn settle(&mut self) -> Result<(), IdentityError> {
-        let Some(slot) = self.foundation else { return Ok(()) };
-        let (disk, name) = (self.disk.clone(), snapshot::name(slot));
+    pub fn complete_bootstrap(&mut self) -> Result<(), IdentityError> {
+        let Some(slot) = self.initial_state else { return Ok(()) };
+        let (disk, name) = (self.disk.clone(), snapshot_name(slot));
         let mut names = disk.list().doing("list", ".")?;
-        if !names.iter().any(|name| name == FILE) {
+        if !names.iter().any(|name| name == INITIAL_STATE_FILE) {
             // It has its name already. But a rename whose sync failed may not be durable whatever
             // a later sync says, so it is done once more.
-            disk.rename(&name, FILE).doing("rename", &name)?;
+            disk.rename(&name, INITIAL_STATE_FILE).doing("rename", &name)?;
             names.retain(|other| *other != name);
         }
         let is_old = |name: &&String| {
-            let is_aside = name.ends_with(snapshot::DAMAGED_SUFFIX);
-            let is_unfinished = name.ends_with(TEMPORARY_SUFFIX) && *name != FILE;
-            is_of_used_directory(name) || *name == end::FILE || is_aside || is_unfinished
+            let is_aside = name.ends_with(DAMAGED_SUFFIX);
+            let is_unfinished = name.ends_with(TEMPORARY_SUFFIX) && *name != INITIAL_STATE_FILE;
+            shows_use(name) || *name == LOG_END_FILE || is_aside || is_unfinished
         };
         for name in names.iter().filter(is_old) {
             disk.remove(name).doing("remove", name)?;
         }
         disk.sync_directory().doing("sync", ".")?;
-        let views = Views { edition: 1, in_force: self.founding.clone(), accepted: None };
+        let views =
+            StoredMembership { edition: 1, in_force: self.founding.clone(), accepted: None };
         views.store(&disk)?;
-        disk.rename(FILE, &name).doing("rename", FILE)?;
+        disk.rename(INITIAL_STATE_FILE, &name).doing("rename", INITIAL_STATE_FILE)?;
         disk.sync_directory().doing("sync", ".")?;
-        self.foundation = None;
+        self.initial_state = None;
         self.store()
     }
 }

@@ -1,4 +1,4 @@
-//! What tells one cluster from all others, and its members from strangers (F2).
+//! A cluster's public id, and the secret that authenticates its members (F2).
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// Random bytes that nobody else may see: they are never logged, published or compared as they are.
+/// Secret random bytes. They are never logged, published or compared directly.
 #[derive(Clone)]
 pub struct Secret([u8; Self::LENGTH]);
 

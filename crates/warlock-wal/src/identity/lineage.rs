@@ -1,20 +1,20 @@
-//! What a cluster knows of those whose state it goes on with, after `recover` or `restore`.
+//! The predecessors of a cluster that was created by `recover` or `restore`.
 //!
-//! Their nodes may start again, and would grant each lock a second time. To tell them that their
-//! cluster has ended takes a proof and an address. Settings have neither, so both go wherever the
-//! state goes: into the identity of each member, and into each snapshot and backup.
+//! Their nodes may start again, and would grant each lock a second time. Telling them that their
+//! cluster has ended needs a proof and their addresses. The settings have neither, so both travel
+//! with the state: in the identity of each member, and in each snapshot and backup.
 
 use bytes::{Buf, BufMut};
 use warlock_paxos::limits::ADDRESS_BYTES_MAX;
 
 use crate::identity::key::ClusterKey;
 
-/// Nobody starts the disks again of a cluster that ended so many times ago.
+/// Predecessors that are remembered; the nodes of older ones are assumed to be gone.
 const ENDS_MAX: usize = 16;
 /// More than any one cluster has members.
 const ADDRESSES_MAX: usize = 32;
 
-/// The clusters that one goes back to, the last one first.
+/// The predecessors of a cluster, newest first.
 #[derive(Clone, Debug)]
 pub struct Lineage {
     /// That it is the only one with their state.
@@ -117,7 +117,7 @@ impl Lineage {
     }
 }
 
-/// Who must not go on beside a cluster, as clients would get each lock from both: it gives way.
+/// The clusters to which a cluster yields if they still run, since both would grant each lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rivals {
     /// It began with nothing, or lives beside the cluster whose state it has.

@@ -1,7 +1,7 @@
-//! The membership of a node, beside its log. See `docs/internals/format-identity.md`.
+//! The membership file. See `docs/internals/format-identity.md`.
 //!
-//! It changes rarely and must outlive every truncation, so it is a file of its own that is replaced
-//! as a whole. It is made durable before the frame that depends on it.
+//! The membership changes rarely and must outlive every truncation of the log, so it has its own
+//! file, which is replaced as a whole. It is made durable before the frame that depends on it.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -14,10 +14,9 @@ use warlock_paxos::{
 use crate::disk::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
+use crate::layout::{MEMBERSHIP_FILE, TEMPORARY_SUFFIX};
 use crate::limits::{MEMBERSHIP_BYTES_MAX, PAGE};
-use crate::log::segment::TEMPORARY_SUFFIX;
 
-pub(crate) const FILE: &str = "membership";
 const MAGIC: &[u8; 8] = b"WLKviews";
 const VERSION: u32 = 1;
 const FIXED_LENGTH: usize = HEAD_LENGTH + 4 + 8 + 8 + 2 + 2 + 4 + 4;
@@ -28,12 +27,12 @@ const FILE_BYTES_MAX: u64 = 4 * (MEMBERSHIP_BYTES_MAX as u64 + PAGE as u64);
 /// cluster that it knows by itself. Whether it is in order only reading the directory shows.
 #[must_use]
 pub fn holds_membership(path: &Path) -> bool {
-    path.join(FILE).is_file()
+    path.join(MEMBERSHIP_FILE).is_file()
 }
 
-/// What the file holds.
+/// The content of the membership file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Views {
+pub(crate) struct StoredMembership {
     /// How often the file was written. The log repeats it, so that a lost file is noticed.
     pub(crate) edition: u32,
     /// The newest membership known to be in force; `None` before there is one.
@@ -42,38 +41,31 @@ pub(crate) struct Views {
     pub(crate) accepted: Option<Reconfiguration>,
 }
 
-impl Views {
+impl StoredMembership {
     /// Reads the file; nothing if there is none.
     ///
     /// # Errors
     /// [`WalError::MembershipLost`] if both copies are damaged.
     pub(crate) fn load<D: Disk>(disk: &D) -> Result<Self, WalError> {
-        let file = match disk.open(FILE) {
+        let file = match disk.open(MEMBERSHIP_FILE) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            other => other.doing("open", FILE)?,
+            other => other.doing("open", MEMBERSHIP_FILE)?,
         };
-        let length = file.length().doing("look at", FILE)?.min(FILE_BYTES_MAX);
+        let length = file.length().doing("look at", MEMBERSHIP_FILE)?.min(FILE_BYTES_MAX);
         let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
-        let filled = file.read_at(&mut bytes, 0).doing("read", FILE)?;
-        let bytes = &bytes[..filled];
-        let mut starts = (0..bytes.len()).step_by(PAGE);
-        let Some(block) =
-            starts.find_map(|start| block::good(&bytes[start..], MAGIC, FIXED_LENGTH))
-        else {
-            return Err(WalError::MembershipLost);
-        };
-        decode(block)
+        let filled = file.read_at(&mut bytes, 0).doing("read", MEMBERSHIP_FILE)?;
+        decode(block::find(&bytes[..filled], MAGIC, FIXED_LENGTH).ok_or(WalError::MembershipLost)?)
     }
 
     /// Replaces the file.
     pub(crate) fn store<D: Disk>(&self, disk: &D) -> Result<(), IoError> {
-        let temporary = format!("{FILE}{TEMPORARY_SUFFIX}");
+        let temporary = format!("{MEMBERSHIP_FILE}{TEMPORARY_SUFFIX}");
         let block = self.encode();
         let file = disk.create(&temporary).doing("create", &temporary)?;
         file.write_at(&mut [IoSlice::new(&block), IoSlice::new(&block)], 0)
             .doing("write", &temporary)?;
         file.sync_data().doing("sync", &temporary)?;
-        disk.rename(&temporary, FILE).doing("rename", &temporary)?;
+        disk.rename(&temporary, MEMBERSHIP_FILE).doing("rename", &temporary)?;
         disk.sync_directory().doing("sync", ".")
     }
 
@@ -83,11 +75,7 @@ impl Views {
         let accepted = self.accepted.as_ref().map(|accepted| encode_membership(&accepted.record));
         let accepted = accepted.unwrap_or_default();
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).expect("memberships are limited");
-        let mut block = Vec::new();
-        block.put_slice(MAGIC);
-        block.put_u32_le(0);
-        block.put_u32_le(VERSION);
-        block.put_u32_le(0);
+        let mut block = block::begin(MAGIC, VERSION);
         block.put_u32_le(self.edition);
         block.put_u64_le(ballot.view.number());
         block.put_u64_le(ballot.round);
@@ -97,20 +85,19 @@ impl Views {
         block.put_u32_le(length(&accepted));
         block.put_slice(&in_force);
         block.put_slice(&accepted);
-        block.resize(block.len().next_multiple_of(PAGE), 0);
-        let block_length = length(&block);
-        block[16..20].copy_from_slice(&block_length.to_le_bytes());
-        let checksum = block::checksum(&block);
-        block[8..12].copy_from_slice(&checksum.to_le_bytes());
-        block
+        block::seal(block)
     }
 }
 
-fn decode(block: &[u8]) -> Result<Views, WalError> {
+fn decode(block: &[u8]) -> Result<StoredMembership, WalError> {
     let mut from = &block[12..];
     let version = from.get_u32_le();
     if version > VERSION {
-        return Err(WalError::NewerVersion { file: FILE.to_owned(), version, known: VERSION });
+        return Err(WalError::NewerVersion {
+            file: MEMBERSHIP_FILE.to_owned(),
+            version,
+            known: VERSION,
+        });
     }
     from.advance(4);
     let edition = from.get_u32_le();
@@ -133,5 +120,5 @@ fn decode(block: &[u8]) -> Result<Views, WalError> {
     let in_force = membership_record(in_force_length)?;
     let accepted = membership_record(accepted_length)?;
     let accepted = accepted.map(|record| Reconfiguration { ballot, record });
-    Ok(Views { edition, in_force, accepted })
+    Ok(StoredMembership { edition, in_force, accepted })
 }

@@ -1,8 +1,8 @@
-//! Where the log ends at least, on record apart from it. See `docs/internals/format-log.md`.
+//! Records a lower bound for the end of the log, outside the log.
 //!
-//! A newest segment that is gone or empty looks like a log that ended before it, and the promises
-//! in it like promises that were never made. So the log says here which segment it goes on in,
-//! before it writes a frame there; and after each frame, without a sync, which one that was.
+//! A missing or empty newest segment would look like a shorter log, and its promises as if they had
+//! never been made. This file therefore names the current segment before any frame is written
+//! there, and, without a sync, the last frame after each write. See `docs/internals/format-log.md`.
 
 use std::io::{self, IoSlice};
 
@@ -12,11 +12,10 @@ use warlock_paxos::Boot;
 use crate::disk::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
-use crate::identity::NO_START;
+use crate::identity::NO_BOOT;
+use crate::layout::{LOG_END_FILE, TEMPORARY_SUFFIX};
 use crate::limits::{PAGE, PAGE_BYTES, SECTOR};
-use crate::log::segment::TEMPORARY_SUFFIX;
 
-pub(crate) const FILE: &str = "log-end";
 const MAGIC: &[u8; 8] = b"WLKlgend";
 const VERSION: u32 = 1;
 const LENGTH: usize = HEAD_LENGTH + 8 + 8 + 8 + 16 + 4 + 4 + 16;
@@ -28,7 +27,7 @@ const NEWEST_START: u64 = 2 * PLACE_BYTES;
 const NEWEST_MAGIC: &[u8; 8] = b"WLKnewfr";
 const NEWEST_LENGTH: usize = HEAD_LENGTH + 8;
 
-/// What is known of the log apart from it.
+/// The recorded lower bound for the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct End {
     /// How often this was written.
@@ -63,24 +62,24 @@ impl End {
         boot: 0,
         membership: 0,
         state_lost: false,
-        start: NO_START,
+        start: NO_BOOT,
     };
 
     /// Reads the file; `None` if there is none, or nothing of it can be read.
     pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<Self>, WalError> {
-        let file = match disk.open(FILE) {
+        let file = match disk.open(LOG_END_FILE) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            other => other.doing("open", FILE)?,
+            other => other.doing("open", LOG_END_FILE)?,
         };
         let mut bytes = vec![0; 5 * PAGE];
-        let filled = file.read_at(&mut bytes, 0).doing("read", FILE)?;
+        let filled = file.read_at(&mut bytes, 0).doing("read", LOG_END_FILE)?;
         let mut newest: Option<Self> = None;
         let mut copies = bytes[..filled].chunks(PAGE);
         for copy in copies.by_ref().take(4) {
             let Some(block) = block::good(copy, MAGIC, LENGTH) else { continue };
             let version = (&block[12..]).get_u32_le();
             if version > VERSION {
-                let file = FILE.to_owned();
+                let file = LOG_END_FILE.to_owned();
                 return Err(WalError::NewerVersion { file, version, known: VERSION });
             }
             let end = Self::decode(&block[HEAD_LENGTH..]);
@@ -124,7 +123,7 @@ impl End {
 impl<F: DiskFile> EndFile<F> {
     /// Makes the file anew, durably, in the place of an old one.
     pub(crate) fn create<D: Disk<File = F>>(disk: &D, mut end: End) -> Result<Self, IoError> {
-        let temporary = format!("{FILE}{TEMPORARY_SUFFIX}");
+        let temporary = format!("{LOG_END_FILE}{TEMPORARY_SUFFIX}");
         end.edition += 1;
         let block = end.encode();
         let file = disk.create(&temporary).doing("create", &temporary)?;
@@ -132,7 +131,7 @@ impl<F: DiskFile> EndFile<F> {
         let mut copies = [(); 5].map(|()| IoSlice::new(&block));
         file.write_at(&mut copies, 0).doing("write", &temporary)?;
         file.sync_data().doing("sync", &temporary)?;
-        disk.rename(&temporary, FILE).doing("rename", &temporary)?;
+        disk.rename(&temporary, LOG_END_FILE).doing("rename", &temporary)?;
         disk.sync_directory().doing("sync", ".")?;
         Ok(Self { file, end })
     }
@@ -146,7 +145,7 @@ impl<F: DiskFile> EndFile<F> {
         let mut block = head(NEWEST_MAGIC, SECTOR);
         block.put_u64_le(frame);
         let block = filled(block, SECTOR);
-        self.file.write_at(&mut [IoSlice::new(&block)], NEWEST_START).doing("write", FILE)
+        self.file.write_at(&mut [IoSlice::new(&block)], NEWEST_START).doing("write", LOG_END_FILE)
     }
 
     /// Says something new, durably. What was said before stays readable until it is.
@@ -155,8 +154,8 @@ impl<F: DiskFile> EndFile<F> {
         let block = end.encode();
         let place = end.edition % 2 * PLACE_BYTES;
         let mut copies = [IoSlice::new(&block), IoSlice::new(&block)];
-        self.file.write_at(&mut copies, place).doing("write", FILE)?;
-        self.file.sync_data().doing("sync", FILE)?;
+        self.file.write_at(&mut copies, place).doing("write", LOG_END_FILE)?;
+        self.file.sync_data().doing("sync", LOG_END_FILE)?;
         self.end = end;
         Ok(())
     }

@@ -26,7 +26,7 @@ pub(crate) struct Entry {
 
 /// Records that wait for the next sync.
 #[derive(Debug)]
-pub(crate) struct Gathered {
+pub(crate) struct PendingFrame {
     /// Room for the header, then the index.
     head: Vec<u8>,
     bodies: Vec<Bytes>,
@@ -34,7 +34,7 @@ pub(crate) struct Gathered {
     slots: Option<SlotRange>,
 }
 
-impl Gathered {
+impl PendingFrame {
     pub(crate) fn new() -> Self {
         Self { head: vec![0; MARK_LENGTH], bodies: Vec::new(), body_bytes: 0, slots: None }
     }

@@ -1,4 +1,4 @@
-//! The mark of a frame: what it is and what it holds, in 128 bytes.
+//! The 128-byte mark that identifies a frame and describes its content.
 //! See `docs/internals/format-log.md`.
 
 use bytes::{Buf, BufMut};

@@ -1,13 +1,13 @@
 //! The write-ahead log: a sequence of frames in segment files. See `docs/internals/format-log.md`.
 
-pub(crate) mod end;
+mod end;
 mod frame;
 mod mark;
 mod open;
 mod reader;
 mod recovered;
 mod recovery;
-pub(crate) mod segment;
+mod segment;
 mod writer;
 
 pub use open::FoundLog;

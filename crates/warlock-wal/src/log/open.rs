@@ -1,7 +1,7 @@
-//! From the files of a data directory to a log that can be written.
+//! Opens the log of a data directory in two steps: read it, then prepare it for writing.
 //!
-//! Everything is read and judged first, and nothing on the disk changes meanwhile: whoever refuses
-//! to start because of what it finds will find the same the next time.
+//! The first step changes nothing on disk, so a node that refuses to start finds the same state at
+//! its next attempt.
 
 use std::io;
 
@@ -12,13 +12,14 @@ use warlock_paxos::{Ballot, MembershipRecord, Slot, SlotRange, decode_membership
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::Owner;
-use crate::identity::membership::{self, Views};
+use crate::identity::membership::StoredMembership;
+use crate::layout::{MEMBERSHIP_FILE, TEMPORARY_SUFFIX, segment_first, segment_name};
 use crate::limits::{LOST_FRAMES, PAGE_BYTES, SEGMENT_BYTES_MIN};
 use crate::log::end::{End, EndFile};
 use crate::log::mark::Summary;
 use crate::log::recovered::{Note, Recovered, Slots, Tail};
 use crate::log::recovery::{self, LastSegment, Scan};
-use crate::log::segment::{self, SegmentHeader, TEMPORARY_SUFFIX};
+use crate::log::segment::SegmentHeader;
 use crate::log::writer::{Active, Closed, Wal, WalOptions, write_seal};
 use crate::snapshot::{SnapshotMeta, Snapshots};
 
@@ -30,12 +31,12 @@ pub struct FoundLog<D: Disk> {
     names: Vec<String>,
     end: End,
     owner: Owner,
-    views: Views,
+    views: StoredMembership,
     found: Found<D::File>,
     recovered: Recovered,
 }
 
-/// What of the scan is needed to go on.
+/// The part of the scan that is needed to resume writing.
 #[derive(Debug)]
 struct Found<F> {
     summary: Summary,
@@ -75,8 +76,8 @@ impl<D: Disk> FoundLog<D> {
         let names = disk.list().doing("list", ".")?;
         let owner = Owner::load(&disk)?;
         let newest = Snapshots::new(disk.clone()).newest_without(distrusted, kept)?;
-        let views = match Views::load(&disk) {
-            Err(WalError::MembershipLost) if options.salvages => Views::default(),
+        let views = match StoredMembership::load(&disk) {
+            Err(WalError::MembershipLost) if options.salvages => StoredMembership::default(),
             views => views?,
         };
         let firsts = segments_of(&names);
@@ -85,7 +86,7 @@ impl<D: Disk> FoundLog<D> {
             && firsts.is_empty()
             && known.is_none_or(|end| end.segment == 0)
             // One that was not started yet has none, or what its cluster was founded with.
-            && newest.snapshot.is_some() == (views != Views::default())
+            && newest.snapshot.is_some() == (views != StoredMembership::default())
             && newest.damaged.is_empty();
         let mut end = known.unwrap_or(End::NONE);
         let is_foreign = !owner.opened_last_after(end.start) && !mutant!(LogOfAnyStart);
@@ -151,7 +152,7 @@ impl<D: Disk> FoundLog<D> {
         if end.boot != 0 && options.syncs {
             disk.sync_all().doing("sync", ".")?;
         }
-        if names.iter().any(|name| name == membership::FILE) {
+        if names.iter().any(|name| name == MEMBERSHIP_FILE) {
             // A rename whose sync failed once may not be durable whatever a later sync says.
             views.store(&disk)?;
         }
@@ -161,7 +162,7 @@ impl<D: Disk> FoundLog<D> {
             boot: if options.syncs { 0 } else { options.boot.max(1) },
             membership: views.edition,
             state_lost: recovered.state_lost,
-            start: owner.newest_start(),
+            start: owner.newest_boot(),
             ..end
         };
         let end = EndFile::create(&disk, end)?;
@@ -210,7 +211,7 @@ impl<F: DiskFile> Found<F> {
                 // A power loss may have taken the seal, which is not synced. Without it, damage to
                 // this frame would look like a write that was never finished.
                 if let Some((mark, position)) = last.frame {
-                    let name = segment::name(header.first);
+                    let name = segment_name(header.first);
                     write_seal(&last.file, &name, &mark, header.salt, position)?;
                     last.file.sync_data().doing("sync", &name)?;
                 }
@@ -254,7 +255,10 @@ fn judge<F>(scan: Scan<F>, logged: Ballot, state_lost: bool) -> (Found<F>, Recov
     (found, recovered)
 }
 
-fn newest_membership(views: &Views, snapshot: Option<&SnapshotMeta>) -> Option<MembershipRecord> {
+fn newest_membership(
+    views: &StoredMembership,
+    snapshot: Option<&SnapshotMeta>,
+) -> Option<MembershipRecord> {
     let snapshot = snapshot.filter(|_| !mutant!(SnapshotMembershipIgnored));
     let of_snapshot = snapshot.and_then(|meta| decode_membership(&meta.membership).ok());
     let known = views.in_force.iter().chain(&of_snapshot);
@@ -263,8 +267,7 @@ fn newest_membership(views: &Views, snapshot: Option<&SnapshotMeta>) -> Option<M
 
 /// First sequences of the segments among `names`, ascending.
 fn segments_of(names: &[String]) -> Vec<u64> {
-    let mut firsts: Vec<u64> =
-        names.iter().filter_map(|name| segment::first_in_name(name)).collect();
+    let mut firsts: Vec<u64> = names.iter().filter_map(|name| segment_first(name)).collect();
     firsts.sort_unstable();
     firsts
 }

@@ -1,9 +1,9 @@
-//! Reads decided batches back out of the log while it is being written, for peers that lack them.
+//! Reads decided batches from the log while it is being written, for peers that are missing them.
 //!
-//! It trusts nothing but checksums. What does not match is the end of the log, a frame being
-//! written, one that never was, or damage; the last two have a later segment behind them, where the
-//! log goes on. What it gives is decided, because a frame says how far the log was decided when it
-//! was written, and the newest record of a slot below is the decided one.
+//! It relies only on checksums. A mismatch is the end of the log, a frame being written, an
+//! abandoned frame, or damage; in the last two cases the log continues in a later segment. Each
+//! frame records how far the log was decided, and below that point the newest record of a slot is
+//! the decided one.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,13 @@ use warlock_paxos::{Batch, Slot};
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
+use crate::layout::{segment_first, segment_name};
 use crate::limits::{PAGE, PAGE_BYTES};
 use crate::log::frame::{self, Entry};
 use crate::log::mark::{Kind, MARK_LENGTH, Mark};
-use crate::log::segment::{self, HeaderPage, SegmentHeader};
+use crate::log::segment::{HeaderPage, SegmentHeader};
 
-/// A reader of the log of one data directory, which goes on where it stopped.
+/// A reader of the log of one data directory, which resumes where it stopped.
 #[derive(Debug)]
 pub struct LogReader<D: Disk> {
     disk: D,
@@ -29,7 +30,7 @@ pub struct LogReader<D: Disk> {
     next: Slot,
 }
 
-/// Where to go on reading.
+/// The position of the next read.
 #[derive(Debug)]
 struct Place<F> {
     file: F,
@@ -165,15 +166,14 @@ impl<D: Disk> LogReader<D> {
 
     fn segments(&self) -> Result<Vec<u64>, IoError> {
         let names = self.disk.list().doing("list", ".")?;
-        let mut firsts: Vec<u64> =
-            names.iter().filter_map(|name| segment::first_in_name(name)).collect();
+        let mut firsts: Vec<u64> = names.iter().filter_map(|name| segment_first(name)).collect();
         firsts.sort_unstable();
         Ok(firsts)
     }
 
     /// A segment at its first frame; `None` if its header cannot be read or it is just gone.
     fn open(&self, first: u64) -> Result<Option<Place<D::File>>, IoError> {
-        let name = segment::name(first);
+        let name = segment_name(first);
         let file = match self.disk.open(&name) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             other => other.doing("open", &name)?,

@@ -1,4 +1,4 @@
-//! What the disk holds when a node starts.
+//! The state that a node recovers from its disk at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,9 +1,9 @@
-//! Reads the log back, and tells what was never written from what was damaged (P6).
+//! Scans the log at startup, and distinguishes unfinished writes from damage (P6).
 //!
-//! `docs/internals/log-recovery.md` has the argument. In short:
-//! a frame is written only after the one before was synced.
-//! So whatever is unreadable before a readable frame or seal was once durable, and its slots are
-//! unknown. Only the very last frame may be unfinished, and then sectors of it are still zero.
+//! A frame is written only after the previous one was synced. Anything unreadable before a readable
+//! frame or seal was therefore once durable, and its slots are unknown. Only the last frame can be
+//! unfinished, and then some of its sectors are still zero. `docs/internals/log-recovery.md` has
+//! the full argument.
 
 use bytes::Bytes;
 use warlock_paxos::{Slot, SlotRange, mutant};
@@ -11,6 +11,7 @@ use warlock_paxos::{Slot, SlotRange, mutant};
 use crate::disk::zeros::is_zero;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
+use crate::layout::segment_name;
 use crate::limits::{PAGE, PAGE_BYTES, SCAN_BYTES, SECTOR};
 use crate::log::end::End;
 use crate::log::frame::{self, Entry};
@@ -39,7 +40,7 @@ pub(crate) struct ScannedSegment {
     pub(crate) highest: Option<Slot>,
 }
 
-/// Where the log may go on.
+/// The segment in which writing may resume.
 #[derive(Debug)]
 pub(crate) struct LastSegment<F> {
     pub(crate) file: F,
@@ -51,7 +52,7 @@ pub(crate) struct LastSegment<F> {
     pub(crate) frame: Option<(Mark, u64)>,
 }
 
-/// Lost frames of which nobody knows yet which slots they may have held.
+/// Lost frames whose range of slots is not known yet.
 struct Gap {
     /// They held no slot below: those were decided and recorded before.
     first: Slot,
@@ -101,7 +102,7 @@ fn open_segment<D: Disk>(
     salt: u64,
     is_last: bool,
 ) -> Result<OpenSegment<D::File>, WalError> {
-    let name = segment::name(first);
+    let name = segment_name(first);
     let file = disk.open(&name).doing("open", &name)?;
     if is_last {
         // A process that was killed may have left content that only the cache holds. What is read
@@ -370,10 +371,10 @@ impl Reading {
         let is_short = newest < end.segment || self.sequence < end.frame;
         let is_lost = matches!(self.tail, Tail::Lost { .. });
         if (is_headless || is_short) && !is_lost && !mutant!(MissingSegmentIsEmpty) {
-            self.lose_end(segment::name(newest.max(end.segment)));
+            self.lose_end(segment_name(newest.max(end.segment)));
         }
         if let Some(highest) = self.before.filter(|highest| *highest >= self.summary.floor) {
-            let segment = segment::name(self.segments[0].first);
+            let segment = segment_name(self.segments[0].first);
             self.notes.insert(0, Note::LostSegments { segment, highest });
         }
         Scan {

@@ -1,4 +1,4 @@
-//! Segments: names and headers. See `docs/internals/format-log.md`.
+//! The headers of segment files. See `docs/internals/format-log.md`.
 
 use std::io::IoSlice;
 
@@ -7,21 +7,19 @@ use warlock_paxos::mutant;
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
+use crate::layout::{TEMPORARY_SUFFIX, segment_name};
 use crate::limits::{PAGE, PAGE_BYTES};
 use crate::log::mark::Summary;
 
 /// Newest version of the log format that this program knows.
 pub(crate) const VERSION: u32 = 1;
 
-/// Suffix of files that are not complete yet; whoever opens the directory removes them.
-pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
-
 const MAGIC: &[u8; 8] = b"WLKwalog";
 const HEADER_LENGTH: usize = 256;
 /// Where in a page the two copies of the header stand. The last page of a segment repeats it.
 const COPIES: [usize; 2] = [0, 2048];
 
-/// What a segment says about itself and about all segments before it.
+/// Describes a segment, and summarises all segments before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
     /// Makes checksums of this log unlike those that a client could put into a value.
@@ -108,18 +106,6 @@ fn checksum(copy: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&copy[..8]), &copy[12..])
 }
 
-/// The name of the segment whose first frame has this sequence.
-pub(crate) fn name(first: u64) -> String {
-    format!("wal-{first:016x}.log")
-}
-
-/// The sequence of the first frame, if `name` is that of a segment.
-pub(crate) fn first_in_name(segment: &str) -> Option<u64> {
-    let digits = segment.strip_prefix("wal-")?.strip_suffix(".log")?;
-    let first = u64::from_str_radix(digits, 16).ok()?;
-    (name(first) == segment).then_some(first)
-}
-
 /// Makes a segment that is durably there with its header, or not at all. `makes_room` if older ones
 /// will go because of it.
 pub(crate) fn create<D: Disk>(
@@ -127,7 +113,7 @@ pub(crate) fn create<D: Disk>(
     header: &SegmentHeader,
     makes_room: bool,
 ) -> Result<D::File, IoError> {
-    let name = name(header.first);
+    let name = segment_name(header.first);
     let temporary = format!("{name}{TEMPORARY_SUFFIX}");
     let file = disk.create(&temporary).doing("create", &temporary)?;
     file.allocate(header.length, makes_room).doing("allocate", &temporary)?;

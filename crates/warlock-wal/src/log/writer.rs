@@ -1,4 +1,4 @@
-//! The write-ahead log.
+//! Appends to the log, syncs it, and truncates it.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -7,10 +7,11 @@ use warlock_paxos::{Ballot, Durable, Record, Slot, mutant};
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
-use crate::identity::membership::Views;
+use crate::identity::membership::StoredMembership;
+use crate::layout::segment_name;
 use crate::limits::{PAGE_BYTES, PREPARE_BYTES, SECTOR, SEGMENT_BYTES};
 use crate::log::end::{End, EndFile};
-use crate::log::frame::Gathered;
+use crate::log::frame::PendingFrame;
 use crate::log::mark::{Kind, MARK_LENGTH, Mark, Summary};
 use crate::log::open::FoundLog;
 use crate::log::recovered::{Recovered, before};
@@ -83,11 +84,11 @@ pub struct Wal<D: Disk> {
     summary: Summary,
     /// What is true after everything synced.
     synced: Summary,
-    gathered: Gathered,
+    gathered: PendingFrame,
     /// The last frame and where it starts, as long as the disk does not say that it was synced.
     unsealed: Option<(Mark, u64)>,
     /// The membership after everything appended, and whether it is news to the disk.
-    views: Views,
+    views: StoredMembership,
     views_are_dirty: bool,
     /// What is on record of the log apart from it.
     end: EndFile<D::File>,
@@ -108,7 +109,7 @@ pub(crate) struct Closed {
     pub(crate) highest: Option<Slot>,
 }
 
-/// The segment that the log goes on in.
+/// The segment that is being written.
 #[derive(Debug)]
 pub(crate) struct Active<F> {
     file: F,
@@ -141,7 +142,7 @@ impl<D: Disk> Wal<D> {
         closed: VecDeque<Closed>,
         active: Active<D::File>,
         summary: Summary,
-        views: Views,
+        views: StoredMembership,
         end: EndFile<D::File>,
     ) -> Result<Self, IoError> {
         let mut wal = Self {
@@ -152,7 +153,7 @@ impl<D: Disk> Wal<D> {
             active,
             summary,
             synced: summary,
-            gathered: Gathered::new(),
+            gathered: PendingFrame::new(),
             unsealed: None,
             views,
             views_are_dirty: false,
@@ -307,7 +308,7 @@ impl<D: Disk> Wal<D> {
             while let Some(oldest) = wal.closed.front()
                 && oldest.highest.is_none_or(|highest| highest < slot)
             {
-                let name = segment::name(oldest.first);
+                let name = segment_name(oldest.first);
                 wal.disk.remove(&name).doing("remove", &name)?;
                 // One by one: what is left must never have a hole.
                 wal.disk.sync_directory().doing("sync", ".")?;
@@ -508,7 +509,7 @@ impl<F: DiskFile> Active<F> {
     ) -> Self {
         Self {
             file,
-            name: segment::name(header.first),
+            name: segment_name(header.first),
             first: header.first,
             length: header.length,
             salt: header.salt,
@@ -526,7 +527,7 @@ impl<F: DiskFile> Active<F> {
     ) -> Result<Self, IoError> {
         Ok(Self {
             file: segment::create(disk, header, makes_room)?,
-            name: segment::name(header.first),
+            name: segment_name(header.first),
             first: header.first,
             length: header.length,
             salt: header.salt,

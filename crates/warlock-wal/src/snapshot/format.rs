@@ -1,4 +1,4 @@
-//! Bytes of the parts of a snapshot file.
+//! Encodes and decodes the header, chunks and footer of a snapshot file.
 
 use bytes::{Buf, BufMut};
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, View};
@@ -6,10 +6,8 @@ use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, View};
 use super::SnapshotMeta;
 use crate::identity::key::ClusterKey;
 use crate::identity::lineage::Lineage;
+use crate::layout::SNAPSHOT_VERSION;
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, MEMBERSHIP_BYTES_MAX};
-
-/// Newest version of the snapshot format that this program knows.
-pub(super) const VERSION: u32 = 1;
 
 /// Length of the header without membership, name and lineage in bytes.
 pub(super) const HEADER_LENGTH: usize =
@@ -92,7 +90,7 @@ pub(super) fn encode_header(
     let mut header = Vec::with_capacity(HEADER_LENGTH + membership.len() + cluster.len());
     header.put_slice(MAGIC);
     header.put_u32_le(0);
-    header.put_u32_le(VERSION);
+    header.put_u32_le(SNAPSHOT_VERSION);
     header.put_u64_le(slot.position());
     header.put_u64_le(ballot.view.number());
     header.put_u64_le(ballot.round);
@@ -144,7 +142,7 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
         return Header::Damaged;
     }
     let version = from.get_u32_le();
-    if version > VERSION {
+    if version > SNAPSHOT_VERSION {
         return Header::Newer(version);
     }
     let slot = Slot::new(from.get_u64_le());

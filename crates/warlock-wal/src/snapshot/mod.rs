@@ -10,16 +10,17 @@ use std::io;
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, mutant};
 
 use crate::disk::Disk;
-use crate::error::{Doing, IoError};
+use crate::error::{Doing, SnapshotError};
 use crate::identity::Owner;
 use crate::identity::key::{ClusterId, ClusterKey};
 use crate::identity::lineage::Lineage;
+use crate::layout::{DAMAGED_SUFFIX, snapshot_name, snapshot_slot};
 use crate::limits::SNAPSHOTS_KEPT;
 
 pub use read::SnapshotReader;
 pub use write::{SnapshotReceiver, SnapshotWriter};
 
-/// What a snapshot says about itself.
+/// The metadata of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotMeta {
     /// Name of the cluster.
@@ -92,20 +93,20 @@ impl<D: Disk> Snapshots<D> {
     }
 
     /// Begins to write the state that the cluster `id` shall be founded with. It is no snapshot of
-    /// this directory before [`Identity::found`](crate::Identity::found) makes it one.
+    /// this directory before [`Identity::bootstrap`](crate::Identity::bootstrap) makes it one.
     ///
     /// # Errors
     /// [`SnapshotError::Io`].
     ///
     /// # Panics
     /// If the membership is too long.
-    pub fn lay(
+    pub fn begin_initial(
         &self,
         meta: &SnapshotMeta,
         key: &ClusterKey,
         lineage: &Lineage,
     ) -> Result<SnapshotWriter<D>, SnapshotError> {
-        SnapshotWriter::lay(self.clone(), meta, key, lineage)
+        SnapshotWriter::begin_initial(self.clone(), meta, key, lineage)
     }
 
     /// Begins to receive the file of a peer's snapshot, which is `length` bytes long.
@@ -128,7 +129,7 @@ impl<D: Disk> Snapshots<D> {
     /// [`SnapshotError::Io`].
     pub fn remove_all(&self) -> Result<(), SnapshotError> {
         for slot in self.slots()? {
-            let file = name(slot);
+            let file = snapshot_name(slot);
             self.disk.remove(&file).doing("remove", &file)?;
         }
         self.disk.sync_directory().doing("sync", ".")?;
@@ -140,7 +141,7 @@ impl<D: Disk> Snapshots<D> {
     /// # Errors
     /// [`SnapshotError`].
     pub fn open(&self, slot: Slot) -> Result<SnapshotReader<D::File>, SnapshotError> {
-        self.open_file(&name(slot))
+        self.open_file(&snapshot_name(slot))
     }
 
     /// The same, to be read for a peer part by part, which hardly delays the log.
@@ -148,7 +149,7 @@ impl<D: Disk> Snapshots<D> {
     /// # Errors
     /// [`SnapshotError`].
     pub fn open_for_peer(&self, slot: Slot) -> Result<SnapshotReader<D::File>, SnapshotError> {
-        let name = name(slot);
+        let name = snapshot_name(slot);
         Self::reader(self.disk.open_for_parts(&name), &name)
     }
 
@@ -172,7 +173,7 @@ impl<D: Disk> Snapshots<D> {
         let covered = kept.as_ref().map(|meta| meta.slot);
         let mut newest = NewestSnapshot { snapshot: kept, damaged: Vec::new() };
         for slot in self.slots()?.into_iter().rev().filter(|slot| Some(*slot) > covered) {
-            let file = name(slot);
+            let file = snapshot_name(slot);
             match self.verify(&file, owner.ended.id) {
                 Ok(meta) if meta.slot == slot && !distrusted.contains(&slot) => {
                     newest.snapshot = Some(meta);
@@ -191,7 +192,7 @@ impl<D: Disk> Snapshots<D> {
     /// # Errors
     /// [`SnapshotError::Io`].
     pub fn set_aside(&self, slot: Slot) -> Result<(), SnapshotError> {
-        let name = name(slot);
+        let name = snapshot_name(slot);
         let aside = format!("{name}{DAMAGED_SUFFIX}");
         match self.disk.rename(&name, &aside) {
             // Another thread was faster.
@@ -208,7 +209,7 @@ impl<D: Disk> Snapshots<D> {
     /// [`SnapshotError::Io`].
     pub fn slots(&self) -> Result<Vec<Slot>, SnapshotError> {
         let names = self.disk.list().doing("list", ".")?;
-        let mut slots: Vec<Slot> = names.iter().filter_map(|name| slot_in_name(name)).collect();
+        let mut slots: Vec<Slot> = names.iter().filter_map(|name| snapshot_slot(name)).collect();
         slots.sort_unstable();
         Ok(slots)
     }
@@ -248,7 +249,7 @@ impl<D: Disk> Snapshots<D> {
     /// by a rename whose sync failed, and a second sync of the same rename proves nothing. A peer
     /// that is being sent the old one finds a wrong checksum at worst, and asks anew.
     fn install(&self, temporary: &str, slot: Slot) -> Result<(), SnapshotError> {
-        let name = name(slot);
+        let name = snapshot_name(slot);
         if mutant!(SnapshotWithoutRename) && temporary == name {
             return Ok(());
         }
@@ -272,7 +273,7 @@ impl<D: Disk> Snapshots<D> {
     /// [`SnapshotError`]; a damaged one is set aside, and the others stay.
     pub fn keep_only(&self, slot: Slot) -> Result<(), SnapshotError> {
         let cluster = Owner::load(&self.disk)?.ended.id;
-        match self.verify(&name(slot), cluster) {
+        match self.verify(&snapshot_name(slot), cluster) {
             Err(error @ SnapshotError::Damaged { .. }) => {
                 self.set_aside(slot)?;
                 Err(error)
@@ -288,7 +289,7 @@ impl<D: Disk> Snapshots<D> {
     /// [`SnapshotError::Io`].
     pub fn drop_below(&self, slot: Slot) -> Result<(), SnapshotError> {
         let is_dropped = |name: &String| {
-            name.ends_with(DAMAGED_SUFFIX) || slot_in_name(name).is_some_and(|other| other < slot)
+            name.ends_with(DAMAGED_SUFFIX) || snapshot_slot(name).is_some_and(|other| other < slot)
         };
         for name in self.disk.list().doing("list", ".")?.into_iter().filter(is_dropped) {
             match self.disk.remove(&name) {
@@ -299,61 +300,4 @@ impl<D: Disk> Snapshots<D> {
         }
         Ok(())
     }
-}
-
-/// Why a snapshot cannot be written, read or received.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum SnapshotError {
-    /// The disk failed. The snapshot is absent; the log is not affected.
-    #[error(transparent)]
-    Io(#[from] IoError),
-    /// The file is not what was written.
-    #[error("{file} is damaged at byte {offset}")]
-    Damaged {
-        /// The file.
-        file: String,
-        /// Where it stops making sense, in bytes from its start.
-        offset: u64,
-    },
-    /// A later version of the program wrote the file.
-    #[error(
-        "{file} has format version {version}, this program knows up to {}: upgrade it",
-        format::VERSION
-    )]
-    NewerVersion {
-        /// The file.
-        file: String,
-        /// Its format version.
-        version: u32,
-    },
-    /// There is no such snapshot, any more or yet.
-    #[error("there is no {file}")]
-    Absent {
-        /// The file that it would be in.
-        file: String,
-    },
-    /// A received part does not follow the one before.
-    #[error("snapshot part at byte {came} came, {due} is due")]
-    OutOfOrder {
-        /// The position of the part that is due.
-        due: u64,
-        /// The position of the part that came.
-        came: u64,
-    },
-}
-
-/// Suffix of files that are not what was written.
-pub(crate) const DAMAGED_SUFFIX: &str = ".damaged";
-
-/// The file of the snapshot of the slots below `slot`.
-pub(crate) fn name(slot: Slot) -> String {
-    format!("snapshot-{:016x}.snap", slot.position())
-}
-
-/// The slot, if `file` is the name of a snapshot.
-pub(crate) fn slot_in_name(file: &str) -> Option<Slot> {
-    let digits = file.strip_prefix("snapshot-")?.strip_suffix(".snap")?;
-    let slot = Slot::new(u64::from_str_radix(digits, 16).ok()?);
-    (name(slot) == file).then_some(slot)
 }

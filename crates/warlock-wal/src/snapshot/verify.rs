@@ -8,7 +8,7 @@ use crate::identity::key::ClusterKey;
 use crate::identity::lineage::Lineage;
 use crate::limits::SNAPSHOT_CHUNK_BYTES_MAX;
 
-/// Says how many bytes it needs next, takes them, and gives the chunks among them.
+/// An incremental parser that verifies a snapshot and returns its chunks.
 #[derive(Debug)]
 pub(super) struct Verifier {
     /// Length of the whole, in bytes.

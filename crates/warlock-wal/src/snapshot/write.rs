@@ -11,11 +11,10 @@ use super::{SnapshotError, SnapshotMeta, Snapshots};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
 use crate::identity::Owner;
-use crate::identity::bootstrap;
 use crate::identity::key::ClusterKey;
 use crate::identity::lineage::Lineage;
+use crate::layout::{INITIAL_STATE_FILE, TEMPORARY_SUFFIX, snapshot_name};
 use crate::limits::{SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
-use crate::log::segment::TEMPORARY_SUFFIX;
 
 /// A snapshot being written. Until [`finish`](Self::finish) returned it does not exist; dropping
 /// the writer gives it up.
@@ -38,13 +37,13 @@ impl<D: Disk> SnapshotWriter<D> {
         Self::write_header(temporary, meta, &ended, &lineage)
     }
 
-    pub(super) fn lay(
+    pub(super) fn begin_initial(
         snapshots: Snapshots<D>,
         meta: &SnapshotMeta,
         key: &ClusterKey,
         lineage: &Lineage,
     ) -> Result<Self, SnapshotError> {
-        let temporary = Temporary::create(snapshots, Origin::Foundation, meta.slot)?;
+        let temporary = Temporary::create(snapshots, Origin::InitialState, meta.slot)?;
         Self::write_header(temporary, meta, &key.ended(), lineage)
     }
 
@@ -87,7 +86,7 @@ impl<D: Disk> SnapshotWriter<D> {
         self.temporary.install(self.slot)
     }
 
-    /// Makes a state that was [laid](Snapshots::lay) durable, and leaves it where it is.
+    /// Makes a state that was [laid](Snapshots::begin_initial) durable, and leaves it where it is.
     ///
     /// # Errors
     /// [`SnapshotError::Io`].
@@ -225,7 +224,7 @@ enum Origin {
     /// This node's, which serves meanwhile: its file is cached for those who are sent it.
     Own,
     /// What a cluster shall be founded with.
-    Foundation,
+    InitialState,
     /// A peer's: nobody will read the file soon, and it comes as fast as it can.
     Peer,
 }
@@ -241,15 +240,15 @@ struct Temporary<D: Disk> {
 
 impl<D: Disk> Temporary<D> {
     fn create(snapshots: Snapshots<D>, origin: Origin, slot: Slot) -> Result<Self, IoError> {
-        let name = super::name(slot);
+        let name = snapshot_name(slot);
         let name = match origin {
             _ if mutant!(SnapshotWithoutRename) => name,
             Origin::Own => format!("{name}.own{TEMPORARY_SUFFIX}"),
-            Origin::Foundation => bootstrap::FILE.to_owned(),
+            Origin::InitialState => INITIAL_STATE_FILE.to_owned(),
             Origin::Peer => format!("{name}.peer{TEMPORARY_SUFFIX}"),
         };
         let created = match origin {
-            Origin::Own | Origin::Foundation => snapshots.disk.create(&name),
+            Origin::Own | Origin::InitialState => snapshots.disk.create(&name),
             Origin::Peer => snapshots.disk.create_past_cache(&name),
         };
         let file = created.doing("create", &name)?;
@@ -277,7 +276,7 @@ impl<D: Disk> Drop for Temporary<D> {
         if !self.is_installed {
             // If this fails, the file is removed when the log is opened the next time.
             let _ = self.snapshots.disk.remove(&self.name);
-            if self.name == bootstrap::FILE {
+            if self.name == INITIAL_STATE_FILE {
                 // Whoever starts the node now must not take the directory for a new one.
                 let _ = self.snapshots.disk.create(&self.name);
             }

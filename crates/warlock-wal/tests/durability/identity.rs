@@ -6,8 +6,8 @@ use warlock_paxos::{
     Ballot, Boot, Durable, Incarnation, LogTime, Membership, NodeId, Slot, Span, View,
 };
 use warlock_wal::{
-    ClusterId, ClusterKey, Disk, DiskFile, Encounters, Failure, FaultyDisk, Identity,
-    IdentityError, Lineage, Notes, Outcome, Secret,
+    ClusterId, ClusterKey, Disk, DiskFile, Failure, FaultyDisk, Identity, IdentityError, Lineage,
+    Notes, Outcome, PeerBoots, Secret,
 };
 
 use crate::model::{load_or_create, open};
@@ -37,10 +37,10 @@ fn an_identity_survives_with_everything_in_it() {
         Identity::create(disk.clone(), "locks", node(3), incarnation(u128::MAX - 5), seed())
             .unwrap();
     assert_eq!(identity.starts().count(), 0);
-    identity.begin_start(1111, Span::from_millis(500)).unwrap();
-    identity.begin_start(2222, Span::from_millis(500)).unwrap();
+    identity.record_boot(1111, Span::from_millis(500)).unwrap();
+    identity.record_boot(2222, Span::from_millis(500)).unwrap();
     identity.record_admission(node(3), key(), Lineage::NONE).unwrap();
-    let met = Encounters::from([(node(2), (Boot { count: 9, number: 99 }, memory(5)))]);
+    let met = PeerBoots::from([(node(2), (Boot { count: 9, number: 99 }, memory(5)))]);
     let clocks = Some(LogTime::from_micros(99).dated(77));
     let notes = Notes { met, is_barred: false, clocks };
     identity.remember(notes.clone()).unwrap();
@@ -64,7 +64,7 @@ fn a_directory_that_starts_often_drops_its_oldest_starts() {
     let disk = FaultyDisk::new(1);
     let mut identity = load_or_create(&disk).unwrap();
     let most = warlock_paxos::limits::STARTS_MAX as u64;
-    (0..most + 5).for_each(|number| identity.begin_start(number, Span::from_millis(500)).unwrap());
+    (0..most + 5).for_each(|number| identity.record_boot(number, Span::from_millis(500)).unwrap());
     let starts = Identity::load(disk).unwrap().unwrap().starts().clone();
     assert_eq!((starts.count(), starts.dropped()), (most + 5, 5));
 }
@@ -73,7 +73,7 @@ fn a_directory_that_starts_often_drops_its_oldest_starts() {
 fn a_start_is_met_only_once_that_is_durable() {
     let disk = FaultyDisk::new(1);
     let mut identity = load_or_create(&disk).unwrap();
-    let met = Encounters::from([(node(2), (Boot { count: 1, number: 1 }, memory(1)))]);
+    let met = PeerBoots::from([(node(2), (Boot { count: 1, number: 1 }, memory(1)))]);
     disk.fail_at(disk.steps() + 1, Failure::Io);
     let notes = Notes { met, ..Notes::default() };
     assert!(matches!(identity.remember(notes.clone()), Err(IdentityError::Io(_))));

@@ -291,7 +291,7 @@ impl Run {
             Op::CountStart => {
                 self.has_counted = true;
                 self.tried.starts = self.acknowledged.starts + 1;
-                identity.begin_start(self.tried.starts * 7, Span::from_millis(500)).ok()?;
+                identity.record_boot(self.tried.starts * 7, Span::from_millis(500)).ok()?;
                 self.acknowledged.starts = self.tried.starts;
             }
         }

@@ -27,7 +27,7 @@ fn run(disk: &FaultyDisk, number: u64, salt: u64) -> (bool, Vec<Note>) {
     let may_create = identity.starts().count() == 0;
     let (mut wal, recovered) =
         Wal::open(disk.clone(), WalOptions { may_create, salt, ..OPTIONS }).unwrap();
-    identity.begin_start(number, Span::from_millis(500)).unwrap();
+    identity.record_boot(number, Span::from_millis(500)).unwrap();
     wal.append(&promise(number));
     wal.append(&accept(number, number, 100));
     wal.close().unwrap();

@@ -8,7 +8,9 @@ use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::entry::Head;
 use warlock_store::limits::STRING_LENGTH_MAX;
 use warlock_store::{Applier, Audit, Backend, SnapshotStep};
-use warlock_wal::{Foundation, FsDisk, Identity, Lineage, SnapshotMeta, SnapshotWriter, Snapshots};
+use warlock_wal::{
+    FsDisk, Identity, InitialState, Lineage, SnapshotMeta, SnapshotWriter, Snapshots,
+};
 
 use super::files::keep_old_files;
 use crate::backend::redis;
@@ -53,14 +55,15 @@ pub(super) fn found(
     founding.listened();
     let (key, first) = founding.due().ok_or("F1: one node founds a cluster alone")?;
     progress("writing the snapshot");
-    let writer = Snapshots::new(disk.clone()).lay(&meta, &key, &lineage);
+    let writer = Snapshots::new(disk.clone()).begin_initial(&meta, &key, &lineage);
     let written = write(&mut applier, writer.map_err(|error| error.to_string())?, shards)?;
     if let Some(written) = written.filter(|written| *written != keys) {
         return Err(format!("the new snapshot has {written} of {keys} keys; nothing was changed"));
     }
     let kept = keep_old_files(&disk)?;
-    let foundation = Foundation { key, lineage, clocks: Some(log_time), first, wish: None, slot };
-    Identity::found(disk, cluster, node, incarnation_of(&seed), seed, foundation)
+    let foundation =
+        InitialState { key, lineage, clocks: Some(log_time), first, requested_id: None, slot };
+    Identity::bootstrap(disk, cluster, node, incarnation_of(&seed), seed, foundation)
         .map_err(|error| error.to_string())?;
     Ok(kept)
 }

@@ -1,4 +1,4 @@
-//! What can go wrong.
+//! The faults that can be injected.
 
 /// What is left after a restart of what was not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! The double of a disk: in memory, deterministic, and as unreliable as it is told to be.
+//! A deterministic in-memory [`Disk`] with fault injection.
 
 mod faults;
 mod pages;

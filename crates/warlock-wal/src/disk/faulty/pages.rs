@@ -1,7 +1,7 @@
-//! The content of a file in pages that copies of it share.
+//! File content in copy-on-write pages.
 //!
-//! What a process sees of a file and what the medium holds are nearly the same, and most of a log
-//! is room for what is to come. So a copy costs little, and zeros cost nothing.
+//! The visible and the durable content of a file are nearly the same, and most of a log is
+//! preallocated space. Copies therefore share pages, and pages of zeros are not stored.
 
 use std::sync::Arc;
 

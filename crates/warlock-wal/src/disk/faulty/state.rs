@@ -1,4 +1,4 @@
-//! What the medium holds, what processes see, and what lies between.
+//! The state of a faulty disk: durable content, visible content, and unsynced changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -8,8 +8,8 @@ use warlock_paxos::SplitMix64;
 use super::faults::{Failure, Outcome};
 use super::pages::Pages;
 use crate::disk::removed;
+use crate::layout::TEMPORARY_SUFFIX;
 use crate::limits::SECTOR;
-use crate::log::segment::TEMPORARY_SUFFIX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FileId(u64);

@@ -1,0 +1,47 @@
+//! The names of the files in a data directory. See `docs/internals/format.md`.
+
+use warlock_paxos::Slot;
+
+/// The name of the identity file.
+pub const IDENTITY_FILE: &str = "identity";
+pub(crate) const MEMBERSHIP_FILE: &str = "membership";
+pub(crate) const LOG_END_FILE: &str = "log-end";
+/// The initial state of a new cluster, until it is installed as a snapshot.
+pub(crate) const INITIAL_STATE_FILE: &str = "foundation.tmp";
+
+/// Suffix of files that are not complete yet; opening the directory removes them.
+pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
+/// Suffix of snapshots that failed verification.
+pub(crate) const DAMAGED_SUFFIX: &str = ".damaged";
+
+/// The newest snapshot format that this program knows.
+pub(crate) const SNAPSHOT_VERSION: u32 = 1;
+
+/// The file of the segment whose first frame has the sequence number `first`.
+pub(crate) fn segment_name(first: u64) -> String {
+    format!("wal-{first:016x}.log")
+}
+
+/// The sequence number of the first frame, if `file` is the name of a segment.
+pub(crate) fn segment_first(file: &str) -> Option<u64> {
+    let digits = file.strip_prefix("wal-")?.strip_suffix(".log")?;
+    let first = u64::from_str_radix(digits, 16).ok()?;
+    (segment_name(first) == file).then_some(first)
+}
+
+/// The file of the snapshot of the slots below `slot`.
+pub(crate) fn snapshot_name(slot: Slot) -> String {
+    format!("snapshot-{:016x}.snap", slot.position())
+}
+
+/// The slot, if `file` is the name of a snapshot.
+pub(crate) fn snapshot_slot(file: &str) -> Option<Slot> {
+    let digits = file.strip_prefix("snapshot-")?.strip_suffix(".snap")?;
+    let slot = Slot::new(u64::from_str_radix(digits, 16).ok()?);
+    (snapshot_name(slot) == file).then_some(slot)
+}
+
+/// Whether a file of this name shows that a node has run in the directory.
+pub(crate) fn shows_use(file: &str) -> bool {
+    segment_first(file).is_some() || snapshot_slot(file).is_some() || file == MEMBERSHIP_FILE
+}
