@@ -1,6 +1,22 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! The Warlock daemon: settings, role tasks, peers, front end, metrics.
+//! The Warlock daemon gives a node of `warlock-node` its sockets, threads, clocks and disk. Each
+//! module imports only those below it in this table.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `cli` | the command line, and the development cluster |
+//! | `daemon` | the lifecycle of a node: start, run, stop |
+//! | `cluster` | bootstrap, join, restore, recover, migrate, and the detection of rival clusters |
+//! | `first_release` | a reader for the data directories of the first release |
+//! | `runtime` | the tasks of the roles, the router between them, and the disk threads |
+//! | `http` | metrics, health checks and the status page |
+//! | `resp` | client connections and the I/O workers |
+//! | `peer` | connections with other nodes |
+//! | `backend` | the engine of the `disk` backend, and the backing Redis |
+//! | `metrics` | the counters of the log and the peer connections |
+//! | `process` | clocks, signals, limits, logging, systemd and the watcher |
+//! | `settings` | the settings, from a file, variables and flags |
 
 mod backend;
 pub mod cli;

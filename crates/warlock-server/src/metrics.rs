@@ -1,8 +1,8 @@
-//! Counters of this node, as `/metrics` shows them.
+//! The metrics that the log and the peer connections update.
 //!
-//! A counter costs its writer one relaxed atomic addition, a histogram one uncontended lock; facts
-//! that live elsewhere (status, store, what the host counted) are read when somebody asks. No label
-//! ever holds a key name.
+//! A counter costs its writer one relaxed atomic addition, a histogram one uncontended lock. The
+//! HTTP server reads all other metrics from the node at each scrape. No label ever holds a key
+//! name.
 
 use std::fmt;
 use std::sync::Arc;
@@ -79,13 +79,14 @@ impl Metrics {
             registry.register(name, help, counter.clone());
             counter
         };
-        let wal_written_bytes = counter("wal_written_bytes", "Bytes appended to the WAL");
-        let wal_syncs = counter("wal_syncs", "Syncs of the WAL");
+        let wal_written_bytes =
+            counter("wal_written_bytes", "Bytes appended to the write-ahead log");
+        let wal_syncs = counter("wal_syncs", "Syncs of the write-ahead log");
         let wal_bytes = Gauge::default();
-        registry.register("wal_bytes", "Bytes that the WAL's files hold", wal_bytes.clone());
+        registry.register("wal_bytes", "Size of the write-ahead log", wal_bytes.clone());
         // From 16 us, a fast disk, to 8 s, one that stalls.
         let wal_fsync = Histogram::new(exponential_buckets(16e-6, 2.0, 20));
-        let help = "Duration of the WAL's syncs";
+        let help = "Duration of syncs of the write-ahead log";
         registry.register_with_unit("wal_fsync", help, Unit::Seconds, wal_fsync.clone());
         Self { registry, wal_syncs, wal_fsync, wal_written_bytes, wal_bytes, peers: families }
     }
@@ -129,9 +130,9 @@ struct PeerFamilies {
 impl PeerFamilies {
     fn register(registry: &mut Registry) -> Self {
         let up: Family<PeerLabels, Gauge> = Family::default();
-        registry.register("peer_up", "Whether messages can be sent to the peer", up.clone());
+        registry.register("peer_up", "1 while this node is connected to the peer", up.clone());
         let rtt: Family<PeerLabels, FloatGauge> = Family::default();
-        let help = "Latest heartbeat round trip";
+        let help = "Round-trip time of the latest heartbeat to the peer";
         registry.register_with_unit("peer_rtt", help, Unit::Seconds, rtt.clone());
         let mut family = |name: &str, help: &str| {
             let family: Family<PeerLabels, Counter> = Family::default();
@@ -146,7 +147,10 @@ impl PeerFamilies {
             sent_bytes: family("peer_sent_bytes", "Bytes sent to the peer"),
             received_messages: family("peer_received_messages", "Messages received from the peer"),
             received_bytes: family("peer_received_bytes", "Bytes received from the peer"),
-            dropped_messages: family("peer_dropped_messages", "Messages that were not sent"),
+            dropped_messages: family(
+                "peer_dropped_messages",
+                "Messages dropped because the peer was not connected, or its queue was full",
+            ),
         }
     }
 

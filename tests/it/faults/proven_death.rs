@@ -5,7 +5,7 @@ use std::fs;
 use rustix::process::{Pid, Signal, kill_process};
 use warlock_tests::{Cluster, Node, eventually};
 
-const RELEASED: &str = "the process of the master has ended";
+const RELEASED: &str = "the master's process has ended";
 
 fn watcher_of(node: &Node) -> Pid {
     let id = node.process_id();

@@ -14,7 +14,7 @@ fn a_reset_right_after_a_snapshot_forgets_the_state() {
             traffic.await_acknowledged(20);
             node.connect().ok(&["SAVE"]);
             done(node, &["reset"]);
-            assert!(!node.log_text().contains("nothing is forgotten"));
+            assert!(!node.log_text().contains("nothing is discarded"));
         }
         traffic.stop().check(&mut [(3, node.connect())]);
     }

@@ -147,7 +147,7 @@ fn a_dead_node_is_removed_and_never_comes_back_with_its_disk() {
     });
     cluster.await_ready();
     let log = cluster.node(dead).log_text();
-    assert!(log.contains(&format!("n{dead} is the name of another node")), "{log}");
+    assert!(log.contains(&format!("n{dead} is or was the id of another node")), "{log}");
     // The settings still say the old one.
     assert_eq!(cluster.node_mut(dead).terminate().code, Some(0));
     cluster.node_mut(dead).start();
@@ -300,7 +300,7 @@ fn a_node_that_is_reset_gets_everything_again() {
     let text = done(cluster.node(reset), &["reset"]);
     assert_eq!(text, format!("n{reset} has its data again\n"));
     let log = cluster.node(reset).log_text();
-    assert!(log.contains("forgetting the state of this node"), "{log}");
+    assert!(log.contains("discarding the state of this node"), "{log}");
     traffic.await_acknowledged(SOME);
     let ledger = traffic.stop();
     ledger.check(&mut cluster.clients());
@@ -368,7 +368,7 @@ fn a_cluster_is_founded_once() {
     // As from a settings file that says how it once began.
     assert_eq!(cluster.node_mut(2).terminate().code, Some(0));
     cluster.node_mut(2).start_with(&["--bootstrap"]);
-    cluster.node(2).await_log("the settings still found a cluster of this node alone");
+    cluster.node(2).await_log("the settings still bootstrap a cluster of this node alone");
     cluster.await_ready();
     assert_eq!(cluster.node(2).status().unwrap()["nodes"].as_array().map(Vec::len), Some(2));
     assert_eq!(cluster.node_mut(2).terminate().code, Some(0));
@@ -392,7 +392,7 @@ fn who_has_a_cluster_of_its_own_serves_none_beside_that_which_it_is_to_join() {
     let begins = joins.replace("start = \"join\"\njoin =", "start = \"bootstrap\" #");
     fs::write(&settings, begins).unwrap();
     cluster.node_mut(2).start();
-    cluster.node(2).await_log("the cluster is founded");
+    cluster.node(2).await_log("the cluster is bootstrapped");
     assert_eq!(cluster.node_mut(2).terminate().code, Some(0));
     fs::write(&settings, joins).unwrap();
     cluster.node_mut(2).start();
@@ -575,7 +575,7 @@ fn a_founder_with_an_edited_list_stays_what_it_was() {
     await_voters(cluster.node(3), &[1, 2, 3]);
     assert_eq!(cluster.node(3).connect().text(&["GET", "lock"]), "a");
     let log = cluster.node(3).log_text();
-    assert!(log.contains("the settings still found a cluster of this node alone"), "{log}");
+    assert!(log.contains("the settings still bootstrap a cluster of this node alone"), "{log}");
 }
 
 #[test]

@@ -45,7 +45,7 @@ fn a_node_restarts_itself_after_its_program_file_was_replaced() {
         value if value == "value" => Ok(()),
         other => Err(other),
     });
-    assert!(node.log_text().contains("forgetting the state"), "{}", node.log_text());
+    assert!(node.log_text().contains("discarding the state"), "{}", node.log_text());
     let name = fs::read_to_string(format!("/proc/{}/comm", node.process_id())).unwrap();
     assert_eq!(name, "warlockd\n");
 }

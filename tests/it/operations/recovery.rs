@@ -78,7 +78,7 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     });
     cluster.node_mut(2).pause();
     let beside = cluster.node(1).run_another(&["restore", file]);
-    assert!(beside.log.contains("Once it is stopped for good, say --force"), "{}", beside.log);
+    assert!(beside.log.contains("Once it is permanently stopped, add --force"), "{}", beside.log);
     cluster.node_mut(2).kill();
     assert!(!cluster.node(1).data.exists(), "a refusal leaves nothing behind");
     for id in [2, 3] {
@@ -144,11 +144,11 @@ fn the_last_node_goes_on_with_every_lock_and_others_join_it() {
     cluster.node_mut(lost[0]).kill();
     cluster.node_mut(lost[1]).pause();
     let silent = cluster.node(last).run_another(&["recover", "--yes"]);
-    assert!(silent.log.contains("Once it is stopped for good, say --force"), "{}", silent.log);
+    assert!(silent.log.contains("Once it is permanently stopped, add --force"), "{}", silent.log);
     cluster.node_mut(lost[1]).kill();
     let unasked = cluster.node(last).run_another(&["recover"]);
     assert_eq!(unasked.code, Some(2), "{}", unasked.log);
-    assert!(unasked.log.contains("does not say what it has"), "{}", unasked.log);
+    assert!(unasked.log.contains("does not report its data"), "{}", unasked.log);
     let recovered = cluster.node(last).run_another(&["recover", "--yes"]);
     assert_eq!(recovered.code, Some(0), "{}", recovered.log);
     cluster.node_mut(last).start();
@@ -228,7 +228,7 @@ fn whoever_begins_a_cluster_anew_asks_all_that_the_settings_name() {
     let settings = ["--cluster.start", "join", "--cluster.join", &peer];
     let attempt = |node: &Node, words: &[&str]| node.run_another(&[&settings[..], words].concat());
     let recovered = attempt(cluster.node(1), &["recover", "--yes", "--force"]);
-    assert!(recovered.log.contains("may have gone on without this node"), "{}", recovered.log);
+    assert!(recovered.log.contains("may have replaced this node"), "{}", recovered.log);
     let recovered = attempt(cluster.node(1), &["recover", "--yes", "--beside", &peer]);
     assert_eq!(recovered.code, Some(0), "{}", recovered.log);
     cluster.node_mut(1).start_with(&settings);
@@ -298,7 +298,7 @@ fn a_majority_that_came_back_is_not_stopped_by_what_was_recovered() {
     eventually("the others go on", || cluster.node(2).known_master());
     cluster.node(2).connect().ok(&["SET", "new", "held", "NX"]);
     let late = cluster.node_mut(1).start_and_fail();
-    assert!(late.log.contains("goes on with the old cluster"), "{}", late.log);
+    assert!(late.log.contains("continues the old cluster"), "{}", late.log);
     assert_eq!(cluster.node(3).connect().text(&["GET", "new"]), "held");
 }
 
@@ -316,17 +316,17 @@ fn nothing_begun_by_force_ends_a_majority_that_works() {
     eventually("the others go on", || cluster.node(2).known_master());
     cluster.node(2).connect().ok(&["SET", "lock", "held", "NX"]);
     let late = cluster.node_mut(1).start_and_fail();
-    assert!(late.log.contains("goes on with the old cluster"), "{}", late.log);
+    assert!(late.log.contains("continues the old cluster"), "{}", late.log);
     fs::remove_dir_all(&cluster.node(1).data).expect("the directory is there");
     let restored = cluster.node(1).run_another(&["restore", file, "--force"]);
     assert_eq!(restored.code, Some(0), "{}", restored.log);
     let late = cluster.node_mut(1).start_and_fail();
-    assert!(late.log.contains("goes on with the old cluster"), "{}", late.log);
+    assert!(late.log.contains("continues the old cluster"), "{}", late.log);
     assert_eq!(cluster.node(3).connect().text(&["GET", "lock"]), "held");
     // Nor does a copy take the place of a member, whose clients would get locks from it.
     fs::remove_dir_all(&cluster.node(1).data).expect("the directory is there");
     let restored = cluster.node(1).run_another(&["restore", file, "--copy"]);
-    assert!(restored.log.contains("give it addresses of its own"), "{}", restored.log);
+    assert!(restored.log.contains("give it its own addresses"), "{}", restored.log);
 }
 
 /// What it was recovered with is old by then, whether one of the others could go on alone or not.
@@ -349,7 +349,7 @@ fn what_was_recovered_gives_way_to_one_node_that_went_on() {
     cluster.node_mut(3).terminate();
     cluster.node_mut(3).start();
     let late = cluster.node_mut(1).start_and_fail();
-    assert!(late.log.contains("goes on with the old cluster"), "{}", late.log);
+    assert!(late.log.contains("continues the old cluster"), "{}", late.log);
     cluster.node_mut(2).start();
     eventually("they go on again", || cluster.node(2).known_master());
     assert_eq!(cluster.node(3).connect().text(&["GET", "lock"]), "held");
@@ -391,7 +391,7 @@ fn a_majority_that_never_stopped_outlives_what_was_recovered_by_mistake() {
     cluster.node(2).connect().ok(&["SET", "lock", "held", "NX"]);
     network(Network::admit, &cluster);
     let ended = cluster.node_mut(1).finish();
-    assert!(ended.log.contains("goes on with the old cluster"), "{}", ended.log);
+    assert!(ended.log.contains("continues the old cluster"), "{}", ended.log);
     assert_eq!(cluster.node(3).connect().text(&["GET", "lock"]), "held");
     cluster.node(3).connect().ok(&["SET", "another", "held", "NX"]);
 }
@@ -409,15 +409,11 @@ fn a_removed_node_that_was_recovered_keeps_out_of_its_old_cluster() {
     eventually("the others go on", || cluster.node(1).known_master());
     cluster.node(1).connect().ok(&["SET", "lock", "held", "NX"]);
     let late = cluster.node_mut(3).start_and_fail();
-    assert!(late.log.contains("goes on with the old cluster"), "{}", late.log);
+    assert!(late.log.contains("continues the old cluster"), "{}", late.log);
     // Nor is it of any use that it is there first after a power failure.
     [1, 2].iter().for_each(|id| cluster.node_mut(*id).kill());
     let first = cluster.node_mut(3).start_and_fail();
-    assert!(
-        first.log.contains("others went on with what this one was begun with"),
-        "{}",
-        first.log
-    );
+    assert!(first.log.contains("another cluster continued from the same state"), "{}", first.log);
     [1, 2].iter().for_each(|id| cluster.node_mut(*id).start());
     eventually("the others go on", || cluster.node(1).known_master());
     assert_eq!(cluster.node(2).connect().text(&["GET", "lock"]), "held");
@@ -553,7 +549,7 @@ fn a_cluster_that_gets_the_address_of_an_old_member_is_founded_and_ends_nobody()
     eventually("the other one is founded", || cluster.node(2).known_master());
     cluster.node_mut(1).kill();
     let named = cluster.node_mut(1).start_and_fail();
-    assert!(named.log.contains("take the address out of the settings"), "{}", named.log);
+    assert!(named.log.contains("remove the address from the settings"), "{}", named.log);
     cluster.node_mut(1).start_with(&NOBODY);
     eventually("it serves again", || cluster.node(1).known_master());
 }

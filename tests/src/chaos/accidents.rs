@@ -66,7 +66,11 @@ impl Arena {
                 let other = if place == 1 { 2 } else { 1 };
                 let list = [place, other].map(|place| self.listed(place)).join(",");
                 self.start_as_founder(place, &list);
-                self.await_words(place, said, "cluster.initial_members differs from who belongs")?;
+                self.await_words(
+                    place,
+                    said,
+                    "cluster.initial_members differs from the membership",
+                )?;
             }
             Accident::EmptiedDirectory => self.empty_directory(place)?,
             Accident::SetBack => {
@@ -157,7 +161,7 @@ impl Arena {
         let alone = ["--bootstrap", "--cluster.join", "", "--node_id", &id, &founders];
         // Nobody founds a cluster alone where members look for a node.
         let founder = self.start_elsewhere(place, &alone);
-        await_output(&founder, "the cluster is founded")?;
+        await_output(&founder, "the cluster is bootstrapped")?;
         founder.kill();
         self.kill(place);
         let there = [&alone[..], &["--peer.listen", &peer]].concat();

@@ -59,7 +59,7 @@ fn enqueue(fetch: &Fetch, part: usize, ending: Ending) {
         for _ in 0..THREADS {
             let started = thread::Builder::new().name("fetcher".to_owned()).spawn(serve);
             started.unwrap_or_else(|error| {
-                crate::process::log::last_words(&format!("no thread: {error}"))
+                crate::process::log::fatal(&format!("cannot start a thread: {error}"))
             });
         }
     });

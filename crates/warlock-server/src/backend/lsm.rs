@@ -1,4 +1,4 @@
-//! The engine of the back end `disk`: a log-structured merge tree with long values beside it.
+//! The engine of the `disk` backend: a log-structured merge tree with long values beside it.
 //!
 //! It has no log and no buffer of its own: each write of the store becomes one sorted run. A thread
 //! merges runs, and from time to time all of them, which gives the space of old values back.
@@ -53,37 +53,45 @@ const REST: Duration = Duration::from_secs(10);
 const RUNS_MAX: usize = 128;
 const LOOKS_MAX: usize = 300;
 
+/// Why the engine cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EngineError {
+    #[error("cannot read {}: {}. {}", .0.display(), .1, remedy(.1))]
+    Read(PathBuf, io::Error),
+    #[error("cannot empty {}: {}", .0.display(), .1)]
+    Remove(PathBuf, io::Error),
+    #[error("cannot start the engine's thread: {0}")]
+    Thread(io::Error),
+}
+
+fn remedy(error: &io::Error) -> &'static str {
+    if error.kind() == io::ErrorKind::StorageFull {
+        return "Free space on its disk, and start again";
+    }
+    "If this persists and the other nodes are healthy, move it away and start again: this node \
+     then fetches its data from them. Otherwise restore a backup"
+}
+
 /// Whether the data directory has an engine with any data.
-pub(crate) fn exists(disk: &FsDisk) -> Result<bool, String> {
+pub(crate) fn exists(disk: &FsDisk) -> Result<bool, EngineError> {
     let path = disk.path().join(DIRECTORY);
-    files::check(&path).map_err(|error| unreadable(&path, &error))
+    files::check(&path).map_err(|error| EngineError::Read(path, error))
 }
 
-/// Removes an engine whose state is not needed any more.
-pub(crate) fn remove(disk: &FsDisk) -> Result<(), String> {
+/// Removes an engine whose state is no longer needed.
+pub(crate) fn remove(disk: &FsDisk) -> Result<(), EngineError> {
     let path = disk.path().join(DIRECTORY);
-    files::remove(&path).map_err(|error| format!("cannot empty {}: {error}", path.display()))
+    files::remove(&path).map_err(|error| EngineError::Remove(path, error))
 }
 
-/// Opens the engine of a data directory, or makes one, for a node with so many bytes of memory.
-pub(crate) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, String> {
+/// Opens or creates the engine of a data directory, for a node with `memory` bytes of cache.
+pub(crate) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, EngineError> {
     let (path, changed_bytes) = (disk.path().join(DIRECTORY), memory / CHANGED_SHARE);
-    let lsm = Lsm::open(disk, &path, memory).map_err(|error| unreadable(&path, &error))?;
+    let lsm = Lsm::open(disk, &path, memory).map_err(|error| EngineError::Read(path, error))?;
     let weak = Arc::downgrade(&lsm);
     let merger = thread::Builder::new().name("merger".to_owned()).spawn(move || merge(&weak));
-    merger.map_err(|error| error.to_string())?;
+    merger.map_err(EngineError::Thread)?;
     Ok(DiskOptions { engine: lsm, changed_bytes })
-}
-
-fn unreadable(path: &Path, error: &io::Error) -> String {
-    let advice = match error.kind() == io::ErrorKind::StorageFull {
-        true => "Make room on its disk, and start again",
-        false => {
-            "If that lasts, and the other nodes are well, move it away and start again: this node \
-             then gets its data from them. Without them, restore a backup"
-        }
-    };
-    format!("cannot read {}: {error}. {advice}", path.display())
 }
 
 struct Lsm {
@@ -264,12 +272,12 @@ impl Edition for Moment {
 }
 
 impl Moment {
-    /// What was read. Without it this node could only guess, so it ends.
+    /// The result of a read. After an error the state is unknown, so the process ends.
     fn certain<T>(&self, read: lsm_tree::Result<T>) -> T {
         read.unwrap_or_else(|error| {
-            crate::process::log::last_words(&unreadable(
-                &self.tree.tree_config().path,
-                &plain(error),
+            crate::process::log::fatal(&EngineError::Read(
+                self.tree.tree_config().path.clone(),
+                plain(error),
             ))
         })
     }
@@ -339,14 +347,14 @@ mod tests {
             }
             std::fs::write(path.join(name), whole).unwrap();
         }
-        assert_eq!(exists(&disk), Ok(true));
+        assert!(exists(&disk).unwrap());
     }
 
     #[test]
     fn files_without_their_list_are_not_taken_for_an_empty_engine() {
         let (_directory, disk, path) = written();
         std::fs::remove_file(path.join("current")).unwrap();
-        assert!(open(&disk, 1 << 20).unwrap_err().contains("it is damaged"));
+        assert!(open(&disk, 1 << 20).unwrap_err().to_string().contains("it is damaged"));
     }
 
     #[test]
@@ -354,6 +362,6 @@ mod tests {
         let (_directory, disk, path) = written();
         std::fs::write(path.join(files::OBSOLETE), "").unwrap();
         std::fs::remove_file(path.join("v1")).unwrap();
-        assert_eq!((exists(&disk), path.exists()), (Ok(false), false));
+        assert_eq!((exists(&disk).unwrap(), path.exists()), (false, false));
     }
 }

@@ -1,4 +1,4 @@
-//! Has this node take its part in the founding of its cluster, and answer those that found one.
+//! Runs this node's part in bootstrapping a cluster, and answers other initial members.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -13,68 +13,73 @@ use warlock_node::{Bootstrap, BootstrapReply, Fatal, Statement};
 use warlock_paxos::{InForce, Membership, Message, NodeId};
 use warlock_wal::{FsDisk, Identity};
 
-use crate::peer::{self, LocalIdentity};
+use super::join::AdmissionError;
+use crate::peer::{self, HandshakeError, LocalIdentity};
 use crate::runtime::router::Router;
 
-/// Pause before a founder says again what it has to say.
+/// The interval at which an initial member repeats its statement.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// What another founder says, and who waits for the answer.
-pub(crate) type Said = (Statement, oneshot::Sender<BootstrapReply>);
+/// The statement of another initial member, and where to send the reply.
+pub(crate) type Stated = (Statement, oneshot::Sender<BootstrapReply>);
 
-/// The answer of another founder, or why there is none.
-type Answered = (NodeId, Result<BootstrapReply, String>);
+type Answered = (NodeId, Result<BootstrapReply, HandshakeError>);
 
-/// The part of this node, with what it needs for it.
-pub(crate) struct Founder {
-    founding: Bootstrap,
+/// Drives a [`Bootstrap`] with the network, the clock and the identity file.
+pub(crate) struct Bootstrapper {
+    bootstrap: Bootstrap,
     local: LocalIdentity,
     identity: Arc<Mutex<Identity<FsDisk>>>,
     router: Rc<Router>,
-    /// Founders that were told something and have not answered yet.
+    /// Initial members with a request in flight.
     asked: BTreeSet<NodeId>,
-    /// What the operator was told last.
+    /// The last reported reason for waiting.
     obstacle: Option<String>,
     began: Instant,
 }
 
-impl Founder {
+impl Bootstrapper {
     pub(crate) fn new(
-        founding: Bootstrap,
+        bootstrap: Bootstrap,
         local: LocalIdentity,
         identity: Arc<Mutex<Identity<FsDisk>>>,
         router: Rc<Router>,
     ) -> Self {
         let (asked, began) = (BTreeSet::new(), Instant::now());
-        Self { founding, local, identity, router, asked, obstacle: None, began }
+        Self { bootstrap, local, identity, router, asked, obstacle: None, began }
     }
 
-    /// Founds the cluster if that is due, and answers founders for as long as the node runs.
-    pub(crate) async fn run(mut self, said: UnboundedReceiver<Said>) {
-        if let Err(reason) = self.found(said).await {
-            self.router.fail(Fatal::NotAdmitted(reason));
+    /// Bootstraps the cluster if necessary, and answers statements for as long as the node runs.
+    pub(crate) async fn run(mut self, statements: UnboundedReceiver<Stated>) {
+        if let Err(error) = self.serve(statements).await {
+            self.router.fail(Fatal::NotAdmitted(error.to_string()));
         }
     }
 
-    async fn found(&mut self, mut said: UnboundedReceiver<Said>) -> Result<(), String> {
+    async fn serve(
+        &mut self,
+        mut statements: UnboundedReceiver<Stated>,
+    ) -> Result<(), AdmissionError> {
         let (answered, mut answers) = unbounded_channel();
         let mut ticks = interval(PAUSE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            if self.go_on()? {
-                self.state(&answered);
+            if self.advance()? {
+                self.broadcast(&answered);
             }
+            let is_pending = self.bootstrap.statement().is_some();
             tokio::select! {
-                said = said.recv() => {
-                    let Some((statement, reply)) = said else { return Ok(()) };
-                    // Who does not wait any more says it again.
-                    let _ = reply.send(self.founding.hear(statement));
+                received = statements.recv() => {
+                    let Some((statement, reply)) = received else { return Ok(()) };
+                    // A member that has stopped waiting repeats its statement.
+                    let _ = reply.send(self.bootstrap.hear(statement));
                 }
                 Some((node, answer)) = answers.recv() => {
                     self.asked.remove(&node);
-                    self.founding.answered(node, answer)?;
+                    let answer = answer.map_err(|error| error.to_string());
+                    self.bootstrap.answered(node, answer).map_err(AdmissionError::Refused)?;
                 }
-                _ = ticks.tick(), if self.founding.statement().is_some() => self.state(&answered),
+                _ = ticks.tick(), if is_pending => self.broadcast(&answered),
             }
         }
     }
@@ -83,40 +88,40 @@ impl Founder {
         self.identity.lock().key().is_some()
     }
 
-    /// Does what is due; says whether others should hear of it.
-    fn go_on(&mut self) -> Result<bool, String> {
+    /// Takes the steps that are due. Returns whether this node's statement has changed.
+    fn advance(&mut self) -> Result<bool, AdmissionError> {
         let mut has_news = false;
-        // A node that has joined a cluster founds none any more.
+        // A node that has joined a cluster no longer bootstraps one.
         if let Some(key) = self.identity.lock().key()
-            && !self.founding.has_recorded()
+            && !self.bootstrap.has_recorded()
         {
-            self.founding = Bootstrap::over(key.id);
+            self.bootstrap = Bootstrap::over(key.id);
         }
         if let Some(caller) = self.router.transport.sought_by().filter(|_| !self.belongs()) {
-            // Once it is down nobody calls, and this node may have been started again.
-            self.identity.lock().note_contested().map_err(|error| error.to_string())?;
-            self.founding.sought(caller);
+            // Recorded durably: the caller may be down when this node starts again.
+            self.identity.lock().note_contested()?;
+            self.bootstrap.sought(caller);
         }
-        let patience = if self.founding.is_alone() { peer::SEEK_TIME_MAX } else { peer::SEEK_TIME };
+        let patience =
+            if self.bootstrap.is_alone() { peer::SEEK_TIME_MAX } else { peer::SEEK_TIME };
         if self.began.elapsed() >= patience {
-            self.founding.listened();
+            self.bootstrap.listened();
         }
-        if let Some((key, first)) = self.founding.due() {
-            let membership =
-                Membership::from_record(first.clone()).map_err(|error| error.to_string())?;
+        if let Some((key, first)) = self.bootstrap.due() {
+            let membership = Membership::from_record(first.clone())
+                .map_err(|error| AdmissionError::Refused(error.to_string()))?;
             // Nothing else waits for the disk before there is a cluster.
-            let recorded = self.identity.lock().record_founding(key.clone(), first);
-            recorded.map_err(|error| error.to_string())?;
-            self.router.transport.belong(key.clone());
-            self.founding.recorded(key, membership);
+            self.identity.lock().record_founding(key.clone(), first)?;
+            self.router.transport.set_key(key.clone());
+            self.bootstrap.recorded(key, membership);
             has_news = true;
         }
-        if let Some(first) = self.founding.enter() {
-            tracing::info!(membership = %first, "the cluster is founded");
+        if let Some(first) = self.bootstrap.enter() {
+            tracing::info!(membership = %first, "the cluster is bootstrapped");
             let record = first.record().clone();
             self.router.receive(self.local.node, Message::InForce(InForce { record }));
         }
-        let obstacle = self.founding.obstacle();
+        let obstacle = self.bootstrap.obstacle();
         if obstacle != self.obstacle {
             obstacle.iter().for_each(|obstacle| tracing::info!("{obstacle}"));
             self.obstacle.clone_from(&obstacle);
@@ -125,17 +130,17 @@ impl Founder {
         Ok(has_news)
     }
 
-    /// Says to all other founders what there is to say.
-    fn state(&mut self, answered: &UnboundedSender<Answered>) {
-        let Some(statement) = self.founding.statement() else { return };
-        for (node, address) in self.founding.others() {
+    /// Sends this node's statement to all other initial members.
+    fn broadcast(&mut self, answered: &UnboundedSender<Answered>) {
+        let Some(statement) = self.bootstrap.statement() else { return };
+        for (node, address) in self.bootstrap.others() {
             if !self.asked.insert(node) {
                 continue;
             }
             let (local, statement) = (self.local.clone(), statement.clone());
             let (address, answered) = (address.to_owned(), answered.clone());
             tokio::task::spawn_local(async move {
-                let answer = peer::state(&address, &local, statement).await;
+                let answer = peer::request::bootstrap(&address, &local, statement).await;
                 // Nobody waits for it if the node is stopping.
                 let _ = answered.send((node, answer));
             });

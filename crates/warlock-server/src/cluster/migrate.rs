@@ -10,23 +10,81 @@ mod files;
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
+use std::io;
 
 use warlock_node::{BootstrapReply, Date};
-use warlock_paxos::Incarnation;
+use warlock_paxos::{Incarnation, NodeId};
 use warlock_wal::{FsDisk, IDENTITY_FILE, Lineage, Rivals};
 
 pub(crate) use self::files::{follow_join_file, is_migrating};
-pub(crate) use self::files::{remove_join_file, remove_placeholder};
-use super::rescue::{about_directory, block_on, claim_against, give_to_owner};
-use crate::first_release::{self, Contents, Identity};
-use crate::peer;
+pub(super) use self::files::{remove_join_file, remove_placeholder};
+use super::directory;
+use super::offline::{InDirectory, OfflineError, block_on, claim_against, give_to_owner};
+use super::rivals::Contest;
+use crate::first_release::{self, Contents, Identity, ReadError};
+use crate::peer::{self, HandshakeError};
 use crate::process::clock;
+use crate::runtime::local_identity;
 use crate::settings::Settings;
 
-/// Why a data directory of the first release is not opened.
-pub(crate) const NEEDS_MIGRATION: &str = "it was written by the first release (0.1.0, commit \
-     2296fbd) and has not been changed. Stop all nodes, then run `warlockd migrate --config FILE` \
-     on each to see what it holds, and add --yes on the one that holds the most";
+/// Why a directory is not migrated.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("data_dir = {0}: {1}")]
+    Directory(String, Unfit),
+    #[error("--join {0} is this node: name the node that was migrated")]
+    JoinsItself(String),
+    #[error("nothing was changed: {0}")]
+    Running(Contest),
+    #[error(
+        "nothing was changed: {0} was removed from its cluster and lacks all later writes. Migrate \
+         a member. If none is left, add --force"
+    )]
+    Removed(NodeId),
+    #[error(
+        "nothing was changed: the node at {0} already belongs to a cluster. If it was migrated, \
+         add --join {0}. If that cluster is unrelated, add --force"
+    )]
+    Taken(String),
+    #[error(
+        "nothing was changed: the node at {0} may still run ({1}), and both clusters would grant \
+         the same locks. Once it is permanently stopped, add --force"
+    )]
+    MayRun(String, HandshakeError),
+}
+
+/// What is wrong with the content of the directory.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unfit {
+    #[error("nothing to migrate, {0}")]
+    NotFirstRelease(&'static str),
+    #[error(
+        "it has been migrated already, and joins {0}: start the node. If that address is wrong, \
+         start it with --join HOST:PORT"
+    )]
+    Joining(String),
+    #[error("a migration with --join was interrupted: run it again with --join {0}")]
+    Interrupted(String),
+    #[error(
+        "it belongs to {0}, and the settings are those of {1}: use the settings file of this node"
+    )]
+    OtherNode(String, String),
+    #[error(
+        "{0}.\nNothing was changed. Migrate another node and use --join here, or run the old \
+         cluster until this node has caught up"
+    )]
+    Unreadable(ReadError),
+    #[error("cannot {0}: {1}")]
+    Io(String, io::Error),
+    #[error("{0}")]
+    Conversion(Box<dyn std::error::Error>),
+}
+
+type Error = OfflineError<Refusal>;
+
+fn unfit(settings: &Settings, reason: Unfit) -> Error {
+    Error::Refused(Refusal::Directory(settings.data_dir.display().to_string(), reason))
+}
 
 /// A locked data directory of the first release.
 #[derive(Debug)]
@@ -43,45 +101,29 @@ pub(crate) struct Inspected<'a> {
 }
 
 impl<'a> Migration<'a> {
-    /// Locks the data directory of `settings`.
-    ///
-    /// # Errors
-    /// The first release did not write it, it belongs to another node, or its node runs.
-    pub(crate) fn open(settings: &'a Settings) -> Result<Self, String> {
-        let refuse = |reason: String| about_directory(settings, reason);
-        let directory = &settings.data_dir;
+    /// Locks the data directory, which the first release must have written for this node.
+    pub(crate) fn open(settings: &'a Settings) -> Result<Self, Error> {
+        let path = &settings.data_dir;
         // Once before the lock, which would create the directory, and once under it.
-        let identity = || Identity::read(directory).ok_or_else(|| refuse(why_not(settings)));
+        let identity = || Identity::read(path).ok_or_else(|| unfit(settings, why_not(settings)));
         identity()?;
-        let disk = FsDisk::open(directory).map_err(|error| refuse(error.to_string()))?;
+        let disk = directory::lock(path).in_directory(settings)?;
         let Identity { cluster, node } = identity()?;
         if (&cluster, node) != (&settings.cluster.name, settings.node_id) {
-            return Err(refuse(format!(
-                "it belongs to {node} of cluster {cluster:?}, and the settings are those of {} of \
-                 cluster {:?}: use the settings file of this node",
-                settings.node_id, settings.cluster.name
-            )));
+            let name = |node, cluster: &str| format!("{node} of cluster {cluster:?}");
+            let own = name(settings.node_id, &settings.cluster.name);
+            return Err(unfit(settings, Unfit::OtherNode(name(node, &cluster), own)));
         }
         Ok(Self { settings, disk })
     }
 
     /// Reads the snapshot and replays the log. Changes nothing.
-    ///
-    /// # Errors
-    /// Some of the data is damaged or missing.
-    pub(crate) fn inspect(self, progress: &dyn Fn(&str)) -> Result<Inspected<'a>, String> {
-        let refuse = |reason: String| about_directory(self.settings, reason);
+    pub(crate) fn inspect(self, progress: &dyn Fn(&str)) -> Result<Inspected<'a>, Error> {
         if let Some(address) = files::join_address(self.disk.path()) {
-            return Err(refuse(format!(
-                "a migration with --join was interrupted: run it again with --join {address}"
-            )));
+            return Err(unfit(self.settings, Unfit::Interrupted(address)));
         }
-        let contents = Contents::read(self.disk.path(), progress).map_err(|reason| {
-            refuse(format!(
-                "{reason}.\nNothing was changed. Migrate another node and use --join here, or run \
-                 the old cluster until this node has caught up"
-            ))
-        })?;
+        let contents = Contents::read(self.disk.path(), progress)
+            .map_err(|error| unfit(self.settings, Unfit::Unreadable(error)))?;
         Ok(Inspected { migration: self, contents })
     }
 
@@ -95,16 +137,13 @@ impl<'a> Migration<'a> {
 
     /// Sets the old files aside, so that the next start joins the cluster of the node that listens
     /// for peers at `address`. Returns what to do next.
-    ///
-    /// # Errors
-    /// `address` is not that of a migrated node, or the disk failed.
-    pub(crate) fn join(self, address: &str) -> Result<String, String> {
+    pub(crate) fn join(self, address: &str) -> Result<String, Error> {
         let Self { settings, disk } = self;
         if address == settings.peer.advertise {
-            return Err(format!("--join {address} is this node: name the node that was migrated"));
+            return Err(Error::Refused(Refusal::JoinsItself(address.to_owned())));
         }
         refuse_running([address], settings)?;
-        let kept = files::leave_for(&disk, address).map_err(|it| about_directory(settings, it))?;
+        let kept = files::leave_for(&disk, address).map_err(|it| unfit(settings, it))?;
         give_to_owner(disk.path());
         Ok(format!(
             "The old files are kept in {}.\nStart {} as usual: it joins the cluster of {address} \
@@ -117,17 +156,14 @@ impl<'a> Migration<'a> {
 
 impl Inspected<'_> {
     /// Makes the node a new cluster with its data, and returns what to do next. If `forced`, nodes
-    /// that do not answer are taken to be stopped.
-    ///
-    /// # Errors
-    /// Another node runs or may run, or the disk failed. The directory is then still one of the
-    /// first release, or completely migrated.
-    pub(crate) fn found(self, forced: bool, progress: &dyn Fn(&str)) -> Result<String, String> {
+    /// that do not answer are taken to be stopped. After an error, the directory is still one of
+    /// the first release, or completely migrated.
+    pub(crate) fn convert(self, forced: bool, progress: &dyn Fn(&str)) -> Result<String, Error> {
         let others = self.others();
         progress("checking that the other nodes are stopped");
         refuse_running(others.iter().map(String::as_str), self.migration.settings)?;
         if !forced && let Some(objection) = self.objection(&others)? {
-            return Err(format!("nothing was changed: {objection}, add --force"));
+            return Err(Error::Refused(objection));
         }
         let Self { migration: Migration { settings, disk }, contents } = self;
         let (node, address, keys) =
@@ -135,13 +171,13 @@ impl Inspected<'_> {
         let members = others.iter().chain([address]).map(String::as_str);
         let former = first_release::cluster_key(&settings.cluster.name);
         let lineage = Lineage::NONE.continued(claim_against(Rivals::Anybody), former, members);
-        let kept = convert::found(settings, disk, contents.state, lineage, progress);
+        let kept = convert::convert(settings, disk, contents.state, lineage, progress);
         give_to_owner(&settings.data_dir);
         Ok(format!(
             "{node} is now a cluster of one node with {keys} keys. The old files are kept in {}.\n\
              Start it as usual. On each other node, run this and then start it as usual:\n  \
              warlockd migrate --config FILE --join {address} --yes\n",
-            kept.map_err(|reason| about_directory(settings, reason))?.display()
+            kept.map_err(|error| unfit(settings, Unfit::Conversion(error)))?.display()
         ))
     }
 
@@ -150,37 +186,24 @@ impl Inspected<'_> {
         let settings = self.migration.settings;
         let members = self.contents.membership.iter().flat_map(|it| &it.members);
         let members = members.filter(|(node, _)| *node != settings.node_id);
-        let addresses = members.map(|(_, it)| it.as_str()).chain(settings.places_of_others());
+        let addresses = members.map(|(_, it)| it.as_str()).chain(settings.other_addresses());
         let is_other = |it: &&str| !it.is_empty() && *it != settings.peer.advertise;
         addresses.filter(is_other).map(str::to_owned).collect()
     }
 
-    /// Why this node should not found the new cluster, up to the condition for `--force`.
-    fn objection(&self, others: &BTreeSet<String>) -> Result<Option<String>, String> {
+    /// The first objection that `--force` overrides.
+    fn objection(&self, others: &BTreeSet<String>) -> Result<Option<Refusal>, Error> {
         let settings = self.migration.settings;
-        let node = settings.node_id;
         let membership = self.contents.membership.as_ref();
-        if membership.is_some_and(|it| it.members.iter().all(|(member, _)| *member != node)) {
-            return Ok(Some(format!(
-                "{node} was removed from its cluster and lacks all later writes. Migrate a member. \
-                 If none is left"
-            )));
+        if membership.is_some_and(|it| it.members.iter().all(|(node, _)| *node != settings.node_id))
+        {
+            return Ok(Some(Refusal::Removed(settings.node_id)));
         }
-        let local = crate::runtime::local_identity(settings, Incarnation::new(1));
-        for address in others {
-            match block_on(peer::call(address, &local))? {
-                Ok(BootstrapReply::Taken) => {
-                    return Ok(Some(format!(
-                        "the node at {address} already belongs to a cluster. If it was migrated, \
-                         add --join {address}. If that cluster is unrelated"
-                    )));
-                }
-                Err(why) if peer::may_run(&why) => {
-                    return Ok(Some(format!(
-                        "the node at {address} may still run ({why}), and both clusters would \
-                         grant the same locks. If it is stopped for good"
-                    )));
-                }
+        let local = local_identity(settings, Incarnation::new(1));
+        for address in others.iter().cloned() {
+            match block_on(peer::request::probe(&address, &local))? {
+                Ok(BootstrapReply::Taken) => return Ok(Some(Refusal::Taken(address))),
+                Err(error) if error.may_run() => return Ok(Some(Refusal::MayRun(address, error))),
                 Ok(_) | Err(_) => {}
             }
         }
@@ -222,45 +245,33 @@ impl fmt::Display for Inspected<'_> {
     }
 }
 
-/// The error for a node of the first release that serves `cluster` at one of these addresses.
-pub(crate) async fn running_predecessor<'a>(
-    addresses: impl IntoIterator<Item = &'a str>,
-    cluster: &str,
-) -> Option<String> {
-    let address = first_release::find_running(addresses, cluster).await?;
-    Some(format!(
-        "a node of the first release still runs at {address}, and the old and the new cluster \
-         would grant the same locks: stop it, and keep it from being restarted"
-    ))
-}
-
+/// Refuses while a node of the first release serves this cluster at one of these addresses.
 fn refuse_running<'a>(
     addresses: impl IntoIterator<Item = &'a str>,
     settings: &Settings,
-) -> Result<(), String> {
-    let running = block_on(running_predecessor(addresses, &settings.cluster.name))?;
-    running.map_or(Ok(()), |reason| Err(format!("nothing was changed: {reason}")))
+) -> Result<(), Error> {
+    let running = block_on(first_release::find_running(addresses, &settings.cluster.name))?;
+    let refusal =
+        running.map(|address| Refusal::Running(Contest::FirstRelease(address.to_owned())));
+    refusal.map_or(Ok(()), |refusal| Err(Error::Refused(refusal)))
 }
 
 /// Why a directory is not one of the first release.
-fn why_not(settings: &Settings) -> String {
+fn why_not(settings: &Settings) -> Unfit {
     let directory = &settings.data_dir;
     if let Err(error) = std::fs::read_dir(directory) {
-        return error.to_string();
+        return Unfit::Io("read it".to_owned(), error);
     }
     if let Some(address) = files::join_address(directory) {
-        return format!(
-            "it has been migrated already, and joins {address}: start the node. If that address is \
-             wrong, start it with --join HOST:PORT"
-        );
+        return Unfit::Joining(address);
     }
     let reason = match std::fs::File::open(directory.join(IDENTITY_FILE)) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return format!("cannot read {IDENTITY_FILE}: {error}");
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            return Unfit::Io(format!("read {IDENTITY_FILE}"), error);
         }
         _ if files::was_migrated(directory) => "it has been migrated already: start the node",
         Ok(_) => "a later release wrote it, or its file identity is damaged: start the node to see",
         Err(_) => "it has no file identity: check data_dir in the settings",
     };
-    format!("nothing to migrate, {reason}")
+    Unfit::NotFirstRelease(reason)
 }

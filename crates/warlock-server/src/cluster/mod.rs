@@ -1,7 +1,18 @@
-//! How a node gets a cluster: by bootstrap, join, restart, restore, recovery or migration.
+//! How a node gets its cluster.
+//!
+//! A starting node opens its [`directory`], makes the checks of [`start`], and then takes part in a
+//! [`bootstrap`] or asks to [`join`]. The commands [`restore`], [`recover`] and [`migrate`] make a
+//! new cluster in the directory of a stopped node. Such a cluster watches for [`rivals`].
 
 pub(crate) mod bootstrap;
+pub(crate) mod directory;
 pub(crate) mod join;
 pub(crate) mod migrate;
-pub(crate) mod recovery;
-pub(crate) mod rescue;
+mod offline;
+pub(crate) mod recover;
+pub(crate) mod restore;
+pub(crate) mod rivals;
+pub(crate) mod start;
+
+#[cfg(test)]
+mod tests;

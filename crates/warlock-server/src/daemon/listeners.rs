@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use warlock_paxos::Span;
 
+use super::RunError;
 use crate::http::HttpServer;
 use crate::peer;
 use crate::process::clock;
-use crate::runtime::RunError;
 use crate::settings::Settings;
 
 /// How long the previous process may take to release a port.
@@ -45,7 +45,7 @@ pub(super) async fn listen<T>(
                 if error.kind() == io::ErrorKind::AddrInUse
                     && clock::now().since(began) < PORT_PATIENCE => {}
             Err(error) => {
-                return Err(RunError::Listen { setting, address: address.to_string(), error });
+                return Err(RunError::Listen { setting, address, error });
             }
         }
         tokio::time::sleep(Duration::from_millis(50)).await;

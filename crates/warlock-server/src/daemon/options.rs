@@ -11,7 +11,7 @@ use warlock_node::{HostOptions, Overview, PeerFacts, Recovery, ReplyLimits};
 use warlock_paxos::{FeatureVersion, Incarnation, Membership, NodeId, Span, Support};
 use warlock_wal::FsDisk;
 
-use crate::cluster::recovery;
+use crate::cluster::directory;
 use crate::process::clock;
 use crate::resp::FrontOptions;
 use crate::runtime::{VERSION, timing};
@@ -31,9 +31,9 @@ pub(super) fn host_options(
         request_timeout: span(settings.client.request_timeout),
         long_command: LONG_COMMAND,
         long_batch: LONG_BATCH,
-        snapshot_after_bytes: recovery::snapshot_after_bytes(settings),
+        snapshot_after_bytes: directory::snapshot_after_bytes(settings),
         memory_max: settings.backend.memory_max,
-        log_reserve_bytes: 2 * recovery::segment_bytes(settings, recovery.snapshots.disk()),
+        log_reserve_bytes: 2 * directory::segment_bytes(settings, recovery.snapshots.disk()),
         log_start: recovery.log_start,
         fallback: recovery.fallback,
         kept: recovery.kept,

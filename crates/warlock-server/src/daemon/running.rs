@@ -14,22 +14,23 @@ use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToL
 use warlock_paxos::{BootReport, Membership, Span};
 use warlock_wal::FsDisk;
 
+use super::RunError;
 use super::listeners::Listeners;
 use super::options::{
     front_identity, front_options, host_options, other_members, overview, reply_limits,
 };
-use crate::cluster::bootstrap::Founder;
-use crate::cluster::join::{self, Found, Newcomer};
-use crate::cluster::{recovery, rescue};
+use crate::cluster::bootstrap::Bootstrapper;
+use crate::cluster::join::Joiner;
+use crate::cluster::{directory, rivals, start};
 use crate::http::HttpServer;
 use crate::metrics::{Metrics, SharedMetrics};
-use crate::peer::{PeerEvent, StartBook, Streams, Transport};
+use crate::peer::{BootBook, PeerEvent, Streams, Transport};
 use crate::process::clock;
 use crate::process::systemd::{Manager, Reporter, StartWatch, announce_readiness};
 use crate::resp::{self, FrontHandle};
 use crate::runtime::applying::ApplyThread;
 use crate::runtime::router::{Outlets, Router};
-use crate::runtime::{RunError, VERSION, disk, local_identity, roles, tasks, timing};
+use crate::runtime::{VERSION, disk, local_identity, roles, tasks, timing};
 use crate::settings::Settings;
 
 /// How long a stopping node waits for each step of its leadership transfer.
@@ -63,64 +64,69 @@ impl Running {
         recovery: Recovery<FsDisk>,
         manager: &Manager,
     ) -> Result<Self, RunError> {
-        let (found, backend) = (found(&recovery), settings.backend.name);
-        let (membership, founding) = join::beginning(settings, &found, &recovery.identity)?;
-        let removed = join::removal(settings, &found, &membership);
+        let (recorded, backend) = (recovery.membership.as_ref(), settings.backend.name);
+        let bootstrap = start::bootstrap(settings, recorded, &recovery.identity)
+            .map_err(|error| RunError::Directory(settings.data_dir.clone(), error))?;
+        let removed = start::removal(recorded, &recovery.identity);
+        let membership = recorded.cloned().unwrap_or_else(Membership::unknown);
         let shared = Arc::new(shared(&recovery, settings, &membership));
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
         let (disk_inbox, disk_events) = unbounded_channel();
-        let ((fatal, fatals), (founders, said)) = (unbounded_channel(), unbounded_channel());
+        let ((fatal, fatals), (stated, statements)) = (unbounded_channel(), unbounded_channel());
         let (handed_over, hand_overs) = unbounded_channel();
         let options = host_options(settings, &membership, &recovery);
         let incarnation = recovery.incarnation;
         let Recovery { wal, snapshots, applier, roles, identity, life, .. } = recovery;
         let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
-        let (identity, starts) = start_book(settings, life, identity, until, peer_inbox.clone());
+        let (identity, boots) = boot_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
             listeners.peer,
             local_identity(settings, incarnation),
             key,
             peer_inbox,
-            Arc::clone(&starts),
+            Arc::clone(&boots),
             &metrics,
-            Streams::start().map_err(RunError::System)?,
+            Streams::start()?,
             shared.store.clone(),
         );
-        let log = disk::start_log(wal, &starts, disk_inbox.clone(), Arc::clone(&metrics))
-            .map_err(RunError::System)?;
-        let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())
-            .map_err(RunError::System)?;
+        let log = disk::start_log(wal, &boots, disk_inbox.clone(), Arc::clone(&metrics))?;
+        let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
         let shown = front_identity(settings, settings_file, incarnation);
         let front = front_options(settings, listeners.client, shown);
-        let front = resp::start(front, Arc::clone(&shared), asks).map_err(RunError::System)?;
+        let front = resp::start(front, Arc::clone(&shared), asks)?;
         let http = listeners.http;
         http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
         let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         machine.limit_replies(reply_limits(settings));
         let (ballot, timing) = (roles.leader.ballot, timing(settings));
-        let (applying, applied) =
-            ApplyThread::start(shared.store.clone()).map_err(RunError::System)?;
+        let (applying, applied) = ApplyThread::start(shared.store.clone())?;
         let (host, roles) =
             assemble(options, Arc::clone(&shared), machine, roles, timing, clock::now());
         let queues = front.queues.clone();
         let outlets = Outlets { queues, snapshots, fatal, handed_over, joins };
-        let router = Router::new(settings, host, transport, starts, log, ballot, applying, outlets);
+        let router = Router::new(settings, host, transport, boots, log, ballot, applying, outlets);
         let router = Rc::new(router);
         enter(&router, &shared, &membership, removed.as_deref());
-        let _watch = recovery::watch_applying(manager, &shared).map_err(RunError::System)?;
+        let _watch = directory::watch_applying(manager, &shared)?;
         let reporter = Reporter::new(manager.clone(), Arc::clone(&shared));
-        let newcomer = Newcomer::new(settings, Arc::clone(&identity), &membership);
+        let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
         let local = local_identity(settings, incarnation);
-        rescue::watch_former(settings, &identity, &router.starts, &shared, &router);
-        let founder = Founder::new(founding, local, identity, Rc::clone(&router));
+        let watch = rivals::watch(
+            settings.clone(),
+            Arc::clone(&identity),
+            Arc::clone(&shared),
+            Rc::clone(&router),
+        );
+        spawn_local(watch);
+        let bootstrapper = Bootstrapper::new(bootstrap, local, identity, Rc::clone(&router));
         roles::spawn(&router, roles, reporter);
-        spawn_local(newcomer.run(Rc::clone(&router), join_queue));
+        spawn_local(joiner.run(Rc::clone(&router), join_queue));
         spawn_local(tasks::run_applied(Rc::clone(&router), applied));
         spawn_local(tasks::run_requests(Rc::clone(&router), ask_queue));
-        spawn_local(founder.run(said));
-        spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, founders));
+        spawn_local(bootstrapper.run(statements));
+        spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, stated));
         spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
         spawn_local(tasks::run_ticks(Rc::clone(&router), metrics, manager.listens()));
         let (clients, data) = (front.local_addr(), settings.data_dir.display());
@@ -151,7 +157,7 @@ impl Running {
         }
         router.close();
         if orderly {
-            let _ = tokio::time::timeout(CLOSE_PATIENCE, router.starts.conclude()).await;
+            let _ = tokio::time::timeout(CLOSE_PATIENCE, router.boots.conclude()).await;
             let _ = tokio::time::timeout(CLOSE_PATIENCE, router.close_log()).await;
         }
         drop(http);
@@ -175,10 +181,6 @@ async fn drain(router: &Router, shared: &Shared) {
     }
 }
 
-fn found(recovery: &Recovery<FsDisk>) -> Found {
-    Found { membership: recovery.membership.clone(), incarnation: recovery.incarnation }
-}
-
 /// Connects to the members. A `removed` node does so only until they know of its removal.
 fn enter(mut router: &Router, shared: &Shared, membership: &Membership, removed: Option<&str>) {
     if let Some(why) = removed {
@@ -191,21 +193,21 @@ fn enter(mut router: &Router, shared: &Shared, membership: &Membership, removed:
 }
 
 /// The identity file of the data directory, and the register of starts that is kept in it.
-fn start_book(
+fn boot_book(
     settings: &Settings,
     life: BootReport,
     identity: warlock_wal::Identity<FsDisk>,
     worked_until_micros: u64,
     inbox: UnboundedSender<PeerEvent>,
-) -> (Arc<Mutex<warlock_wal::Identity<FsDisk>>>, Arc<StartBook>) {
+) -> (Arc<Mutex<warlock_wal::Identity<FsDisk>>>, Arc<BootBook>) {
     let (patience, now) = (timing(settings).patience(), clock::now());
     let register = StartRegister::new(settings.node_id, life, identity.notes(), patience, now);
     let identity = Arc::new(Mutex::new(identity));
     let own = timing(settings).grant();
     let earlier_end = now.after(identity.lock().longest_grant()).after(own);
-    let starts = StartBook::new(register, Arc::clone(&identity), inbox).granting(own, earlier_end);
-    starts.note_work(Some(worked_until_micros));
-    (identity, Arc::new(starts))
+    let boots = BootBook::new(register, Arc::clone(&identity), inbox).granting(own, earlier_end);
+    boots.note_work(Some(worked_until_micros));
+    (identity, Arc::new(boots))
 }
 
 fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Membership) -> Shared {

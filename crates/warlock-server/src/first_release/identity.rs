@@ -7,7 +7,7 @@ use std::path::Path;
 use bytes::Buf;
 use warlock_paxos::NodeId;
 
-use super::{is_intact, take};
+use super::{ReadError, is_intact, take};
 
 pub(super) const IDENTITY_FILE: &str = "identity";
 pub(super) const MEMBERSHIP_FILE: &str = "membership";
@@ -57,12 +57,12 @@ pub(crate) struct Membership {
 impl Membership {
     /// The membership in force in `directory`. The log says that its file was written `edition`
     /// times.
-    pub(super) fn read(directory: &Path, edition: u32) -> Result<Option<Self>, String> {
+    pub(super) fn read(directory: &Path, edition: u32) -> Result<Option<Self>, ReadError> {
         let bytes = match read_file(&directory.join(MEMBERSHIP_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && edition == 0 => {
                 return Ok(None);
             }
-            other => other.map_err(|error| format!("cannot read {MEMBERSHIP_FILE}: {error}"))?,
+            other => other.map_err(|error| ReadError::Io(MEMBERSHIP_FILE.into(), error))?,
         };
         let in_force = body(&bytes, b"WLKviews").and_then(|mut from| {
             let _edition_and_ballot = take(&mut from, 4 + 20)?;
@@ -70,7 +70,7 @@ impl Membership {
             let _accepted_length = take(&mut from, 4)?;
             take(&mut from, length)
         });
-        let damaged = || format!("{MEMBERSHIP_FILE} is damaged");
+        let damaged = || ReadError::Damaged(MEMBERSHIP_FILE.into());
         match in_force.ok_or_else(damaged)? {
             [] => Ok(None),
             encoded => Self::decode(encoded).map(Some).ok_or_else(damaged),

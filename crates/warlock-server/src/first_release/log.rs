@@ -12,7 +12,7 @@ use std::path::Path;
 
 use bytes::{Buf, Bytes};
 
-use super::{is_intact, number_in};
+use super::{ReadError, is_intact, number_in};
 
 const PAGE: usize = 4096;
 const SECTOR: usize = 512;
@@ -72,12 +72,12 @@ pub(super) fn read(
     names: &[String],
     base: u64,
     progress: &dyn Fn(&str),
-) -> Result<Log, String> {
+) -> Result<Log, ReadError> {
     let segments = names.iter().filter(|name| sequence_of(name).is_some());
     let segments = segments.map(|name| Segment::open(directory, name));
     let segments = segments.collect::<Result<Vec<_>, _>>()?;
     if segments.is_empty() {
-        return Err("its log (wal-*.log) is missing".to_owned());
+        return Err(ReadError::NoLog);
     }
     let mut reader = Reader { base, ..Reader::default() };
     for (index, segment) in segments.iter().enumerate() {
@@ -140,11 +140,10 @@ struct Reader {
 
 impl Reader {
     /// Reads the frames up to sequence number `last`, or to the end of the log if there is none.
-    fn read_segment(&mut self, segment: &Segment<'_>, last: Option<u64>) -> Result<(), String> {
+    fn read_segment(&mut self, segment: &Segment<'_>, last: Option<u64>) -> Result<(), ReadError> {
         let (mut position, mut sequence) = (PAGE, segment.first);
         while last.is_none_or(|last| sequence <= last) {
-            let damaged =
-                || format!("{} is damaged: frame {sequence} cannot be read", segment.name);
+            let damaged = || ReadError::Frame(segment.name.into(), sequence);
             let sector = segment.read(position, SECTOR)?;
             let header = segment.mark(&sector, HEADER, position);
             let is_unfinished = match header.filter(|mark| mark.sequence == sequence) {
@@ -212,9 +211,9 @@ struct Segment<'a> {
 }
 
 impl<'a> Segment<'a> {
-    fn open(directory: &Path, name: &'a str) -> Result<Self, String> {
-        let unreadable = |error| format!("cannot read {name}: {error}");
-        let damaged = || format!("{name} is damaged: it is truncated, or its header is unreadable");
+    fn open(directory: &Path, name: &'a str) -> Result<Self, ReadError> {
+        let unreadable = |error| ReadError::Io(name.into(), error);
+        let damaged = || ReadError::Header(name.into());
         let file = File::open(directory.join(name)).map_err(unreadable)?;
         let size = file.metadata().map_err(unreadable)?.len();
         if size < PAGE as u64 {
@@ -233,10 +232,10 @@ impl<'a> Segment<'a> {
     }
 
     /// The bytes at `position`; fewer than `length` if the segment ends before.
-    fn read(&self, position: usize, length: usize) -> Result<Vec<u8>, String> {
+    fn read(&self, position: usize, length: usize) -> Result<Vec<u8>, ReadError> {
         let mut bytes = vec![0; length.min(self.length.saturating_sub(position))];
         let read = self.file.read_exact_at(&mut bytes, position as u64);
-        read.map(|()| bytes).map_err(|error| format!("cannot read {}: {error}", self.name))
+        read.map(|()| bytes).map_err(|error| ReadError::Io(self.name.into(), error))
     }
 
     /// The header or seal at the start of `bytes`, which are at `offset` in the segment.
@@ -266,7 +265,7 @@ impl<'a> Segment<'a> {
     }
 
     /// Whether a mark from `position` on proves that frame `sequence` was synced.
-    fn was_synced(&self, position: usize, sequence: u64) -> Result<bool, String> {
+    fn was_synced(&self, position: usize, sequence: u64) -> Result<bool, ReadError> {
         for start in (position..self.length).step_by(SCAN_BYTES) {
             let bytes = self.read(start, SCAN_BYTES)?;
             for (page, offset) in bytes.chunks(PAGE).zip((start..).step_by(PAGE)) {

@@ -41,10 +41,29 @@ pub(crate) struct Contents {
     pub(crate) membership: Option<Membership>,
 }
 
+/// Why the files of the first release cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("cannot read {0}: {1}")]
+    Io(String, std::io::Error),
+    #[error("{0} is damaged")]
+    Damaged(String),
+    #[error("{0} is damaged: it is truncated, or its header is unreadable")]
+    Header(String),
+    #[error("{0} is damaged: frame {1} cannot be read")]
+    Frame(String, u64),
+    #[error("its log (wal-*.log) is missing")]
+    NoLog,
+    #[error("the log entry of slot {0} is malformed")]
+    Entry(u64),
+    #[error("slot {0} is missing from its snapshot and log, which reach to slot {1}")]
+    Gap(u64, u64),
+}
+
 impl Contents {
     /// Reads the newest snapshot in `directory` and replays the log after it. `progress` gets a
     /// line before each long step.
-    pub(crate) fn read(directory: &Path, progress: &dyn Fn(&str)) -> Result<Self, String> {
+    pub(crate) fn read(directory: &Path, progress: &dyn Fn(&str)) -> Result<Self, ReadError> {
         let names = file_names(directory)?;
         let newest = names.iter().filter_map(|name| Some((snapshot::slot_of(name)?, name))).max();
         let snapshot = match newest {
@@ -62,14 +81,10 @@ impl Contents {
             if slot != state.next_slot {
                 break;
             }
-            state.apply(&batch).ok_or(format!("the log entry of slot {slot} is malformed"))?;
+            state.apply(&batch).ok_or(ReadError::Entry(slot))?;
         }
         if state.next_slot < log.end {
-            return Err(format!(
-                "slot {} is missing from its snapshot and log, which reach to slot {}",
-                state.next_slot,
-                log.end - 1
-            ));
+            return Err(ReadError::Gap(state.next_slot, log.end - 1));
         }
         state.remove_expired();
         Ok(Self {
@@ -89,10 +104,10 @@ pub(crate) fn is_first_release(path: &Path) -> bool {
 }
 
 /// The names of the files in which the first release keeps data, the identity last.
-pub(crate) fn file_names(directory: &Path) -> Result<Vec<String>, String> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(directory).map_err(|error| error.to_string())? {
-        names.extend(entry.map_err(|error| error.to_string())?.file_name().into_string());
+pub(crate) fn file_names(directory: &Path) -> Result<Vec<String>, ReadError> {
+    let (mut names, unreadable) = (Vec::new(), |it| ReadError::Io("the directory".into(), it));
+    for entry in fs::read_dir(directory).map_err(unreadable)? {
+        names.extend(entry.map_err(unreadable)?.file_name().into_string());
     }
     names.retain(|name| {
         snapshot::slot_of(name).is_some()

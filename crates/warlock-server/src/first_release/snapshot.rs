@@ -8,7 +8,7 @@ use bytes::Buf;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::state::{Item, Origin, State};
-use super::{Ballot, Membership, is_intact, number_in, take};
+use super::{Ballot, Membership, ReadError, is_intact, number_in, take};
 
 /// Length of the header without the membership.
 const HEADER_LENGTH: usize = 60;
@@ -33,14 +33,14 @@ pub(super) fn slot_of(name: &str) -> Option<u64> {
 }
 
 /// Reads a snapshot, and verifies its checksums and the digest of its items.
-pub(super) fn read(directory: &Path, name: &str, slot: u64) -> Result<Snapshot, String> {
+pub(super) fn read(directory: &Path, name: &str, slot: u64) -> Result<Snapshot, ReadError> {
     let read = File::open(directory.join(name)).and_then(|file| decode(BufReader::new(file)));
     match read {
         Ok(Some(snapshot)) if snapshot.state.next_slot == slot => Ok(snapshot),
         Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
-            Err(format!("cannot read {name}: {error}"))
+            Err(ReadError::Io(name.into(), error))
         }
-        Ok(_) | Err(_) => Err(format!("{name} is damaged")),
+        Ok(_) | Err(_) => Err(ReadError::Damaged(name.into())),
     }
 }
 

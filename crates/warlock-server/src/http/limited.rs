@@ -1,4 +1,4 @@
-//! A listener that bounds what strangers on the HTTP port can hold.
+//! A listener that limits the number and the idle time of HTTP connections.
 
 use std::future::Future;
 use std::io::{self, IoSlice};
@@ -15,14 +15,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Sleep, sleep};
 
-/// Most connections at a time; one more ends that which was answered least recently, or never. So
-/// clients that never finish a request keep nobody out.
-pub(crate) const CONNECTIONS_MAX: usize = 128;
+use crate::process::files::HTTP_MAX;
 
-/// A connection that says nothing for so long is closed. Longer than the usual scrape interval.
+/// An idle connection is closed after this time. Longer than the usual scrape interval.
 const SILENCE_MAX: Duration = Duration::from_secs(75);
 
-/// Has at most [`CONNECTIONS_MAX`] connections at a time.
+/// Keeps at most [`HTTP_MAX`] connections. One more ends the one that was answered least recently,
+/// so clients that never finish a request cannot keep others out.
 pub(super) struct LimitedListener {
     inner: TcpListener,
     guests: Vec<Guest>,
@@ -45,7 +44,7 @@ impl LimitedListener {
 
     fn make_room(&mut self) {
         self.guests.retain(|guest| !guest.leave.is_closed());
-        if self.guests.len() < CONNECTIONS_MAX {
+        if self.guests.len() < HTTP_MAX {
             return;
         }
         let turns = self.guests.iter().map(|guest| guest.turn.load(Ordering::Relaxed));

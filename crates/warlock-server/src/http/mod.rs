@@ -1,14 +1,12 @@
-//! Metrics, health and the status page, for operators and their tools.
+//! Metrics, health checks and the status page.
 //!
-//! Served by a thread of its own, which only reads what others published: whatever a client of this
-//! port does, the core does not wait for it.
+//! A separate thread serves them, and only reads what other threads have published. The core never
+//! waits for an HTTP client.
 
-mod facts;
+mod collector;
 mod limited;
 mod page;
-mod starting;
 
-use std::borrow::Cow;
 use std::io;
 use std::net::TcpListener;
 use std::sync::{Arc, OnceLock};
@@ -20,23 +18,34 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use parking_lot::Mutex;
+use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
-use warlock_paxos::Span;
+use warlock_node::Shared;
 
+use self::collector::NodeCollector;
+use self::limited::LimitedListener;
 use crate::metrics::{Metrics, PREFIX};
+use crate::process::clock;
+use crate::process::readiness::{RECOVERING, unready};
 
-pub(crate) use facts::Facts;
-#[cfg(test)]
-pub(crate) use facts::Totals;
+/// What a starting node is doing.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Phase {
+    AwaitingBackend,
+    #[default]
+    Recovering,
+}
 
-use facts::FactsCollector;
-pub(crate) use limited::CONNECTIONS_MAX;
-use limited::LimitedListener;
-pub(crate) use starting::Phase;
-
-/// Age from which on the status says nothing about now.
-const STATUS_AGE_MAX: Span = Span::from_millis(1000);
+impl Phase {
+    /// Why the node is not ready.
+    const fn reason(self) -> &'static str {
+        match self {
+            Self::AwaitingBackend => "this node waits for the Redis at backend.address",
+            Self::Recovering => RECOVERING,
+        }
+    }
+}
 
 /// The thread that serves HTTP. Dropping it stops it.
 pub(crate) struct HttpServer {
@@ -50,15 +59,8 @@ pub(crate) struct HttpServer {
 struct Sources {
     /// Shown until there is a `node`.
     phase: Mutex<Phase>,
-    node: OnceLock<NodeSources>,
-}
-
-/// What a node publishes once it has read its disk.
-struct NodeSources {
-    facts: Arc<dyn Facts>,
-    metrics: Arc<Metrics>,
-    /// Has the collector of `facts`.
-    registry: Registry,
+    /// Set once the node has read its disk.
+    node: OnceLock<(Arc<Shared>, Arc<Metrics>)>,
 }
 
 /// Starts serving on `listener`, for a node that is still starting.
@@ -78,7 +80,7 @@ pub(crate) fn start(listener: TcpListener) -> io::Result<HttpServer> {
     let serve = async move {
         tokio::select! {
             ended = async { axum::serve(listener, router).await } => {
-                tracing::error!(?ended, "HTTP ended by itself");
+                tracing::error!(?ended, "the HTTP server stopped unexpectedly");
             }
             _ = stopped => {}
         }
@@ -95,11 +97,8 @@ impl HttpServer {
     }
 
     /// Shows the running node from now on.
-    pub(crate) fn show_node(&self, facts: Arc<impl Facts>, metrics: Arc<Metrics>) {
-        let facts: Arc<dyn Facts> = facts;
-        let mut registry = Registry::with_prefix(PREFIX);
-        registry.register_collector(Box::new(FactsCollector(Arc::clone(&facts))));
-        self.sources.node.get_or_init(|| NodeSources { facts, metrics, registry });
+    pub(crate) fn show_node(&self, shared: Arc<Shared>, metrics: Arc<Metrics>) {
+        self.sources.node.get_or_init(|| (shared, metrics));
     }
 }
 
@@ -125,7 +124,10 @@ fn router(sources: Arc<Sources>) -> Router {
 
 async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
     let html = match sources.node.get() {
-        Some(node) => page::render(&node.facts.status(), unready(&*node.facts).as_deref()),
+        Some((shared, _)) => {
+            let status = Arc::clone(&shared.status.lock());
+            page::render(&status, unready(shared, clock::now()).as_deref())
+        }
         None => page::render_starting(sources.phase.lock().reason()),
     };
     let headers = [
@@ -138,9 +140,12 @@ async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
 
 async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    let encoded = match sources.node.get() {
-        Some(node) => node.metrics.encode(&node.registry),
-        None => starting::metrics(),
+    let (node, mut registry) = (sources.node.get(), Registry::with_prefix(PREFIX));
+    registry.register_collector(Box::new(NodeCollector(node.map(|it| Arc::clone(&it.0)))));
+    let mut starting = String::new();
+    let encoded = match node {
+        Some((_, metrics)) => metrics.encode(&registry),
+        None => text::encode(&mut starting, &registry).map(|()| starting),
     };
     match encoded {
         Ok(text) => ([(header::CONTENT_TYPE, kind)], text).into_response(),
@@ -153,19 +158,18 @@ async fn healthz() -> &'static str {
     "ok\n"
 }
 
-/// 200 if linearizable requests can be served and this node is well, with the master and the
-/// members that are not; else 503 with the reason.
+/// 200 with the master and any unhealthy members if this node is ready, or 503 with the reason.
 async fn readyz(State(sources): State<Arc<Sources>>) -> Response {
     let refuse = |reason: &str| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
     };
-    let Some(NodeSources { facts, .. }) = sources.node.get() else {
+    let Some((shared, _)) = sources.node.get() else {
         return refuse(sources.phase.lock().reason());
     };
-    if let Some(reason) = unready(&**facts) {
+    if let Some(reason) = unready(shared, clock::now()) {
         return refuse(&reason);
     }
-    let status = facts.status();
+    let status = Arc::clone(&shared.status.lock());
     let master = status.master.unwrap_or_default();
     let mut text = format!("ready\nmaster n{master} {}\n", status.ballot);
     for node in &status.nodes {
@@ -180,23 +184,6 @@ async fn readyz(State(sources): State<Arc<Sources>>) -> Response {
         }
     }
     text.into_response()
-}
-
-/// Why linearizable requests cannot be served, or the cluster cannot count on this node, if so.
-pub(crate) fn unready(facts: &dyn Facts) -> Option<Cow<'static, str>> {
-    let status = facts.status();
-    // The core renews it many times in this span, unless it hangs.
-    let hangs = facts.now().since(status.at) > STATUS_AGE_MAX;
-    let reason = if facts.stopping() {
-        "this node is stopping"
-    } else if !facts.recovered() && status.own_trouble().is_none() {
-        Phase::Recovering.reason()
-    } else if hangs {
-        "the core of this node does not answer"
-    } else {
-        return status.unready.clone().map(Cow::Owned);
-    };
-    Some(reason.into())
 }
 
 #[cfg(test)]

@@ -1,18 +1,9 @@
-//! The status page: one table, no scripts, nothing loaded from elsewhere.
+//! The status page: one table, no scripts, nothing loaded from elsewhere. `maud` escapes all text.
 
-use std::fmt::{self, Write as _};
-
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 use warlock_node::api::status::{NodeStatus, Role, State, Status};
 
-const HEAD: &str = "\
-<!doctype html>
-<html lang=\"en\">
-<head>
-<meta charset=\"utf-8\">
-<meta name=\"viewport\" content=\"width=device-width\">
-<meta http-equiv=\"refresh\" content=\"2\">
-<title>Warlock</title>
-<style>
+const STYLE: &str = "\
 :root { color-scheme: light dark; }
 body { font: 16px/1.5 system-ui, sans-serif; margin: 2rem auto; max-width: 60rem; padding: 0 1rem; }
 h1 { font-size: 1.25rem; margin-bottom: 0; }
@@ -34,55 +25,63 @@ th { font-weight: 600; }
   .number { text-align: left; }
 }
 footer { font-size: .875rem; margin-top: 1rem; opacity: .7; }
-</style>
-</head>
-<body>
 ";
 
-const FOOT: &str = "<footer>Renewed every 2 seconds. <a href=\"/metrics\">Metrics</a> \
-                    &middot; <a href=\"/readyz\">Ready</a></footer>\n</body>\n</html>\n";
-
-/// The page; `unready` says why this node cannot serve, if so.
+/// The page of a running node. `unready` is the reason why it cannot serve, if any.
 pub(super) fn render(status: &Status, unready: Option<&str>) -> String {
-    let mut html = String::with_capacity(8 * 1024);
-    write(&mut html, status, unready).expect("writing to a string cannot fail");
-    html
+    page(&html! {
+        h1 { "Cluster " (status.cluster) }
+        @match unready {
+            Some(reason) => p.down { "Not ready: " (reason) },
+            None => (verdict(status)),
+        }
+        p {
+            @if let Some(master) = status.master {
+                "Master n" (master) " " code { (status.ballot) } " \u{b7} "
+            }
+            "view v" (status.view) " \u{b7} seen by n" (status.local)
+        }
+        table {
+            thead { tr {
+                @for title in ["Node", "Role", "State", "Clients", "Peers"] { th { (title) } }
+                @for title in ["Applied", "Lag", "Lease left"] { th.number { (title) } }
+                th { "Backend" } th { "Version" }
+            } }
+            tbody { @for node in &status.nodes { (row(node)) } }
+        }
+    })
 }
 
 /// The page of a node that does not know its cluster yet.
 pub(super) fn render_starting(reason: &str) -> String {
-    let reason = Escaped(reason);
-    format!("{HEAD}<h1>Starting</h1>\n<p class=\"down\">Not ready: {reason}</p>\n{FOOT}")
+    page(&html! { h1 { "Starting" } p.down { "Not ready: " (reason) } })
 }
 
-fn write(html: &mut String, status: &Status, unready: Option<&str>) -> fmt::Result {
-    html.push_str(HEAD);
-    writeln!(html, "<h1>Cluster {}</h1>", Escaped(&status.cluster))?;
-    write_verdict(html, status, unready)?;
-    html.push_str("<p>");
-    if let Some(master) = status.master {
-        write!(html, "Master n{master} <code>{}</code> &middot; ", Escaped(&status.ballot))?;
-    }
-    write!(html, "view v{} &middot; seen by n{}", status.view, status.local)?;
-    html.push_str(
-        "</p>\n<table>\n<thead><tr><th>Node</th><th>Role</th><th>State</th><th>Clients</th>\
-         <th>Peers</th><th class=\"number\">Applied</th><th class=\"number\">Lag</th>\
-         <th class=\"number\">Lease left</th><th>Back end</th><th>Version</th></tr>\
-         </thead>\n<tbody>\n",
-    );
-    for node in &status.nodes {
-        write_row(html, node)?;
-    }
-    html.push_str("</tbody>\n</table>\n");
-    html.push_str(FOOT);
-    Ok(())
+fn page(content: &Markup) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width";
+                meta http-equiv="refresh" content="2";
+                title { "Warlock" }
+                style { (PreEscaped(STYLE)) }
+            }
+            body {
+                (content)
+                footer {
+                    "Refreshed every 2 seconds. "
+                    a href="/metrics" { "Metrics" } " \u{b7} " a href="/readyz" { "Ready" }
+                }
+            }
+        }
+    };
+    page.into_string()
 }
 
-/// What to think of the cluster, as far as this node sees it; `warlock-admin status` asks all.
-fn write_verdict(html: &mut String, status: &Status, unready: Option<&str>) -> fmt::Result {
-    if let Some(reason) = unready {
-        return writeln!(html, "<p class=\"down\">Not ready: {}</p>", Escaped(reason));
-    }
+/// The health of the cluster as this node sees it. `warlock-admin status` asks all nodes.
+fn verdict(status: &Status) -> Markup {
     let is_well = |node: &&NodeStatus| node.state == State::Up && node.trouble.is_none();
     let voters = || status.nodes.iter().filter(|node| node.role != Role::Observer);
     let (well, all) = (voters().filter(is_well).count(), voters().count());
@@ -92,10 +91,10 @@ fn write_verdict(html: &mut String, status: &Status, unready: Option<&str>) -> f
         1 => "1 failure".to_owned(),
         count => format!("{count} failures"),
     };
-    writeln!(html, "<p class=\"{class}\">{word}, survives {survives}</p>")
+    html! { p class=(class) { (word) ", survives " (survives) } }
 }
 
-fn write_row(html: &mut String, node: &NodeStatus) -> fmt::Result {
+fn row(node: &NodeStatus) -> Markup {
     let role = match node.role {
         Role::Master => "master",
         Role::Follower => "follower",
@@ -107,50 +106,24 @@ fn write_row(html: &mut String, node: &NodeStatus) -> fmt::Result {
         State::Recovering => "recovering",
         State::Faulty => "faulty",
     };
-    let trouble = node.trouble.as_ref().map(ToString::to_string);
-    let trouble = trouble.map_or_else(String::new, |it| format!("<br>{}", Escaped(&it)));
-    let shown = match node {
-        NodeStatus { disk_full: true, .. } => format!("{state}<br>disk full"),
-        NodeStatus { memory_full: true, .. } => format!("{state}<br>memory full"),
-        _ => state.to_owned(),
-    };
-    let shown = shown + &trouble;
-    // Of a node that is down nobody knows what it lacks.
-    let lag = Some(node.lag).filter(|_| node.state != State::Down);
-    let lag = lag.map_or_else(String::new, |lag| lag.to_string());
-    let lease = node.lease_ms_left.map_or_else(String::new, |left| format!("{left} ms"));
-    writeln!(
-        html,
-        "<tr class=\"{role}\"><td>n{}</td><td>{role}</td><td class=\"{state}\">{shown}</td>\
-         <td data-name=\"clients\">{}</td><td data-name=\"peers\">{}</td>\
-         <td class=\"number\" data-name=\"applied\">{}</td>\
-         <td class=\"number\" data-name=\"lag\">{lag}</td>\
-         <td class=\"number\" data-name=\"lease\">{lease}</td>\
-         <td data-name=\"back end\">{}</td><td data-name=\"version\">{}</td></tr>",
-        node.id,
-        Escaped(&node.addr),
-        Escaped(&node.peer),
-        node.applied,
-        Escaped(&node.backend),
-        Escaped(&node.version),
-    )
-}
-
-/// Text that cannot become markup, whoever sent it.
-struct Escaped<'a>(&'a str);
-
-impl fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for c in self.0.chars() {
-            match c {
-                '&' => f.write_str("&amp;")?,
-                '<' => f.write_str("&lt;")?,
-                '>' => f.write_str("&gt;")?,
-                '"' => f.write_str("&quot;")?,
-                '\'' => f.write_str("&#39;")?,
-                c => f.write_char(c)?,
+    html! {
+        tr class=(role) {
+            td { "n" (node.id) }
+            td { (role) }
+            td class=(state) {
+                (state)
+                @if node.disk_full { br; "disk full" }
+                @else if node.memory_full { br; "memory full" }
+                @if let Some(trouble) = &node.trouble { br; (trouble) }
             }
+            td data-name="clients" { (node.addr) }
+            td data-name="peers" { (node.peer) }
+            td.number data-name="applied" { (node.applied) }
+            // The lag of a node that is down is unknown.
+            td.number data-name="lag" { @if node.state != State::Down { (node.lag) } }
+            td.number data-name="lease" { @if let Some(ms) = node.lease_ms_left { (ms) " ms" } }
+            td data-name="backend" { (node.backend) }
+            td data-name="version" { (node.version) }
         }
-        Ok(())
     }
 }

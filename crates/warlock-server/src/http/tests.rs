@@ -1,44 +1,16 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use warlock_paxos::{Instant, NodeId};
 
-use super::facts::Totals;
-use super::limited::CONNECTIONS_MAX;
 use super::*;
-use warlock_node::api::status::{NodeStatus, Role, State as NodeState, Status};
-
-/// When everything is asked.
-const NOW: Instant = Instant::from_nanos(5_000_000_000);
-
-struct Node {
-    status: Mutex<Arc<Status>>,
-    flags: Mutex<(bool, bool)>,
-}
-
-impl Facts for Node {
-    fn status(&self) -> Arc<Status> {
-        Arc::clone(&self.status.lock())
-    }
-
-    fn recovered(&self) -> bool {
-        self.flags.lock().0
-    }
-
-    fn stopping(&self) -> bool {
-        self.flags.lock().1
-    }
-
-    fn now(&self) -> Instant {
-        NOW
-    }
-
-    fn totals(&self) -> Totals {
-        Totals { commands: 41, elections: 2, keys: 3, date_us: 1_500_000, ..Totals::default() }
-    }
-}
+use crate::cli::manual::reference;
+use crate::process::files::HTTP_MAX;
+use warlock_node::api::status::{
+    NodeStatus, Role, SnapshotProgress, SnapshotStage, State as NodeState, Status, Trouble,
+};
 
 fn status() -> Status {
     let node = |id: u16, role, state, lease_ms_left| NodeStatus {
@@ -73,13 +45,15 @@ fn status() -> Status {
         ],
         local: 1,
         ballot: "v1.b3.n2".into(),
-        at: NOW,
+        at: Instant::from_nanos(u64::MAX),
     }
 }
 
-fn serve() -> (HttpServer, SocketAddr, Arc<Node>) {
-    let facts =
-        Arc::new(Node { status: Mutex::new(Arc::new(status())), flags: Mutex::new((true, false)) });
+fn serve() -> (HttpServer, SocketAddr, Arc<Shared>) {
+    let facts = Arc::new(crate::process::readiness::tests::shared());
+    *facts.status.lock() = Arc::new(status());
+    facts.commands_total.store(41, Ordering::Relaxed);
+    facts.counters.elections.store(2, Ordering::Relaxed);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let metrics = Arc::new(Metrics::new([NodeId::new(2)]));
@@ -120,11 +94,11 @@ fn node_that_cannot_serve_says_why() {
     let unready_status = Status { master: None, unready: Some(reason.to_owned()), ..status() };
     *facts.status.lock() = Arc::new(unready_status);
     unready(reason);
-    *facts.status.lock() = Arc::new(Status { at: Instant::from_nanos(3_999_999_999), ..status() });
+    *facts.status.lock() = Arc::new(Status { at: Instant::from_nanos(0), ..status() });
     unready("the core of this node does not answer");
-    *facts.flags.lock() = (false, false);
+    facts.recovered.store(false, Ordering::Release);
     unready("this node recovers from its disk");
-    *facts.flags.lock() = (true, true);
+    facts.stopping.store(true, Ordering::Release);
     unready("this node is stopping");
 }
 
@@ -133,7 +107,7 @@ fn page_shows_every_node_and_escapes_what_others_said() {
     let (_server, address, _) = serve();
     let page = fetch(address, "/");
     assert!(page.contains("content-type: text/html; charset=utf-8"), "{page}");
-    assert!(page.contains("<h1>Cluster blue &lt;script&gt;&quot;&amp;&#39;</h1>"), "{page}");
+    assert!(page.contains("<h1>Cluster blue &lt;script&gt;&quot;&amp;'</h1>"), "{page}");
     assert!(page.contains("<tr class=\"master\"><td>n2</td><td>master</td>"), "{page}");
     assert!(page.contains("<td class=\"down\">down</td>"), "{page}");
     assert!(page.contains(">Degraded, survives "), "{page}");
@@ -155,8 +129,8 @@ fn metrics_join_counters_and_facts() {
         "warlock_applied_slot 101",
         "warlock_commands_total 41",
         "warlock_elections_total 2",
-        "warlock_keys 3",
-        "warlock_log_clock_seconds 1.5",
+        "warlock_keys 0",
+        "warlock_log_clock_seconds 0.0",
         "warlock_wal_fsync_seconds_count 0",
         "warlock_peer_up{peer=\"2\"} 0",
     ] {
@@ -192,7 +166,7 @@ fn whoever_finishes_no_request_makes_room_for_others() {
     };
     let mut first = TcpStream::connect(address).unwrap();
     ask(&mut first);
-    let mut slow: Vec<TcpStream> = (1..CONNECTIONS_MAX)
+    let mut slow: Vec<TcpStream> = (1..HTTP_MAX)
         .map(|_| {
             let mut stream = TcpStream::connect(address).unwrap();
             stream.write_all(b"GET /healthz HTTP/1.1\r\nX: ").unwrap();
@@ -202,7 +176,7 @@ fn whoever_finishes_no_request_makes_room_for_others() {
     // Answered more lately than the slow ones came.
     let mut scraper = TcpStream::connect(address).unwrap();
     ask(&mut scraper);
-    for _ in 0..CONNECTIONS_MAX - 1 {
+    for _ in 0..HTTP_MAX - 1 {
         ask(&mut TcpStream::connect(address).unwrap());
         ask(&mut scraper);
     }
@@ -215,4 +189,67 @@ fn stopping_ends_the_thread_and_frees_the_port() {
     let (server, address, _) = serve();
     drop(server);
     assert!(TcpListener::bind(address).is_ok());
+}
+
+#[test]
+fn starting_node_reports_only_what_is_known() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, _server) = (listener.local_addr().unwrap(), start(listener).unwrap());
+    let response = fetch(address, "/metrics");
+    let samples: Vec<&str> = response.lines().filter(|it| it.starts_with("warlock_")).collect();
+    let names = ["is_master", "has_master", "recovered", "stopping"];
+    assert_eq!(samples, names.map(|name| format!("warlock_{name} 0")));
+}
+
+const REFERENCE_HEAD: &str = "\
+# Metrics
+
+Each node serves these metrics at `/metrics` on `http.listen`, in the OpenMetrics text format.
+Counters start at 0 when the process starts. While a node reads its disk, it reports only the first
+four. [Monitoring](../operating/monitoring.md#metrics-to-alert-on) says which ones to alert on.
+
+This page is generated from the program. Do not edit it; run
+`UPDATE=1 cargo test --package warlock-server reference`.
+";
+
+/// The headings of the reference, each with the first metric under it.
+const SECTIONS: &[(&str, &str)] = &[
+    ("warlock_is_master", "Node and cluster"),
+    ("warlock_masterships", "Consensus"),
+    ("warlock_snapshots", "Snapshots and catching up"),
+    ("warlock_commands", "Clients and data"),
+    ("warlock_build", "Program"),
+    ("warlock_peer_up", "Peer connections"),
+    ("warlock_wal_written_bytes", "Write-ahead log"),
+];
+
+#[test]
+fn metrics_reference_is_current() {
+    let (_server, address, shared) = serve();
+    let mut status = status();
+    let own = &mut status.nodes[0];
+    (own.lease_ms_left, own.clock_ahead_ms) = (Some(1), Some(1));
+    own.snapshot =
+        Some(SnapshotProgress { slot: 1, bytes: 1, total: 2, stage: SnapshotStage::Receiving });
+    own.trouble = Some(Trouble { reason: "why".into(), is_refused: false, lasts_ms: None });
+    *shared.status.lock() = Arc::new(status);
+    let mut page = REFERENCE_HEAD.to_owned();
+    for family in fetch(address, "/metrics").split("# HELP ").skip(1) {
+        let mut lines = family.lines();
+        let (name, help) = lines.next().unwrap().split_once(' ').unwrap();
+        let kind = lines.next().unwrap().rsplit(' ').next().unwrap();
+        if let Some((_, title)) = SECTIONS.iter().find(|(first, _)| *first == name) {
+            page += &format!(
+                "\n## {title}\n\n| metric | type | labels | description \
+                              |\n|---|---|---|---|\n"
+            );
+        }
+        let sample = lines.find(|line| !line.starts_with('#')).unwrap();
+        let labels = sample.split(['{', ',']).skip(1).filter_map(|it| it.split_once('='));
+        let labels: Vec<String> = labels.map(|(label, _)| format!("`{label}`")).collect();
+        let name = sample.split(['{', ' ']).next().filter(|_| kind != "histogram").unwrap_or(name);
+        page +=
+            &format!("| `{name}` | {kind} | {} | {} |\n", labels.join(", "), reference::cell(help));
+    }
+    reference::check("metrics.md", &page);
 }

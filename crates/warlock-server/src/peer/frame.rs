@@ -1,15 +1,13 @@
-//! Frames: how messages stand on a connection after the handshake.
+//! The framing of messages after the handshake.
 //!
 //! ```text
 //! length u32 | crc32c u32 of length and payload | payload      (little endian)
 //! ```
-//! The payload is one message in the encoding of `warlock_paxos`; or nothing that means anything,
-//! if the highest bit of the length is set. Such a filler is longer than a packet. Some networks
-//! lose all packets above a length, and let the short ones with heartbeats through: nobody would
-//! take such a link for broken, and no value would ever get over it. Behind a filler that does not
-//! arrive, nothing else does.
+//! The payload is one message in the encoding of `warlock_paxos`. If the highest bit of the length
+//! is set, the frame is a filler, which is longer than a packet. Some networks drop only long
+//! packets, so heartbeats would pass while no value ever does. A lost filler blocks the heartbeats
+//! behind it, which reveals the broken link.
 
-use std::fmt;
 use std::sync::LazyLock;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -27,26 +25,14 @@ const FILLER: u32 = 1 << 31;
 const FILLER_LENGTH: u32 = 16 * 1024;
 
 /// Why a connection cannot go on.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
-    /// The length is zero or above the limit.
+    #[error("frame of {0} bytes, allowed are 1 to {MESSAGE_LENGTH_MAX}")]
     Length(usize),
-    /// The checksum does not match: the bytes changed on the way.
+    #[error("frame with a wrong checksum")]
     Checksum,
-    /// The payload is not a message.
+    #[error("frame without a message: {0}")]
     Message(DecodeError),
-}
-
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Length(length) => {
-                write!(f, "frame of {length} bytes, allowed are 1 to {MESSAGE_LENGTH_MAX}")
-            }
-            Self::Checksum => f.write_str("frame with a wrong checksum"),
-            Self::Message(error) => write!(f, "frame without a message: {error}"),
-        }
-    }
 }
 
 /// The frame of `message` in this message `version`; `None` if it is above the length limit.

@@ -1,8 +1,7 @@
-//! Every limit of the peer transport, and why that much.
+//! The limits of the peer transport, with their reasons.
 
 use std::time::Duration;
 
-use warlock_paxos::limits::{OBSERVERS_MAX, VOTERS_MAX};
 use warlock_paxos::{MESSAGE_LENGTH_MAX, MESSAGE_VERSION, MESSAGE_VERSION_MIN};
 
 /// Oldest protocol version that this build speaks.
@@ -17,7 +16,7 @@ const _: () = assert!(VERSION_MIN <= VERSION_MAX);
 pub(super) const STRING_LENGTH_MAX: usize = 300;
 
 /// Longest body of a handshake in bytes: a membership of the most nodes with the longest addresses
-/// fits, and the longest list of starts. All that a stranger can make this node hold.
+/// fits, and the longest list of starts. An unauthenticated host cannot make this node hold more.
 pub(super) const HANDSHAKE_LENGTH_MAX: usize = 24 * 1024;
 
 /// A handshake that takes longer is broken off; so is an attempt to connect.
@@ -32,21 +31,13 @@ pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(1);
 const _: () = assert!(CALL_TIME_MAX.as_millis() < HANDSHAKE_TIME_MAX.as_millis());
 
 /// A node that is no member any more has so long to learn it on the connections that it has.
-pub(super) const FAREWELL: Duration = Duration::from_secs(2);
-
-/// Most connections in the handshake at a time; one more ends the oldest of them, because a member
-/// needs milliseconds for its handshake and a stranger may never finish. With many of them a member
-/// gets through even while thousands knock in a second.
-pub(super) const STRANGERS_MAX: usize = 256;
+pub(super) const REMOVAL_GRACE: Duration = Duration::from_secs(2);
 
 /// Most frames that wait for one peer on one lane.
 pub(super) const QUEUE_FRAMES_MAX: usize = 8192;
 
 /// Most bytes that wait for one peer on one lane: any one message fits an empty lane.
 pub(super) const QUEUE_BYTES_MAX: usize = 2 * MESSAGE_LENGTH_MAX;
-
-/// Open files of all connections with peers: three each way for a member, and the strangers.
-pub(crate) const FILES_MAX: usize = 6 * (VOTERS_MAX + OBSERVERS_MAX) + 2 * STRANGERS_MAX;
 
 /// Content that the system holds for one peer at first, in bytes: 25 ms at 10 Mbit/s.
 pub(super) const BUFFER_LENGTH: usize = 32 * 1024;
@@ -89,7 +80,7 @@ pub(super) const RETRY_MAX: Duration = Duration::from_millis(250);
 pub(crate) const SEEK_TIME_MAX: Duration = HANDSHAKE_TIME_MAX.saturating_add(RETRY_MAX);
 
 /// The same where the machine was there before, and refused to be dialled at once. One of several
-/// founders waits no longer: a member would have to miss them all.
+/// initial members waits no longer: a member would have to miss them all.
 pub(crate) const SEEK_TIME: Duration = RETRY_MAX.saturating_add(Duration::from_millis(100));
 
 /// An unreachable peer is noticed after this time even if nothing is sent to it.

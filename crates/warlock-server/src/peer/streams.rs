@@ -1,4 +1,4 @@
-//! The thread on which parts of snapshots are sent and received, and who gives it some to send.
+//! The thread that sends and receives snapshot chunks, and the handle that queues them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,8 +9,9 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use warlock_paxos::{Message, NodeId, SnapshotChunk};
 
+use super::context::Link;
+use super::frame;
 use super::outbox::Outbox;
-use super::{Link, frame};
 
 /// The thread; it ends when this is dropped.
 pub(crate) struct Streams {
@@ -19,10 +20,6 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    /// Starts the thread.
-    ///
-    /// # Errors
-    /// If the system refuses one.
     pub(crate) fn start() -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
@@ -67,7 +64,7 @@ impl ChunkSender {
         let Some(version) = outbox.version_or_count() else { return };
         match frame::encode(&Message::SnapshotChunk(chunk), version) {
             Some(frame) => outbox.push(frame),
-            None => tracing::error!("part of a snapshot above the length limit is not sent"),
+            None => tracing::error!("dropping a snapshot chunk above the length limit"),
         }
     }
 }

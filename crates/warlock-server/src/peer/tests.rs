@@ -1,20 +1,27 @@
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use warlock_node::StartRegister;
 use warlock_paxos::{
-    BootReport, Boots, Durable, Learn, MESSAGE_LENGTH_MAX, Membership, Slot, SnapshotChunk, Span,
-    View,
+    BootReport, Boots, Durable, InForce, Incarnation, Learn, MESSAGE_LENGTH_MAX, MESSAGE_VERSION,
+    Membership, Message, NodeId, Slot, SnapshotChunk, Span, View,
 };
-use warlock_wal::{ClusterId, FsDisk, Identity, Secret};
+use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Secret};
 
-use super::handshake::{Hello, Knock, Lane, Purpose, Reply, Talk, Welcome};
-use super::limits::{QUEUE_BYTES_MAX, STRANGERS_MAX};
+use super::handshake::{Exchange, Hello, Lane, Preamble, Purpose, Reply, Welcome};
+use super::limits::QUEUE_BYTES_MAX;
 use super::*;
+use crate::metrics::Metrics;
+use crate::process::files::HANDSHAKES_MAX;
 
 /// Nothing in these tests takes longer, unless it never happens.
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -57,21 +64,21 @@ fn membership(view: u64, members: &BTreeMap<NodeId, String>) -> Membership {
 
 /// The only start of that node's directory.
 fn life(number: u16) -> BootReport {
-    let starts = Boots::new(0, vec![number.into()]).unwrap();
-    BootReport { starts, memory: Durable::NONE, state_lost: false }
+    let boots = Boots::new(0, vec![number.into()]).unwrap();
+    BootReport { starts: boots, memory: Durable::NONE, state_lost: false }
 }
 
-fn start_book(
+fn boot_book(
     local: &LocalIdentity,
     directory: &Path,
     inbox: mpsc::UnboundedSender<PeerEvent>,
-) -> Arc<StartBook> {
+) -> Arc<BootBook> {
     let (disk, seed) = (FsDisk::open(directory).unwrap(), Secret::new([1; 32]));
     let (node, patience) = (local.node, Span::from_millis(400));
     let identity = Identity::create(disk, &local.cluster, node, local.incarnation, seed).unwrap();
     let (life, now) = (life(node.number()), crate::process::clock::now());
     let register = StartRegister::new(node, life, identity.notes(), patience, now);
-    Arc::new(StartBook::new(register, Arc::new(Mutex::new(identity)), inbox))
+    Arc::new(BootBook::new(register, Arc::new(Mutex::new(identity)), inbox))
 }
 
 fn message(position: u64) -> Message {
@@ -103,10 +110,10 @@ impl Node {
         let (inbox, events) = mpsc::unbounded_channel();
         let (local, streams) = (identity(number), Streams::start().expect("a thread"));
         let directory = tempfile::tempdir().unwrap();
-        let starts = start_book(&local, directory.path(), inbox.clone());
+        let boots = boot_book(&local, directory.path(), inbox.clone());
         let (key, store) = (Some(key()), warlock_store::new(1).1);
         let transport =
-            Transport::start(listener, local, key, inbox, starts, &metrics, streams, store);
+            Transport::start(listener, local, key, inbox, boots, &metrics, streams, store);
         transport.enter(&membership(1, members), &BTreeMap::new());
         Self { transport, events, metrics, _directory: directory }
     }
@@ -164,16 +171,16 @@ async fn introduce(
     address: &str,
     key: Option<&ClusterKey>,
     hello: &Hello,
-) -> Result<(TcpStream, Reply), String> {
+) -> Result<(TcpStream, Reply), HandshakeError> {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let knock = Knock::new(key.map(|key| key.id), [1; 32]).encode();
-    handshake::write(&mut stream, &knock).await.unwrap();
-    let mut talk = Talk::new(key, &knock);
-    let welcome = soon("the welcome", talk.read(&mut stream)).await;
-    Welcome::decode(&welcome.map_err(|error| error.to_string())?)?;
-    talk.write(&mut stream, hello.encode()).await.unwrap();
-    let reply = soon("the reply", talk.read(&mut stream)).await;
-    let reply = reply.map_err(|error| error.to_string())?;
+    let preamble = Preamble::new(key.map(|key| key.id), [1; 32]).encode();
+    handshake::write(&mut stream, &preamble).await.unwrap();
+    let mut exchange = Exchange::new(key, &preamble);
+    let welcome = soon("the welcome", exchange.read(&mut stream)).await;
+    Welcome::decode(&welcome?)?;
+    exchange.write(&mut stream, hello.encode()).await.unwrap();
+    let reply = soon("the reply", exchange.read(&mut stream)).await;
+    let reply = reply?;
     Ok((stream, Reply::decode(&reply).expect("a whole reply")))
 }
 
@@ -228,7 +235,7 @@ async fn answered_heartbeats_measure_the_round_trip() {
     let (one, two) = two_nodes().await;
     let rtt = one.metrics.peer(node(2)).rtt_seconds.clone();
     assert_eq!(rtt.get(), 0.0);
-    let link = Arc::clone(&one.transport.links.borrow()[&node(2)]);
+    let link = one.transport.link(node(2));
     link.main.outbox.ask(7, frame::filler());
     assert_eq!(link.main.outbox.answered(6), None);
     assert_eq!(rtt.get(), 0.0, "the answer to another round says nothing");
@@ -318,7 +325,10 @@ async fn wrong_introductions_are_refused_with_the_reason() {
         closed(&mut stream).await;
         match reply {
             Reply::Refuse { reason, .. } => reason,
-            other @ (Reply::Accept(_) | Reply::Join(..) | Reply::Found(_) | Reply::GoesOn(_)) => {
+            other @ (Reply::Accept(_)
+            | Reply::Join(..)
+            | Reply::Bootstrap(_)
+            | Reply::Former(_)) => {
                 panic!("not refused: {other:?}")
             }
         }
@@ -339,7 +349,7 @@ async fn wrong_introductions_are_refused_with_the_reason() {
     assert_eq!(refused(wrong).await, "unknown member: n1 is not a peer of n1");
     let mut wrong = hello();
     wrong.identity.incarnation = Incarnation::new(99);
-    assert!(refused(wrong).await.starts_with("n2 comes with another data directory"));
+    assert!(refused(wrong).await.starts_with("n2 has a different data directory"));
 
     let mut stream = guest(&address).await;
     stream.write_all(&frames([5])).await.unwrap();
@@ -358,7 +368,7 @@ async fn a_stranger_tells_nothing_and_is_told_nothing() {
     let guess = ClusterKey { secret: Secret::new([6; 32]), ..key() };
     for (stranger, why) in [(Some(&other), "wrong cluster"), (Some(&guess), "no proof")] {
         let refused = introduce(&address, stranger, &hello).await.unwrap_err();
-        assert!(refused.contains(why), "{refused}");
+        assert!(refused.to_string().contains(why), "{refused}");
     }
     let silent = introduce(&address, None, &hello).await;
     assert!(silent.is_err(), "who belongs to no cluster has no messages: {silent:?}");
@@ -386,11 +396,12 @@ async fn whoever_repeats_a_public_id_gets_no_key() {
     let (_one, address) = node_and_address().await;
     let seed = Secret::new([1; 32]);
     let purpose = Purpose::Join { address: "b:1".into(), observer: false, seed };
-    let (_, reply) = introduce(&address, None, &Hello::ask(&identity(2), purpose)).await.unwrap();
+    let (_, reply) =
+        introduce(&address, None, &Hello::request(&identity(2), purpose)).await.unwrap();
     let Reply::Refuse { reason, record: None, .. } = reply else {
         panic!("not refused: {reply:?}")
     };
-    assert!(reason.contains("not the one that it says to be"), "{reason}");
+    assert!(reason.contains("does not match the incarnation"), "{reason}");
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -421,7 +432,7 @@ async fn garbage_is_closed_and_disturbs_nobody() {
 async fn silent_strangers_are_closed_and_shut_nobody_out() {
     let (mut one, address) = node_and_address().await;
     let mut strangers = Vec::new();
-    for _ in 0..2 * STRANGERS_MAX {
+    for _ in 0..2 * HANDSHAKES_MAX {
         let mut stream = TcpStream::connect(&address).await.unwrap();
         stream.write_all(b"WLCK").await.unwrap();
         strangers.push(stream);
@@ -484,12 +495,12 @@ async fn accept_dialler(listener: &TcpListener) -> [TcpStream; 2] {
 
 /// Plays node 2, with this directory: accepts one connection and its introduction.
 async fn answer_dialler(listener: &TcpListener, lane: Lane, incarnation: u128) -> TcpStream {
-    let (mut stream, _) = soon("the dialler", listener.accept()).await.unwrap();
-    let knock = soon("the knock", handshake::read_body(&mut stream)).await.unwrap();
-    let mut talk = Talk::new(Some(&key()), &knock);
+    let (mut stream, _) = soon("the dialer", listener.accept()).await.unwrap();
+    let preamble = soon("the preamble", handshake::read_body(&mut stream)).await.unwrap();
+    let mut exchange = Exchange::new(Some(&key()), &preamble);
     let welcome = Welcome { version: limits::VERSION_MAX, nonce: [2; 32] };
-    talk.write(&mut stream, welcome.encode()).await.unwrap();
-    let hello = soon("the hello", talk.read(&mut stream)).await.unwrap();
+    exchange.write(&mut stream, welcome.encode()).await.unwrap();
+    let hello = soon("the hello", exchange.read(&mut stream)).await.unwrap();
     let hello = Hello::decode(&hello).unwrap();
     assert_eq!((hello.identity, hello.to), (identity(1), node(2)));
     assert!(matches!(hello.purpose, Purpose::Messages(said) if said == lane));
@@ -499,9 +510,9 @@ async fn answer_dialler(listener: &TcpListener, lane: Lane, incarnation: u128) -
         software: "0.2".into(),
         client_address: "client-2:6379".into(),
         lanes: 1,
-        life: life(2),
+        boots: life(2),
     };
-    talk.write(&mut stream, Reply::Accept(accept).encode()).await.unwrap();
+    exchange.write(&mut stream, Reply::Accept(accept).encode()).await.unwrap();
     stream
 }
 

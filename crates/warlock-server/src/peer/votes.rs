@@ -1,4 +1,4 @@
-//! Votes that the thread of the log sends by itself.
+//! Votes that the log thread sends directly.
 //!
 //! A vote waits for its record to be durable (P1), and the master waits for the vote. By way of the
 //! core it would wait for one more thread to wake.
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use warlock_paxos::Durable;
 
-use super::StartBook;
+use super::BootBook;
 use super::outbox::Outbox;
 
 /// Encoded votes whose records are not durable yet.
@@ -37,12 +37,13 @@ impl Votes {
     }
 
     /// Sends them. To be called once their records are durable, and not before (P1).
-    pub(crate) fn send(self, starts: &StartBook) {
-        if self.runs.is_empty() || starts.is_out() {
+    pub(crate) fn send(self, boots: &BootBook) {
+        if self.runs.is_empty() || boots.is_out() {
             return;
         }
-        // Or a peer could know of more than this node does, which takes its disk for set back.
-        starts.note_durable(&self.memory);
+        // Otherwise a peer could know of more than this node does, which looks like a rolled-back
+        // disk.
+        boots.note_durable(&self.memory);
         for (outbox, frames, count) in self.runs {
             outbox.push_joined(frames.into(), count);
         }

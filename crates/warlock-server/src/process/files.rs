@@ -1,16 +1,26 @@
-//! How many files this process may have open, and who gets them.
+//! Divides the limit on open files between peers, HTTP, the log, the engine and clients.
 
 use std::io;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use warlock_paxos::limits::{OBSERVERS_MAX, VOTERS_MAX};
 
-use crate::{http, peer};
+/// The most peer connections that are in their handshake. One more ends the oldest: a member needs
+/// milliseconds, and any other host may never finish. With this many, a member gets through even
+/// while thousands connect each second.
+pub(crate) const HANDSHAKES_MAX: usize = 256;
 
-/// All that peers and HTTP may have, and some for the log, snapshots and the runtime. Whoever
-/// connects must never leave the log without its next file.
-const RESERVED: u64 = (peer::FILES_MAX + http::CONNECTIONS_MAX + 64) as u64;
+/// The most HTTP connections at a time.
+pub(crate) const HTTP_MAX: usize = 128;
 
-/// The lowest limit that is common. A lower one would leave some of those to chance.
+/// Three connections in each direction for every member, and the handshakes.
+const PEERS_MAX: usize = 6 * (VOTERS_MAX + OBSERVERS_MAX) + 2 * HANDSHAKES_MAX;
+
+/// The rest is for the log, snapshots and the runtime. No number of connections may keep the log
+/// from opening its next file.
+const RESERVED: u64 = (PEERS_MAX + HTTP_MAX + 64) as u64;
+
+/// The lowest common limit. A lower one would not cover the reserve.
 const LIMIT_MIN: u64 = 1024;
 
 /// Half of the files of an engine stay open, which is enough for some 50 GB; the others are for
@@ -19,31 +29,31 @@ const ENGINE_MAX: u64 = 8192;
 
 const _: () = assert!(RESERVED + 128 <= LIMIT_MIN);
 
-/// Those that clients may have.
-///
-/// # Errors
-/// The limit is too low for any.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this process may have {0} open files, and needs {LIMIT_MIN} at least: raise the limit \
+         (ulimit -n, or LimitNOFILE of the unit)"
+)]
+pub(crate) struct TooFewFiles(u64);
+
+/// The share of client connections. Fails with [`TooFewFiles`].
 pub(crate) fn of_clients(has_engine: bool) -> io::Result<usize> {
     let limit = limit();
     if limit < LIMIT_MIN {
-        return Err(io::Error::other(format!(
-            "this process may have {limit} open files, and needs {LIMIT_MIN} at least: raise the \
-             limit (ulimit -n, or LimitNOFILE of the unit)"
-        )));
+        return Err(io::Error::other(TooFewFiles(limit)));
     }
     let room = limit - RESERVED - if has_engine { of_engine() } else { 0 };
     Ok(usize::try_from(room).unwrap_or(usize::MAX))
 }
 
-/// Those that clients must leave to an engine: a node ends if that cannot read.
+/// The share of an engine. Clients must leave it: a node stops if its engine cannot read.
 pub(crate) fn of_engine() -> u64 {
     ((limit().max(LIMIT_MIN) - RESERVED) / 2).min(ENGINE_MAX)
 }
 
-/// The limit, once that is as high as it may be.
+/// Raises the limit as far as allowed, and returns it.
 fn limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
-    // What cannot be raised stays as it is.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }

@@ -1,4 +1,4 @@
-//! What the node tells its operator, line by line on standard error.
+//! The log on standard error, as text or JSON.
 //!
 //! Lines are written by a thread of their own: a full pipe behind standard error must not stop the
 //! core, so lines that do not fit are dropped and counted. No line ever holds a client's key or
@@ -34,18 +34,17 @@ const FLUSH_TIME_MAX: Duration = Duration::from_secs(1);
 /// The node that each line names; the log is one for the whole process.
 static NODE: AtomicU16 = AtomicU16::new(0);
 
-/// Has the lines to come name `node`: its data directory may know it by another id than the
-/// settings.
+/// Sets the node id of later lines. The data directory may have another id than the settings.
 pub(crate) fn name(node: NodeId) {
     NODE.store(node.number(), Ordering::Relaxed);
 }
 
-/// Ends the process at once, from any thread, and says why.
-pub(crate) fn last_words(reason: &str) -> ! {
+/// Logs `reason` and ends the process at once, from any thread.
+pub(crate) fn fatal(reason: &dyn fmt::Display) -> ! {
     tracing::error!("{reason}");
-    // The thread of the log has no other way to be waited for from here.
+    // There is no handle here with which to wait for the log's thread.
     std::thread::sleep(FLUSH_TIME_MAX / 10);
-    std::process::exit(1)
+    std::process::exit(warlock_errors::DaemonExit::Failed.code().into())
 }
 
 /// Keeps the log running; dropping it writes what still waits.
@@ -186,7 +185,7 @@ where
     }
 }
 
-/// `peer` of `warlock_server::peer::dial`.
+/// The `part` of a line: `peer` for `warlock_server::peer::dial`.
 fn part(target: &str) -> &str {
     let within = target.strip_prefix("warlock_server::").unwrap_or(target);
     within.split("::").next().unwrap_or(within)

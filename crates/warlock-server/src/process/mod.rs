@@ -5,6 +5,7 @@ pub(crate) mod files;
 pub(crate) mod log;
 pub(crate) mod priority;
 pub(crate) mod program;
+pub(crate) mod readiness;
 pub(crate) mod shutdown;
 pub(crate) mod systemd;
 pub(crate) mod watcher;

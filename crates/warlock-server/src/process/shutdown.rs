@@ -1,4 +1,4 @@
-//! When the operator wants the node to stop.
+//! The signals that stop the process.
 
 use std::io;
 
@@ -10,7 +10,7 @@ pub(crate) struct Shutdown {
     interrupt: Signal,
     /// The terminal was closed, and that is to end the process.
     hangup: Option<Signal>,
-    /// It is not: what rotates logs sends the same signal.
+    /// SIGHUP is caught and ignored, because log rotation sends it.
     _outlived: Option<Signal>,
 }
 
@@ -57,7 +57,7 @@ impl Shutdown {
         tracing::info!(signal = name, "told to stop");
         tokio::spawn(async move {
             let name = self.next().await;
-            tracing::warn!(signal = name, "told to stop again: ending at once");
+            tracing::warn!(signal = name, "told to stop again: exiting at once");
             std::process::exit(1);
         });
     }

@@ -1,8 +1,8 @@
-//! What a service manager such as systemd is told: readiness, state, signs of life.
+//! Reports readiness, status and watchdog pings to a service manager such as systemd.
 //!
 //! The protocol is that of `sd_notify(3)`: lines in datagrams to the socket that `NOTIFY_SOCKET`
-//! names. Nothing here waits for the manager: the core must go on whatever becomes of it, so a
-//! message that does not fit is sent again at a later turn.
+//! names. Nothing here blocks, because the core must not depend on the manager: a message that does
+//! not fit is sent again later.
 
 use std::env;
 use std::ffi::OsStr;
@@ -16,10 +16,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use warlock_node::Shared;
 use warlock_node::api::status::{Role, Status};
 use warlock_paxos::{Instant, Span};
 
-use crate::http::{Facts, unready};
+use super::readiness::unready;
 
 /// Names the socket of the manager: a path, or an abstract name after `@`.
 const SOCKET: &str = "NOTIFY_SOCKET";
@@ -28,7 +29,7 @@ const WATCHDOG_USEC: &str = "WATCHDOG_USEC";
 /// The process that the watchdog is about.
 const WATCHDOG_PID: &str = "WATCHDOG_PID";
 
-/// What every variable of the manager is called; they are not for child processes.
+/// The manager's variables, which child processes must not inherit.
 pub(crate) const VARIABLES: [&str; 3] = [SOCKET, WATCHDOG_USEC, WATCHDOG_PID];
 
 /// How much longer the start may take from now on, in microseconds.
@@ -42,7 +43,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(1000);
 /// The log says once in so many looks how far a start has come.
 const LOOKS_PER_LINE: u32 = 5;
 
-/// The service manager of this process, if it wants to hear anything.
+/// The connection to the service manager. Without `NOTIFY_SOCKET` it does nothing.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Manager {
     line: Option<Arc<Line>>,
@@ -70,13 +71,13 @@ impl Manager {
             }
             Err(error) => {
                 let name = name.display();
-                tracing::warn!(%error, "{SOCKET} = {name}: the service manager hears nothing");
+                tracing::warn!(%error, "{SOCKET} = {name}: cannot notify the service manager");
                 Self::default()
             }
         }
     }
 
-    /// Whether there is anybody to tell.
+    /// Whether there is a service manager.
     pub(crate) const fn listens(&self) -> bool {
         self.line.is_some()
     }
@@ -134,13 +135,13 @@ fn silence_max(usec: Option<String>, process: Option<String>) -> Option<Span> {
     (usec > 0).then(|| Span::from_nanos(usec.saturating_mul(1000)))
 }
 
-/// Tells the manager from turn to turn how the node is.
+/// Reports the node's state periodically.
 ///
-/// Its turns are taken by the task that applies what is decided, behind whatever waits there. So
-/// the manager hears nothing from a node that answers its metrics and applies nothing.
+/// The task that applies the log calls it, after the work in its queue. So the watchdog also
+/// catches a node that still serves metrics but applies nothing.
 pub(crate) struct Reporter {
     manager: Manager,
-    facts: Arc<dyn Facts>,
+    shared: Arc<Shared>,
     ready: bool,
     fed: Option<Instant>,
     extended: Option<Instant>,
@@ -149,9 +150,8 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
-    /// Has told nothing yet.
-    pub(crate) fn new(manager: Manager, facts: Arc<impl Facts>) -> Self {
-        Self { manager, facts, ready: false, fed: None, extended: None, told: None }
+    pub(crate) fn new(manager: Manager, shared: Arc<Shared>) -> Self {
+        Self { manager, shared, ready: false, fed: None, extended: None, told: None }
     }
 
     /// Tells what is due.
@@ -163,7 +163,7 @@ impl Reporter {
         if feeds {
             lines.push_str("WATCHDOG=1\n");
         }
-        let becomes_ready = !self.ready && unready(&*self.facts).is_none();
+        let becomes_ready = !self.ready && unready(&self.shared, now).is_none();
         if becomes_ready {
             lines.push_str("READY=1\n");
         }
@@ -173,8 +173,8 @@ impl Reporter {
         if extends {
             extend(&mut lines);
         }
-        let status = self.facts.status();
-        let (standing, applied) = (standing(&status, &*self.facts), own_applied(&status));
+        let status = Arc::clone(&self.shared.status.lock());
+        let (standing, applied) = (standing(&status, &self.shared), own_applied(&status));
         let news = self.told.as_ref().is_none_or(|(known, slot, at)| {
             *known != standing || (*slot != applied && now.since(*at) >= APPLIED_PAUSE)
         });
@@ -193,10 +193,10 @@ impl Reporter {
     }
 }
 
-/// Says in the log when the node first serves, in the words that scripts for Redis wait for.
-pub(crate) async fn announce_readiness(facts: Arc<impl Facts>, clients: std::net::SocketAddr) {
+/// Logs when the node first serves, with the phrase that scripts for Redis wait for.
+pub(crate) async fn announce_readiness(shared: Arc<Shared>, clients: std::net::SocketAddr) {
     let mut looks = tokio::time::interval(Duration::from_millis(100));
-    while unready(&*facts).is_some() {
+    while unready(&shared, super::clock::now()).is_some() {
         looks.tick().await;
     }
     tracing::info!(%clients, "Ready to accept connections");
@@ -207,9 +207,9 @@ fn extend(lines: &mut String) {
 }
 
 /// What the node is among the others.
-fn standing(status: &Status, facts: &dyn Facts) -> String {
+fn standing(status: &Status, shared: &Shared) -> String {
     let local = status.local;
-    if facts.stopping() {
+    if shared.stopping.load(Ordering::Acquire) {
         return format!("n{local} stops");
     }
     let role = status.nodes.iter().find(|node| node.id == local).map(|node| node.role);
@@ -231,14 +231,14 @@ fn own_applied(status: &Status) -> u64 {
 /// How far a start has come.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
-    /// Grows as long as the start gets on.
+    /// Grows while the start makes progress.
     pub(crate) count: u64,
     /// The same for people.
     pub(crate) text: String,
 }
 
-/// Has the manager wait longer while a start gets on, and tells who reads the log that it does.
-/// Ends when dropped.
+/// Extends the manager's start timeout while recovery makes progress, and logs the progress. Ends
+/// when dropped.
 pub(crate) struct StartWatch {
     thread: Option<JoinHandle<()>>,
     ended: Arc<AtomicBool>,
@@ -272,7 +272,7 @@ impl StartWatch {
                     tracing::info!("{text}");
                 }
                 looks += 1;
-                // What stands still is left to the patience of the manager.
+                // Without progress, the manager's timeout applies.
                 if last != Some(count) {
                     last = Some(count);
                     let mut lines = String::new();

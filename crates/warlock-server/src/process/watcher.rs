@@ -1,9 +1,9 @@
-//! The small process beside a node that tells its peers when it has died, so that they need not
-//! wait for the end of its lease (`docs/internals/leases.md`, "Proven death").
+//! The watcher: a small process that tells a node's peers when the node has died, so that they need
+//! not wait for its lease to expire (`docs/internals/leases.md`, "Proven death").
 //!
-//! The node gives it, on standard input, a line whenever there is news: its obituary in hexadecimal
-//! digits, and the addresses of its peers. The watcher knows no secret and no protocol. It sends
-//! these bytes when the kernel says that the process is gone, and at no other time.
+//! The node writes a line to the watcher's standard input whenever something changes: its death
+//! notice in hexadecimal, and the addresses of its peers. The watcher knows no secret and no
+//! protocol. It sends these bytes only when the kernel reports that the process is gone.
 
 use std::cell::RefCell;
 use std::io::{self, BufRead as _, Write as _};
@@ -31,7 +31,7 @@ const END_PATIENCE: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
 /// After so long the lease is over anyway.
 const TELLING_PATIENCE: Duration = Duration::from_secs(1);
 
-/// A node's end of its watcher, which it can do without.
+/// A node's handle on its watcher. The node also works without one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watcher {
     child: Rc<RefCell<Option<Child>>>,
@@ -46,28 +46,29 @@ impl Watcher {
         self.child.replace(self.spawn().inspect_err(complain).ok());
     }
 
-    /// Ends it without a word, as this process is about to become another.
+    /// Ends the watcher without a death notice, before this process executes itself again.
     pub(crate) fn dismiss(&self) {
         let _gone = self.child.take().map(|mut child| child.kill().and_then(|()| child.wait()));
     }
 
-    /// Starts another if it was killed, and says so. One that has given up would do so again.
+    /// Restarts a watcher that was killed, and returns whether it did. One that exited by itself
+    /// would do so again.
     pub(crate) fn renew(&self) -> bool {
         let mut child = self.child.borrow_mut();
         let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) else { return false };
         let next = match status.code() {
             Some(_) => Err(io::Error::other(status.to_string())),
-            None => {
-                self.spawn().inspect(|_| tracing::warn!("the watcher was killed: there is another"))
-            }
+            None => self
+                .spawn()
+                .inspect(|_| tracing::warn!("the watcher was killed and has been restarted")),
         };
         *child = next.inspect_err(complain).ok();
         child.is_some()
     }
 
     /// Has these bytes sent to these addresses when this process has ended.
-    pub(crate) fn entrust<'a>(&self, obituary: &[u8], addresses: impl Iterator<Item = &'a String>) {
-        let mut line: String = obituary.iter().map(|byte| format!("{byte:02x}")).collect();
+    pub(crate) fn entrust<'a>(&self, notice: &[u8], addresses: impl Iterator<Item = &'a String>) {
+        let mut line = hex::encode(notice);
         line.extend(addresses.map(|address| format!(" {address}")).chain(["\n".to_owned()]));
         if let Some(input) = self.child.borrow_mut().as_mut().and_then(|child| child.stdin.as_mut())
         {
@@ -91,10 +92,7 @@ fn complain(error: &io::Error) {
     tracing::warn!(%error, "no watcher: if this process dies as master, clients wait for a lease");
 }
 
-/// Is the watcher of the process with this id, which has started this one.
-///
-/// # Errors
-/// The process cannot be watched.
+/// Runs as the watcher of the parent process, which has this id.
 pub(crate) fn watch(id: i32) -> io::Result<()> {
     let parent = Pid::from_raw(id).ok_or(io::ErrorKind::InvalidInput)?;
     let process = pidfd_open(parent, PidfdFlags::empty())?;
@@ -119,13 +117,11 @@ pub(crate) fn watch(id: i32) -> io::Result<()> {
 
 async fn tell(line: &str) {
     let mut words = line.split(' ');
-    let digits = words.next().unwrap_or_default();
-    let byte = |place: usize| u8::from_str_radix(digits.get(place..place + 2)?, 16).ok();
-    let obituary: Vec<u8> = (0..).step_by(2).map_while(byte).collect();
+    let Some(Ok(notice)) = words.next().map(hex::decode) else { return };
     let mut tasks = JoinSet::new();
     for address in words.map(str::to_owned) {
-        let obituary = obituary.clone();
-        tasks.spawn(async move { TcpStream::connect(address).await?.write_all(&obituary).await });
+        let notice = notice.clone();
+        tasks.spawn(async move { TcpStream::connect(address).await?.write_all(&notice).await });
     }
     let _ = timeout(TELLING_PATIENCE, tasks.join_all()).await;
 }

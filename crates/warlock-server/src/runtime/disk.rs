@@ -15,7 +15,7 @@ use warlock_paxos::{NodeId, Record, Slot, SnapshotChunk};
 use warlock_wal::{FsDisk, Snapshots, Wal, WalError};
 
 use crate::metrics::SharedMetrics;
-use crate::peer::{ChunkSender, StartBook, Votes};
+use crate::peer::{BootBook, ChunkSender, Votes};
 use crate::process::clock;
 
 /// The pause after a snapshot step, as a multiple of the step's duration. A fast snapshot takes
@@ -83,13 +83,13 @@ impl LogHandle {
 /// Starts the thread that owns the log. It ends when every handle is dropped.
 pub(crate) fn start_log(
     wal: Wal<FsDisk>,
-    starts: &Arc<StartBook>,
+    boots: &Arc<BootBook>,
     events: UnboundedSender<DiskEvent>,
     metrics: SharedMetrics,
 ) -> std::io::Result<LogHandle> {
-    let ((ops, queue), starts) = (channel(), Arc::clone(starts));
+    let ((ops, queue), boots) = (channel(), Arc::clone(boots));
     std::thread::Builder::new().name("wal".to_owned()).spawn(move || {
-        if let Err(error) = run_log(wal, &queue, &starts, &events, &metrics) {
+        if let Err(error) = run_log(wal, &queue, &boots, &events, &metrics) {
             let _ = events.send(DiskEvent::Failed(error));
         }
     })?;
@@ -99,7 +99,7 @@ pub(crate) fn start_log(
 fn run_log(
     mut wal: Wal<FsDisk>,
     queue: &Receiver<LogOp>,
-    starts: &StartBook,
+    boots: &BootBook,
     events: &UnboundedSender<DiskEvent>,
     metrics: &SharedMetrics,
 ) -> Result<(), WalError> {
@@ -115,7 +115,8 @@ fn run_log(
                 Ok(()) => break,
                 Err(WalError::Full(error)) => {
                     if reminder.lasts(clock::now()) {
-                        tracing::error!(%error, "the disk is full, so the log is paused: free some space");
+                        tracing::error!(%error, "the disk is full, so the log is paused: free some \
+                                                 space");
                     }
                     // Meanwhile this node counts as absent, like any whose disk hangs.
                     let _ = events.send(DiskEvent::Full);
@@ -128,7 +129,7 @@ fn run_log(
             tracing::info!("the log has resumed");
         }
         let Group { records, votes, covered, closed } = group;
-        votes.send(starts);
+        votes.send(boots);
         if records > 0 {
             if wal.stats().syncs > before {
                 metrics.synced(began.elapsed());

@@ -11,7 +11,6 @@
 
 pub(crate) mod applying;
 pub(crate) mod disk;
-mod error;
 mod log_writer;
 mod mailbox;
 mod members;
@@ -20,5 +19,4 @@ pub(crate) mod roles;
 pub(crate) mod router;
 pub(crate) mod tasks;
 
-pub(crate) use error::{RunError, Start};
 pub(crate) use options::{VERSION, local_identity, timing};

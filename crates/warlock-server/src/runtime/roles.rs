@@ -114,7 +114,7 @@ async fn verify_address(router: Rc<Router>, ticket: u64, request: ChangeRequest,
         true => Some(
             "the master cannot see itself as others do: transfer the mastership first".to_owned(),
         ),
-        false => router.transport.look_for(node, &address).await.err(),
+        false => router.transport.look_for(node, &address).await.err().map(|it| it.to_string()),
     };
     if let Some(found) = obstacle {
         let outcome = Err(Refusal::NotThere { node, address, found });

@@ -29,7 +29,7 @@ use super::log_writer::LogWriter;
 use super::mailbox::{Mailbox, Mailboxes};
 use super::members::{PendingJoins, Retirement};
 use super::roles::{self, AcceptorItem, LeaderItem, ReplicaItem};
-use crate::peer::{StartBook, Transport, Votes};
+use crate::peer::{BootBook, Transport, Votes};
 use crate::process::clock;
 use crate::resp::AnswerQueue;
 use crate::settings::Settings;
@@ -53,7 +53,7 @@ pub(crate) struct Outlets {
 /// The state that the tasks of the core thread share.
 pub(crate) struct Router {
     pub(crate) transport: Transport,
-    pub(crate) starts: Arc<StartBook>,
+    pub(crate) boots: Arc<BootBook>,
     pub(super) node: NodeId,
     pub(super) acceptor: Mailbox<AcceptorItem>,
     pub(super) leader: Mailbox<LeaderItem>,
@@ -82,7 +82,7 @@ impl Router {
         settings: &Settings,
         host: Host,
         transport: Transport,
-        starts: Arc<StartBook>,
+        boots: Arc<BootBook>,
         log: LogHandle,
         ballot: Ballot,
         applying: ApplyThread,
@@ -90,7 +90,7 @@ impl Router {
     ) -> Self {
         Self {
             transport,
-            starts,
+            boots,
             node: settings.node_id,
             acceptor: Mailbox::default(),
             leader: Mailbox::default(),
@@ -199,7 +199,7 @@ impl Router {
     /// Carries out what waited for the next `records` records, which are durable now.
     pub(super) fn handle_synced(self: &Rc<Self>, records: u64) {
         let mut released = self.log.borrow_mut().handle_synced(records);
-        self.starts.note_durable(&released.durable);
+        self.boots.note_durable(&released.durable);
         self.acceptor.push(AcceptorItem::Synced(released.entries));
         self.carry_out(&mut released.outputs);
     }
@@ -330,7 +330,7 @@ impl Embedder for &Router {
     }
 
     fn with_starts<T>(&mut self, act: impl FnOnce(&mut StartRegister) -> T) -> Option<T> {
-        Some(self.starts.with_register(act))
+        Some(self.boots.with_register(act))
     }
 
     fn tell_acceptor(&mut self, request: ToAcceptor) {

@@ -39,21 +39,21 @@ pub(crate) async fn run_peers(
     while let Some(event) = events.recv().await {
         match event {
             PeerEvent::Messages { from, start, mut messages } => {
-                if let Some(met) = router.starts.admit(from, start, &mut messages) {
-                    router.starts.handle_met(from, start, &met);
+                if let Some(met) = router.boots.admit(from, start, &mut messages) {
+                    router.boots.handle_met(from, start, &met);
                     write_starts(&router);
                 }
                 messages.into_iter().for_each(|message| receive(&router, from, message));
             }
             PeerEvent::InForce { from, told } => receive(&router, from, Message::InForce(told)),
             PeerEvent::Met => router.transport.tell_met(),
-            PeerEvent::Join { wish, reply } => router.handle_join(wish, reply),
-            PeerEvent::Found { statement, reply } => {
+            PeerEvent::Join { request, reply } => router.handle_join(request, reply),
+            PeerEvent::Bootstrap { statement, reply } => {
                 // A peer that gets no answer repeats its statement.
                 let _ = bootstrap.send((statement, reply));
             }
             PeerEvent::Up { node, facts } => {
-                router.transport.send(node, &router.starts.met(node));
+                router.transport.send(node, &router.boots.met(node));
                 // Requests sent before the connection was up were dropped: do not wait for them.
                 (&*router).tell_replica(ToReplica::PeerDown(node));
                 router.with_host(|host, now, _| host.note_peer(now, node, facts));
@@ -83,9 +83,9 @@ fn receive(mut router: &Router, from: NodeId, message: Message) {
 
 /// Writes the register of starts to disk in the background.
 fn write_starts(router: &Router) {
-    let starts = Arc::clone(&router.starts);
+    let boots = Arc::clone(&router.boots);
     tokio::task::spawn_local(async move {
-        if let Err(error) = starts.write().await {
+        if let Err(error) = boots.write().await {
             tracing::error!(%error, "cannot record the boots of peers in the identity file");
         }
     });
@@ -120,10 +120,10 @@ pub(crate) async fn run_ticks(router: Rc<Router>, metrics: SharedMetrics, report
         let (log, ballot) =
             (LogUse { written: metrics.wal_written_bytes.get(), held }, router.ballot());
         router.with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
-        router.transport.part();
+        router.transport.disconnect_removed();
         router.transport.keep_watcher();
         tick_starts(&router, &mut rejection);
-        if router.starts.wants_write() {
+        if router.boots.wants_write() {
             write_starts(&router);
         }
         if reports {
@@ -135,8 +135,8 @@ pub(crate) async fn run_ticks(router: Rc<Router>, metrics: SharedMetrics, report
 /// Ticks the register of starts. While the peers reject this node's start, it answers its clients
 /// at once with the reason. `known` is the rejection that the previous tick found.
 fn tick_starts(router: &Router, known: &mut Option<String>) {
-    router.starts.note_work(router.with_host(|host, now, _| host.working_date(now)));
-    let (tells, rejection) = router.starts.handle_tick();
+    router.boots.note_work(router.with_host(|host, now, _| host.working_date(now)));
+    let (tells, rejection) = router.boots.handle_tick();
     if tells {
         router.transport.tell_met();
     }

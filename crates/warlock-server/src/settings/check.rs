@@ -40,8 +40,8 @@ pub(super) fn relations(values: &Values, is_member: bool) -> Vec<Problem> {
 
 fn membership(values: &Values, problems: &mut Vec<Problem>) {
     if values.text("cluster.start") != "join" && !values.text("cluster.join").is_empty() {
-        // Whoever knows a member does not mean to found a cluster.
-        let complaint = "has a meaning only with cluster.start = \"join\"".to_owned();
+        // An operator who names a member does not mean to bootstrap a cluster.
+        let complaint = "has an effect only with cluster.start = \"join\"".to_owned();
         problems.push(values.problem("cluster.join", complaint));
     }
     let node = NodeId::new(values.small("node_id"));
@@ -52,15 +52,15 @@ fn membership(values: &Values, problems: &mut Vec<Problem>) {
     {
         problems.push(values.problem(
             "cluster.start",
-            "founds a cluster of this node alone, and cluster.initial_members names others, which \
-             would do the same, so that each lock could be taken in every one of these clusters. \
-             To found one together, leave out --bootstrap or this line; to begin with this node, \
-             delete the list, and start the others with --join"
+            "bootstraps a cluster of this node alone, but cluster.initial_members names others. \
+             They would do the same, and each cluster would grant the same locks. To bootstrap \
+             together, remove --bootstrap or this line. To begin with this node, delete the list \
+             and start the others with --join"
                 .to_owned(),
         ));
     }
     if !values.starts_from_members() {
-        return newcomer(values, problems);
+        return advertised(values, problems);
     }
     let members = values.members("cluster.initial_members");
     let Some(own) = members.get(&node) else {
@@ -86,12 +86,15 @@ fn membership(values: &Values, problems: &mut Vec<Problem>) {
 }
 
 /// A node that starts from no list of members is known to others by what it advertises.
-fn newcomer(values: &Values, problems: &mut Vec<Problem>) {
+fn advertised(values: &Values, problems: &mut Vec<Problem>) {
     let listen = values.socket("peer.listen");
     if values.text("peer.advertise").is_empty() && listen.ip().is_unspecified() {
         problems.push(values.problem(
             "peer.advertise",
-            format!("must be the address that others reach, as peer.listen = {listen} is none"),
+            format!(
+                "must be the address that others reach, because they cannot connect to \
+                     peer.listen = {listen}"
+            ),
         ));
     }
 }
@@ -138,7 +141,7 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
     }
     if settings.durability != Durability::Fsync {
         doubts.push(format!(
-            "durability.mode = \"{}\": a node that loses power has lost its last writes; if that \
+            "durability.mode = \"{}\": a node that loses power loses its last writes; if that \
              happens to a majority at the same time, the cluster is lost",
             settings.durability
         ));
@@ -146,7 +149,7 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
     let backend = &settings.backend;
     let names_server = backend.address.is_some() || backend.program != "redis-server";
     if names_server && backend.kind != BackendKind::Redis {
-        doubts.push("no side server is used unless backend.kind = \"redis\"".to_owned());
+        doubts.push("no backing Redis is used unless backend.kind = \"redis\"".to_owned());
     }
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         members.iter().partition(|(_, address)| is_loopback(address));
@@ -158,8 +161,8 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
     }
     if let (Some((node, address)), false) = (here.first(), elsewhere.is_empty()) {
         doubts.push(format!(
-            "cluster.initial_members has {node} at {address}, where each machine finds itself, \
-             beside members on other machines"
+            "cluster.initial_members has {node} at {address}, a loopback address that the members \
+             on other machines cannot reach"
         ));
     }
     let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
@@ -176,7 +179,7 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
         && settings.client.advertise == settings.client.listen.to_string()
     {
         doubts.push(format!(
-            "client.advertise is empty, so that status shows {}, where nobody can connect",
+            "client.advertise is empty, so status shows {}, to which clients cannot connect",
             settings.client.listen
         ));
     }

@@ -1,4 +1,4 @@
-//! The table of all settings: the one place of names, defaults, ranges and explanations.
+//! The table of all settings, with their names, defaults, ranges and descriptions.
 
 use std::fmt::Write as _;
 
@@ -40,7 +40,7 @@ pub(super) enum Kind {
     Members,
 }
 
-/// What holds if nothing is said.
+/// The value of a key that is not given.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Standard {
     /// This value, in TOML.
@@ -130,10 +130,10 @@ impl Key {
 #[must_use]
 pub fn sample() -> String {
     let mut text = String::from(
-        "# Settings of one warlockd. Every key is shown with its default; node_id and\n\
-         # cluster.initial_members have none and show an example.\n\
-         # A flag (--client.listen VALUE) beats a variable (WARLOCK_CLIENT_LISTEN), and that\n\
-         # beats this file. `warlockd check-config FILE` explains what is wrong with a file.\n\n",
+        "# Settings of one warlockd. Every key is shown with its default, except node_id and\n\
+         # cluster.initial_members, which have none and show an example.\n\
+         # A flag (--client.listen VALUE) overrides a variable (WARLOCK_CLIENT_LISTEN), which\n\
+         # overrides this file. Check a file with `warlockd check-config FILE`.\n\n",
     );
     let mut section = "";
     for key in DEFAULTS {
@@ -159,145 +159,157 @@ pub(super) fn variable_of(path: &str) -> String {
 const DEFAULTS: &[Key] = &[
     Key {
         path: "node_id",
-        comment: "Id of this node, 1 to 65535; one that joins gets another if it was ever used.",
+        comment: "Id of this node, 1 to 65535. A joining node gets another id if this one was ever \
+                  used.",
         kind: Kind::Number(1, NODE_ID_MAX),
         standard: Standard::Required("1"),
     },
     Key {
         path: "data_dir",
-        comment: "Directory of this node's log and snapshots; nobody else may write there.",
+        comment: "Directory for this node's log and snapshots. Nothing else may write there.",
         kind: Kind::Path,
         standard: Standard::Default("\"/var/lib/warlock\""),
     },
     Key {
         path: "cluster.name",
-        comment: "Nodes of clusters with different names refuse each other.",
+        comment: "Name of the cluster. Nodes with different names refuse each other.",
         kind: Kind::Name,
         standard: Standard::Default("\"warlock\""),
     },
     Key {
         path: "cluster.start",
-        comment: "What an empty directory starts: members, bootstrap (alone) or join.",
+        comment: "How an empty directory starts: members (initial_members), bootstrap (alone) or \
+                  join.",
         kind: Kind::Choice(&["members", "bootstrap", "join"]),
         standard: Standard::Default("\"members\""),
     },
     Key {
         path: "cluster.join",
-        comment: "Address for peers of a member to join by; empty: warlock-admin join says it.",
+        comment: "Peer address of a member to join. If empty, the node waits for `warlock-admin \
+                  join`.",
         kind: Kind::Advertise,
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "cluster.join_as",
-        comment: "What a node that joins becomes: voter, or observer, which never votes.",
+        comment: "Role of a joining node: voter, or observer, which never votes.",
         kind: Kind::Choice(&["voter", "observer"]),
         standard: Standard::Default("\"voter\""),
     },
     Key {
         path: "cluster.upgrade",
-        comment: "When an upgrade becomes final: auto, or manual (warlock-admin upgrade finish).",
+        comment: "When an upgrade becomes final: auto, or manual (`warlock-admin upgrade finish`).",
         kind: Kind::Choice(&["auto", "manual"]),
         standard: Standard::Default("\"auto\""),
     },
     Key {
         path: "cluster.initial_members",
-        comment: "Founders and their addresses for peers, alike on all; later edits are ignored.",
+        comment: "Peer addresses of a new cluster, the same on all nodes. Later edits change no \
+                  membership.",
         kind: Kind::Members,
         standard: Standard::Required(MEMBERS_EXAMPLE),
     },
     Key {
         path: "client.listen",
-        comment: "Where Redis clients connect. 0.0.0.0 and [::] listen on every interface.",
+        comment: "Address for Redis clients. 0.0.0.0 and [::] listen on every interface.",
         kind: Kind::Listen,
         standard: Standard::Default("\"127.0.0.1:6379\""),
     },
     Key {
         path: "client.advertise",
-        comment: "Address for clients that status and other nodes show; empty: as client.listen.",
+        comment: "Client address that status and other nodes report. Empty means client.listen.",
         kind: Kind::Advertise,
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "client.role",
-        comment: "What clients hear: own; master, behind one address; cluster, with -MOVED.",
+        comment: "Role reported to clients: own, master (behind one address) or cluster (with \
+                  -MOVED).",
         kind: Kind::Choice(&["own", "master", "cluster"]),
         standard: Standard::Default("\"own\""),
     },
     Key {
         path: "client.connections_max",
-        comment: "Most client connections at the same time, 1 to 1000000.",
+        comment: "Maximum number of client connections, 1 to 1000000.",
         kind: Kind::Number(1, 1_000_000),
         standard: Standard::Default("10000"),
     },
     Key {
         path: "client.workers",
-        comment: "I/O threads, 1 to 64; 0: half of the processors, 1 to 4.",
+        comment: "Number of I/O threads, 1 to 64. 0 means half of the CPUs, from 1 to 4.",
         kind: Kind::Number(0, 64),
         standard: Standard::Default("0"),
     },
     Key {
         path: "client.request_bytes_max",
-        comment: "Longest request in bytes, 1024 to 134217728 (128 MiB).",
+        comment: "Maximum size of a request in bytes, 1024 to 134217728 (128 MiB).",
         kind: Kind::Number(KIB, REQUEST_LENGTH_MAX as u64),
         standard: Standard::Default("33554432"),
     },
     Key {
         path: "client.output_bytes_max",
-        comment: "Most bytes of replies that wait for one connection; more closes it.",
+        comment: "Maximum bytes of unsent replies for one connection. Beyond it, the connection is \
+                  closed.",
         kind: Kind::Number(64 * KIB, 4 * GIB),
         standard: Standard::Default("268435456"),
     },
     Key {
         path: "client.memory_max",
-        comment: "Most bytes of all connections, 64 MiB or more; 0: 1/8 of memory, up to 1 GiB.",
+        comment: "Maximum bytes for all connections, at least 64 MiB. 0 means 1/8 of memory, up to \
+                  1 GiB.",
         kind: Kind::Number(0, 1024 * GIB),
         standard: Standard::Default("0"),
     },
     Key {
         path: "client.pipeline_max",
-        comment: "Most unanswered commands of one connection; beyond it the node stops reading.",
+        comment: "Maximum unanswered commands of one connection. Beyond it, the node stops \
+                  reading.",
         kind: Kind::Number(1, 1_000_000),
         standard: Standard::Default("10000"),
     },
     Key {
         path: "client.request_timeout_ms",
-        comment: "Milliseconds until a command fails, 100 to 600000; less than clients wait.",
+        comment: "Milliseconds until a command fails, 100 to 600000. Keep it below the clients' \
+                  timeout.",
         kind: Kind::Number(100, 600_000),
         standard: Standard::Default("3000"),
     },
     Key {
         path: "client.idle_timeout_ms",
-        comment: "Milliseconds until a connection that says nothing is closed; 0: never.",
+        comment: "Milliseconds until an idle connection is closed. 0 means never.",
         kind: Kind::Number(0, u32::MAX as u64),
         standard: Standard::Default("0"),
     },
     Key {
         path: "client.polling_us",
-        comment: "Microseconds to busy-wait for a write, 0 to 2000; 0: less CPU, more latency.",
+        comment: "Microseconds to busy-wait for a write, 0 to 2000. 0 saves CPU time and adds \
+                  latency.",
         kind: Kind::Number(0, 2000),
         standard: Standard::Default("2000"),
     },
     Key {
         path: "peer.listen",
-        comment: "Where other nodes connect.",
+        comment: "Address for connections from other nodes.",
         kind: Kind::Listen,
         standard: Standard::Default("\"127.0.0.1:7379\""),
     },
     Key {
         path: "peer.advertise",
-        comment: "Address at which other nodes reach this one; empty: as in initial_members.",
+        comment: "Address at which other nodes reach this one. Empty means initial_members, or \
+                  peer.listen.",
         kind: Kind::Advertise,
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "http.listen",
-        comment: "Where /metrics, /healthz, /readyz and the status page are.",
+        comment: "Address for /metrics, /healthz, /readyz and the status page.",
         kind: Kind::Listen,
         standard: Standard::Default("\"127.0.0.1:9379\""),
     },
     Key {
         path: "consensus.lease_ms",
-        comment: "Length of the master lease, the same on all nodes; about the time of a failover.",
+        comment: "Master lease in milliseconds, the same on all nodes. A failover can take about \
+                  this long.",
         kind: Kind::Number(50, 60_000),
         standard: Standard::Default("500"),
     },
@@ -309,61 +321,64 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "consensus.clock_error_max",
-        comment: "Largest error of any node's clock rate, 0 to 0.199; the same on all nodes.",
+        comment: "Maximum error of any node's clock rate, 0 to 0.199. The same on all nodes.",
         kind: Kind::Ratio(200),
         standard: Standard::Default("0.05"),
     },
     Key {
         path: "durability.mode",
-        comment: "fsync, os or memory; below fsync, losing power loses the last writes.",
+        comment: "fsync, os or memory. With os or memory, a power loss loses the last writes.",
         kind: Kind::Choice(&["fsync", "os", "memory"]),
         standard: Standard::Default("\"fsync\""),
     },
     Key {
         path: "backend.kind",
-        comment: "memory, ordered (keys by prefix), disk: nodes may differ; redis: all or none.",
+        comment: "memory, ordered (prefix scans) or disk, which can be mixed; or redis on all \
+                  nodes.",
         kind: Kind::Choice(&["memory", "ordered", "disk", "redis"]),
         standard: Standard::Default("\"memory\""),
     },
     Key {
         path: "backend.memory_max",
-        comment: "Most bytes of data, the same on all nodes; 0: half the memory, or any on disk.",
+        comment: "Maximum bytes of data, the same on all nodes. 0 means half of memory, or no \
+                  limit on disk.",
         kind: Kind::Number(0, DATA_MAX),
         standard: Standard::Default("0"),
     },
     Key {
         path: "backend.cache_max",
-        comment: "Bytes of memory for a node of the kind disk, however much data it has.",
+        comment: "Bytes of memory that the disk backend uses, however much data it has.",
         kind: Kind::Number(MIB, 1024 * GIB),
         standard: Standard::Default("536870912"),
     },
     Key {
         path: "backend.program",
-        comment: "What a node of the kind redis starts as its side server, with any arguments.",
+        comment: "Command that the redis backend runs to start its backing Redis, with any \
+                  arguments.",
         kind: Kind::Text,
         standard: Standard::Default("\"redis-server\""),
     },
     Key {
         path: "backend.address",
-        comment: "host:port or socket path of a side server that runs already; it is emptied.",
+        comment: "Address or socket path of a running Redis to use instead. The node empties it.",
         kind: Kind::Server,
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "backend.password_file",
-        comment: "A file with the password of that server, if it wants one.",
+        comment: "File with the password of the Redis at backend.address.",
         kind: Kind::Text,
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "log.level",
-        comment: "error, warn, info, debug or trace.",
+        comment: "Least severe level to log: error, warn, info, debug or trace.",
         kind: Kind::Choice(&["error", "warn", "info", "debug", "trace"]),
         standard: Standard::Default("\"info\""),
     },
     Key {
         path: "log.format",
-        comment: "text for people, or json: one object in a line. Both go to standard error.",
+        comment: "Format of the log on standard error: text, or json with one object per line.",
         kind: Kind::Choice(&["text", "json"]),
         standard: Standard::Default("\"text\""),
     },
@@ -375,7 +390,7 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "wal.snapshot_after_bytes",
-        comment: "Bytes of log after which a snapshot replaces it; at least segment_bytes.",
+        comment: "Bytes of log after which a snapshot replaces it. At least segment_bytes.",
         kind: Kind::Number(MIB, 1024 * GIB),
         standard: Standard::Default("268435456"),
     },

@@ -232,7 +232,7 @@ impl Reading {
             }
             let instead = match key.path {
                 "cluster.initial_members" => {
-                    " A node that begins alone or joins others takes --bootstrap or --join."
+                    " To start alone or to join a cluster, use --bootstrap or --join."
                 }
                 _ => "",
             };
@@ -277,8 +277,8 @@ impl File<'_> {
         let unit = value.trim_start_matches(|digit: char| digit.is_ascii_digit());
         let has_unit = unit.len() < value.len() && unit.chars().all(char::is_alphabetic);
         Some(match has_unit {
-            true => format!("a number stands without a unit: {} = {value}", name.trim()),
-            false => format!("text stands in quotes: {} = {value:?}", name.trim()),
+            true => format!("write the number without a unit: {} = {value}", name.trim()),
+            false => format!("put the text in quotes: {} = {value:?}", name.trim()),
         })
     }
 }

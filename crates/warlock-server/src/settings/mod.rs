@@ -1,8 +1,8 @@
-//! What a file, the environment and flags configure, checked before anything starts.
+//! The settings from a file, environment variables and flags, validated before anything starts.
 //!
-//! A flag beats an environment variable, that beats the file, and the file beats the default. Every
-//! key stands once, in [`keys()`]: flags, environment names, defaults, `config/warlock.toml` and
-//! the messages about wrong values follow from there.
+//! A flag overrides a variable, which overrides the file. Every key is declared once, in
+//! [`keys()`]. Flags, variables, defaults, `config/warlock.toml`, `docs/reference/settings.md` and
+//! the messages about invalid values are derived from that table.
 
 mod cgroup;
 mod check;
@@ -65,8 +65,8 @@ pub struct Settings {
 pub struct ClusterSettings {
     /// Nodes of clusters with different names refuse each other.
     pub name: String,
-    /// Address for peers, `host:port`, of every founder; 1 to 7 of them with this node if it starts
-    /// from them. Otherwise they only say where members may be, and there may be none.
+    /// Address for peers, `host:port`, of every initial member; 1 to 7 of them with this node if it
+    /// starts from them. Otherwise they only say where members may be, and there may be none.
     pub initial_members: BTreeMap<NodeId, String>,
     /// What a node with a new data directory starts.
     pub start: ClusterStart,
@@ -178,13 +178,14 @@ pub struct BackendSettings {
     pub memory_max: u64,
     /// Bytes of memory that a node of the kind `disk` takes, however much data it has.
     pub cache_max: u64,
-    /// The command line of the side server that a node of the kind `redis` starts.
+    /// The command line of the backing Redis that a node of the kind `redis` starts.
     pub program: String,
     /// Where one runs already: `host:port`, or the path of a Unix socket.
     pub address: Option<String>,
     /// The file with its password.
     pub password_file: Option<PathBuf>,
-    /// What peers and operators are told: the kind, and once it runs the modules of a side server.
+    /// What peers and operators are told: the kind, and once it runs the modules of a backing
+    /// Redis.
     pub(crate) name: &'static str,
 }
 
@@ -289,7 +290,7 @@ impl Settings {
             true => values.members("cluster.initial_members"),
             false => BTreeMap::new(),
         };
-        // A node that joins may have the settings of a founder, and be elsewhere.
+        // A node that joins may have the settings of an initial member, and be elsewhere.
         let own = members.get(&node_id).filter(|_| start == ClusterStart::Members).cloned();
         Self {
             node_id,
@@ -336,7 +337,7 @@ impl Settings {
     }
 
     /// Addresses at which there may be other nodes of the cluster.
-    pub(crate) fn places_of_others(&self) -> BTreeSet<&str> {
+    pub(crate) fn other_addresses(&self) -> BTreeSet<&str> {
         let listed = self.cluster.initial_members.iter();
         let listed = listed.filter(|(node, _)| **node != self.node_id).map(|(_, it)| it.as_str());
         let joined = match &self.cluster.start {

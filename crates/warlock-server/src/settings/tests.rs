@@ -1,6 +1,8 @@
 use std::path::Path;
 
+use super::keys::{Kind, Standard};
 use super::*;
+use crate::cli::manual::reference;
 
 const GOOD: &str = r#"
 node_id = 2
@@ -82,8 +84,8 @@ fn flag_beats_environment_beats_file_beats_default() {
 #[test]
 fn every_key_can_be_given_in_every_layer() {
     for key in keys() {
-        let (keys::Standard::Default(toml) | keys::Standard::Required(toml)) = key.standard;
-        let is_members = matches!(key.kind, keys::Kind::Members);
+        let (Standard::Default(toml) | Standard::Required(toml)) = key.standard;
+        let is_members = matches!(key.kind, Kind::Members);
         let word = if is_members { "1=a:1" } else { toml.trim_matches('"') }.to_owned();
         let required =
             pairs(&[("WARLOCK_NODE_ID", "1"), ("WARLOCK_CLUSTER_INITIAL_MEMBERS", "1=a:1")]);
@@ -221,7 +223,7 @@ fn missing_keys_are_taught() {
     assert_eq!(
         all[0],
         "node_id: missing: give it in the file (like 1), as --node_id or as WARLOCK_NODE_ID. Id of \
-         this node, 1 to 65535; one that joins gets another if it was ever used."
+         this node, 1 to 65535. A joining node gets another id if this one was ever used."
     );
     assert!(all[1].starts_with("cluster.initial_members: missing: "), "{all:?}");
 }
@@ -258,11 +260,11 @@ fn text_without_quotes_is_shown_with_them() {
         ("data_dir = /var/lib/warlock", "data_dir = \"/var/lib/warlock\""),
         ("le\u{3}vel = *", "le\\u{3}vel = \"*\""),
     ] {
-        let expected = format!("w.toml:11: not TOML: text stands in quotes: {shown}");
+        let expected = format!("w.toml:11: not TOML: put the text in quotes: {shown}");
         assert_eq!(complaints(&with(&format!("[log]\n{line}\nworkers = 1")))[0], expected);
     }
     let text = complaint(&with("[wal]\nsegment_bytes = 64MB"));
-    assert!(text.contains("a number stands without a unit: segment_bytes = 64MB"), "{text}");
+    assert!(text.contains("write the number without a unit: segment_bytes = 64MB"), "{text}");
 }
 
 #[test]
@@ -339,7 +341,7 @@ fn doubtful_settings_are_accepted_with_a_word_of_warning() {
     assert!(doubts(two).contains("client.advertise is empty"));
     let own = "node_id = 1\ncluster.initial_members = {1 = \"a:1\", 2 = \"127.0.0.1:1\"}";
     assert!(doubts(own).contains("peer.listen = 127.0.0.1:7379"), "{}", doubts(own));
-    assert!(doubts(own).contains("has n2 at 127.0.0.1:1, where each machine finds itself"));
+    assert!(doubts(own).contains("has n2 at 127.0.0.1:1, a loopback address"));
 }
 
 #[test]
@@ -420,4 +422,74 @@ fn variables_of_kubernetes_services_are_not_typos() {
         layers.environment = pairs(&[typo]);
         assert!(layers.settings().unwrap_err().to_string().contains("did you mean"), "{typo:?}");
     }
+}
+
+const REFERENCE_HEAD: &str = "\
+# Settings
+
+Each setting can be given in three ways. A flag overrides a variable, which overrides the file.
+
+| where | form | example |
+|---|---|---|
+| flag | `--KEY VALUE` | `--client.listen 0.0.0.0:6379` |
+| environment variable | see the tables below | `WARLOCK_CLIENT_LISTEN=0.0.0.0:6379` |
+| TOML file (`--config`) | key in a section | `listen = \"0.0.0.0:6379\"` under `[client]` |
+
+Sizes are in bytes, and numbers have no unit. `warlockd check-config FILE` validates a file. A node
+reads its settings when it starts; see [Restart and reconfigure nodes](../operating/maintenance.md).
+
+This page is generated from the program. Do not edit it; run
+`UPDATE=1 cargo test --package warlock-server reference`.
+";
+
+/// A size with a binary unit, if it is a multiple of one.
+fn size(bytes: u64) -> Option<String> {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+    let (shift, unit) =
+        units.iter().find(|(shift, _)| bytes > 0 && bytes.trailing_zeros() >= *shift)?;
+    Some(format!("{} {unit}", bytes >> shift))
+}
+
+fn type_of(key: &Key) -> String {
+    let number = |number: u64| size(number).unwrap_or_else(|| number.to_string());
+    match key.kind {
+        Kind::Number(min, max) if size(max).is_some() => {
+            format!("bytes, {} to {}", number(min), number(max))
+        }
+        Kind::Number(min, max) => format!("integer, {min} to {max}"),
+        Kind::Ratio(_) => "fraction".to_owned(),
+        Kind::Name => "1 to 64 letters, digits, `.`, `_` or `-`".to_owned(),
+        Kind::Path => "path".to_owned(),
+        Kind::Text => "text".to_owned(),
+        Kind::Listen | Kind::Advertise => format!("`{}`", key.value_name()),
+        Kind::Server => "`HOST:PORT` or absolute path".to_owned(),
+        Kind::Choice(words) => format!("`{}`", words.join("`, `")),
+        Kind::Members => {
+            format!("table of `ID = \"HOST:PORT\"`; as a flag, `{}`", key.value_name())
+        }
+    }
+}
+
+#[test]
+fn settings_reference_is_current() {
+    let mut page = REFERENCE_HEAD.to_owned();
+    for section in keys().chunk_by(|one, next| one.section() == next.section()) {
+        let title = Some(section[0].section()).filter(|it| !it.is_empty());
+        page += &format!("\n## {}\n\n", title.map_or("Top level".into(), |it| format!("`[{it}]`")));
+        page += "| key, flag and variable | type | default | description |\n|---|---|---|---|\n";
+        for key in section {
+            let default = match key.standard {
+                Standard::Default("\"\"") => "empty".to_owned(),
+                Standard::Default(value) => {
+                    let size = value.parse().ok().and_then(size).map(|it| format!(" ({it})"));
+                    format!("`{}`{}", value.trim_matches('"'), size.unwrap_or_default())
+                }
+                Standard::Required(_) => "none".to_owned(),
+            };
+            let names = format!("`{}`<br>`--{}`<br>`{}`", key.name(), key.flag(), key.variable());
+            let description = reference::cell(key.comment);
+            page += &format!("| {names} | {} | {default} | {description} |\n", type_of(key));
+        }
+    }
+    reference::check("settings.md", &page);
 }

@@ -151,7 +151,7 @@ impl Kind {
                 .text()
                 .filter(|text| !text.contains('\0'))
                 .map(|text| Value::Text(text.to_owned()))
-                .ok_or_else(|| "must be a text in quotes".to_owned()),
+                .ok_or_else(|| "must be text in quotes".to_owned()),
             Self::Listen => listen_address(given),
             Self::Advertise => advertised_address(given),
             Self::Server => match given.text().filter(|text| text.starts_with('/')) {
@@ -247,7 +247,7 @@ fn members(given: &Given) -> Result<Value, String> {
             ));
         }
         if members.insert(NodeId::new(node), address.to_owned()).is_some() {
-            return Err(format!("member {node} stands there twice"));
+            return Err(format!("member {node} is listed twice"));
         }
     }
     if members.is_empty() || members.len() > MEMBERS_MAX {

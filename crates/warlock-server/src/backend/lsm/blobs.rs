@@ -56,7 +56,7 @@ impl CompactionFilter for BlobDirectory {
     fn finish(self: Box<Self>) {
         if let Err(error) = self.sync() {
             let path = self.path.display();
-            crate::process::log::last_words(&format!(
+            crate::process::log::fatal(&format!(
                 "cannot sync {path}: {error}. Repair the disk, and start the node again"
             ));
         }

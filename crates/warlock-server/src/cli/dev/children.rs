@@ -11,12 +11,13 @@ use std::process::{ExitStatus, Stdio};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child as Process, ChildStdin, Command};
 use tokio::time::Instant;
+use warlock_errors::DaemonExit;
 
 use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
-use crate::cli::USELESS;
 use crate::process::program;
 use crate::process::systemd;
 use crate::settings::keys;
@@ -24,10 +25,11 @@ use crate::settings::keys;
 /// Name of the flag that makes a node stop when its standard input ends.
 pub(super) const LIFELINE_FLAG: &str = "--exit-with-stdin";
 
-/// First wait before a node that exited is started again; doubles up to the second.
-const RESTART_WAIT_MIN: Duration = Duration::from_millis(500);
-/// See [`RESTART_WAIT_MIN`].
-const RESTART_WAIT_MAX: Duration = Duration::from_secs(10);
+/// The wait before a node is restarted doubles up to the maximum.
+const RESTART_WAITS: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(500))
+    .with_max_delay(Duration::from_secs(10))
+    .without_max_times();
 
 /// A node that ran for so long did not fail at its start.
 const STEADY: Duration = Duration::from_secs(30);
@@ -49,7 +51,7 @@ pub(super) struct Child {
     arguments: Vec<String>,
     log: PathBuf,
     started: Instant,
-    wait: Duration,
+    waits: ExponentialBackoff,
 }
 
 /// How a process ended.
@@ -57,20 +59,20 @@ pub(super) struct Child {
 pub(super) struct Exit {
     pub(super) node: u16,
     pub(super) pid: u32,
-    /// `signal 9` or `code 1`.
-    pub(super) how: String,
+    status: io::Result<ExitStatus>,
 }
 
 impl Exit {
     /// Whether the node may run if it is started again.
     pub(super) fn may_pass(&self) -> bool {
-        self.how != format!("code {USELESS}")
+        let permanent = Some(DaemonExit::Permanent.code().into());
+        !self.status.as_ref().is_ok_and(|status| status.code() == permanent)
     }
 }
 
 impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {} pid {} exited: {}", self.node, self.pid, self.how)
+        write!(f, "node {} pid {} exited: {}", self.node, self.pid, describe(&self.status))
     }
 }
 
@@ -86,7 +88,7 @@ impl Child {
             arguments: arguments(options, node, data),
             log: data.join(format!("node-{node}.log")),
             started: Instant::now(),
-            wait: RESTART_WAIT_MIN,
+            waits: RESTART_WAITS.build(),
         };
         child.launch()?;
         Ok(child)
@@ -103,10 +105,9 @@ impl Child {
     /// Plans the next start; a node that fails again and again waits longer and longer.
     pub(super) fn start_later(&mut self) {
         if self.started.elapsed() >= STEADY {
-            self.wait = RESTART_WAIT_MIN;
+            self.waits = RESTART_WAITS.build();
         }
-        self.due = Some(Instant::now() + self.wait);
-        self.wait = (self.wait * 2).min(RESTART_WAIT_MAX);
+        self.due = self.waits.next().map(|wait| Instant::now() + wait);
     }
 
     pub(super) fn start_again(&mut self) -> Result<(), DevError> {
@@ -121,7 +122,7 @@ impl Child {
         };
         let status = ready!(pin!(process.wait()).poll(context));
         self.process = None;
-        Poll::Ready(Exit { node: self.node, pid: self.pid, how: describe(status) })
+        Poll::Ready(Exit { node: self.node, pid: self.pid, status })
     }
 
     /// Asks the process to stop.
@@ -220,7 +221,7 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
     own.chain(options.settings.iter().cloned()).collect()
 }
 
-fn describe(status: io::Result<ExitStatus>) -> String {
+fn describe(status: &io::Result<ExitStatus>) -> String {
     match status {
         Ok(status) => match (status.signal(), status.code()) {
             (Some(signal), _) => format!("signal {signal}"),

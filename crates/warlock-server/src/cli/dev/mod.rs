@@ -7,7 +7,7 @@ mod children;
 mod watch;
 
 use std::env;
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::path::{Path, PathBuf};
@@ -78,28 +78,19 @@ pub(crate) struct DevOptions {
 }
 
 /// Why a development cluster could not run, or ended by itself.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum DevError {
-    /// The options do not make sense; what is allowed.
+    /// The options are invalid.
+    #[error("{0}")]
     Usage(String),
-    /// A port is taken; the message names it.
+    #[error("{0}")]
     Port(String),
-    /// The system refused something.
+    #[error("{0}: {1}")]
     System(String, io::Error),
-    /// The nodes run, but not as a cluster, or not at all any more.
+    /// The nodes do not form a cluster, or have all exited.
+    #[error("{0}")]
     Cluster(String),
 }
-
-impl fmt::Display for DevError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Usage(text) | Self::Port(text) | Self::Cluster(text) => f.write_str(text),
-            Self::System(what, error) => write!(f, "{what}: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for DevError {}
 
 /// Addresses of one node.
 #[derive(Clone, Copy, Debug)]
@@ -383,7 +374,7 @@ impl Cluster {
             self.child(exit.node).start_later();
         } else if io::stdout().is_terminal() && self.children.iter().any(Child::runs) {
             let line = self.child(exit.node).command_line();
-            say(&format!("  To have it back (--restart does that by itself):\n    {line}"));
+            say(&format!("  To restart it (--restart does that automatically):\n    {line}"));
         } else if self.children.iter().all(|child| !child.runs()) {
             return Err(DevError::Cluster("every node has exited".into()));
         }

@@ -1,5 +1,6 @@
 //! Writes the keys of the first release as the initial snapshot of a new cluster.
 
+use std::error::Error;
 use std::path::PathBuf;
 
 use warlock_node::{Bootstrap, RecoveryOptions, incarnation_of};
@@ -14,7 +15,7 @@ use warlock_wal::{
 
 use super::files::keep_old_files;
 use crate::backend::redis;
-use crate::cluster::recovery::recovery_options;
+use crate::cluster::directory::recovery_options;
 use crate::first_release::State;
 use crate::process::clock;
 use crate::settings::Settings;
@@ -25,13 +26,13 @@ const KEYS_PER_BATCH: u64 = 1000;
 
 /// Makes the directory on `disk` a new cluster of one node with `state`. Returns where the old
 /// files are.
-pub(super) fn found(
+pub(super) fn convert(
     settings: &Settings,
     disk: FsDisk,
     state: State,
     lineage: Lineage,
     progress: &dyn Fn(&str),
-) -> Result<PathBuf, String> {
+) -> Result<PathBuf, Box<dyn Error>> {
     let RecoveryOptions { cluster, node, seed, shards, entropy, .. } = recovery_options(settings)?;
     // The back ends memory, ordered and disk all start from the same snapshot.
     let backend = redis::open_for_migration(settings)?.map_or(Backend::Memory, Backend::Redis);
@@ -50,21 +51,22 @@ pub(super) fn found(
         feature_version: FeatureVersion::FIRST,
         membership: Vec::new(),
     };
-    let mut founding =
+    let mut bootstrap =
         Bootstrap::new(node, [(node, settings.peer.advertise.clone())].into(), &seed);
-    founding.listened();
-    let (key, first) = founding.due().ok_or("F1: one node founds a cluster alone")?;
+    bootstrap.listened();
+    let (key, first) = bootstrap.due().ok_or("F1: a single node bootstraps without waiting")?;
     progress("writing the snapshot");
     let writer = Snapshots::new(disk.clone()).begin_initial(&meta, &key, &lineage);
-    let written = write(&mut applier, writer.map_err(|error| error.to_string())?, shards)?;
+    let written = write(&mut applier, writer?, shards)?;
     if let Some(written) = written.filter(|written| *written != keys) {
-        return Err(format!("the new snapshot has {written} of {keys} keys; nothing was changed"));
+        return Err(
+            format!("the new snapshot has {written} of {keys} keys; nothing was changed").into()
+        );
     }
     let kept = keep_old_files(&disk)?;
-    let foundation =
+    let initial =
         InitialState { key, lineage, clocks: Some(log_time), first, requested_id: None, slot };
-    Identity::bootstrap(disk, cluster, node, incarnation_of(&seed), seed, foundation)
-        .map_err(|error| error.to_string())?;
+    Identity::bootstrap(disk, cluster, node, incarnation_of(&seed), seed, initial)?;
     Ok(kept)
 }
 
@@ -75,7 +77,7 @@ fn load(
     time_ms: u64,
     seed: u64,
     progress: &dyn Fn(&str),
-) -> Result<Slot, String> {
+) -> Result<Slot, Box<dyn Error>> {
     let (total, mut slot) = (state.keys(), Slot::FIRST);
     // Deadlines become dates, so that PEXPIRETIME stays the same. If the old log time was ahead of
     // the wall clock they are not dates, and each key keeps its remaining TTL instead.
@@ -113,9 +115,9 @@ fn set(
     key: &[u8],
     value: &[u8],
     expiry: Option<[String; 2]>,
-) -> Result<(), String> {
+) -> Result<(), Box<dyn Error>> {
     if value.len() > STRING_LENGTH_MAX {
-        return Err(format!("its value is longer than {STRING_LENGTH_MAX} bytes"));
+        return Err(format!("its value is longer than {STRING_LENGTH_MAX} bytes").into());
     }
     let expiry = expiry.iter().flatten().map(String::as_bytes);
     let (mut input, mut spans, mut reply) = (Vec::new(), RequestSpans::default(), Vec::new());
@@ -127,30 +129,30 @@ fn set(
     applier.apply(Head::command(database), &spans.request(&input), &mut writer);
     match reply.as_slice() {
         b"+OK\r\n" => Ok(()),
-        other => Err(String::from_utf8_lossy(other).trim().to_owned()),
+        other => Err(String::from_utf8_lossy(other).trim().into()),
     }
 }
 
-/// Writes and verifies the snapshot. Returns its number of keys, unless a side server holds them.
+/// Writes and verifies the snapshot. Returns its number of keys, unless a backing Redis holds them.
 fn write(
     applier: &mut Applier,
     mut writer: SnapshotWriter<FsDisk>,
     shards: usize,
-) -> Result<Option<u64>, String> {
+) -> Result<Option<u64>, Box<dyn Error>> {
     let (mut stream, audit) = (applier.snapshot(), Audit::new(shards));
     loop {
         match stream.step() {
             SnapshotStep::More => {}
             SnapshotStep::Chunk(chunk) => {
-                audit.chunk(&chunk).map_err(|error| error.to_string())?;
-                writer.write_chunk(&chunk).map_err(|error| error.to_string())?;
+                audit.chunk(&chunk)?;
+                writer.write_chunk(&chunk)?;
             }
             SnapshotStep::End => break,
-            SnapshotStep::Failed(error) => return Err(error),
-            SnapshotStep::Inexact => return Err("the memory of this machine is faulty".to_owned()),
+            SnapshotStep::Failed(error) => return Err(error.into()),
+            SnapshotStep::Inexact => return Err("the memory of this machine is faulty".into()),
         }
     }
-    let contents = audit.finish().map_err(|error| error.to_string())?;
-    writer.leave().map_err(|error| error.to_string())?;
+    let contents = audit.finish()?;
+    writer.leave()?;
     Ok(contents.keys)
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use warlock_wal::{FsDisk, IDENTITY_FILE};
 
+use super::Unfit;
 use crate::first_release;
 use crate::settings::{ClusterStart, Settings};
 
@@ -15,14 +16,14 @@ const KEPT_DIRECTORY: &str = "pre-migration";
 /// Holds the peer address of the migrated node until this node has joined its cluster.
 const JOIN_FILE: &str = "join";
 /// Stands in for the identity until the node starts. Without one, the first release would take the
-/// directory for new and found an empty cluster.
+/// directory for new and bootstrap an empty cluster.
 const PLACEHOLDER: &str = "This directory was migrated. Start it with warlockd 0.2.0 or later.\n";
 
 /// Links the files of the first release into a subdirectory, durably, and returns its path. The
 /// subdirectory gets its name only when it is complete.
-pub(super) fn keep_old_files(disk: &FsDisk) -> Result<PathBuf, String> {
+pub(super) fn keep_old_files(disk: &FsDisk) -> Result<PathBuf, Unfit> {
     let directory = disk.path();
-    let names = first_release::file_names(directory)?;
+    let names = first_release::file_names(directory).map_err(Unfit::Unreadable)?;
     let identity = |directory: &Path| fs::read(directory.join(IDENTITY_FILE)).ok();
     let mut kept = directory.join(KEPT_DIRECTORY);
     for number in 2.. {
@@ -50,31 +51,25 @@ pub(super) fn keep_old_files(disk: &FsDisk) -> Result<PathBuf, String> {
         sync(&partial)?;
         fs::rename(&partial, &kept).and_then(|()| sync(directory))
     };
-    keep().map_err(|error| format!("cannot keep the old files in {}: {error}", kept.display()))?;
+    keep()
+        .map_err(|error| Unfit::Io(format!("keep the old files in {}", kept.display()), error))?;
     Ok(kept)
 }
 
 /// Moves the old files aside and records `address` as the node to join. Returns where they are.
-pub(super) fn leave_for(disk: &FsDisk, address: &str) -> Result<PathBuf, String> {
+pub(super) fn leave_for(disk: &FsDisk, address: &str) -> Result<PathBuf, Unfit> {
     let directory = disk.path();
     let kept = keep_old_files(disk)?;
-    let names = first_release::file_names(directory)?;
+    let names = first_release::file_names(directory).map_err(Unfit::Unreadable)?;
     let leave = || {
-        replace(
-            directory,
-            JOIN_FILE,
-            &format!(
-                "{address}
-"
-            ),
-        )?;
+        replace(directory, JOIN_FILE, &format!("{address}\n"))?;
         for name in names.iter().filter(|name| *name != IDENTITY_FILE) {
             fs::remove_file(directory.join(name))?;
         }
         // The identity goes last: it marks the directory as old.
         sync(directory).and_then(|()| replace(directory, IDENTITY_FILE, PLACEHOLDER))
     };
-    leave().map_err(|error| format!("cannot move the old files: {error}"))?;
+    leave().map_err(|error| Unfit::Io("move the old files".to_owned(), error))?;
     Ok(kept)
 }
 
@@ -105,14 +100,14 @@ pub(super) fn join_address(directory: &Path) -> Option<String> {
 }
 
 /// Whether the directory at `path` awaits `warlockd migrate`, or the join that follows it. The
-/// settings of its node then describe the old cluster, and found no new one.
+/// settings of its node then describe the old cluster, and bootstrap no new one.
 #[must_use]
 pub(crate) fn is_migrating(path: &Path) -> bool {
     first_release::is_first_release(path) || join_address(path).is_some()
 }
 
 /// Makes a node join the cluster that `warlockd migrate --join` named. Its settings file still
-/// describes how the old cluster began, and following that could found a second cluster.
+/// describes how the old cluster began, and following that could bootstrap a second cluster.
 pub(crate) fn follow_join_file(settings: &mut Settings) {
     if let Some(address) = join_address(&settings.data_dir) {
         let observer = matches!(settings.cluster.start, ClusterStart::Join { observer: true, .. });

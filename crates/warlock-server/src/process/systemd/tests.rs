@@ -6,18 +6,20 @@ use tempfile::TempDir;
 use warlock_node::api::status::{NodeStatus, State as NodeState};
 
 use super::*;
-use crate::http::Totals;
 
 /// What a node says of itself in a test, and its clock.
 struct Node {
     now: Mutex<Instant>,
-    recovered: AtomicBool,
-    stopping: AtomicBool,
+    shared: Arc<Shared>,
     master: Mutex<Option<u16>>,
     applied: AtomicU64,
 }
 
-impl Facts for Node {
+impl Node {
+    fn publish(&self) {
+        *self.shared.status.lock() = self.status();
+    }
+
     fn status(&self) -> Arc<Status> {
         let master = *self.master.lock();
         let node = |id| NodeStatus {
@@ -52,20 +54,8 @@ impl Facts for Node {
         })
     }
 
-    fn recovered(&self) -> bool {
-        self.recovered.load(Ordering::Relaxed)
-    }
-
-    fn stopping(&self) -> bool {
-        self.stopping.load(Ordering::Relaxed)
-    }
-
     fn now(&self) -> Instant {
         *self.now.lock()
-    }
-
-    fn totals(&self) -> Totals {
-        Totals::default()
     }
 }
 
@@ -80,14 +70,14 @@ struct Scene {
 impl Scene {
     fn new(silence_max: Option<Span>) -> Self {
         let (directory, socket, manager) = manager(silence_max);
+        let shared = Arc::new(crate::process::readiness::tests::shared());
         let node = Arc::new(Node {
             now: Mutex::new(Instant::from_nanos(7_000_000_000)),
-            recovered: AtomicBool::new(true),
-            stopping: AtomicBool::new(false),
+            shared: Arc::clone(&shared),
             master: Mutex::new(None),
             applied: AtomicU64::new(0),
         });
-        let reporter = Reporter::new(manager, Arc::clone(&node));
+        let reporter = Reporter::new(manager, shared);
         Self { _directory: directory, socket, node, reporter }
     }
 
@@ -95,6 +85,7 @@ impl Scene {
     fn turn(&mut self, millis: u64) -> Vec<String> {
         let now = self.node.now().after(Span::from_millis(millis));
         *self.node.now.lock() = now;
+        self.node.publish();
         self.reporter.turn(now);
         heard(&self.socket)
     }
@@ -129,15 +120,15 @@ fn ready_is_told_once_and_only_with_a_master() {
     assert!(scene.turn(4999).is_empty());
     assert_eq!(scene.turn(1), ["EXTEND_TIMEOUT_USEC=30000000"]);
     *scene.node.master.lock() = Some(2);
-    scene.node.recovered.store(false, Ordering::Relaxed);
+    scene.node.shared.recovered.store(false, Ordering::Relaxed);
     assert!(!scene.turn(0).contains(&"READY=1".to_owned()));
-    scene.node.recovered.store(true, Ordering::Relaxed);
+    scene.node.shared.recovered.store(true, Ordering::Relaxed);
     assert_eq!(scene.turn(0), ["READY=1"]);
     *scene.node.master.lock() = None;
     assert_eq!(scene.turn(60_000), [waits]);
     *scene.node.master.lock() = Some(1);
     assert_eq!(scene.turn(0), ["STATUS=n1 is the master, applied s0"]);
-    scene.node.stopping.store(true, Ordering::Relaxed);
+    scene.node.shared.stopping.store(true, Ordering::Relaxed);
     assert_eq!(scene.turn(0), ["STATUS=n1 stops, applied s0"]);
 }
 
@@ -173,6 +164,7 @@ fn what_a_busy_manager_missed_is_told_again_and_nobody_waits() {
     let mut scene = Scene::new(None);
     while scene.reporter.manager.tell("X=1\n") {}
     *scene.node.master.lock() = Some(2);
+    scene.node.publish();
     scene.reporter.turn(scene.node.now());
     let missed = heard(&scene.socket);
     assert!(missed.iter().all(|line| line == "X=1"), "{missed:?}");

@@ -1,17 +1,17 @@
-//! What the watcher of a node says in the place of a knock, when that node has died.
+//! The message that a node's watcher sends instead of a preamble after the node has died.
 //!
 //! ```text
-//! "DIED" | node u16 | count u64 | number u64 of its start | proof
+//! "DIED" | node u16 | count u64 | number u64 of its boot | proof
 //! ```
-//! The node makes it itself, under the secret of its cluster, and shows it to nobody else. Once it
-//! is true it stays so: whoever repeats it says nothing wrong.
+//! The node seals it with the cluster's secret, and gives it only to its watcher. Once true, it
+//! stays true, so a replay does no harm.
 
 use bytes::{Buf, BufMut};
 use warlock_node::Transcript;
 use warlock_paxos::{Boot, NodeId};
 use warlock_wal::ClusterKey;
 
-/// No knock begins so: it would offer versions from 18756 down to 17477.
+/// No preamble starts with this: it would offer versions from 18756 down to 17477.
 const MARK: &[u8] = b"DIED";
 
 pub(super) fn write(key: &ClusterKey, node: NodeId, start: Boot) -> Vec<u8> {
@@ -23,7 +23,7 @@ pub(super) fn write(key: &ClusterKey, node: NodeId, start: Boot) -> Vec<u8> {
     body
 }
 
-/// Who has died, if that is what a first word proves.
+/// The node and boot that ended, if `body` is a valid death notice.
 pub(super) fn read(key: &ClusterKey, body: &[u8]) -> Option<(NodeId, Boot)> {
     let mut rest = Transcript::new(&key.secret, MARK).open(body)?.strip_prefix(MARK)?;
     let node = NodeId::new(rest.try_get_u16_le().ok()?);

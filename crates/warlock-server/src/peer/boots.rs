@@ -1,10 +1,9 @@
-//! Which starts of its peers this node takes part with (P7): the register in memory, and the file
-//! that keeps it.
+//! Shares the register of peers' boots (P7) between threads, and keeps it in the identity file.
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::{io, mem};
 
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, mpsc, oneshot};
@@ -13,17 +12,17 @@ use warlock_paxos::{Boot, BootReport, Durable, Instant, Membership, Message, Met
 use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Lineage};
 
 use super::PeerEvent;
-use super::handshake::{Hello, Original};
+use super::handshake::{FormerMember, Hello, Mismatch};
 use crate::process::clock;
 
-/// The register that all connections and the core share.
-pub(crate) struct StartBook {
+/// The register of boots and the cluster's lineage, shared by all connections and the core.
+pub(crate) struct BootBook {
     register: Mutex<StartRegister>,
     identity: Arc<Mutex<Identity<FsDisk>>>,
-    /// Held by whoever writes the file: a disk that hangs holds up one thread and no more.
+    /// Held while the file is written, so that a hung disk blocks at most one thread.
     turn: Arc<Turn<()>>,
     inbox: mpsc::UnboundedSender<PeerEvent>,
-    /// This node takes part in nothing.
+    /// Set while this boot is excluded from the cluster.
     is_out: AtomicBool,
     /// For how long this node grants leases, and when those of its earlier starts have ended.
     grants: Option<(Span, Instant)>,
@@ -31,13 +30,13 @@ pub(crate) struct StartBook {
     works: AtomicBool,
     /// Until when it did: a date, in microseconds.
     worked_until: AtomicU64,
-    /// That of the identity, which may be locked while its disk hangs.
+    /// A copy of the identity's lineage: the identity stays locked while its disk hangs.
     lineage: Mutex<Lineage>,
-    /// Members of former clusters that went on after this one had begun.
-    rivals: Mutex<BTreeMap<NodeId, Original>>,
+    /// Members of former clusters that kept working after this one had started.
+    rivals: Mutex<BTreeMap<NodeId, FormerMember>>,
 }
 
-impl StartBook {
+impl BootBook {
     pub(crate) fn new(
         register: StartRegister,
         identity: Arc<Mutex<Identity<FsDisk>>>,
@@ -80,33 +79,33 @@ impl StartBook {
         *self.lineage.lock() = lineage;
     }
 
-    /// Whether somebody who asks about a former cluster has the very same claim as this node.
+    /// Whether a node that probes for a former cluster has the same claim as this one.
     pub(super) fn is_sibling(&self, hello: &Hello) -> bool {
         hello.record.is_none() && hello.worked_until == self.lineage.lock().claim.since_micros
     }
 
-    /// Hears a member of a former cluster; says whether it is to end. Not if it went on after
-    /// this one had begun, if this node was always `alone`: then nothing was lost for good, and
-    /// this cluster was begun by mistake.
+    /// Decides whether the former cluster of this dialer has to end. It does not if it kept working
+    /// after this cluster started and this node was always `alone`: then the recovery was a
+    /// mistake.
     pub(super) fn ends(&self, hello: &Hello, alone: bool) -> bool {
         if !alone {
             return true;
         }
         let since_micros = self.lineage.lock().claim.since_micros;
         let Some(record) = hello.record.clone() else {
-            // It has begun another one with the same state: the last to do so was meant.
+            // The dialer started another cluster from the same state. The later one wins.
             return since_micros >= hello.worked_until;
         };
-        let original = Original { worked_until: hello.worked_until, record };
-        if !original.went_on_after(since_micros) {
+        let former = FormerMember { worked_until: hello.worked_until, record };
+        if !former.worked_after(since_micros) {
             return true;
         }
-        self.rivals.lock().insert(hello.identity.node, original);
+        self.rivals.lock().insert(hello.identity.node, former);
         false
     }
 
-    /// Who [goes on](Self::ends) all the same, and was heard since this was asked last.
-    pub(crate) fn take_rivals(&self) -> BTreeMap<NodeId, Original> {
+    /// Takes the members of former clusters that do not [end](Self::ends).
+    pub(crate) fn take_rivals(&self) -> BTreeMap<NodeId, FormerMember> {
         mem::take(&mut *self.rivals.lock())
     }
 
@@ -127,7 +126,7 @@ impl StartBook {
     }
 
     /// What this node says of itself.
-    pub(super) fn life(&self) -> BootReport {
+    pub(super) fn report(&self) -> BootReport {
         self.register.lock().life()
     }
 
@@ -154,24 +153,24 @@ impl StartBook {
         self.register.lock().judge(clock::now(), node, life)
     }
 
-    /// Judges who answered at the address of a member, and returns once that is on record.
-    pub(super) async fn meet(
-        self: &Arc<Self>,
+    /// Checks the boot of the node that answered at a member's address. [`Self::write`] must
+    /// succeed before the connection is used.
+    pub(super) fn meet(
+        &self,
         node: NodeId,
-        life: &BootReport,
+        boots: &BootReport,
         address: &str,
         before: &Durable,
-    ) -> Result<(), String> {
-        let met = self.register.lock().meet(clock::now(), node, life, address, before);
-        met.map_err(|rejection| rejection.misfit.told_by_others())?;
-        self.write().await
+    ) -> Result<(), Mismatch> {
+        let met = self.register.lock().meet(clock::now(), node, boots, address, before);
+        met.map_err(|rejection| Mismatch::Boot(rejection.misfit.told_by_others()))
     }
 
     /// What a peer said of this node's start when it was dialled; `None` if it let it in.
     pub(super) async fn note_rejection(self: &Arc<Self>, by: NodeId, rejection: Option<Rejection>) {
         self.register.lock().note_rejection(clock::now(), by, rejection);
         if let Err(error) = self.write().await {
-            tracing::error!(%error, "cannot write down whom this node has met");
+            tracing::error!(%error, "cannot record the boots of other nodes in the identity file");
         }
     }
 
@@ -180,8 +179,8 @@ impl StartBook {
         self.register.lock().has_news(clock::now()) && self.turn.try_lock().is_ok()
     }
 
-    /// Writes down what is not on record yet, and has all peers told.
-    pub(crate) async fn write(self: &Arc<Self>) -> Result<(), String> {
+    /// Writes pending changes to the identity file, and reports them for the peers.
+    pub(crate) async fn write(self: &Arc<Self>) -> io::Result<()> {
         if !self.register.lock().has_news(clock::now()) {
             return Ok(());
         }
@@ -195,27 +194,27 @@ impl StartBook {
     pub(crate) async fn conclude(self: &Arc<Self>) {
         self.register.lock().conclude(clock::now());
         if let Err(error) = self.write().await {
-            tracing::warn!(%error, "cannot write down what other nodes have on disk");
+            tracing::warn!(%error, "cannot record the log positions of other nodes in the identity \
+                                    file");
         }
     }
 
-    fn write_now(&self) -> Result<(), String> {
+    fn write_now(&self) -> io::Result<()> {
         let mut identity = self.identity.lock();
         if let Some((grant, _)) = self.grants.filter(|(_, end)| clock::now() >= *end) {
-            identity.end_earlier_grants(grant).map_err(|error| error.to_string())?;
+            identity.end_earlier_grants(grant).map_err(io::Error::other)?;
         }
         let notes = self.register.lock().notes();
-        identity.remember(notes.clone()).map_err(|error| error.to_string())?;
+        identity.remember(notes.clone()).map_err(io::Error::other)?;
         self.register.lock().recorded(clock::now(), &notes);
         Ok(())
     }
 
-    /// Does something that waits for the disk, on a thread of its own: the core must not, nor may
-    /// its end wait for a disk that hangs.
+    /// Runs `work` on its own thread: neither the core nor its shutdown may wait for a hung disk.
     async fn on_disk(
         self: &Arc<Self>,
-        work: impl FnOnce(&Self) -> Result<(), String> + Send + 'static,
-    ) -> Result<(), String> {
+        work: impl FnOnce(&Self) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<()> {
         let turn = Arc::clone(&self.turn).lock_owned().await;
         let (done, outcome) = oneshot::channel();
         let book = Arc::clone(self);
@@ -225,8 +224,8 @@ impl StartBook {
             // Who waited may have lost patience.
             let _ = done.send(work(&book));
         });
-        spawned.map_err(|error| error.to_string())?;
-        outcome.await.unwrap_or_else(|_| Err("the identity was not written".to_owned()))
+        spawned?;
+        outcome.await.unwrap_or_else(|_| Err(io::Error::other("the identity was not written")))
     }
 
     /// Leaves those `messages` of a start that roles may see; returns what it said of others.

@@ -1,0 +1,76 @@
+//! `warlockd` without a subcommand: runs a node, and executes itself again when the node asks to.
+
+use std::ffi::OsString;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::time::Duration;
+
+use rustix::process::{Signal, getpid, kill_process};
+use warlock_errors::DaemonExit;
+use warlock_paxos::Slot;
+
+use super::{Cli, Failure, Flags, config};
+use crate::cluster::migrate::follow_join_file;
+use crate::daemon::{self, Restart, RunError};
+use crate::process::log::Log;
+use crate::process::program;
+use crate::process::watcher::Watcher;
+
+/// How long an orderly stop may take after the parent process has ended.
+const ORPHAN_TIME_MAX: Duration = Duration::from_secs(10);
+
+const FORGET_FLAG: &str = "--forget-state=";
+
+pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
+    let names_member = flags.iter().any(|(path, _)| path == "cluster.join");
+    let mut settings = config::read(cli.config.as_deref(), flags)?;
+    if !names_member {
+        follow_join_file(&mut settings);
+    }
+    let log = Log::start(&settings.log, settings.node_id)?;
+    for doubt in settings.doubts() {
+        tracing::warn!("{doubt}");
+    }
+    if cli.exit_with_stdin {
+        stop_with_stdin()?;
+    }
+    let (forget, watcher) = (cli.forget_state.map(|it| Slot::new(it.get())), Watcher::default());
+    let outcome = daemon::run(settings, cli.config, forget, watcher.clone());
+    drop(log);
+    match outcome {
+        Ok(()) => Ok(()),
+        Err(RunError::Restart(reason)) => {
+            watcher.dismiss();
+            Err(execute_again(reason).into())
+        }
+        Err(error) => Err(Failure(error.exit(), format!("{error} [{}]", error.code()))),
+    }
+}
+
+/// Replaces this process with the same program and arguments. No state survives that, and the
+/// service manager sees no exit. Returns only on failure.
+fn execute_again(reason: Restart) -> io::Error {
+    let mut command = program::command();
+    if let Restart::Reset(below) = reason {
+        command.arg(format!("{FORGET_FLAG}{}", below.position()));
+    }
+    let is_kept = |argument: &OsString| !argument.as_bytes().starts_with(FORGET_FLAG.as_bytes());
+    command.args(std::env::args_os().skip(1).filter(is_kept)).exec()
+}
+
+/// Stops the node in order when standard input ends, and at once if that takes too long.
+fn stop_with_stdin() -> io::Result<()> {
+    let watch = || {
+        let mut stdin = io::stdin().lock();
+        while !matches!(stdin.read(&mut [0; 64]), Ok(0) | Err(_)) {}
+        tracing::warn!("the process that started this node is gone");
+        if let Err(error) = kill_process(getpid(), Signal::TERM) {
+            tracing::error!(%error, "cannot send SIGTERM to this process");
+        }
+        std::thread::sleep(ORPHAN_TIME_MAX);
+        std::process::exit(DaemonExit::Failed.code().into());
+    };
+    std::thread::Builder::new().name("lifeline".into()).spawn(watch)?;
+    Ok(())
+}

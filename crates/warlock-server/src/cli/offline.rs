@@ -1,0 +1,79 @@
+//! The dialogs of `restore`, `recover` and `migrate`.
+
+use std::io::{self, IsTerminal, Write};
+
+use super::arguments::{MigrateArguments, RecoverArguments, RestoreArguments};
+use super::{Cli, Failure, Flags, complain, config, print};
+use crate::cluster::migrate::Migration;
+use crate::cluster::recover::Survey;
+use crate::cluster::restore;
+
+/// Explains the pause of a few seconds that follows.
+const LOOKING: &str = "looking for running nodes ...";
+
+pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
+    let RestoreArguments { file, config, copy, force } = arguments;
+    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    if file.extension().is_some_and(|it| it == "unconfirmed") {
+        complain("no master confirmed this backup: it may lack acknowledged writes");
+    }
+    if !force && file.is_file() {
+        complain(LOOKING);
+    }
+    print(restore::restore(&settings, &file, copy, force)?.as_bytes())
+}
+
+pub(super) fn recover(arguments: RecoverArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
+    let RecoverArguments { config, yes, force, beside } = arguments;
+    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    complain(LOOKING);
+    let mut survey = Survey::take(&settings)?;
+    let _ = write!(io::stderr(), "{survey}");
+    survey.check(&beside, force).map_err(|it| format!("nothing was changed: {it}"))?;
+    if !yes {
+        if !io::stdin().is_terminal() {
+            return Err(Failure::usage("nothing was changed: add --yes to continue"));
+        }
+        let _ = write!(io::stderr(), "Continue? Type yes: ");
+        let mut answer = String::new();
+        if io::stdin().read_line(&mut answer).is_err() || answer.trim() != "yes" {
+            return Err("nothing was changed".into());
+        }
+        // Other nodes may have started while the question was open. This releases the directory.
+        drop(survey);
+        complain(LOOKING);
+        survey = Survey::take(&settings)?;
+        survey.check(&beside, force)?;
+    }
+    print(survey.recover(&beside)?.as_bytes())
+}
+
+pub(super) fn migrate(
+    arguments: MigrateArguments,
+    cli: Cli,
+    mut flags: Flags,
+) -> Result<(), Failure> {
+    let MigrateArguments { config, yes, join, force } = arguments;
+    // As a setting, the address is validated like any other.
+    flags.extend(join.iter().map(|address| ("cluster.join".to_owned(), address.clone())));
+    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    let migration = Migration::open(&settings)?;
+    if let Some(address) = join.or(cli.join).filter(|_| yes) {
+        if let Some(position) = migration.position(&complain) {
+            complain(&format!(
+                "this node is at {position}. If the node at {address} showed a lower position, the \
+                 new cluster lacks writes: go back, and migrate this node instead"
+            ));
+        }
+        return print(migration.join(&address)?.as_bytes());
+    }
+    let inspected = migration.inspect(&complain)?;
+    print(inspected.to_string().as_bytes())?;
+    if !yes {
+        return Err(Failure::usage(
+            "nothing was changed. Add --yes on the node with the highest log position, and --join \
+             HOST:PORT --yes with its peer address on the others",
+        ));
+    }
+    print(inspected.convert(force, &complain)?.as_bytes())
+}

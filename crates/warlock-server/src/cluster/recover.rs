@@ -1,0 +1,321 @@
+//! `warlockd recover`: starts a new cluster from one node of a cluster that lost its majority.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use warlock_node::{Date, RecoveryOptions, Survivor};
+use warlock_paxos::{Member, Membership, NodeId, Seat, Slot};
+use warlock_wal::{FsDisk, Rivals};
+
+use super::directory::{self, DirectoryError};
+use super::offline::{self, InDirectory, OfflineError};
+use crate::peer::HandshakeError;
+use crate::peer::request::probe_member;
+use crate::process::clock;
+use crate::runtime::local_identity;
+use crate::settings::{Durability, Settings};
+
+/// Why a node is not recovered. The message says if a flag overrides it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Objection {
+    #[error("data_dir = {0}: there is no such directory")]
+    NoDirectory(String),
+    #[error(
+        "{0}, so start {1}, and the cluster continues. If it does not, its log says why. If \
+             that cannot be fixed, stop all nodes and try this again"
+    )]
+    HasMajority(String, NodeId),
+    #[error(
+        "{0} was removed from its cluster, which continues without it: {1} is in force. To add \
+             it again, start it with an empty data directory and --join"
+    )]
+    NotNeeded(NodeId, Membership),
+    #[error(
+        "at {0}, where {1} was, is a node of another cluster. If that is the recovered \
+             cluster, start this node with an empty data directory and --join {0}. If it is \
+             unrelated, add --beside {0}"
+    )]
+    OtherCluster(String, NodeId),
+    #[error(
+        "at {0}, which the settings name, runs a node that this one does not know: the cluster \
+             may have replaced this node. If so, start it with an empty data directory and --join \
+             {0}. If that is another cluster, add --beside {0}"
+    )]
+    UnknownNode(String),
+    #[error(
+        "{0} was removed from its cluster, and lacks all later writes: run this on a node of \
+             {1}. If none is left, add --force"
+    )]
+    Removed(NodeId, Membership),
+    #[error(
+        "{0} runs, and knows that the cluster continued without this node: {1} is in force. \
+             Run this there, if that has no majority. To lose its data, add --force"
+    )]
+    NewerMembership(NodeId, Membership),
+    #[error(
+        "{0} at {1} has more, up to {2}: stop it, and run this there. To lose what only it \
+             has, add --force"
+    )]
+    Behind(NodeId, String, Slot),
+    #[error(
+        "this directory was excluded, as a copy or because another node was recovered, so its \
+             data may be old. If there is nothing better, add --force"
+    )]
+    Barred,
+    #[error(
+        "this machine's clock shows {0}, which is before the last write: old nodes would seem \
+             to have continued after the recovery. Set the clock. If it is right, add --force"
+    )]
+    ClockBehind(String),
+    #[error(
+        "{0} runs: it dials this node from {1}, and cannot be reached from here. It may form a \
+             majority with others, and grant each lock a second time: stop it first. Once it is \
+             permanently stopped, add --force"
+    )]
+    Calling(NodeId, IpAddr),
+    #[error(
+        "{0}: the node may be running, cut off from here, and grant each lock a second time. \
+             Once it is permanently stopped, add --force"
+    )]
+    MayRun(String),
+}
+
+type Error = OfflineError<Objection>;
+
+/// This node's data, and what is known about the other nodes. Its `Display` form is the report that
+/// the operator confirms.
+#[derive(Debug)]
+pub(crate) struct Survey<'a> {
+    settings: &'a Settings,
+    options: RecoveryOptions<'a>,
+    survivor: Survivor<FsDisk>,
+    voters: Vec<Voter>,
+    /// Addresses from the settings at which a node runs that this directory does not know.
+    unknown: Vec<&'a str>,
+    /// The failed probes of other such addresses.
+    unanswered: Vec<HandshakeError>,
+    /// This machine's time in microseconds, and the number of keys that have expired by then.
+    expired: (u64, u64),
+    /// A running node that knows a later membership than this one, and that membership.
+    newer: Option<(NodeId, Membership)>,
+}
+
+/// Another voter of the old cluster.
+#[derive(Debug)]
+struct Voter {
+    member: Member,
+    /// The highest slot that it has recorded.
+    recorded: Result<Slot, HandshakeError>,
+    /// The address from which it dials this node.
+    calls: Option<IpAddr>,
+}
+
+impl<'a> Survey<'a> {
+    /// Reads the data directory and asks the other members what they have. Changes nothing, and
+    /// fails if the cluster can continue without a recovery.
+    pub(crate) fn take(settings: &'a Settings) -> Result<Self, Error> {
+        let path = &settings.data_dir;
+        if !path.is_dir() {
+            return Err(Error::Refused(Objection::NoDirectory(path.display().to_string())));
+        }
+        let disk = directory::open(path, Durability::Fsync).in_directory(settings)?;
+        let options = directory::with_backend(settings, &disk).in_directory(settings)?;
+        let mut survivor = Survivor::read(disk, &options).in_directory(settings)?;
+        let now = clock::wall().date_micros();
+        let expired = (now, survivor.keys_due_at(now));
+        let (voters, unknown, unanswered) = Default::default();
+        let mut survey =
+            Self { settings, options, survivor, voters, unknown, unanswered, expired, newer: None };
+        offline::block_on(survey.ask_others())??;
+        survey.refuse_majority().map_err(Error::Refused)?;
+        Ok(survey)
+    }
+
+    /// Makes this node a new cluster, and returns the next steps. At each start, the new cluster
+    /// looks for the old one and, unless it runs `beside` others, for any other cluster. After an
+    /// error, the directory is unchanged or completely recovered.
+    pub(crate) fn recover(self, beside: &[String]) -> Result<String, Error> {
+        let (settings, node) = (self.settings, self.survivor.identity.node());
+        let claim = offline::claim_against(if beside.is_empty() {
+            Rivals::Anybody
+        } else {
+            Rivals::Former
+        });
+        self.survivor
+            .refound(&self.options, &settings.peer.advertise, claim)
+            .in_directory(settings)?;
+        offline::give_to_owner(&settings.data_dir);
+        Ok(offline::next_steps(settings, node))
+    }
+
+    /// Probes all nodes that the directory or the settings name, then waits for nodes that dial
+    /// this one: they run, even if they cannot be reached from here.
+    async fn ask_others(&mut self) -> Result<(), Error> {
+        let (settings, identity) = (self.settings, &self.survivor.identity);
+        let (own, membership) = (identity.node(), &self.survivor.membership);
+        let key = identity.key().ok_or(DirectoryError::NoCluster).in_directory(settings)?;
+        let local = local_identity(settings, identity.incarnation());
+        let is_asked = |it: &&Member| it.node != own && (it.seat == Seat::Voter || it.voted);
+        for member in membership.members().iter().filter(is_asked).cloned() {
+            let answer = probe_member(&member.address, &local, key).await;
+            let recorded = answer.map(|answer| answer.boots.memory.slot);
+            self.voters.push(Voter { member, recorded, calls: None });
+        }
+        for address in settings.other_addresses() {
+            if self.voters.iter().any(|it| it.member.address == address) {
+                continue;
+            }
+            match probe_member(address, &local, key).await {
+                Ok(answer) => {
+                    let node = membership.node_of(answer.incarnation);
+                    match self.voters.iter_mut().find(|it| Some(it.member.node) == node) {
+                        Some(moved) => {
+                            address.clone_into(&mut moved.member.address);
+                            moved.recorded = Ok(answer.boots.memory.slot);
+                        }
+                        None => self.unknown.push(address),
+                    }
+                }
+                Err(error) if error.is_other_cluster() => self.unknown.push(address),
+                Err(error) => self.unanswered.push(error),
+            }
+        }
+        for (node, (from, report)) in offline::await_callers(settings, Some(key)).await?.members {
+            if let Some(voter) = self.voters.iter_mut().find(|it| it.member.node == node) {
+                voter.calls = Some(from);
+            }
+            let reported = report.and_then(|it| Membership::from_record(it.record).ok());
+            let newer = reported.filter(|it| it.view() > membership.view());
+            self.newer = newer.map(|it| (node, it)).or(self.newer.take());
+        }
+        Ok(())
+    }
+
+    /// Objects if two clusters could result, or if data would be lost needlessly. The clusters at
+    /// the addresses `beside` are known to be unrelated. `forced` overrides all other objections.
+    pub(crate) fn check(&self, beside: &[String], forced: bool) -> Result<(), Objection> {
+        let is_related = |address: &str| !beside.iter().any(|it| it == address);
+        for Voter { member, recorded, .. } in &self.voters {
+            if recorded.as_ref().is_err_and(HandshakeError::is_other_cluster)
+                && is_related(&member.address)
+            {
+                return Err(Objection::OtherCluster(member.address.clone(), member.node));
+            }
+        }
+        if let Some(&address) = self.unknown.iter().find(|address| is_related(address)) {
+            return Err(Objection::UnknownNode(address.to_owned()));
+        }
+        if forced { Ok(()) } else { self.objection().map_or(Ok(()), Err) }
+    }
+
+    /// The first objection that `--force` overrides.
+    fn objection(&self) -> Option<Objection> {
+        let Survivor { identity, membership, recorded, .. } = &self.survivor;
+        if !membership.admits(identity.node(), identity.incarnation()) {
+            return Some(Objection::Removed(identity.node(), membership.clone()));
+        }
+        if let Some((node, newer)) = &self.newer {
+            return Some(Objection::NewerMembership(*node, newer.clone()));
+        }
+        let slots =
+            self.voters.iter().filter_map(|it| Some((*it.recorded.as_ref().ok()?, &it.member)));
+        if let Some((slot, member)) =
+            slots.filter(|(slot, _)| slot >= recorded).max_by_key(|it| it.0)
+        {
+            return Some(Objection::Behind(member.node, member.address.clone(), slot));
+        }
+        if identity.notes().is_barred {
+            return Some(Objection::Barred);
+        }
+        let now = clock::wall().date_micros();
+        if now < self.survivor.date_micros() {
+            return Some(Objection::ClockBehind(Date(now).to_string()));
+        }
+        let mut unreachable = self.voters.iter().filter(|it| it.recorded.is_err());
+        if let Some(calling) =
+            unreachable.find_map(|it| Some(Objection::Calling(it.member.node, it.calls?)))
+        {
+            return Some(calling);
+        }
+        let errors = self.voters.iter().filter_map(|it| it.recorded.as_ref().err());
+        let doubtful = errors.chain(&self.unanswered).find(|error| error.may_run());
+        doubtful.map(|error| Objection::MayRun(error.to_string()))
+    }
+
+    /// Objects if the cluster can continue by itself, which loses nothing.
+    fn refuse_majority(&self) -> Result<(), Objection> {
+        let Survivor { identity, membership, is_damaged, .. } = &self.survivor;
+        let own = identity.node();
+        let running = self.voters.iter().filter(|it| it.recorded.is_ok() || it.calls.is_some());
+        let running: Vec<NodeId> = running.map(|it| it.member.node).collect();
+        // A single node cannot continue if it has lost data, or has given way to another cluster.
+        let has_given_way = identity.is_contested() && identity.notes().is_barred;
+        let is_stuck = self.voters.is_empty() && (*is_damaged || has_given_way);
+        if is_stuck || !membership.is_election_quorum(|node| node == own || running.contains(&node))
+        {
+            return Ok(());
+        }
+        if !membership.admits(own, identity.incarnation()) {
+            return Err(Objection::NotNeeded(own, membership.clone()));
+        }
+        let with =
+            match running.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ").as_str() {
+                "" => "it needs no other node".to_owned(),
+                names => format!("with {names} there is a majority"),
+            };
+        Err(Objection::HasMajority(with, own))
+    }
+}
+
+impl fmt::Display for Survey<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let survivor = &self.survivor;
+        let (node, cluster) = (survivor.identity.node(), survivor.identity.cluster());
+        let (last, date) = (survivor.slot.position() - 1, survivor.date());
+        writeln!(f, "{node} has cluster {cluster:?} up to s{last}, as of {date}")?;
+        if let (now, count @ 1..) = self.expired {
+            writeln!(f, "  {count} keys have expired by this machine's clock, {}", Date(now))?;
+        }
+        for note in &survivor.notes {
+            writeln!(f, "  {note}")?;
+        }
+        if survivor.undecided > 0 {
+            writeln!(
+                f,
+                "  slots at the end that are not known to be decided: {}. They are kept, as \
+                 their writes may have been acknowledged",
+                survivor.undecided
+            )?;
+        }
+        if survivor.lost > 0 {
+            writeln!(f, "  {} slots cannot be read: what they held is LOST", survivor.lost)?;
+            writeln!(
+                f,
+                "  (with the disk backend, check that the engine directory is the right \
+                         one)"
+            )?;
+        }
+        if survivor.may_lack_end {
+            writeln!(f, "  more may have been written here at the end: that is LOST")?;
+        }
+        if survivor.identity.notes().is_barred {
+            writeln!(f, "  it was excluded, as a copy or because another node was recovered")?;
+        }
+        for Voter { member: Member { node, address, .. }, recorded, .. } in &self.voters {
+            match recorded {
+                Ok(slot) if *slot >= survivor.recorded => {
+                    writeln!(f, "{node} at {address} has MORE, up to {slot}")?;
+                }
+                Ok(_) => writeln!(f, "{node} at {address} has no more than that")?,
+                Err(why) => writeln!(f, "{node} at {address} does not report its data: {why}")?,
+            }
+        }
+        f.write_str(
+            "Data that only the unreachable nodes have is lost if you continue: first try to start \
+             them with their disks, and make sure that none runs at another address.\nThe old \
+             cluster ends permanently. Never start one of its other nodes again without emptying \
+             its data directory, and keep systemd from doing so after a crash or at the next boot: \
+             together they would continue, and grant each lock a second time.\n",
+        )
+    }
+}

@@ -1,0 +1,162 @@
+//! The metrics that are read from the node's shared state at each scrape.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use warlock_node::Shared;
+use warlock_node::api::status::{NodeStatus, State, Status};
+
+use crate::process::clock;
+
+/// The number of databases that a client can select.
+const DATABASES: u8 = 16;
+
+/// Without a node, while the disk is read, reports only the gauges that are known to be 0. A 0 for
+/// the number of keys or the applied slot would be wrong.
+pub(super) struct NodeCollector(pub(super) Option<Arc<Shared>>);
+
+impl fmt::Debug for NodeCollector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("NodeCollector")
+    }
+}
+
+impl Collector for NodeCollector {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let node = self.0.as_deref().map(|shared| (shared, Arc::clone(&shared.status.lock())));
+        let is =
+            |test: fn(&Shared, &Status) -> bool| node.as_ref().is_some_and(|it| test(it.0, &it.1));
+        let out = &mut Output(encoder);
+        let is_master = is(|_, status| status.master == Some(status.local));
+        out.gauge("is_master", "1 if this node is the master", is_master)?;
+        let has_master = is(|_, status| status.master.is_some());
+        out.gauge("has_master", "1 if this node knows a master with a majority", has_master)?;
+        let recovered = is(|shared, _| shared.recovered.load(Ordering::Acquire));
+        out.gauge("recovered", "1 once this node has replayed its log", recovered)?;
+        let stopping = is(|shared, _| shared.stopping.load(Ordering::Acquire));
+        out.gauge("stopping", "1 while this node shuts down", stopping)?;
+        let Some((shared, status)) = node else { return Ok(()) };
+        cluster(out, &status)?;
+        let own = status.nodes.iter().find(|node| node.id == status.local);
+        own.map_or(Ok(()), |own| member(out, own))?;
+        consensus(out, shared)?;
+        clients(out, shared)
+    }
+}
+
+fn cluster(out: &mut Output<'_>, status: &Status) -> fmt::Result {
+    out.gauge("view", "Number of the membership in force", status.view)?;
+    out.gauge("members", "Members of the cluster, including observers", status.nodes.len())?;
+    let up = status.nodes.iter().filter(|node| node.state == State::Up).count();
+    out.gauge("members_up", "Members that respond and are caught up", up)?;
+    let help = "Duration of a member's current problem, or -1 if unknown. Absent without a problem";
+    let mut family =
+        out.0.encode_descriptor("member_trouble_seconds", help, None, MetricType::Gauge)?;
+    for node in &status.nodes {
+        let Some(trouble) = &node.trouble else { continue };
+        let lasts = trouble.lasts_ms.map_or(-1.0, |it| Duration::from_millis(it).as_secs_f64());
+        // The text after a colon varies, and may come from other hosts.
+        let reason = trouble.reason.split(':').next().unwrap_or_default().to_owned();
+        let labels = [("member", node.id.to_string()), ("reason", reason)];
+        ConstGauge::new(lasts).encode(family.encode_family(&labels)?)?;
+    }
+    Ok(())
+}
+
+fn member(out: &mut Output<'_>, own: &NodeStatus) -> fmt::Result {
+    out.gauge("disk_full", "1 if the disk of the data directory is nearly full", own.disk_full)?;
+    out.gauge("memory_full", "1 if the data has reached backend.memory_max", own.memory_full)?;
+    out.gauge("applied_slot", "Slots that this node has applied", own.applied)?;
+    out.gauge("lag_slots", "Slots that the master has applied and this node has not", own.lag)?;
+    if let Some(snapshot) = own.snapshot {
+        let help = "Bytes received of the incoming snapshot. Absent without one";
+        out.gauge("snapshot_progress_bytes", help, snapshot.bytes)?;
+        let help = "Size of the incoming snapshot. Absent without one";
+        out.gauge("snapshot_length_bytes", help, snapshot.total)?;
+    }
+    if let Some(ahead_ms) = own.clock_ahead_ms {
+        let help = "How far this node's wall clock is ahead of the cluster's. Absent while unknown";
+        let distance = Duration::from_millis(ahead_ms.unsigned_abs()).as_secs_f64();
+        let metric = ConstGauge::new(if ahead_ms < 0 { -distance } else { distance });
+        out.metric("wall_clock_ahead_seconds", help, &metric)?;
+    }
+    let Some(left) = own.lease_ms_left.map(Duration::from_millis) else { return Ok(()) };
+    let help = "Time left of the master lease. Absent on other nodes";
+    out.metric("lease_left_seconds", help, &ConstGauge::new(left.as_secs_f64()))
+}
+
+fn consensus(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
+    let it = &shared.counters;
+    out.counters(&[
+        ("masterships", "Times that this node became the master", &it.masterships),
+        ("elections", "Elections that this node started", &it.elections),
+        ("slots_decided", "Slots that this node learned to be decided", &it.slots_decided),
+        ("commands_applied", "Commands applied, from clients of all nodes", &it.commands_applied),
+        ("proposals", "Proposals made for this node's clients", &it.proposals),
+        ("proposals_unknown", "Proposals answered with -UNKNOWN", &it.proposals_unknown),
+        ("reads_confirmed", "Reads that needed the master's confirmation", &it.reads_confirmed),
+        ("snapshots", "Snapshots taken or received", &it.snapshots),
+        ("snapshot_sent_bytes", "Snapshot bytes sent to peers", &it.snapshot_sent_bytes),
+        ("snapshot_received_bytes", "Snapshot bytes received", &it.snapshot_received_bytes),
+        ("log_sent_bytes", "Log bytes read from disk for lagging peers", &it.log_sent_bytes),
+    ])?;
+    out.gauge(
+        "snapshot_running",
+        "1 while this node takes a snapshot",
+        read(&it.snapshot_running),
+    )?;
+    out.gauge(
+        "snapshot_streams",
+        "Peers that are being sent a snapshot",
+        read(&it.snapshot_streams),
+    )
+}
+
+fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
+    out.counters(&[
+        ("commands", "Client commands answered", &shared.commands_total),
+        ("connections", "Client connections accepted", &shared.connections_total),
+    ])?;
+    out.gauge("connections_open", "Open client connections", read(&shared.connections))?;
+    let store = &shared.store;
+    let keys: u64 = (0..DATABASES).map(|db| store.keys(db)).sum();
+    out.gauge("keys", "Keys in all databases", keys)?;
+    let expiring: u64 = (0..DATABASES).map(|db| store.keys_with_expiry(db)).sum();
+    out.gauge("keys_with_expiry", "Keys with a TTL", expiring)?;
+    out.gauge("used_bytes", "Bytes of keys and values, with their overhead", store.used_bytes())?;
+    let date = shared.log_clock.at(clock::now()).map_or(0, |time| time.date_micros());
+    let help = "The cluster's wall-clock time since the Unix epoch, or 0 while unknown";
+    out.metric(
+        "log_clock_seconds",
+        help,
+        &ConstGauge::new(Duration::from_micros(date).as_secs_f64()),
+    )
+}
+
+fn read(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+struct Output<'a>(DescriptorEncoder<'a>);
+
+impl Output<'_> {
+    fn metric(&mut self, name: &str, help: &str, metric: &impl EncodeMetric) -> fmt::Result {
+        metric.encode(self.0.encode_descriptor(name, help, None, metric.metric_type())?)
+    }
+
+    fn gauge(&mut self, name: &str, help: &str, value: impl TryInto<i64>) -> fmt::Result {
+        self.metric(name, help, &ConstGauge::new(value.try_into().unwrap_or(i64::MAX)))
+    }
+
+    fn counters(&mut self, rows: &[(&str, &str, &AtomicU64)]) -> fmt::Result {
+        rows.iter()
+            .try_for_each(|(name, help, it)| self.metric(name, help, &ConstCounter::new(read(it))))
+    }
+}

@@ -1,0 +1,278 @@
+//! The listener's side of the handshake: admits members, and answers single requests.
+
+use std::sync::Arc;
+
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+use warlock_node::{BootstrapReply, JoinReply, JoinRequest, Rejection, StartRejection};
+use warlock_paxos::{Boot, Incarnation, NodeId};
+use warlock_wal::ClusterKey;
+
+use super::context::{Context, Link, PeerEvent, tune};
+use super::handshake::{
+    self, Accept, Admission, Exchange, FormerMember, GIVES_WAY, HandshakeError, Hello, Lane,
+    LocalIdentity, Mismatch, Preamble, Purpose, Reply, Welcome, check_member,
+};
+use super::limits::HANDSHAKE_TIME_MAX;
+use super::{death_notice, request};
+
+/// An incoming connection from a member, after its handshake.
+pub(super) struct Inbound {
+    pub(super) link: Arc<Link>,
+    pub(super) lane: Lane,
+    /// The number of this connection among the peer's connections on this lane.
+    pub(super) number: u64,
+    pub(super) boot: Boot,
+}
+
+/// Why a connection ended with its handshake.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Closed {
+    #[error("answered {0}")]
+    Answered(NodeId),
+    #[error("refused {0}: {1}")]
+    Member(NodeId, Mismatch),
+    #[error("refused a node that is not a member: {0}")]
+    Outsider(Mismatch),
+    #[error("received the death notice of {0}, boot {1}")]
+    DeathNotice(NodeId, u64),
+    /// The dialer's cluster and this one have a common origin.
+    #[error("{0} {1}")]
+    Relative(NodeId, &'static str),
+    #[error("no handshake within {HANDSHAKE_TIME_MAX:?}")]
+    Timeout,
+    #[error("the node is stopping")]
+    Stopping,
+    #[error(transparent)]
+    Failed(HandshakeError),
+}
+
+impl<E: Into<HandshakeError>> From<E> for Closed {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+/// Runs the handshake. Only the connection of a member stays open after it.
+pub(super) async fn admit(context: &Context, stream: &mut TcpStream) -> Result<Inbound, Closed> {
+    tune(stream)?;
+    let (mut exchange, hello) = authenticate(context, stream).await?;
+    let node = hello.identity.node;
+    let lane = match hello.purpose {
+        Purpose::Messages(lane) if exchange.is_proven() => lane,
+        Purpose::Messages(_) => return Err(HandshakeError::Unproven.into()),
+        Purpose::Join { .. } | Purpose::Bootstrap(_) | Purpose::Probe => {
+            let reply = answer(context, hello, exchange.is_proven()).await?;
+            exchange.write(stream, reply.encode()).await?;
+            return Err(Closed::Answered(node));
+        }
+    };
+    let mut rejection = None;
+    let (link, boot) = match check(context, &hello, &mut rejection) {
+        Ok(checked) => checked,
+        Err(mismatch) => {
+            let is_unknown = matches!(mismatch, Mismatch::Unknown { node, local } if node != local);
+            let record = context.membership_record().filter(|_| is_unknown);
+            let reply = Reply::Refuse { reason: mismatch.to_string(), rejection, record };
+            // The log should have the mismatch, even if the refusal cannot be sent.
+            let _ = exchange.write(stream, reply.encode()).await;
+            return Err(Closed::Member(node, mismatch));
+        }
+    };
+    // The older connection delivers nothing from here on, so its messages cannot follow newer ones.
+    let number = link.lane(lane).supersede();
+    if lane == Lane::Main {
+        // The content lane is opened after this one, so an open one is from an earlier process.
+        link.content.supersede();
+    }
+    exchange.write(stream, acceptance(context).encode()).await?;
+    link.lane(lane).outbox.peer_was_seen();
+    Ok(Inbound { link, lane, number, boot })
+}
+
+/// Reads up to the hello, revealing nothing. The dialer proves that it belongs to this cluster, or
+/// says that it belongs to none.
+async fn authenticate(
+    context: &Context,
+    stream: &mut TcpStream,
+) -> Result<(Exchange, Hello), Closed> {
+    let body = handshake::read_body(stream).await?;
+    let key = context.key();
+    if let Some((node, start)) = key.as_ref().and_then(|key| death_notice::read(key, &body)) {
+        context.report(PeerEvent::Died { node, start });
+        return Err(Closed::DeathNotice(node, start.count));
+    }
+    let preamble = Preamble::decode(&body)?;
+    let version = match preamble.check(key.as_ref().map(|key| key.id)) {
+        Ok(version) => version,
+        Err(mismatch) => {
+            if let Some(cluster) = preamble.cluster.filter(|_| key.is_none()) {
+                let from = stream.peer_addr()?.ip();
+                *context.sought_by.lock() =
+                    Some(format!("a member of the cluster {cluster} at {from}"));
+            }
+            if let Some(former) = context.boots.former(preamble.cluster) {
+                let exchange = Exchange::new(Some(&former), &body);
+                return Err(answer_former(context, stream, exchange, &preamble, mismatch).await?);
+            }
+            let _ = handshake::write(stream, &Reply::refusal(&mismatch).encode()).await;
+            return Err(Closed::Outsider(mismatch));
+        }
+    };
+    let key = key.as_ref().filter(|_| preamble.cluster.is_some());
+    let mut exchange = Exchange::new(key, &body);
+    let mut successor = Exchange::new(key.map(ClusterKey::ended).as_ref(), &body);
+    let welcome = exchange.seal(Welcome { version, nonce: handshake::nonce()? }.encode());
+    handshake::write(stream, &welcome).await?;
+    successor.skip(&welcome);
+    let body = handshake::read_body(stream).await?;
+    match exchange.open(&body) {
+        Ok(hello) => Ok((exchange, Hello::decode(&hello)?)),
+        Err(error) => {
+            let node = Hello::decode(&successor.open(&body).map_err(|_| error)?)?.identity.node;
+            answer_successor(context, stream, successor, node).await?;
+            Err(Closed::Relative(node, "starts a new cluster from the state of this one"))
+        }
+    }
+}
+
+/// Checks a dialer that has proven that it knows the cluster's key. Sets `rejection` if its data
+/// directory was rolled back or runs twice.
+fn check(
+    context: &Context,
+    hello: &Hello,
+    rejection: &mut Option<Rejection>,
+) -> Result<(Arc<Link>, Boot), Mismatch> {
+    let (local, LocalIdentity { node, incarnation, .. }) =
+        (context.local.node, hello.identity.clone());
+    hello.check(&context.local)?;
+    context.report_membership(node, hello.record.clone());
+    let link = context.link(node).ok_or(Mismatch::Unknown { node, local })?;
+    let checked = check_member(&context.membership.lock(), node, incarnation);
+    checked
+        .and_then(|()| hello.check_program(context.store.feature_version()))
+        .inspect_err(|mismatch| context.report_refusal(node, mismatch))?;
+    if context.boots.is_barred() {
+        return Err(Mismatch::Barred(local));
+    }
+    context.boots.judge(node, &hello.boots).map_err(|found| {
+        context.report_refusal(node, &found.misfit.told_by_others());
+        Mismatch::Boot(rejection.insert(found).misfit.to_string())
+    })?;
+    Ok((link, hello.boots.starts.newest().ok_or(Mismatch::NoBoot)?))
+}
+
+fn acceptance(context: &Context) -> Reply {
+    let LocalIdentity { incarnation, version, backend, client_address, .. } = context.local.clone();
+    let (lanes, boots) = (Lane::COUNT, context.boots.report());
+    Reply::Accept(Accept { incarnation, software: version, backend, client_address, lanes, boots })
+}
+
+/// Answers a probe, a request to join, or the statement of another initial member.
+async fn answer(context: &Context, hello: Hello, is_proven: bool) -> Result<Reply, Closed> {
+    if let Err(mismatch) = hello.check(&context.local) {
+        return Ok(Reply::refusal(&mismatch));
+    }
+    let program = hello.check_program(context.store.feature_version());
+    let LocalIdentity { node, incarnation, .. } = hello.identity;
+    Ok(match hello.purpose {
+        Purpose::Join { address, observer, .. } => {
+            if let Err(mismatch) = program {
+                return Ok(Reply::Join(JoinReply::Refused(mismatch.to_string()), None));
+            }
+            if let Some(reason) = why_unreachable(context, &address, incarnation).await {
+                return Ok(Reply::Join(JoinReply::Later(reason, None), None));
+            }
+            let node = Some(node).filter(|node| node.number() > 0);
+            let request = JoinRequest { node, incarnation, address, observer };
+            let (reply, replied) = oneshot::channel();
+            context.report(PeerEvent::Join { request, reply });
+            let reply = replied.await.map_err(|_| Closed::Stopping)?;
+            let lineage = context.boots.lineage();
+            Reply::Join(reply, context.key().map(|key| Admission { key, lineage }))
+        }
+        Purpose::Bootstrap(statement) => {
+            let (reply, replied) = oneshot::channel();
+            context.report(PeerEvent::Bootstrap { statement, reply });
+            Reply::Bootstrap(replied.await.map_err(|_| Closed::Stopping)?)
+        }
+        Purpose::Probe if is_proven => acceptance(context),
+        Purpose::Probe if context.key().is_some() => Reply::Bootstrap(BootstrapReply::Taken),
+        Purpose::Probe => Reply::Bootstrap(BootstrapReply::Heard(context.local.incarnation)),
+        Purpose::Messages(_) => return Err(HandshakeError::Malformed.into()),
+    })
+}
+
+/// Calls a joining node back at its address. Otherwise a replayed request or a wrong setting would
+/// add a member that no node can reach.
+async fn why_unreachable(
+    context: &Context,
+    address: &str,
+    incarnation: Incarnation,
+) -> Option<String> {
+    let is_member = context.membership.lock().node_of(incarnation).is_some();
+    if is_member || context.key().is_none() {
+        return None;
+    }
+    let why = match request::probe(address, &context.local).await {
+        Ok(BootstrapReply::Heard(heard)) if heard == incarnation => return None,
+        Ok(_) => "another node listens there".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    let local = context.local.node;
+    Some(format!(
+        "{local} cannot reach this node at {address}, which peer.advertise or peer.listen \
+                  names: {why}"
+    ))
+}
+
+/// Tells a node that was restored or recovered from this cluster whether this one still works.
+async fn answer_successor(
+    context: &Context,
+    stream: &mut TcpStream,
+    mut exchange: Exchange,
+    node: NodeId,
+) -> Result<(), HandshakeError> {
+    let boots = &context.boots;
+    let reply = match context.membership_record().filter(|_| !boots.is_barred()) {
+        Some(record) => Reply::Former(FormerMember { worked_until: boots.worked_until(), record }),
+        None => Reply::refusal("this node is not an active member of its cluster"),
+    };
+    exchange.write(stream, reply.encode()).await?;
+    // The successor may answer that this cluster has ended, since members may dial it at an old
+    // address. Anyone with a backup could say that, so it does not end a cluster that works.
+    let last = exchange.read(stream).await.and_then(|body| Reply::decode(&body));
+    if let (Ok(Reply::Refuse { rejection: Some(rejection), .. }), false) = (last, boots.works()) {
+        boots.note_rejection(node, Some(rejection)).await;
+    }
+    Ok(())
+}
+
+/// Tells a member of the cluster from which this one was restored or recovered that its cluster has
+/// ended. Otherwise such members could form a majority, and both clusters would grant each lock. If
+/// they never stopped, this cluster has to end instead (`BootBook::ends`).
+async fn answer_former(
+    context: &Context,
+    stream: &mut TcpStream,
+    mut exchange: Exchange,
+    preamble: &Preamble,
+    mismatch: Mismatch,
+) -> Result<Closed, HandshakeError> {
+    let welcome = Welcome { version: preamble.negotiate()?, nonce: handshake::nonce()? };
+    exchange.write(stream, welcome.encode()).await?;
+    let hello = Hello::decode(&exchange.read(stream).await?)?;
+    let (node, local) = (hello.identity.node, context.local.node);
+    if context.boots.is_sibling(&hello) {
+        return Ok(Closed::Relative(node, "is or was a member of this cluster"));
+    }
+    let membership = context.membership.lock().clone();
+    if !context.boots.ends(&hello, membership.has_only_had(local)) {
+        exchange.write(stream, Reply::refusal(GIVES_WAY).encode()).await?;
+        return Ok(Closed::Relative(node, "has a better claim to the state of this cluster"));
+    }
+    let address = membership.member(local).map(|it| it.address.clone()).unwrap_or_default();
+    let rejection = Some(Rejection { misfit: StartRejection::Ended(address), is_final: true });
+    let refusal = Reply::Refuse { reason: mismatch.to_string(), rejection, record: None };
+    exchange.write(stream, refusal.encode()).await?;
+    Ok(Closed::Relative(node, "belongs to the cluster that ended, and was told so"))
+}

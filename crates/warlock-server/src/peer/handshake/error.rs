@@ -1,0 +1,77 @@
+//! Why a handshake failed, and what the failure tells about the node at the other end.
+
+use std::io;
+use std::time::Duration;
+
+use warlock_node::{NO_CLUSTER, WRONG_CLUSTER};
+use warlock_wal::ClusterId;
+
+use super::Mismatch;
+use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
+
+/// The refusal of a running node to one that was restored or recovered from the same state later.
+pub(in crate::peer) const GIVES_WAY: &str = "this node gives way";
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HandshakeError {
+    #[error("cannot connect to {0}: {1}")]
+    Connect(String, io::Error),
+    #[error("{0} gave no answer within {1:?}")]
+    Timeout(String, Duration),
+    #[error("connection lost in the handshake: {0}")]
+    Io(#[from] io::Error),
+    #[error(
+        "the first bytes are not those of a Warlock peer: check that this is the peer port, \
+             7379 by default"
+    )]
+    Magic,
+    #[error("malformed handshake")]
+    Malformed,
+    #[error("handshake with a wrong checksum")]
+    Checksum,
+    #[error("the peer chose version {0}, this node offered {VERSION_MIN} to {VERSION_MAX}")]
+    Version(u16),
+    #[error("no proof that it belongs to this cluster")]
+    Unproven,
+    /// The peer refused the connection, possibly without a proof of its identity.
+    #[error("the peer refuses: {0}")]
+    Refused(String),
+    /// The peer completed the handshake, and refused the request.
+    #[error("{0}")]
+    Declined(String),
+    /// This node refuses the peer.
+    #[error(transparent)]
+    Mismatch(#[from] Mismatch),
+    #[error("cannot get random numbers: {0}")]
+    Random(getrandom::Error),
+}
+
+/// A refusal has no code on the wire. Every release identifies three refusals by the constants
+/// used here, so those texts are part of the protocol.
+impl HandshakeError {
+    /// Whether a member of some cluster may be running at the address, hung or cut off from here.
+    pub(crate) fn may_run(&self) -> bool {
+        let is_closed = matches!(self, Self::Connect(_, error) | Self::Io(error)
+            if error.kind() == io::ErrorKind::ConnectionRefused);
+        !is_closed && !self.refusal().contains(NO_CLUSTER)
+    }
+
+    /// Whether the node at the address belongs to another cluster.
+    pub(crate) fn is_other_cluster(&self) -> bool {
+        self.refusal().contains(WRONG_CLUSTER)
+    }
+
+    /// Whether the node at the address says that its cluster is `cluster`.
+    pub(crate) fn names_cluster(&self, cluster: ClusterId) -> bool {
+        self.refusal().contains(&cluster.to_string())
+    }
+
+    /// Whether the node at the address serves a cluster with the same origin and an older claim.
+    pub(crate) fn gives_way(&self) -> bool {
+        matches!(self, Self::Declined(reason) if reason == GIVES_WAY)
+    }
+
+    fn refusal(&self) -> &str {
+        if let Self::Refused(reason) | Self::Declined(reason) = self { reason } else { "" }
+    }
+}

@@ -1,0 +1,203 @@
+//! The handshake of a peer connection: who connects, for what, and in which protocol version.
+//!
+//! The dialer sends a [`Preamble`], the listener a [`Welcome`], the dialer a [`Hello`], and the
+//! listener a [`Reply`]. [`wire`] has their bytes, [`policy`] decides who is accepted, and [`io`]
+//! reads and writes them.
+//!
+//! Between members, each message from the welcome on ends with a proof that its sender knows the
+//! cluster's secret. Nothing is accepted from or revealed to a node without that proof. A node that
+//! belongs to no cluster can only probe, ask to join, or take part in a bootstrap. A restored or
+//! recovered cluster tells the members of its former cluster that theirs has ended, under a secret
+//! derived from theirs.
+
+mod error;
+mod io;
+mod policy;
+mod wire;
+
+use warlock_node::{BootstrapReply, JoinReply, Rejection, Statement};
+use warlock_paxos::{BootReport, Boots, Durable, Incarnation, MembershipRecord, NodeId, Span};
+use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
+
+pub(super) use self::error::GIVES_WAY;
+pub(crate) use self::error::HandshakeError;
+pub(super) use self::io::{Exchange, envelope, nonce, read_body, write};
+pub(crate) use self::policy::Mismatch;
+pub(super) use self::policy::check_member;
+use super::limits::{HANDSHAKE_LENGTH_MAX, VERSION_MAX, VERSION_MIN};
+
+/// The largest expected difference between synchronized wall clocks.
+const CLOCK_SKEW_MICROS: u64 = 1_000_000;
+
+// The other half is for the membership.
+const _: () = assert!(2 * Lineage::LENGTH_MAX <= HANDSHAKE_LENGTH_MAX);
+
+/// How a node introduces itself to its peers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LocalIdentity {
+    pub(crate) cluster: String,
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
+    /// Must be equal on all nodes: a grant protects only a master that assumes the same (L1).
+    pub(crate) lease: Span,
+    /// Must be equal for the same reason.
+    pub(crate) clock_error_per_mille: u64,
+    /// The version of `warlockd`.
+    pub(crate) version: String,
+    pub(crate) client_address: String,
+    pub(crate) backend: String,
+}
+
+type Nonce = [u8; 32];
+
+/// The dialer's first message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Preamble {
+    /// The range of protocol versions that the dialer speaks.
+    version_min: u16,
+    version_max: u16,
+    pub(super) cluster: Option<ClusterId>,
+    nonce: Nonce,
+}
+
+impl Preamble {
+    pub(super) const fn new(cluster: Option<ClusterId>, nonce: Nonce) -> Self {
+        Self { version_min: VERSION_MIN, version_max: VERSION_MAX, cluster, nonce }
+    }
+}
+
+/// The answer to a [`Preamble`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Welcome {
+    pub(super) version: u16,
+    pub(super) nonce: Nonce,
+}
+
+/// One of the connections between two members. The number is part of the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lane {
+    /// Small messages that are useless when late: heartbeats, votes and acknowledgements.
+    Main = 0,
+    /// Snapshot chunks, which must not delay anything else.
+    Snapshots = 1,
+    /// Messages that may be large, and those ordered with them. Opened after the main lane.
+    Content = 4,
+}
+
+impl Lane {
+    /// The number of lanes that are dialed independently of each other.
+    pub(super) const COUNT: u8 = 2;
+}
+
+/// The dialer's introduction.
+#[derive(Clone, Debug)]
+pub(super) struct Hello {
+    pub(super) identity: LocalIdentity,
+    /// The node that the dialer expects at this address.
+    pub(super) to: NodeId,
+    pub(super) purpose: Purpose,
+    /// The boots of the dialer's data directory. Only members compare them.
+    pub(super) boots: BootReport,
+    /// The dialer's membership. The listener may have missed it, and know no member any more.
+    pub(super) record: Option<MembershipRecord>,
+    /// The last wall-clock time, in microseconds, at which the dialer's cluster had a master. In a
+    /// probe for a former cluster, the time at which the dialer's cluster replaced it.
+    pub(super) worked_until: u64,
+    /// The newest feature version that the dialer supports.
+    pub(super) feature_version: u32,
+}
+
+impl Hello {
+    pub(super) fn new(identity: &LocalIdentity, to: NodeId, lane: Lane, boots: BootReport) -> Self {
+        let (identity, purpose) = (identity.clone(), Purpose::Messages(lane));
+        let feature_version = warlock_store::FEATURE_VERSION;
+        Self { identity, to, purpose, boots, record: None, worked_until: 0, feature_version }
+    }
+
+    /// A single request, which the listener does not record as a boot.
+    pub(super) fn request(identity: &LocalIdentity, purpose: Purpose) -> Self {
+        let boots = BootReport { starts: Boots::NONE, memory: Durable::NONE, state_lost: false };
+        Self { purpose, ..Self::new(identity, NodeId::new(0), Lane::Main, boots) }
+    }
+}
+
+/// What a connection is for. All but the first end with the [`Reply`].
+#[derive(Clone, Debug)]
+pub(super) enum Purpose {
+    /// Carries messages between members.
+    Messages(Lane),
+    /// Asks to become a member.
+    Join {
+        /// The dialer's peer address.
+        address: String,
+        observer: bool,
+        /// Proves that the dialer has the data directory of its incarnation.
+        seed: Secret,
+    },
+    /// Takes part in bootstrapping a cluster.
+    Bootstrap(Statement),
+    /// Asks which node listens at this address.
+    Probe,
+}
+
+/// The answer to a [`Hello`].
+#[derive(Clone, Debug)]
+pub(super) enum Reply {
+    Accept(Accept),
+    Refuse {
+        reason: String,
+        /// Set if this boot of the dialer's data directory must not take part.
+        rejection: Option<Rejection>,
+        /// The membership in force, if the dialer is not part of it.
+        record: Option<MembershipRecord>,
+    },
+    /// Answers [`Purpose::Join`], with the cluster's key once the dialer is a member.
+    Join(JoinReply, Option<Admission>),
+    /// Answers [`Purpose::Bootstrap`], and a [`Purpose::Probe`] without proof.
+    Bootstrap(BootstrapReply),
+    /// Answers a node whose cluster was restored or recovered from this one.
+    Former(FormerMember),
+}
+
+impl Reply {
+    pub(super) fn refusal(reason: &(impl ToString + ?Sized)) -> Self {
+        Self::Refuse { reason: reason.to_string(), rejection: None, record: None }
+    }
+}
+
+/// The listener's introduction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Accept {
+    pub(crate) incarnation: Incarnation,
+    pub(super) software: String,
+    pub(super) backend: String,
+    pub(super) client_address: String,
+    /// How many lanes the listener accepts.
+    pub(super) lanes: u8,
+    pub(crate) boots: BootReport,
+}
+
+/// What a joining node receives once it is a member.
+#[derive(Clone, Debug)]
+pub(crate) struct Admission {
+    pub(crate) key: ClusterKey,
+    pub(crate) lineage: Lineage,
+}
+
+/// The report of a running member of a cluster from which another one was restored or recovered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FormerMember {
+    /// The last wall-clock time, in microseconds, at which the member knew a master.
+    pub(crate) worked_until: u64,
+    pub(crate) record: MembershipRecord,
+}
+
+impl FormerMember {
+    /// Whether the former cluster had a master after this time, which another clock measured.
+    pub(crate) const fn worked_after(&self, date_micros: u64) -> bool {
+        self.worked_until > date_micros.saturating_add(CLOCK_SKEW_MICROS)
+    }
+}
+
+#[cfg(test)]
+mod tests;

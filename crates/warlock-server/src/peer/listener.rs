@@ -1,0 +1,171 @@
+//! Accepts connections from other nodes, and delivers their messages.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rustix::net::sockopt;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use warlock_paxos::Message;
+
+use super::admit::{Closed, Inbound, admit};
+use super::context::{Context, PeerEvent};
+use super::frame::FrameBuffer;
+use super::handshake::{Lane, Mismatch};
+use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX};
+use super::retry::LogLimiter;
+use crate::process::files::HANDSHAKES_MAX;
+
+/// The pause after a failed `accept`, which usually means that file descriptors ran out.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Serves each incoming connection in its own task.
+pub(super) struct Listener {
+    context: Arc<Context>,
+    /// The connections that are in their handshake, oldest first.
+    handshakes: Mutex<BTreeMap<u64, AbortHandle>>,
+    limiter: Mutex<LogLimiter>,
+}
+
+impl Listener {
+    pub(super) fn new(context: Arc<Context>) -> Arc<Self> {
+        Arc::new(Self { context, handshakes: Mutex::default(), limiter: LogLimiter::new().into() })
+    }
+
+    /// Never returns. Dropping the future ends all incoming connections.
+    pub(super) async fn run(self: Arc<Self>, socket: TcpListener) {
+        let (mut tasks, mut next) = (JoinSet::new(), 0);
+        loop {
+            tokio::select! {
+                accepted = socket.accept() => match accepted {
+                    Ok((stream, from)) => {
+                        // Held until the task is in the map, so that it cannot remove itself first.
+                        let mut handshakes = self.handshakes.lock();
+                        if handshakes.len() >= HANDSHAKES_MAX
+                            && let Some((_, oldest)) = handshakes.pop_first()
+                        {
+                            oldest.abort();
+                        }
+                        let task = Arc::clone(&self).serve(next, stream, from);
+                        handshakes.insert(next, tasks.spawn(task));
+                        next += 1;
+                    }
+                    Err(error) => {
+                        self.warn(&format!("cannot accept: {error}"));
+                        sleep(ACCEPT_PAUSE).await;
+                    }
+                },
+                Some(_) = tasks.join_next() => {}
+            }
+        }
+    }
+
+    async fn serve(self: Arc<Self>, id: u64, mut stream: TcpStream, from: SocketAddr) {
+        let admitted = timeout(HANDSHAKE_TIME_MAX, admit(&self.context, &mut stream)).await;
+        self.handshakes.lock().remove(&id);
+        match admitted.unwrap_or(Err(Closed::Timeout)) {
+            Ok(inbound) => {
+                let (peer, lane) = (inbound.link.node, inbound.lane);
+                tracing::info!(%peer, %from, ?lane, "the peer connected");
+                let reason = match lane {
+                    Lane::Main | Lane::Content => self.receive(inbound, stream).await,
+                    Lane::Snapshots => self.receive_snapshots(inbound, stream).await,
+                };
+                let reason = reason.unwrap_or_else(|error| error.to_string());
+                tracing::info!(%peer, ?lane, %reason, "connection from the peer ended");
+            }
+            Err(Closed::Answered(node)) => tracing::debug!(%node, %from, "answered a request"),
+            Err(reason) => match (self.limiter.lock().admit(&reason.to_string()), &reason) {
+                (None, _) => {}
+                // Another cluster may have had a member at this address. That member may be this
+                // node, if it bootstrapped a cluster while its volume was not mounted.
+                (Some(times), Closed::Outsider(Mismatch::OtherCluster(_))) => {
+                    tracing::warn!(%from, %reason, times, "another cluster looks for a node here");
+                }
+                // Otherwise the problem is the dialer's, which was told.
+                (Some(times), _) => tracing::info!(%from, %reason, times, "peer connection closed"),
+            },
+        }
+    }
+
+    /// Runs [`Self::receive`] on the thread for snapshots.
+    async fn receive_snapshots(
+        self: &Arc<Self>,
+        inbound: Inbound,
+        stream: TcpStream,
+    ) -> io::Result<String> {
+        let (listener, stream) = (Arc::clone(self), stream.into_std()?);
+        // Dropping the set ends the task.
+        let mut tasks = JoinSet::new();
+        let receive = async move { listener.receive(inbound, TcpStream::from_std(stream)?).await };
+        tasks.spawn_on(receive, &self.context.streams);
+        tasks.join_next().await.and_then(Result::ok).unwrap_or(Ok(Closed::Stopping.to_string()))
+    }
+
+    /// Delivers messages until the connection ends, and returns the reason for the log.
+    async fn receive(&self, inbound: Inbound, mut stream: TcpStream) -> io::Result<String> {
+        let Inbound { link, lane, number, boot } = inbound;
+        let mut newest = link.lane(lane).newest.subscribe();
+        let (mut buffer, mut unacknowledged) = (FrameBuffer::new(), 0);
+        loop {
+            let count = tokio::select! {
+                read = stream.read_buf(buffer.space()) => read?,
+                () = replaced(&mut newest, number) => {
+                    return Ok("replaced by a newer connection".to_owned());
+                }
+            };
+            if count == 0 {
+                let within = if buffer.is_empty() { "" } else { " within a frame" };
+                return Ok(format!("closed by the peer{within}"));
+            }
+            link.metrics.received_bytes.inc_by(count as u64);
+            unacknowledged += count;
+            if lane != Lane::Main && unacknowledged >= ACKNOWLEDGED_MIN {
+                // The sender's buffer is small, and a delayed ACK would stall it for 40 ms.
+                let _ = sockopt::set_tcp_quickack(&stream, true);
+                unacknowledged = 0;
+            }
+            let messages = buffer.decode().map_err(|error| {
+                self.warn(&format!("{} sends invalid data: {error}", link.node));
+                io::Error::other(error)
+            })?;
+            if messages.is_empty() || *newest.borrow() != number {
+                continue;
+            }
+            for message in &messages {
+                if let Message::Ack(ack) = message
+                    && let Some(took) = link.main.outbox.answered(ack.round)
+                {
+                    link.content.outbox.note_round_trip(took);
+                    link.snapshots.outbox.note_round_trip(took);
+                }
+            }
+            link.metrics.received_messages.inc_by(messages.len() as u64);
+            if !self.context.report(PeerEvent::Messages { from: link.node, start: boot, messages })
+            {
+                return Ok(Closed::Stopping.to_string());
+            }
+        }
+    }
+
+    fn warn(&self, reason: &str) {
+        if let Some(times) = self.limiter.lock().admit(reason) {
+            tracing::warn!(%reason, times, "error on the peer port");
+        }
+    }
+}
+
+/// Ends when the peer has a newer connection than `number`.
+async fn replaced(newest: &mut watch::Receiver<u64>, number: u64) {
+    if newest.wait_for(|newest| *newest != number).await.is_err() {
+        // The sender lives as long as the context, which this task holds.
+        std::future::pending::<()>().await;
+    }
+}
