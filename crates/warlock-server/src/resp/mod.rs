@@ -19,6 +19,7 @@ mod limits;
 mod passer;
 mod process;
 mod socket;
+mod sockets;
 mod worker;
 
 #[cfg(test)]

@@ -15,14 +15,6 @@ use super::limits::{FAREWELL, READS_PER_TURN};
 pub(super) struct Socket {
     pub(super) stream: TcpStream,
     pub(super) connection: Connection,
-    /// The socket is in the worker's list of sockets to serve.
-    pub(super) queued: bool,
-    /// The socket is in the worker's list of sockets to flush.
-    pub(super) dirty: bool,
-    /// The same for those that are flushed when the commands of the turn have left.
-    pub(super) told: bool,
-    /// What the connection holds, as the worker has counted it.
-    pub(super) counted_memory: usize,
     /// The socket may have bytes that were not read.
     readable: bool,
     /// The client has closed its side, or is gone.
@@ -64,10 +56,6 @@ impl Socket {
         Self {
             stream,
             connection,
-            queued: false,
-            dirty: false,
-            told: false,
-            counted_memory: 0,
             // Bytes may have come before the socket was registered.
             readable: true,
             hung_up: false,

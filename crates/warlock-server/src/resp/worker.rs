@@ -1,9 +1,9 @@
 //! The event loop of one I/O worker.
 //!
-//! A turn: answers of the core, new connections, ready sockets; then every connection with replies
-//! gets one `write`; then, if there are commands for the log, those that come meanwhile; then the
-//! chunk and the ticket of all of them leave. Messages, invalidations and the replies to parked
-//! clients are written last, while the log is at work.
+//! A turn takes the host's answers, new connections and ready sockets, and then sends the replies
+//! with one `write` per connection. If it has commands for the log, it gathers those that arrive
+//! meanwhile, and sends one chunk and one read index request for all. Pushes and the replies to
+//! blocked clients are written last, while the log is at work.
 
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
-use warlock_node::api::worker::{Answer, ConnectionId, WorkerRequest};
-use warlock_node::client::{Admission, Connection, Connections, Polling, Reads, Turn};
+use warlock_node::api::worker::{Answer, WorkerRequest};
+use warlock_node::client::{Admission, Connection, Polling, Reads, Turn};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 
@@ -28,16 +28,13 @@ use super::answers::AnswerQueue;
 use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, READ_LENGTH};
 use super::passer;
 use super::socket::{Deferred, Served, Socket};
+use super::sockets::{Sockets, Work};
 use crate::process::clock;
 
 const WAKE: Token = Token(usize::MAX);
 
-/// How often connections are looked at for being idle, stalled or without an answer, while any can
-/// be.
+/// How often connections are checked for being idle, stalled or without an answer.
 const SWEEP: Span = Span::from_millis(500);
-
-/// Bits of a [`ConnectionId`] that say where the connection is; the others count connections.
-const PLACE_BITS: u32 = 24;
 
 /// One I/O worker.
 pub(super) struct Worker {
@@ -45,34 +42,24 @@ pub(super) struct Worker {
     inbox: Arc<Inbox>,
     halt: Arc<Halt>,
     asks: UnboundedSender<WorkerRequest>,
-    /// Where reads go that a side server answers, if there is one.
+    /// The thread that runs reads on the backing Redis, if there is one.
     passer: Option<Sender<Reads>>,
-    sockets: Vec<Option<Box<Socket>>>,
-    /// Free places in `sockets`.
-    free: Vec<usize>,
+    sockets: Sockets,
     turn: Turn,
-    /// Places of connections to serve in this turn or, at its end, in the next.
-    ready: Vec<usize>,
-    /// The list of connections that is being served; kept for its memory.
-    serving: Vec<usize>,
-    /// Places of connections whose keys have come from the disk, and that wait for room in the log.
+    /// An empty list of places, kept for its memory.
+    spare_list: Vec<usize>,
+    /// Connections whose keys were fetched from disk, and that wait for room in the log.
     writers: Admission<usize>,
     /// The same for room in a turn.
     readers: Admission<usize>,
-    /// The log had too much to do: connections may have stalled for that reason alone.
+    /// The log was flooded, so connections may have stalled for that reason alone.
     was_flooded: bool,
-    /// Places of connections to flush at the end of this turn.
-    dirty: Vec<usize>,
-    /// Places of connections that were told something unasked, to be flushed behind all others.
-    told: Vec<usize>,
     answers: Vec<Answer>,
     scratch: Vec<u8>,
     spans: RequestSpans,
-    /// What all connections hold, in bytes.
-    memory: usize,
     /// When to look for stalled and idle connections, if there can be any.
     next_sweep: Option<Instant>,
-    /// The core or the accepting thread woke the worker while it gathered.
+    /// The host or the accepting thread woke the worker while it gathered.
     woken: bool,
     polling: Polling,
 }
@@ -95,20 +82,15 @@ impl Worker {
             inbox: Arc::new(Inbox::new(queue)),
             halt,
             asks,
-            sockets: Vec::new(),
-            free: Vec::new(),
+            sockets: Sockets::default(),
             turn,
-            ready: Vec::new(),
-            serving: Vec::new(),
+            spare_list: Vec::new(),
             writers: Admission::default(),
             readers: Admission::default(),
             was_flooded: false,
-            dirty: Vec::new(),
-            told: Vec::new(),
             answers: Vec::new(),
             scratch: vec![0; READ_LENGTH],
             spans: RequestSpans::default(),
-            memory: 0,
             next_sweep: None,
             woken: false,
         })
@@ -122,7 +104,7 @@ impl Worker {
     /// Serves connections until the front end stops. `all` are the queues of all workers.
     ///
     /// # Panics
-    /// If the event queue fails: nobody would be served any more, and saying nothing is worse.
+    /// If the event queue fails: no client could be served any more.
     pub(super) fn run(mut self, all: &[Arc<AnswerQueue>]) {
         let mut events = Events::with_capacity(1024);
         loop {
@@ -138,10 +120,10 @@ impl Worker {
             self.adopt();
             self.take_fetched();
             self.serve_ready();
-            self.flush_dirty();
+            self.work_off(Work::Flush, Self::flush);
             self.gather(&mut events);
             self.send();
-            self.flush_told();
+            self.flush_pushes();
             if has_ordered || self.turn.has_new_orders() {
                 all.iter().for_each(|queue| queue.wake());
             }
@@ -194,17 +176,18 @@ impl Worker {
             thread::yield_now();
             self.poll(events, Some(Duration::ZERO));
             self.note_events(events);
-            if self.ready.is_empty() {
+            if self.sockets.listed(Work::Serve).is_empty() {
                 return;
             }
             self.serve_ready();
-            self.flush_dirty();
+            self.work_off(Work::Flush, Self::flush);
         }
     }
 
     /// How long the thread may sleep; `None` until something happens.
     fn patience(&self) -> Option<Duration> {
-        if self.woken || !self.ready.is_empty() || self.readers.deadline().is_some() {
+        let has_work = !self.sockets.listed(Work::Serve).is_empty();
+        if self.woken || has_work || self.readers.deadline().is_some() {
             return Some(Duration::ZERO);
         }
         let deadline = self.halt.deadline();
@@ -228,12 +211,12 @@ impl Worker {
 
     fn note_event(&mut self, event: &mio::event::Event) {
         let place = event.token().0;
-        let Some(socket) = self.sockets.get_mut(place).and_then(Option::as_mut) else { return };
+        let Some(socket) = self.sockets.get(place) else { return };
         socket.note_event(event.is_readable(), event.is_read_closed() || event.is_error());
         if event.is_writable() && socket.connection.unsent() > 0 {
-            mark(&mut socket.dirty, &mut self.dirty, place);
+            self.sockets.list(Work::Flush, place);
         }
-        mark(&mut socket.queued, &mut self.ready, place);
+        self.sockets.list(Work::Serve, place);
     }
 
     /// Takes over connections that were accepted for this worker.
@@ -249,67 +232,50 @@ impl Worker {
 
     fn open(&mut self, arrival: Arrival) -> io::Result<()> {
         let Arrival { mut stream, peer, is_spare } = arrival;
-        let place = self.free.pop().unwrap_or(self.sockets.len());
-        assert!(place < 1 << PLACE_BITS, "the limit of connections is far below");
-        // Both for good: readiness is told on change only, so the second costs nothing.
+        let (place, id_of) = self.sockets.vacancy();
+        // Events are edge-triggered, so a permanent interest in writing costs nothing.
         let interests = Interest::READABLE | Interest::WRITABLE;
-        if let Err(error) = self.poll.registry().register(&mut stream, Token(place), interests) {
-            if place < self.sockets.len() {
-                self.free.push(place);
-            }
-            return Err(error);
-        }
+        self.poll.registry().register(&mut stream, Token(place), interests)?;
         let front = &self.turn.front;
         // A client that is already gone has no local address; the first read will tell.
         let local = stream.local_addr().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
         let client = front.enter(peer, local, stream.as_raw_fd(), self.turn.now);
-        let id = ConnectionId(client.id() << PLACE_BITS | place as u64);
-        let mut connection = Connection::new(id, client, &self.turn);
+        let mut connection = Connection::new(id_of(client.id()), client, &self.turn);
         if is_spare {
             connection.restrict();
         }
-        let mut socket = Box::new(Socket::new(stream, connection));
-        mark(&mut socket.queued, &mut self.ready, place);
-        if place == self.sockets.len() {
-            self.sockets.push(None);
-        }
-        self.sockets[place] = Some(socket);
+        self.sockets.insert(Socket::new(stream, connection));
+        self.sockets.list(Work::Serve, place);
         if front.limits.idle.is_some() || is_spare {
             self.plan_sweep();
         }
         Ok(())
     }
 
-    /// Hands the answers of the core to their connections.
+    /// Hands the host's answers to their connections.
     fn take_answers(&mut self) {
-        let mut answers = mem::take(&mut self.answers);
-        self.inbox.queue().drain_into(&mut answers);
-        let mut open =
-            Open { sockets: &mut self.sockets, dirty: &mut self.dirty, told: &mut self.told };
-        for answer in answers.drain(..) {
-            self.turn.take_answer(answer, &mut open);
+        self.inbox.queue().drain_into(&mut self.answers);
+        for answer in self.answers.drain(..) {
+            self.turn.take_answer(answer, &mut self.sockets);
         }
-        self.answers = answers;
-        // Only now, with all replies in: a held read may need the last of them.
-        let (dirty, told) = (mem::take(&mut self.dirty), mem::take(&mut self.told));
-        for &place in dirty.iter().chain(&told) {
-            if let Some(socket) = self.sockets[place].as_mut() {
+        // Only now, because a deferred read may need the last of the replies.
+        for work in [Work::Flush, Work::Push] {
+            for index in 0..self.sockets.listed(work).len() {
+                let place = self.sockets.listed(work)[index];
+                let Some(socket) = self.sockets.get(place) else { continue };
                 socket.connection.advance(&mut self.turn);
-                if socket.connection.may_resume(&self.turn) {
-                    mark(&mut socket.queued, &mut self.ready, place);
-                }
+                self.sockets.resume(place, &self.turn);
                 self.count(place);
             }
         }
-        (self.dirty, self.told) = (dirty, told);
     }
 
-    /// Goes on with the connections that have waited for the disk. One that has taken the place of
-    /// another may go on too early, and reads by itself then.
+    /// Continues with the connections that have waited for the disk. One that has taken over the
+    /// place of another may continue too early, and then reads from the disk by itself.
     fn take_fetched(&mut self) {
         let (now, mut singles) = (self.turn.now, Vec::new());
         for place in self.inbox.queue().take_fetched() {
-            match self.sockets[place].as_ref().and_then(|socket| socket.fetching) {
+            match self.sockets.get(place).and_then(|socket| socket.fetching) {
                 Some(Deferred::Single) => singles.push(place),
                 Some(Deferred::Reads(keys)) => self.readers.push(now, place, keys),
                 Some(Deferred::Writes(bytes)) => self.writers.push(now, place, bytes),
@@ -319,83 +285,75 @@ impl Worker {
         let writers = self.writers.admit(now, self.turn.room_for_pipelines());
         let readers = self.readers.admit(now, FETCHED_PER_TURN);
         for place in singles.into_iter().chain(writers).chain(readers) {
-            if let Some(socket) = &mut self.sockets[place] {
-                socket.fetching = None;
-                mark(&mut socket.queued, &mut self.ready, place);
-            }
+            let Some(socket) = self.sockets.get(place) else { continue };
+            socket.fetching = None;
+            self.sockets.list(Work::Serve, place);
         }
     }
 
-    /// Reads and parses for every connection that has something to read.
+    /// Calls `run` for each place that is listed for `work`. It may list places again.
+    fn work_off(&mut self, work: Work, run: impl Fn(&mut Self, usize)) {
+        let mut places = mem::take(&mut self.spare_list);
+        self.sockets.swap_list(work, &mut places);
+        places.drain(..).for_each(|place| run(self, place));
+        self.spare_list = places;
+    }
+
     fn serve_ready(&mut self) {
-        let mut serving = mem::replace(&mut self.ready, mem::take(&mut self.serving));
-        for place in serving.drain(..) {
-            let Some(socket) = self.sockets[place].as_mut() else { continue };
-            socket.queued = false;
-            match socket.serve(&mut self.scratch, &mut self.spans, &mut self.turn) {
-                Served::Idle => {}
-                Served::More => mark(&mut socket.queued, &mut self.ready, place),
-                Served::Waits(fetch) => {
-                    let queue = Arc::clone(self.inbox.queue());
-                    crate::backend::fetchers::submit(&fetch, move || queue.push_fetched(place));
-                }
-                Served::Broken => {
-                    self.close(place, None);
-                    continue;
-                }
-            }
-            mark(&mut socket.dirty, &mut self.dirty, place);
-            self.count(place);
-            // A full chunk need not wait for the other connections.
-            self.send_asks();
-        }
-        self.serving = serving;
+        self.work_off(Work::Serve, Self::serve);
         self.was_flooded |= self.turn.flooded();
     }
 
-    /// Does to all connections what a client ordered, or lets them go on after a pause.
+    /// Reads and parses what a client has sent.
+    fn serve(&mut self, place: usize) {
+        let Some(socket) = self.sockets.start(Work::Serve, place) else { return };
+        match socket.serve(&mut self.scratch, &mut self.spans, &mut self.turn) {
+            Served::Idle => {}
+            Served::More => self.sockets.list(Work::Serve, place),
+            Served::Waits(fetch) => {
+                let queue = Arc::clone(self.inbox.queue());
+                crate::backend::fetchers::submit(&fetch, move || queue.push_fetched(place));
+            }
+            Served::Broken => return self.close(place, None),
+        }
+        self.sockets.list(Work::Flush, place);
+        self.count(place);
+        // A full chunk need not wait for the other connections.
+        self.send_asks();
+    }
+
+    /// Closes killed connections, and lets the others continue after a pause.
     fn follow_orders(&mut self) {
         if !self.turn.follow_orders() {
             return;
         }
-        for place in 0..self.sockets.len() {
-            let Some(socket) = self.sockets[place].as_mut() else { continue };
+        for place in self.sockets.places() {
+            let Some(socket) = self.sockets.get(place) else { continue };
             if socket.connection.client().is_killed() {
                 self.close(place, Some("another client wants it closed (CLIENT KILL)"));
                 continue;
             }
             socket.connection.advance(&mut self.turn);
-            mark(&mut socket.dirty, &mut self.dirty, place);
+            self.sockets.list(Work::Flush, place);
             self.count(place);
         }
     }
 
-    /// Goes on with the connections that stalled because the log had too much to do.
+    /// Continues with the connections that stalled because the log was flooded.
     fn drain_flood(&mut self) {
-        if !self.was_flooded || self.turn.flooded() {
-            return;
-        }
-        self.was_flooded = false;
-        for (place, socket) in self.sockets.iter_mut().enumerate() {
-            if let Some(socket) = socket
-                && socket.connection.may_resume(&self.turn)
-            {
-                mark(&mut socket.queued, &mut self.ready, place);
-            }
+        if self.was_flooded && !self.turn.flooded() {
+            self.was_flooded = false;
+            self.sockets.places().for_each(|place| self.sockets.resume(place, &self.turn));
         }
     }
 
-    /// Sends what this turn has gathered to the core.
+    /// Sends what this turn has gathered to the host.
     fn send(&mut self) {
         if self.turn.leaving() > 0 {
             self.plan_sweep();
         }
         self.send_reads();
-        let sockets = &mut self.sockets;
-        self.turn.finish(|id, ticket| {
-            let socket = sockets.get_mut(place(id)).and_then(Option::as_mut);
-            socket.is_some_and(|it| it.connection.id() == id && it.connection.cover(ticket))
-        });
+        self.turn.finish(|id, ticket| self.sockets.find(id).is_some_and(|it| it.cover(ticket)));
         self.send_asks();
     }
 
@@ -413,78 +371,53 @@ impl Worker {
             if self.asks.send(ask).is_err() {
                 // Only when the process is ending. Clients see their connection close without a
                 // reply, which is what "unknown" looks like to them.
-                tracing::debug!("the core has stopped: a command gets no reply");
+                tracing::debug!("the host has stopped: a command gets no reply");
             }
         }
     }
 
-    fn flush_told(&mut self) {
-        if self.told.is_empty() {
+    fn flush_pushes(&mut self) {
+        if self.sockets.listed(Work::Push).is_empty() {
             return;
         }
-        for place in self.told.drain(..) {
-            if let Some(socket) = &mut self.sockets[place] {
-                socket.told = false;
-                mark(&mut socket.dirty, &mut self.dirty, place);
-            }
-        }
-        self.flush_dirty();
+        self.work_off(Work::Push, |worker, place| {
+            worker.sockets.start(Work::Push, place);
+            worker.sockets.list(Work::Flush, place);
+        });
+        self.work_off(Work::Flush, Self::flush);
     }
 
-    /// Sends replies, one call per connection, and closes connections that are done.
-    fn flush_dirty(&mut self) {
-        let mut dirty = mem::take(&mut self.dirty);
-        for place in dirty.drain(..) {
-            let Some(socket) = self.sockets[place].as_mut() else { continue };
-            socket.dirty = false;
-            if socket.flush(&mut self.turn).is_err() || socket.is_deserted() {
-                self.close(place, None);
-                continue;
-            }
-            if socket.connection.is_done(&self.turn) {
-                let is_new = !socket.is_leaving();
-                if !socket.lingers(self.turn.now) {
-                    self.close(place, None);
-                    continue;
-                }
-                // Bytes that came before are not told of again.
-                if is_new {
-                    mark(&mut socket.queued, &mut self.ready, place);
-                }
-                self.next_sweep.get_or_insert(self.turn.now.after(SWEEP));
-            }
-            socket.connection.publish();
-            if socket.connection.may_resume(&self.turn) {
-                mark(&mut socket.queued, &mut self.ready, place);
-            }
-            if socket.connection.unsent() > 0 {
-                let excess = socket.connection.excess(&self.turn);
-                self.plan_sweep();
-                if excess.is_some() {
-                    self.close(place, excess);
-                }
-            }
-            self.count(place);
+    /// Sends the replies of a connection in one call, and closes it if it is done.
+    fn flush(&mut self, place: usize) {
+        let Some(socket) = self.sockets.start(Work::Flush, place) else { return };
+        if socket.flush(&mut self.turn).is_err() || socket.is_deserted() {
+            return self.close(place, None);
         }
-        self.dirty = dirty;
+        let (is_done, was_leaving) = (socket.connection.is_done(&self.turn), socket.is_leaving());
+        if is_done && !socket.lingers(self.turn.now) {
+            return self.close(place, None);
+        }
+        socket.connection.publish();
+        let has_unsent = socket.connection.unsent() > 0;
+        let excess = has_unsent.then(|| socket.connection.excess(&self.turn)).flatten();
+        // No further event announces the bytes that arrived before it began to linger.
+        if is_done && !was_leaving {
+            self.sockets.list(Work::Serve, place);
+        }
+        self.sockets.resume(place, &self.turn);
+        if is_done || has_unsent {
+            self.plan_sweep();
+        }
+        if excess.is_some() {
+            self.close(place, excess);
+        }
+        self.count(place);
     }
 
-    /// Counts what a connection holds, and closes whoever holds most as long as all together hold
-    /// too much.
+    /// Counts the memory of a connection, and closes connections while all hold too much.
     fn count(&mut self, place: usize) {
-        if let Some(socket) = &mut self.sockets[place] {
-            let memory = socket.memory();
-            self.memory = self.memory - socket.counted_memory + memory;
-            socket.counted_memory = memory;
-        }
-        while self.turn.note_memory(self.memory) {
-            // Who has stopped in the middle of a request goes before who is at work.
-            let held = |socket: &Option<Box<Socket>>| {
-                let is_stuck = |it: &Socket| it.connection.is_stuck(&self.turn);
-                socket.as_ref().map(|it| (is_stuck(it), it.counted_memory))
-            };
-            let most = self.sockets.iter().enumerate().max_by_key(|(_, socket)| held(socket));
-            let Some((place, _)) = most else { return };
+        self.sockets.count(place);
+        while let Some(place) = self.sockets.victim(&mut self.turn) {
             self.close(place, Some("client.memory_max is used up, and it has most of it"));
         }
     }
@@ -503,15 +436,14 @@ impl Worker {
         }
         self.next_sweep = None;
         let mut watch = self.turn.front.limits.idle.is_some();
-        for place in 0..self.sockets.len() {
-            let Some(socket) = &mut self.sockets[place] else { continue };
+        for place in self.sockets.places() {
+            let Some(socket) = self.sockets.get(place) else { continue };
             socket.connection.check_progress(&self.turn);
             if socket.connection.give_up(&mut self.turn) {
-                mark(&mut socket.dirty, &mut self.dirty, place);
+                self.sockets.list(Work::Flush, place);
             }
-            if socket.connection.may_resume(&self.turn) {
-                mark(&mut socket.queued, &mut self.ready, place);
-            }
+            self.sockets.resume(place, &self.turn);
+            let Some(socket) = self.sockets.get(place) else { continue };
             let excess = socket.connection.excess(&self.turn);
             watch |= socket.connection.unsent() > 0 || socket.is_leaving();
             watch |= socket.connection.is_spare() || socket.connection.awaits_log();
@@ -522,7 +454,7 @@ impl Worker {
         if watch {
             self.plan_sweep();
         }
-        self.flush_dirty();
+        self.work_off(Work::Flush, Self::flush);
         self.send_reads();
         self.send_asks();
     }
@@ -531,8 +463,8 @@ impl Worker {
     fn wind_up(&mut self) {
         self.turn.stopping = true;
         let late = self.halt.deadline().is_some_and(|deadline| self.turn.now >= deadline);
-        for place in 0..self.sockets.len() {
-            let Some(socket) = &mut self.sockets[place] else { continue };
+        for place in self.sockets.places() {
+            let Some(socket) = self.sockets.get(place) else { continue };
             socket.connection.stop(&mut self.turn);
             if late || socket.connection.is_done(&self.turn) {
                 self.close(place, None);
@@ -542,12 +474,12 @@ impl Worker {
     }
 
     fn is_stopped(&self) -> bool {
-        self.turn.stopping && self.sockets.iter().all(Option::is_none)
+        self.turn.stopping && self.sockets.is_empty()
     }
 
     /// Closes a connection; `excess` says why, if it is not the client's own wish.
     fn close(&mut self, place: usize, excess: Option<&'static str>) {
-        let Some(mut socket) = self.sockets[place].take() else { return };
+        let Some(mut socket) = self.sockets.remove(place) else { return };
         if let Some(reason) = excess {
             let client = socket.connection.client().id();
             tracing::warn!(client, reason, "closing a client connection");
@@ -557,39 +489,6 @@ impl Worker {
         if let Err(error) = self.poll.registry().deregister(&mut socket.stream) {
             tracing::debug!(%error, "cannot deregister a socket that is being closed");
         }
-        self.memory -= socket.counted_memory;
         self.turn.shared.connections.fetch_sub(1, Ordering::Relaxed);
-        self.free.push(place);
     }
-}
-
-/// The connections of a worker while they get answers.
-struct Open<'a> {
-    sockets: &'a mut [Option<Box<Socket>>],
-    dirty: &'a mut Vec<usize>,
-    told: &'a mut Vec<usize>,
-}
-
-impl Connections for Open<'_> {
-    fn touch(&mut self, id: ConnectionId, is_asked: bool) -> Option<&mut Connection> {
-        let place = place(id);
-        let socket = self.sockets.get_mut(place)?.as_mut().filter(|it| it.connection.id() == id)?;
-        match is_asked {
-            true => mark(&mut socket.dirty, self.dirty, place),
-            false => mark(&mut socket.told, self.told, place),
-        }
-        Some(&mut socket.connection)
-    }
-}
-
-/// Puts `place` into `list`, unless `flag` says that it is there.
-fn mark(flag: &mut bool, list: &mut Vec<usize>, place: usize) {
-    if !mem::replace(flag, true) {
-        list.push(place);
-    }
-}
-
-/// Where the connection with `id` is, or was.
-fn place(id: ConnectionId) -> usize {
-    usize::try_from(id.0 & ((1 << PLACE_BITS) - 1)).expect("a place fits a usize")
 }
