@@ -3,6 +3,7 @@
 //! Other tests run the rest: `tests/libraries/recipes.py` the recipes, `scripts/pods.sh` the
 //! Kubernetes manifest, and `scripts/install-check` and `scripts/package --check` the installation.
 
+mod compatibility;
 mod machines;
 mod operating;
 mod page;

@@ -104,6 +104,11 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
+    /// Writes further replies in another protocol version, as `HELLO` does.
+    pub fn set_protocol(&mut self, protocol: Protocol) {
+        self.protocol = protocol;
+    }
+
     /// The protocol version that is written.
     #[must_use]
     pub fn protocol(&self) -> Protocol {

@@ -45,6 +45,8 @@ pub use apply::fetch::Fetch;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
 pub use base::error::CommandError;
 pub use base::limits;
+pub use base::pattern::Pattern;
+pub use commands::Args;
 pub use commands::executor::parse_database;
 pub use commands::legacy::FEATURE_VERSION;
 pub use commands::proxy::catalog::RedisBackend;

@@ -1,24 +1,27 @@
 //! Connections without sockets, with a clock that a test sets.
 
+mod commands;
 mod listening;
 mod server;
 
 use std::mem;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::atomic::AtomicU64;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use warlock_paxos::{LogTime, Span};
+use warlock_paxos::{Instant, LogTime, Span};
 use warlock_resp::{Progress, Protocol, ReplyWriter, RequestLimits, RequestParser, RequestSpans};
 use warlock_store::entry::{Caller, Entries, Head};
 
 use super::limits::{
-    CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, LATE_ANSWER, SPARE_MAX, TURN_MAX,
+    CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, LATE_ANSWER, Limits, SPARE_MAX, TURN_MAX,
 };
 use super::*;
 use crate::api::shared::Shared;
 use crate::api::status::Status;
-use crate::api::worker::{ConnectionId, WorkerRequest};
+use crate::api::worker::{Answer, ConnectionId, WorkerRequest};
 
 const KIB: usize = 1024;
 
@@ -99,6 +102,17 @@ impl Desk {
         self.connection.receive(bytes.as_ref(), &mut self.spans, &mut self.turn);
     }
 
+    /// Sends these lines in a turn of their own, and gives the replies.
+    fn ask(&mut self, lines: &str) -> String {
+        self.turn.begin();
+        self.receive(format!("{lines}\r\n"));
+        self.replies()
+    }
+
+    fn answer(&mut self, answer: Answer) {
+        self.turn.take_answer(answer, &mut self.connection);
+    }
+
     /// Ends the turn, and gives what it asked.
     fn finish(&mut self) -> &[WorkerRequest] {
         let connection = &mut self.connection;
@@ -127,9 +141,9 @@ impl Desk {
                 replies.push(out);
             }
             self.applier.end_batch();
-            self.turn.answered(replies.len());
+            self.turn.batcher.answered(replies.len(), self.turn.now);
             for reply in replies {
-                self.connection.flow.on_reply(&reply, &mut self.turn);
+                self.connection.pipeline.on_reply(&reply, &mut self.turn);
             }
         }
         self.connection.advance(&mut self.turn);
@@ -169,8 +183,7 @@ fn a_lease_that_ends_within_a_turn_ends_local_reads_at_once() {
     desk.receive("GET k\r\n");
     assert_eq!(desk.replies(), "", "the turn began before the lease ended, the read did not");
     assert!(matches!(desk.finish(), [WorkerRequest::Index { worker: 0, ticket: 1 }]));
-    assert_eq!(desk.turn.redeem(1, true), [ConnectionId(1)]);
-    desk.connection.flow.on_indexed(1, true, &mut desk.turn);
+    desk.answer(Answer::Indexed { ticket: 1, allowed: true });
     assert_eq!(desk.replies(), "$-1\r\n");
 }
 
@@ -179,7 +192,7 @@ fn a_ticket_that_is_refused_means_that_nothing_ran() {
     let mut desk = Desk::new();
     desk.receive("GET k\r\nPING\r\n");
     assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
-    desk.connection.flow.on_indexed(1, false, &mut desk.turn);
+    desk.connection.pipeline.on_indexed(1, false, &mut desk.turn);
     assert_eq!(desk.replies(), "-CLUSTERDOWN no master with a quorum can be reached\r\n+PONG\r\n");
 }
 
@@ -192,8 +205,7 @@ fn reads_that_may_be_old_ask_once_in_a_while() {
     desk.receive("READONLY\r\nGET k\r\n");
     assert_eq!(desk.replies(), "+OK\r\n", "nobody has confirmed anything yet");
     assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
-    assert_eq!(desk.turn.redeem(1, true), [ConnectionId(1)]);
-    desk.connection.flow.on_indexed(1, true, &mut desk.turn);
+    desk.answer(Answer::Indexed { ticket: 1, allowed: true });
     assert_eq!(desk.replies(), "$-1\r\n");
     desk.clock.set(1_000 + bound);
     desk.receive("GET k\r\n");
@@ -202,8 +214,7 @@ fn reads_that_may_be_old_ask_once_in_a_while() {
     desk.receive("GET k\r\n");
     assert_eq!(desk.replies(), "");
     assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 2, .. }]));
-    assert_eq!(desk.turn.redeem(2, false), [ConnectionId(1)]);
-    desk.connection.flow.on_indexed(2, false, &mut desk.turn);
+    desk.answer(Answer::Indexed { ticket: 2, allowed: false });
     assert_eq!(desk.replies(), "-CLUSTERDOWN no master with a quorum can be reached\r\n");
     desk.receive("READONLY ANY\r\nGET k\r\nREADONLY x\r\n");
     let syntax = "-ERR syntax error. READONLY takes nothing, or ANY\r\n";
@@ -217,8 +228,7 @@ fn reads_that_may_be_old_ask_once_in_a_while() {
         let [WorkerRequest::Index { ticket, .. }] = *desk.finish() else {
             panic!("nothing was asked")
         };
-        assert_eq!(desk.turn.redeem(ticket, false), [ConnectionId(1)]);
-        desk.connection.flow.on_indexed(ticket, false, &mut desk.turn);
+        desk.answer(Answer::Indexed { ticket, allowed: false });
         desk.replies();
     }
 }
@@ -233,7 +243,7 @@ fn requests_mean_the_same_wherever_their_bytes_are_cut() {
         assert_eq!(desk.replies(), "+PONG\r\n$3\r\na\rb\r\n$-1\r\n", "cut at {cut}");
         let [WorkerRequest::Write(chunk)] = desk.finish() else { panic!("{:?}", desk.asks) };
         assert_eq!(chunk.calls.len(), 1, "cut at {cut}");
-        desk.connection.flow.on_reply(b"+OK\r\n", &mut desk.turn);
+        desk.connection.pipeline.on_reply(b"+OK\r\n", &mut desk.turn);
         desk.connection.advance(&mut desk.turn);
         assert_eq!(desk.replies(), "+OK\r\n$1\r\nx\r\n", "cut at {cut}");
     }
@@ -266,7 +276,7 @@ fn an_order_to_all_connections_answers_no_wait() {
     assert_eq!(desk.replies(), "");
     desk.turn.shared.recovered.store(true, Ordering::Relaxed);
     desk.turn.begin();
-    desk.connection.flow.on_held(1, &mut desk.turn);
+    desk.connection.pipeline.on_held(1, &mut desk.turn);
     assert_eq!(desk.replies(), ":1\r\n+PONG\r\n");
 }
 
@@ -341,8 +351,8 @@ fn writes_that_return_long_values_take_turns() {
     // Nobody knows yet how long the value is then.
     desk.receive(format!("SET k {}\r\nGETEX k\r\nSET k x GET\r\n", "x".repeat(20 * KIB)));
     assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 1));
-    desk.turn.answered(1);
-    desk.connection.flow.on_reply(b"+OK\r\n", &mut desk.turn);
+    desk.turn.batcher.answered(1, desk.turn.now);
+    desk.connection.pipeline.on_reply(b"+OK\r\n", &mut desk.turn);
     desk.connection.advance(&mut desk.turn);
     assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 2));
 }
@@ -383,7 +393,7 @@ fn a_long_turn_sends_chunks_of_limited_length() {
     assert!(matches!(parser.parse(&input, &mut spans), Ok(Progress::Complete { .. })));
     for number in 0..25 {
         let caller = Caller { connection: ConnectionId(number), protocol: Protocol::Resp2 };
-        turn.submit(caller, Head::command(0), spans.request(&input).args(), 0);
+        turn.batcher.submit(caller, Head::command(0), spans.request(&input).args(), 0, turn.now);
     }
     turn.finish(|_, _| false);
     let mut calls = 0;
@@ -406,7 +416,7 @@ fn commands_wait_for_the_answers_to_those_before() {
     desk.receive("SET k 2\r\n");
     assert!(desk.finish().is_empty(), "they would pay for a slot of their own");
     desk.receive("SET k 3\r\n");
-    desk.turn.answered(1);
+    desk.turn.batcher.answered(1, desk.turn.now);
     let [WorkerRequest::Write(chunk)] = desk.finish() else { panic!("{:?}", desk.asks) };
     assert_eq!(chunk.calls.len(), 2, "those that waited leave with those that came");
 }
@@ -472,8 +482,7 @@ fn a_pipeline_of_long_replies_waits_for_a_client_that_reads() {
     // No lease: all of them wait for one answer.
     desk.receive("GET k\r\n".repeat(30));
     assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
-    assert_eq!(desk.turn.redeem(1, true), [ConnectionId(1)]);
-    desk.connection.flow.on_indexed(1, true, &mut desk.turn);
+    desk.answer(Answer::Indexed { ticket: 1, allowed: true });
     let mut replies = 0;
     while replies < 30 {
         assert!(desk.connection.excess(&desk.turn).is_none(), "after {replies}");
@@ -640,10 +649,10 @@ fn keys_are_watched_as_a_read_would_see_them() {
     desk.receive("WATCH k\r\nMULTI\r\n");
     assert_eq!(desk.replies(), "", "this node may lack what was acknowledged before");
     assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
-    desk.connection.flow.on_indexed(1, true, &mut desk.turn);
+    desk.connection.pipeline.on_indexed(1, true, &mut desk.turn);
     assert_eq!(desk.replies(), "+OK\r\n+OK\r\n");
     desk.receive("DISCARD\r\nWATCH k\r\n");
     desk.finish();
-    desk.connection.flow.on_indexed(2, false, &mut desk.turn);
+    desk.connection.pipeline.on_indexed(2, false, &mut desk.turn);
     assert_eq!(desk.replies(), "+OK\r\n+OK\r\n", "whoever does not look would miss a conflict");
 }

@@ -45,6 +45,18 @@ impl CommandError {
     }
 }
 
+impl From<&'static str> for CommandError {
+    fn from(text: &'static str) -> Self {
+        Self::refused(text)
+    }
+}
+
+impl From<String> for CommandError {
+    fn from(text: String) -> Self {
+        Self::Refused(text.into())
+    }
+}
+
 pub(crate) const OVERFULL: &str =
     "OOM memory (backend.memory_max) full: the command was not executed";
 pub(crate) const TOO_MUCH: CommandError = CommandError::refused(

@@ -21,7 +21,7 @@ const QUICK_MAX: usize = 32;
 
 /// A pattern that was read.
 #[derive(Clone, Debug)]
-pub(crate) struct Pattern {
+pub struct Pattern {
     head: Stretch,
     middle: Vec<Stretch>,
     /// What stands behind the last `*`; `None` without any.
@@ -32,7 +32,8 @@ pub(crate) struct Pattern {
 
 impl Pattern {
     /// Reads a pattern; `None` if it is too long to be looked for.
-    pub(crate) fn parse(mut pattern: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn parse(mut pattern: &[u8]) -> Option<Self> {
         if pattern.len() > LENGTH_MAX {
             return None;
         }
@@ -78,7 +79,8 @@ impl Pattern {
     }
 
     /// Whether the whole of `text` matches.
-    pub(crate) fn matches(&self, text: &[u8]) -> bool {
+    #[must_use]
+    pub fn matches(&self, text: &[u8]) -> bool {
         let Some(tail) = &self.tail else {
             return text.len() == self.head.length() && self.head.is_start_of(text);
         };

@@ -4,36 +4,42 @@ use warlock_resp::Request;
 
 use super::{CommandError, NO_KEYS, SYNTAX, TOO_MANY_KEYS, parse_integer};
 
-/// What is left of a request.
+/// A cursor over the arguments of a request.
 #[derive(Clone, Debug)]
-pub(super) struct Args<'a> {
+pub struct Args<'a> {
     request: Request<'a>,
     next: usize,
 }
 
 impl<'a> Args<'a> {
     /// Starts with the word at `first`; the name is at 0.
-    pub(super) const fn new(request: Request<'a>, first: usize) -> Self {
+    #[must_use]
+    pub const fn new(request: Request<'a>, first: usize) -> Self {
         Self { request, next: first }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// Whether no words are left.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// How many words are left.
-    pub(super) fn len(&self) -> usize {
+    #[must_use]
+    pub fn len(&self) -> usize {
         self.request.len().saturating_sub(self.next)
     }
 
-    /// The next word; without one the command is cut short.
-    pub(super) fn next(&mut self) -> Result<&'a [u8], CommandError> {
+    /// The next word, or a syntax error.
+    #[expect(clippy::should_implement_trait, reason = "a missing argument is an error")]
+    pub fn next(&mut self) -> Result<&'a [u8], CommandError> {
         let word = self.request.arg(self.next).ok_or(SYNTAX)?;
         self.next += 1;
         Ok(word)
     }
 
-    pub(super) fn next_integer(&mut self) -> Result<i64, CommandError> {
+    /// The next word as an integer, or the error of Redis.
+    pub fn next_integer(&mut self) -> Result<i64, CommandError> {
         parse_integer(self.next()?)
     }
 
@@ -51,7 +57,7 @@ impl<'a> Args<'a> {
     }
 
     /// Goes past the next word if it is this one, in any case.
-    pub(super) fn takes(&mut self, word: &str) -> bool {
+    pub fn takes(&mut self, word: &str) -> bool {
         let next = self.request.arg(self.next);
         let is_it = next.is_some_and(|it| it.eq_ignore_ascii_case(word.as_bytes()));
         self.next += usize::from(is_it);
@@ -88,19 +94,19 @@ impl<'a> Args<'a> {
     }
 
     /// All words that are left.
-    pub(super) fn rest(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + Clone + use<'a> {
+    pub fn rest(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + Clone + use<'a> {
         let request = self.request;
         (self.next..request.len()).map(move |index| request.arg(index).unwrap_or_default())
     }
 
     /// What is left, two by two.
-    pub(super) fn pairs(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone + use<'a> {
+    pub fn pairs(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone + use<'a> {
         let mut rest = self.rest();
         std::iter::from_fn(move || Some((rest.next()?, rest.next()?)))
     }
 
     /// Refuses what is left.
-    pub(super) fn end(&self) -> Result<(), CommandError> {
+    pub fn end(&self) -> Result<(), CommandError> {
         if self.is_empty() { Ok(()) } else { Err(SYNTAX) }
     }
 }

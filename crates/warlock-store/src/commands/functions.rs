@@ -242,7 +242,7 @@ fn count(all: &Libraries, reply: &mut ReplyWriter<'_>) {
 
 impl Libraries {
     fn read(scope: &mut Scope<'_>) -> Result<Self, CommandError> {
-        let mut pairs = |key| {
+        let mut pairs = |key| -> Result<_, CommandError> {
             let hash = scope.within(PARTS, |scope| scope.copy::<Hash<'_>>(scope.key(key)))?;
             let pairs = || hash.iter().flat_map(Hash::iter);
             scope.work_on(pairs().map(|(_, value)| value), 4)?;

@@ -169,7 +169,8 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
     let (mut names, owner) = (SmallVec::from_buf([args.next()?]), args.next()?);
     let (mut ttl_ms, mut session, mut permits, mut channel) = (None, None, None, None);
     let mut waiting = None;
-    let timeout = |args: &mut Args<'_>| Ok(parse_milliseconds(args.next()?)?.min(LOCK_TTL_MS_MAX));
+    let timeout =
+        |args: &mut Args<'_>| parse_milliseconds(args.next()?).map(|it| it.min(LOCK_TTL_MS_MAX));
     while !args.is_empty() {
         let is_wrong = match () {
             () if args.takes("SHARED") => permits.replace(SHARED).is_some(),

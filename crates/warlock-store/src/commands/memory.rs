@@ -1,38 +1,16 @@
-//! `MEMORY USAGE`. What else `MEMORY` tells is about a node, and its front end knows it.
+//! `MEMORY USAGE`. The other subcommands are connection commands.
 
 use super::{CommandError, Outcome, SYNTAX, Step};
-use crate::commands::table::ConnectionCommand::Memory;
-use crate::commands::table::{CommandSpec, connection, read};
-
-const NONDETERMINISTIC: &str =
-    "nondeterministic_output request_policy:all_shards response_policy:special";
+use crate::commands::table::{CommandSpec, read, reserved};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "server")
     .docs("4.0.0", "Depends on subcommand", "A container for memory diagnostics commands")
     .subcommands(&[
-        connection("memory|doctor", 2, Memory, "", "server").tips(NONDETERMINISTIC).docs(
-            "4.0.0",
-            "O(1)",
-            "Say what is wrong with the memory of this node",
-        ),
-        connection("memory|help", 2, Memory, "loading stale", "server").docs(
-            "4.0.0",
-            "O(1)",
-            "Show helpful text about the different subcommands",
-        ),
-        connection("memory|malloc-stats", 2, Memory, "", "server").tips(NONDETERMINISTIC).docs(
-            "4.0.0",
-            "O(1)",
-            "Accepted; the allocator has no statistics",
-        ),
-        connection("memory|purge", 2, Memory, "", "server")
-            .tips("request_policy:all_shards response_policy:all_succeeded")
-            .docs("4.0.0", "O(1)", "Accepted, as the allocator gives memory back by itself"),
-        connection("memory|stats", 2, Memory, "", "server").tips(NONDETERMINISTIC).docs(
-            "4.0.0",
-            "O(N) for N clients",
-            "Say what the memory of this node is used for",
-        ),
+        reserved::name("memory|doctor", 2),
+        reserved::name("memory|help", 2),
+        reserved::name("memory|malloc-stats", 2),
+        reserved::name("memory|purge", 2),
+        reserved::name("memory|stats", 2),
         read("memory|usage", -3, usage, "", "server")
             .key_at(2, "RO")
             .docs("4.0.0", "O(1)", "Tell how much memory a key takes, by the account of the data")

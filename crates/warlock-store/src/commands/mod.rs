@@ -46,7 +46,7 @@ use std::mem;
 
 use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
-use self::args::Args;
+pub use self::args::Args;
 use self::executor::Executor;
 use self::legacy::Version;
 use crate::base::error::{CommandError, OVERFULL, TOO_MUCH};

@@ -3,7 +3,6 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "a test names what it expects")]
 
 mod blocked;
-mod compatibility;
 mod differential;
 mod dumps;
 mod eviction;

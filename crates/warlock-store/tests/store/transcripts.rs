@@ -19,7 +19,7 @@ use std::path::PathBuf;
 
 use warlock_resp::{Protocol, ReplyLimits, ReplyParser, ReplyWriter, Value};
 use warlock_store::conformance::{Replica, with_request};
-use warlock_store::{Class, ConnectionCommand, check, command_reply};
+use warlock_store::{COMMANDS, Class, ConnectionCommand, check, command_reply};
 
 use crate::differential::UNCOMPARED;
 use crate::oracle::{Oracle, compare_patterns, compare_sums};
@@ -108,8 +108,8 @@ impl Warlock {
                 self.replica.db = db;
                 written(|reply| reply.simple("OK"))
             }
-            Class::Connection(ConnectionCommand::Command) => {
-                written(|reply| with_request(words, |request| command_reply(request, reply)))
+            Class::Connection(_) if spec.name == "command" => {
+                written(|reply| with_request(words, |it| command_reply(COMMANDS, it, reply)))
             }
             Class::Read => {
                 let read = self.replica.read(words, self.replica.log_time_us);

@@ -1,116 +1,185 @@
-//! `CLIENT` and its subcommands.
+//! `CLIENT`: names, lists, kills and pauses the connections of this node.
 
 use std::collections::BTreeSet;
 
-use warlock_resp::{ReplyWriter, Request};
-use warlock_store::CommandSpec;
+use warlock_resp::decimal;
+use warlock_store::{Args, CommandError};
 
-use crate::client::connection::state::{self as session, After, Replies, Session, Wish};
-use crate::client::connection::tracking::Tracking;
+use super::call::{Call, DONE, Next, Outcome, SYNTAX, parse_timeout};
+use super::row::{Row, family, help, subcommand};
+use crate::client::front::orders::Pause;
+use crate::client::front::registry::Client;
 use crate::client::limits::PAUSE_MAX;
-use crate::client::worker::Turn;
-use crate::client::worker::orders::Pause;
-use crate::client::worker::registry::Client;
+use crate::client::state::Replies;
 
-pub(crate) fn run(
-    session: &mut Session,
-    turn: &mut Turn,
-    spec: &'static CommandSpec,
-    request: Request<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> After {
-    match session::specific(spec, request).short_name() {
-        "id" => reply.integer(i64::try_from(session.client.id()).unwrap_or(i64::MAX)),
-        "getname" => match session.client.names().name {
-            name if name.is_empty() => reply.null(),
-            name => reply.bulk(name.as_bytes()),
-        },
-        "setname" => answer(set_name(session, turn, &request[2]), reply),
-        "setinfo" => answer(set_info(session, turn, request), reply),
-        "info" => {
-            session.publish();
-            let mut text = String::new();
-            session.client.describe(turn.now, &mut text);
-            reply.verbatim("txt", text.as_bytes());
-        }
-        "list" => {
-            session.publish();
-            match list(turn, request) {
-                Ok(text) => reply.verbatim("txt", text.as_bytes()),
-                Err(text) => reply.error(&text),
-            }
-        }
-        "maint_notifications" => {
-            answer(crate::client::commands::maintenance::ask(session, turn, request), reply)
-        }
-        // No connection is evicted and no access time is kept, as the client wants it.
-        "no-evict" | "no-touch" => answer(parse_switch(&request[2]), reply),
-        "reply" => match parse_replies(&request[2]) {
-            Some(Replies::SkipNext) if session.replies == Replies::None => {}
-            Some(replies) => {
-                session.replies = replies;
-                if replies == Replies::All {
-                    reply.simple("OK");
-                }
-            }
-            None => reply.error("ERR syntax error"),
-        },
-        "kill" => match kill(session, turn, request, reply) {
-            Ok(after) => return after,
-            Err(text) => reply.error(&text),
-        },
-        "pause" => answer(pause(turn, request), reply),
-        "unpause" => {
-            turn.front.orders.end_pause();
-            reply.simple("OK");
-        }
-        "unblock" | "tracking" => match wish(session, turn, request, reply) {
-            Ok(wish) => return wish.map_or(After::Continue, After::Ask),
-            Err(text) => reply.error(&text),
-        },
-        "caching" => answer(session.make_exception(&request[2]).map_err(str::to_owned), reply),
-        "getredir" => reply.integer(session.redirection()),
-        "trackinginfo" => session.describe_tracking(reply),
-        "help" => warlock_store::help_reply(spec, reply),
-        other => reply.error(&format!("ERR unknown subcommand '{other}'. Try CLIENT HELP.")),
-    }
-    After::Continue
+pub(super) const CLIENT: &str = "noscript loading stale";
+const CLIENT_ADMIN: &str = "admin noscript loading stale";
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    family("client", "", "connection")
+        .docs("2.4.0", "Depends on subcommand", "A container for client connection commands"),
+    subcommand("client|setname", 3, set_name, CLIENT)
+        .docs("2.6.9", "O(1)", "Set the current connection name").usage("connection-name"),
+    subcommand("client|getname", 2, name, CLIENT)
+        .docs("2.6.9", "O(1)", "Get the current connection name"),
+    subcommand("client|id", 2, id, CLIENT)
+        .docs("5.0.0", "O(1)", "Returns the client ID for the current connection"),
+    subcommand("client|info", 2, info, CLIENT).tips("nondeterministic_output")
+        .docs("6.2.0", "O(1)", "Returns information about the current client connection"),
+    subcommand("client|list", -2, list, CLIENT_ADMIN).tips("nondeterministic_output")
+        .docs("2.4.0", "O(N) for N clients", "Get the list of client connections")
+        .usage("[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]"),
+    help("client|help", "5.0.0"),
+    subcommand("client|setinfo", 4, set_info, CLIENT)
+        .docs("7.2.0", "O(1)", "Set information specific to the client or connection")
+        .usage("<LIB-NAME libname | LIB-VER libver>"),
+    subcommand("client|kill", -3, kill, CLIENT_ADMIN)
+        .docs("2.4.0", "O(N) for N clients", "Close connections of clients to this node")
+        .usage("<ip:port | <ID client-id | TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB> | \
+                USER username | ADDR addr | LADDR laddr | SKIPME <YES | NO>>>"),
+    subcommand("client|no-evict", 3, accept_switch, CLIENT_ADMIN)
+        .docs("7.0.0", "O(1)", "Accepted, as no connection is closed to make room for data")
+        .usage("<ON | OFF>"),
+    subcommand("client|no-touch", 3, accept_switch, CLIENT)
+        .docs("7.2.0", "O(1)", "Accepted, as no access times are kept").usage("<ON | OFF>"),
+    subcommand("client|pause", -3, pause, CLIENT_ADMIN)
+        .docs("3.0.0", "O(1)", "Let commands on data wait, on all connections to this node")
+        .usage("timeout [WRITE | ALL]"),
+    subcommand("client|unpause", 2, unpause, CLIENT_ADMIN)
+        .docs("6.2.0", "O(N) for N paused clients", "End what CLIENT PAUSE began"),
+    subcommand("client|reply", 3, reply, CLIENT)
+        .docs("3.2.0", "O(1)", "Choose which commands get a reply").usage("<ON | OFF | SKIP>"),
+    subcommand("client|unblock", -3, unblock, CLIENT_ADMIN)
+        .docs("5.0.0", "O(log(N)) for N clients", "End the wait of a client of this node")
+        .usage("client-id [TIMEOUT | ERROR]"),
+];
+
+fn set_name(call: &mut Call<'_>) -> Outcome {
+    let name = parse_name(call.args.next()?, "Client names", call.node.front.limits.name_length)?;
+    call.connection.client.rename(|names| names.name = name);
+    call.ok()
 }
 
-/// `CLIENT TRACKING` and `CLIENT UNBLOCK`: what the log has to do, unless there is a reply already.
-fn wish(
-    session: &mut Session,
-    turn: &mut Turn,
-    request: Request<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Option<Wish>, String> {
-    if request[1].eq_ignore_ascii_case(b"TRACKING") {
-        let tracking = Tracking::parse(request, session.tracking.as_deref(), turn)?;
-        if tracking.is_none() {
-            session.track(None, turn);
-            reply.simple("OK");
-        }
-        return Ok(tracking.map(Box::new).map(Wish::Track));
+fn name(call: &mut Call<'_>) -> Outcome {
+    match call.connection.client.names().name {
+        name if name.is_empty() => call.reply.null(),
+        name => call.reply.bulk(name.as_bytes()),
     }
-    let is_error = match (request.len(), request.arg(3).map(<[u8]>::to_ascii_uppercase).as_deref())
-    {
-        (3, _) | (4, Some(b"TIMEOUT")) => false,
-        (4, Some(b"ERROR")) => true,
-        _ => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".to_owned()),
+    DONE
+}
+
+fn id(call: &mut Call<'_>) -> Outcome {
+    call.integer(call.connection.client.id())
+}
+
+fn info(call: &mut Call<'_>) -> Outcome {
+    let mut text = String::new();
+    call.connection.client.publish_summary(call.connection.summary(false));
+    call.connection.client.describe(call.node.now, &mut text);
+    call.text(&text)
+}
+
+fn list(call: &mut Call<'_>) -> Outcome {
+    call.connection.client.publish_summary(call.connection.summary(false));
+    let mut clients = call.node.front.registry.all();
+    if call.args.len() == 2 && call.args.takes("TYPE") {
+        let kind = Type::parse(call.args.next()?)?;
+        clients.retain(|client| Type::of(client) == kind);
+    } else if call.args.len() >= 2 && call.args.takes("ID") {
+        let ids: Option<BTreeSet<u64>> = call.args.rest().map(parse_id).collect();
+        let ids = ids.ok_or("ERR Invalid client ID")?;
+        clients.retain(|client| ids.contains(&client.id()));
+    } else {
+        call.args.end()?;
+    }
+    let mut text = String::new();
+    clients.iter().for_each(|client| client.describe(call.node.now, &mut text));
+    call.text(&text)
+}
+
+fn set_info(call: &mut Call<'_>) -> Outcome {
+    let (option, value) = (call.args.next()?, call.args.next()?);
+    let length_max = call.node.front.limits.name_length;
+    if option.eq_ignore_ascii_case(b"LIB-NAME") {
+        let value = parse_name(value, "lib-name", length_max)?;
+        call.connection.client.rename(|names| names.library = value);
+    } else if option.eq_ignore_ascii_case(b"LIB-VER") {
+        let value = parse_name(value, "lib-ver", length_max)?;
+        call.connection.client.rename(|names| names.library_version = value);
+    } else {
+        return Err(format!("ERR Unrecognized option '{}'", String::from_utf8_lossy(option)).into());
+    }
+    call.ok()
+}
+
+fn kill(call: &mut Call<'_>) -> Outcome {
+    let is_old_form = call.args.len() == 1;
+    let filter = match is_old_form {
+        true => KillFilter { peer: Some(call.args.next()?), ..KillFilter::default() },
+        false => KillFilter::parse(&mut call.args)?,
     };
-    let id = session::parse_integer(&request[2]).ok_or(session::NOT_AN_INTEGER)?;
-    let client = u64::try_from(id).ok().and_then(|id| turn.front.registry.find(id));
-    if client.is_none() {
-        reply.integer(0);
+    let own_id = call.connection.client.id();
+    let mut clients = call.node.front.registry.all();
+    clients.retain(|client| filter.matches(client) && !(filter.skips_own && client.id() == own_id));
+    if is_old_form && clients.is_empty() {
+        return Err("ERR No such client".into());
     }
-    Ok(client.map(|client| Wish::Unblock { connection: client.connection(), is_error }))
+    let mut blocked = Vec::new();
+    for client in clients.iter().filter(|client| client.id() != own_id) {
+        client.kill();
+        // The caller's next push must not go to a client that its worker has not closed yet.
+        blocked.extend(client.summary().is_blocked.then(|| client.connection()));
+    }
+    call.node.front.orders.issue();
+    let replied = if is_old_form { call.ok() } else { call.integer(clients.len()) };
+    replied.and(Ok(Next::Kill { blocked, closes: clients.iter().any(|it| it.id() == own_id) }))
 }
 
-/// A name as Redis permits it: nothing that could break a line of `CLIENT LIST`.
-///
-/// # Errors
-/// The text of the error reply; `what` is its subject.
-pub(crate) fn parse_name(name: &[u8], what: &str, length_max: usize) -> Result<String, String> {
+/// Warlock evicts no connections and keeps no access times, so these switches change nothing.
+fn accept_switch(call: &mut Call<'_>) -> Outcome {
+    if call.args.takes("ON") || call.args.takes("OFF") { call.ok() } else { Err(SYNTAX) }
+}
+
+fn pause(call: &mut Call<'_>) -> Outcome {
+    let timeout = call.args.next()?;
+    let all = call.args.takes("ALL") || !call.args.takes("WRITE");
+    call.args.end().map_err(|_| "ERR CLIENT PAUSE mode must be WRITE or ALL")?;
+    let span = parse_timeout(timeout)?.min(PAUSE_MAX);
+    tracing::warn!(all, milliseconds = span.millis(), "CLIENT PAUSE: pausing this node's clients");
+    call.ok().and(Ok(Next::Pause(Pause { until: call.node.now.after(span), all })))
+}
+
+fn unpause(call: &mut Call<'_>) -> Outcome {
+    call.node.front.orders.end_pause();
+    call.ok()
+}
+
+fn reply(call: &mut Call<'_>) -> Outcome {
+    let replies = &mut call.connection.replies;
+    match &call.args.next()?.to_ascii_uppercase()[..] {
+        b"ON" => *replies = Replies::All,
+        b"OFF" => *replies = Replies::None,
+        b"SKIP" if *replies == Replies::None => {}
+        b"SKIP" => *replies = Replies::SkipNext,
+        _ => return Err(SYNTAX),
+    }
+    if *replies == Replies::All { call.ok() } else { DONE }
+}
+
+fn unblock(call: &mut Call<'_>) -> Outcome {
+    let id = call.args.next_integer();
+    let is_error = !call.args.takes("TIMEOUT") && call.args.takes("ERROR");
+    call.args.end().map_err(|_| "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")?;
+    match call.node.front.registry.find(id?) {
+        Some(client) => Ok(Next::Unblock { connection: client.connection(), is_error }),
+        None => call.integer(0),
+    }
+}
+
+/// Accepts a name as Redis does: nothing in it can break a line of `CLIENT LIST`. `what` is the
+/// subject of the error reply.
+pub(super) fn parse_name(name: &[u8], what: &str, length_max: usize) -> Result<String, String> {
     if !name.iter().all(u8::is_ascii_graphic) {
         return Err(format!("ERR {what} cannot contain spaces, newlines or special characters."));
     }
@@ -120,132 +189,47 @@ pub(crate) fn parse_name(name: &[u8], what: &str, length_max: usize) -> Result<S
     Ok(String::from_utf8_lossy(name).into_owned())
 }
 
-fn answer(outcome: Result<(), String>, reply: &mut ReplyWriter<'_>) {
-    match outcome {
-        Ok(()) => reply.simple("OK"),
-        Err(text) => reply.error(&text),
-    }
+fn parse_id(text: &[u8]) -> Option<u64> {
+    u64::try_from(decimal::parse(text)?).ok()
 }
 
-fn set_name(session: &Session, turn: &Turn, name: &[u8]) -> Result<(), String> {
-    let name = parse_name(name, "Client names", turn.front.limits.name_length)?;
-    session.client.rename(|names| names.name = name);
-    Ok(())
-}
-
-fn set_info(session: &Session, turn: &Turn, request: Request<'_>) -> Result<(), String> {
-    let option = &request[2];
-    let length_max = turn.front.limits.name_length;
-    if option.eq_ignore_ascii_case(b"LIB-NAME") {
-        let value = parse_name(&request[3], "lib-name", length_max)?;
-        session.client.rename(|names| names.library = value);
-    } else if option.eq_ignore_ascii_case(b"LIB-VER") {
-        let value = parse_name(&request[3], "lib-ver", length_max)?;
-        session.client.rename(|names| names.library_version = value);
-    } else {
-        return Err(format!("ERR Unrecognized option '{}'", String::from_utf8_lossy(option)));
-    }
-    Ok(())
-}
-
-fn parse_switch(word: &[u8]) -> Result<(), String> {
-    if word.eq_ignore_ascii_case(b"ON") || word.eq_ignore_ascii_case(b"OFF") {
-        return Ok(());
-    }
-    Err("ERR syntax error".to_owned())
-}
-
-fn parse_replies(word: &[u8]) -> Option<Replies> {
-    let words: [(&[u8], Replies); 3] =
-        [(b"ON", Replies::All), (b"OFF", Replies::None), (b"SKIP", Replies::SkipNext)];
-    let found = words.iter().find(|(name, _)| word.eq_ignore_ascii_case(name))?;
-    Some(found.1)
-}
-
-/// `CLIENT PAUSE milliseconds [WRITE | ALL]`
-fn pause(turn: &mut Turn, request: Request<'_>) -> Result<(), String> {
-    let all = match (request.len(), request.arg(3)) {
-        (3, _) => true,
-        (4, Some(word)) if word.eq_ignore_ascii_case(b"ALL") => true,
-        (4, Some(word)) if word.eq_ignore_ascii_case(b"WRITE") => false,
-        _ => return Err("ERR CLIENT PAUSE mode must be WRITE or ALL".to_owned()),
-    };
-    let span = session::parse_timeout(&request[2])?.min(PAUSE_MAX);
-    tracing::warn!(all, milliseconds = span.millis(), "clients of this node wait: CLIENT PAUSE");
-    turn.begin_pause(Pause { until: turn.now.after(span), all });
-    Ok(())
-}
-
-/// `CLIENT KILL address`, or `CLIENT KILL [ID id] [TYPE type] [USER name] [ADDR address]
-/// [LADDR address] [SKIPME yes | no]`
-fn kill(
-    session: &Session,
-    turn: &mut Turn,
-    request: Request<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<After, String> {
-    let is_old_form = request.len() == 3;
-    let victims = match is_old_form {
-        true => Victims { peer: Some(&request[2]), ..Victims::default() },
-        false => Victims::parse(request)?,
-    };
-    let is_own = |client: &Client| client.id() == session.client.id();
-    let mut clients = turn.front.registry.all();
-    clients.retain(|client| victims.contain(client) && !(victims.spare_own && is_own(client)));
-    if is_old_form && clients.is_empty() {
-        return Err("ERR No such client".to_owned());
-    }
-    // The own connection ends as soon as it has its reply.
-    let ends_own = clients.iter().any(|client| is_own(client));
-    for client in clients.iter().filter(|client| !is_own(client)) {
-        client.kill();
-        // What the caller pushes next must not go to one whose worker has not closed it yet.
-        if client.standing().is_parked {
-            turn.cancel(client.connection());
-        }
-    }
-    turn.front.orders.issue();
-    match is_old_form {
-        true => reply.simple("OK"),
-        false => reply.integer(i64::try_from(clients.len()).unwrap_or(i64::MAX)),
-    }
-    Ok(if ends_own { After::Close } else { After::Continue })
-}
-
-/// The connections that `CLIENT KILL` means: all that fit everything that is said.
+/// The conditions of `CLIENT KILL`. A connection must meet all of them.
 #[derive(Default)]
-struct Victims<'a> {
+struct KillFilter<'a> {
     id: Option<u64>,
     kind: Option<Type>,
     peer: Option<&'a [u8]>,
     local: Option<&'a [u8]>,
-    spare_own: bool,
+    skips_own: bool,
 }
 
-impl<'a> Victims<'a> {
-    fn parse(request: Request<'a>) -> Result<Self, String> {
-        let mut victims = Self { spare_own: true, ..Self::default() };
-        let mut words = request.args().skip(2);
-        while let Some(option) = words.next() {
-            let value = words.next().ok_or("ERR syntax error")?;
+impl<'a> KillFilter<'a> {
+    fn parse(args: &mut Args<'a>) -> Result<Self, CommandError> {
+        let mut filter = Self { skips_own: true, ..Self::default() };
+        while let Ok(option) = args.next() {
+            let value = args.next()?;
             match option.to_ascii_uppercase().as_slice() {
-                b"ID" => victims.id = Some(parse_id(value)?),
-                b"TYPE" => victims.kind = Some(Type::parse(value)?),
+                b"ID" => {
+                    let id = parse_id(value).filter(|id| *id > 0);
+                    filter.id = Some(id.ok_or("ERR client-id should be greater than 0")?);
+                }
+                b"TYPE" => filter.kind = Some(Type::parse(value)?),
                 b"USER" if value == b"default" => {}
                 b"USER" => {
-                    return Err(format!("ERR No such user '{}'", String::from_utf8_lossy(value)));
+                    let user = String::from_utf8_lossy(value);
+                    return Err(format!("ERR No such user '{user}'").into());
                 }
-                b"ADDR" => victims.peer = Some(value),
-                b"LADDR" => victims.local = Some(value),
-                b"SKIPME" if value.eq_ignore_ascii_case(b"yes") => victims.spare_own = true,
-                b"SKIPME" if value.eq_ignore_ascii_case(b"no") => victims.spare_own = false,
-                _ => return Err("ERR syntax error".to_owned()),
+                b"ADDR" => filter.peer = Some(value),
+                b"LADDR" => filter.local = Some(value),
+                b"SKIPME" if value.eq_ignore_ascii_case(b"yes") => filter.skips_own = true,
+                b"SKIPME" if value.eq_ignore_ascii_case(b"no") => filter.skips_own = false,
+                _ => return Err(SYNTAX),
             }
         }
-        Ok(victims)
+        Ok(filter)
     }
 
-    fn contain(&self, client: &Client) -> bool {
+    fn matches(&self, client: &Client) -> bool {
         self.kind.is_none_or(|kind| kind == Type::of(client))
             && self.id.is_none_or(|id| id == client.id())
             && self.peer.is_none_or(|peer| peer == client.peer().to_string().as_bytes())
@@ -253,23 +237,18 @@ impl<'a> Victims<'a> {
     }
 }
 
-fn parse_id(text: &[u8]) -> Result<u64, &'static str> {
-    let id = session::parse_integer(text).and_then(|id| u64::try_from(id).ok());
-    id.filter(|id| *id > 0).ok_or("ERR client-id should be greater than 0")
-}
-
 /// A type of client.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Type {
     Normal,
     Subscriber,
-    /// A master or a replica of Redis: known by name only.
+    /// A Redis master or replica. No connection has this type.
     Server,
 }
 
 impl Type {
     fn of(client: &Client) -> Self {
-        if client.standing().is_subscribed() { Self::Subscriber } else { Self::Normal }
+        if client.summary().is_subscribed() { Self::Subscriber } else { Self::Normal }
     }
 
     fn parse(name: &[u8]) -> Result<Self, String> {
@@ -279,25 +258,6 @@ impl Type {
             b"master" | b"replica" | b"slave" => Ok(Self::Server),
             _ => Err(format!("ERR Unknown client type '{}'", String::from_utf8_lossy(name))),
         }
-    }
-}
-
-fn list(turn: &Turn, request: Request<'_>) -> Result<String, String> {
-    let registry = &turn.front.registry;
-    let now = turn.now;
-    match (request.len(), request.arg(2)) {
-        (2, _) => Ok(registry.describe(now, |_| true)),
-        (4, Some(option)) if option.eq_ignore_ascii_case(b"TYPE") => {
-            let kind = Type::parse(&request[3])?;
-            Ok(registry.describe(now, |client| Type::of(client) == kind))
-        }
-        (4.., Some(option)) if option.eq_ignore_ascii_case(b"ID") => {
-            let parse = |text| session::parse_integer(text).and_then(|id| u64::try_from(id).ok());
-            let ids: Option<BTreeSet<u64>> = request.args().skip(3).map(parse).collect();
-            let ids = ids.ok_or("ERR Invalid client ID")?;
-            Ok(registry.describe(now, |client| ids.contains(&client.id())))
-        }
-        _ => Err("ERR syntax error".to_owned()),
     }
 }
 

@@ -1,37 +1,56 @@
-//! `CONFIG`: what clients and tools ask for, under the names of redis.conf, with true values.
+//! `CONFIG`: the parameters that clients and tools ask for, under their names in redis.conf.
 
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::Span;
-use warlock_resp::{ReplyWriter, Request};
-use warlock_store::Settings;
+use warlock_resp::{Request, decimal};
+use warlock_store::{Pattern, Settings};
 
-use crate::client::Front;
-use crate::client::commands::slow_log::SlowLog;
-use crate::client::connection::state::{self as session, After, DATABASES, Wish};
+use self::Change::{Cluster, Kept, Never, Setting};
+use super::call::{Call, DONE, Next, NodeView, Outcome, SYNTAX, shown};
+use super::row::{Needs, Row, family, help, subcommand};
+use crate::client::front::Front;
+use crate::client::front::slow_log::SlowLog;
 use crate::client::limits::SLOW_LOG_LENGTH_MAX;
-use crate::client::worker::Turn;
+use crate::client::state::DATABASES;
 
-/// One name, how to find its value, and what `CONFIG SET` may do.
+const SETTINGS: &str = "admin noscript loading stale";
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    family("config", "", "server")
+        .docs("2.0.0", "Depends on subcommand", "A container for server configuration commands"),
+    subcommand("config|get", -3, get, SETTINGS)
+        .needs_if(Needs::FreshStateIfReady, names_cluster_setting)
+        .docs("2.0.0", "O(N) for N settings", "Get the values of settings")
+        .usage("parameter [parameter ...]"),
+    help("config|help", "5.0.0"),
+    subcommand("config|resetstat", 2, reset_stats, SETTINGS)
+        .docs("2.0.0", "O(1)", "Reset the statistics that INFO reports"),
+    subcommand("config|rewrite", 2, rewrite, SETTINGS)
+        .docs("2.8.0", "O(1)", "Refused: people write the settings file"),
+    subcommand("config|set", -4, set, SETTINGS)
+        .tips("request_policy:all_nodes response_policy:all_succeeded")
+        .docs("2.0.0", "O(N) for N settings", "Change what a running node can change")
+        .usage("parameter value [parameter value ...]"),
+];
+
+/// The name of a parameter, its initial value, and what `CONFIG SET` may do to it.
 type Parameter = (&'static str, fn(&Front) -> String, Change);
 
-/// What `CONFIG SET` may do, beside naming the value in force.
+/// What `CONFIG SET` may do to a parameter, besides setting the value that it already has.
 #[derive(Clone, Copy, Debug)]
 enum Change {
     /// Nothing: the value follows from this setting of the node.
     Setting(&'static str),
-    /// Nothing: the value follows from what Warlock is.
+    /// Nothing, for this reason.
     Never(&'static str),
-    /// It tunes what Redis does and this node does otherwise, or not at all: any value will do, and
-    /// is shown until the next start.
+    /// Store any value until the next start. The parameter tunes something that Warlock lacks.
     Kept,
-    /// It is one of the [`Settings`] in the state: the log changes it for all nodes, for good.
+    /// Change one of the cluster's [`Settings`] through the log, on all nodes and durably.
     Cluster,
-    /// It takes effect at once.
+    /// Change the slow log at once.
     SlowLog { least: i64, most: i64, apply: fn(&SlowLog, i64) },
 }
-
-use Change::{Cluster, Kept, Never, Setting};
 
 const MAJORITY: &str = "a majority has every write, and no other number is enough";
 const EVERY_NODE: &str = "every node takes writes";
@@ -91,84 +110,65 @@ const PARAMETERS: &[Parameter] = &[
     ("tcp-keepalive", |_| "300".to_owned(), Never("it is the same for all connections")),
     (
         "timeout",
-        |front| front.limits.idle.map_or(0, seconds).to_string(),
+        |front| front.limits.idle.map_or(0, |idle| idle.millis() / 1000).to_string(),
         Setting("client.idle_timeout_ms"),
     ),
 ];
 
-/// Answers `CONFIG`.
-pub(crate) fn run(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) -> After {
-    let front = &turn.front;
-    let outcome = match request.arg(1).unwrap_or_default().to_ascii_lowercase().as_slice() {
-        b"get" => {
-            get(turn, request, reply);
-            return After::Continue;
-        }
-        b"set" => match set(turn, request) {
-            Ok(Some(changes)) => return After::Ask(Wish::Configure(changes)),
-            outcome => outcome.map(drop),
-        },
-        b"resetstat" => {
-            reset_counts(turn);
-            Ok(())
-        }
-        b"rewrite" => rewrite(front),
-        _ => {
-            let spec = warlock_store::lookup(b"config");
-            spec.into_iter().for_each(|spec| warlock_store::help_reply(spec, reply));
-            return After::Continue;
-        }
-    };
-    match outcome {
-        Ok(()) => reply.simple("OK"),
-        Err(text) => reply.error(&text),
-    }
-    After::Continue
-}
-
-/// Whether a `CONFIG` asks for a setting that is part of the state.
-pub(crate) fn reads_state(request: Request<'_>) -> bool {
-    let is_wanted = |name| request.args().skip(2).any(|pattern| matches(pattern, name));
-    request[1].eq_ignore_ascii_case(b"GET") && Settings::NAMES.into_iter().any(is_wanted)
-}
-
-fn get(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    let wanted = |name: &str| request.args().skip(2).any(|pattern| matches(pattern, name));
-    let found: Vec<_> = PARAMETERS.iter().filter(|(name, ..)| wanted(name)).collect();
-    reply.map(found.len());
+fn get(call: &mut Call<'_>) -> Outcome {
+    let found = matching(call.request);
+    call.reply.map(found.len());
     for parameter in found {
-        reply.bulk(parameter.0.as_bytes());
-        reply.bulk(current(turn, parameter).as_bytes());
+        call.reply.bulk(parameter.0.as_bytes());
+        call.reply.bulk(current(call.node, parameter).as_bytes());
     }
+    DONE
 }
 
-/// The value in force.
-fn current(turn: &Turn, (name, value, change): &Parameter) -> String {
+fn names_cluster_setting(request: Request<'_>) -> bool {
+    matching(request).iter().any(|(.., change)| matches!(change, Cluster))
+}
+
+/// The parameters that match a pattern of `CONFIG GET`, in any case. Only `*` and `?` are special.
+fn matching(request: Request<'_>) -> Vec<&'static Parameter> {
+    /// Longer than any name with a `*` around each letter.
+    const LENGTH_MAX: usize = 128;
+    let mut is_found = [false; PARAMETERS.len()];
+    for mut text in request.args().skip(2).map(<[u8]>::to_ascii_lowercase) {
+        text.dedup_by(|byte, before| (*byte, *before) == (b'*', b'*'));
+        let is_plain = text.len() <= LENGTH_MAX && !text.contains(&b'[') && !text.contains(&b'\\');
+        let Some(pattern) = is_plain.then(|| Pattern::parse(&text)).flatten() else { continue };
+        for (is_found, (name, ..)) in is_found.iter_mut().zip(PARAMETERS) {
+            *is_found |= pattern.matches(name.as_bytes());
+        }
+    }
+    PARAMETERS.iter().zip(is_found).filter_map(|(it, is_found)| is_found.then_some(it)).collect()
+}
+
+fn current(node: NodeView<'_>, (name, value, change): &Parameter) -> String {
     if matches!(change, Cluster) {
-        return turn.shared.store.settings().get(name);
+        return node.shared.store.settings().get(name);
     }
-    let kept = turn.front.kept.lock().get(name).cloned();
-    kept.unwrap_or_else(|| value(&turn.front))
+    let kept = node.front.kept.lock().get(name).cloned();
+    kept.unwrap_or_else(|| value(node.front))
 }
 
-/// `CONFIG SET name value [name value ...]`: all of them, or none. Gives what the log must change.
-fn set(turn: &Turn, request: Request<'_>) -> Result<Option<Vec<u8>>, String> {
-    let front = &turn.front;
-    let words: Vec<&[u8]> = request.args().skip(2).collect();
-    if !words.len().is_multiple_of(2) {
-        return Err("ERR syntax error".to_owned());
+/// Sets all the parameters, or none.
+fn set(call: &mut Call<'_>) -> Outcome {
+    let front = call.node.front;
+    if !call.args.len().is_multiple_of(2) {
+        return Err(SYNTAX);
     }
     let mut found: Vec<(&Parameter, &[u8])> = Vec::new();
-    for pair in words.chunks_exact(2) {
-        let is_it = |(name, ..): &&Parameter| pair[0].eq_ignore_ascii_case(name.as_bytes());
-        let parameter = PARAMETERS.iter().find(is_it).ok_or_else(|| {
-            let name = String::from_utf8_lossy(pair[0]).replace(['\r', '\n'], " ");
-            format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'")
+    for (name, value) in call.args.pairs() {
+        let parameter = PARAMETERS.iter().find(|it| name.eq_ignore_ascii_case(it.0.as_bytes()));
+        let parameter = parameter.ok_or_else(|| {
+            format!("ERR Unknown option or number of arguments for CONFIG SET - '{}'", shown(name))
         })?;
         if found.iter().any(|(other, _)| other.0 == parameter.0) {
-            return Err(refusal(parameter.0, "duplicate parameter"));
+            return Err(refusal(parameter.0, "duplicate parameter").into());
         }
-        found.push((parameter, pair[1]));
+        found.push((parameter, value));
     }
     let (mut numbers, mut settings, mut named) = (Vec::new(), Settings::default(), Vec::new());
     for (parameter, value) in &found {
@@ -177,7 +177,7 @@ fn set(turn: &Turn, request: Request<'_>) -> Result<Option<Vec<u8>>, String> {
             settings.set(name, value).map_err(|why| refusal(name, why))?;
             named.push(*name);
         }
-        let number = change.check(&current(turn, parameter), value);
+        let number = change.check(&current(call.node, parameter), value);
         numbers.push(number.map_err(|why| refusal(name, &why))?);
     }
     for (((name, first, change), value), number) in found.into_iter().zip(numbers) {
@@ -194,7 +194,11 @@ fn set(turn: &Turn, request: Request<'_>) -> Result<Option<Vec<u8>>, String> {
             (Setting(_) | Never(_) | Cluster | Change::SlowLog { .. }, _) => {}
         }
     }
-    Ok((!named.is_empty()).then(|| settings.encode(named.into_iter())))
+    if named.is_empty() {
+        call.ok()
+    } else {
+        Ok(Next::Configure(settings.encode(named.into_iter())))
+    }
 }
 
 fn refusal(name: &str, why: &str) -> String {
@@ -211,7 +215,7 @@ impl Change {
         let is_current = value.eq_ignore_ascii_case(current.as_bytes());
         match self {
             Self::SlowLog { least, most, .. } => {
-                let number = session::parse_integer(value).ok_or(NO_INTEGER)?;
+                let number = decimal::parse(value).ok_or(NO_INTEGER)?;
                 if !(least..=most).contains(&number) {
                     return Err(format!("argument must be between {least} and {most} inclusive"));
                 }
@@ -223,7 +227,7 @@ impl Change {
                 let is_word = [&b"yes"[..], b"no"].iter().any(|it| value.eq_ignore_ascii_case(it));
                 is_word.then_some(None).ok_or("argument must be 'yes' or 'no'".to_owned())
             }
-            Self::Kept => match session::parse_integer(value) {
+            Self::Kept => match decimal::parse(value) {
                 Some(0..) => Ok(None),
                 Some(_) => Err("argument must not be negative".to_owned()),
                 None => Err(NO_INTEGER.to_owned()),
@@ -239,70 +243,36 @@ impl Change {
 
 const NO_INTEGER: &str = "argument couldn't be parsed into an integer";
 
-/// `CONFIG REWRITE`: the settings file is written by people, and tells the truth unless `CONFIG
-/// SET` changed something since.
-fn rewrite(front: &Front) -> Result<(), String> {
-    let Some(file) = &front.identity.settings_file else {
-        return Err("ERR The server is running without a config file".to_owned());
-    };
+/// Never writes the settings file. It succeeds if `CONFIG SET` has changed nothing to write.
+fn rewrite(call: &mut Call<'_>) -> Outcome {
+    let front = call.node.front;
+    let file = front.identity.settings_file.as_ref();
+    let file = file.ok_or("ERR The server is running without a config file")?.display();
     if front.slow_log.is_as_at_start() && front.kept.lock().is_empty() {
-        return Ok(());
+        return call.ok();
     }
-    let file = file.display();
-    Err(format!("ERR Rewriting config file: {file} has no place for what CONFIG SET changed"))
+    Err(format!("ERR Rewriting config file: {file} has no place for what CONFIG SET changed")
+        .into())
 }
 
-/// `CONFIG RESETSTAT`
-fn reset_counts(turn: &Turn) {
-    let (front, shared) = (&turn.front, &turn.shared);
-    let totals = [
-        &shared.commands_total,
-        &shared.connections_total,
-        &front.input_total,
-        &front.output_total,
-        &front.refused,
-    ];
+fn reset_stats(call: &mut Call<'_>) -> Outcome {
+    let NodeView { front, shared, .. } = call.node;
+    let totals = [&shared.commands_total, &shared.connections_total, &front.refused];
     totals.into_iter().for_each(|total| total.store(0, Ordering::Relaxed));
-    *front.rates.lock() = Default::default();
-    *front.tally.lock() = Default::default();
-}
-
-fn seconds(span: Span) -> u64 {
-    span.millis() / 1000
-}
-
-/// Whether `name` has the form of `pattern`, in any case: `*` is any text, `?` any character.
-///
-/// Goes back to the last `*` only, which suffices and keeps the time below the product of the
-/// lengths (CVE-2022-36021).
-fn matches(pattern: &[u8], name: &str) -> bool {
-    let name = name.as_bytes();
-    let (mut at, mut next) = (0, 0);
-    let mut star: Option<(usize, usize)> = None;
-    while next < name.len() {
-        match pattern.get(at) {
-            Some(b'*') => {
-                star = Some((at, next));
-                at += 1;
-            }
-            Some(byte) if *byte == b'?' || byte.eq_ignore_ascii_case(&name[next]) => {
-                at += 1;
-                next += 1;
-            }
-            Some(_) | None => {
-                let Some((star_at, covered)) = star else { return false };
-                star = Some((star_at, covered + 1));
-                at = star_at + 1;
-                next = covered + 1;
-            }
-        }
-    }
-    pattern[at..].iter().all(|byte| *byte == b'*')
+    front.totals.reset();
+    call.ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use warlock_store::conformance::with_request;
+
     use super::*;
+
+    fn finds_save(pattern: &str) -> bool {
+        let found = with_request(&[b"CONFIG", b"GET", pattern.as_bytes()], |it| matching(*it));
+        found.iter().any(|(name, ..)| *name == "save")
+    }
 
     #[test]
     fn parameters_are_in_order_and_once() {
@@ -310,14 +280,21 @@ mod tests {
     }
 
     #[test]
-    fn patterns_match_as_in_redis() {
-        for pattern in ["save", "SAVE", "s*", "*", "s?ve", "*e", "s**e", "*a*"] {
-            assert!(matches(pattern.as_bytes(), "save"), "{pattern}");
+    fn every_cluster_setting_is_a_parameter() {
+        let names = PARAMETERS.iter().filter(|it| matches!(it.2, Cluster)).map(|it| it.0);
+        let mut expected = Settings::NAMES;
+        expected.sort_unstable();
+        assert!(names.eq(expected));
+    }
+
+    #[test]
+    fn patterns_have_stars_and_question_marks_only() {
+        for pattern in ["save", "SAVE", "s*", "*", "s?ve", "*e", "s**e", "*a*", &"*".repeat(999)] {
+            assert!(finds_save(pattern), "{pattern}");
         }
-        for pattern in ["", "sav", "saves", "?", "s?e", "*x*", "a*"] {
-            assert!(!matches(pattern.as_bytes(), "save"), "{pattern}");
+        for pattern in ["", "sav", "saves", "?", "s?e", "*x*", "a*", "[s]ave", "\\save"] {
+            assert!(!finds_save(pattern), "{pattern}");
         }
-        let hostile = "*a".repeat(10_000);
-        assert!(!matches(hostile.as_bytes(), &"a".repeat(64)));
+        assert!(!finds_save(&"*a".repeat(10_000)));
     }
 }

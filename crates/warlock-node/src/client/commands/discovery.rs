@@ -1,65 +1,248 @@
-//! `SENTINEL` and `CLUSTER`: the same cluster, for clients that look for a master in these ways.
+//! `CLUSTER` and `SENTINEL`, for clients that find the master in one of these ways.
 //!
-//! Every node is its own sentinel, and the cluster has one shard with all slots. Both are answered
-//! once a master has confirmed that it is one, so a hand-over delays them and no more.
+//! The cluster appears as one shard with all hash slots, and every node as its own sentinel. Both
+//! commands wait until a master has confirmed its role, so a leadership transfer only delays them.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
-use warlock_resp::{ReplyWriter, Request};
-use warlock_store::{CommandSpec, key_slot};
+use warlock_resp::ReplyWriter;
+use warlock_store::{CommandError, key_slot};
 
+use super::call::{Call, DONE, Outcome, integer};
+use super::row::{Function, Needs, Row, command, family, reply_help, subcommand};
+use crate::api::replies::NO_MASTER;
 use crate::api::status::{NodeStatus, Role, State, Status};
-use crate::client::Pose;
-use crate::client::commands::topology::{integer, status};
-use crate::client::connection::state::Session;
-use crate::client::worker::Turn;
+use crate::client::front::Pose;
 use crate::util::address::split_address;
 
-/// Answers `SENTINEL`. Whatever name a client asks for means this cluster.
-pub(crate) fn sentinel(
-    turn: &Turn,
-    spec: &CommandSpec,
-    request: Request<'_>,
-    reply: &mut ReplyWriter<'_>,
-) {
-    let status = status(turn);
-    let (master, name) =
-        (master(&status), String::from_utf8_lossy(request.arg(2).unwrap_or_default()));
-    match (spec.specific(&request).map_or("", CommandSpec::short_name), master) {
-        ("help", _) => warlock_store::help_reply(spec, reply),
-        ("myid", _) => reply.bulk(long_id(status.local).as_bytes()),
-        ("sentinels", _) => describe_all(&status, |it| it.id != status.local, "sentinel", reply),
-        ("replicas" | "slaves", _) => {
-            describe_all(&status, |it| it.role != Role::Master, "slave", reply);
-        }
-        ("get-master-addr-by-name", None) => reply.null_array(),
-        ("masters", None) => reply.array(0),
-        ("ckquorum", None) => reply.error("NOQUORUM no master with a quorum can be reached"),
-        (_, None) => reply.error(NO_MASTER),
-        ("get-master-addr-by-name", Some(master)) => {
-            let (host, port) = split_address(&master.addr);
-            reply.array(2);
-            reply.bulk(host.as_bytes());
-            reply.bulk(port.to_string().as_bytes());
-        }
-        ("masters", Some(master)) => {
-            reply.array(status.master_names().count());
-            status.master_names().for_each(|name| describe(&status, master, name, "master", reply));
-        }
-        ("ckquorum", Some(_)) => reply.simple("OK the master has a quorum"),
-        (_, Some(master)) => describe(&status, master, &name, "master", reply),
+const HELP: &str = "Show helpful text about the different subcommands";
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    command("asking", 1, |call| call.ok(), "fast", "cluster").categories("connection")
+        .docs("3.0.0", "O(1)", "Accepted, as no slot ever moves"),
+    family("cluster", "loading stale", "cluster")
+        .docs("3.0.0", "Depends on subcommand", "See the cluster as one shard with all slots"),
+    cluster("cluster|help", 2, |call| cluster_status(call).and_then(|_| reply_help(call)), HELP),
+    cluster("cluster|info", 2, info, "Get the state of the cluster"),
+    cluster("cluster|keyslot", 3, slot_of_key, "Get the hash slot of a key").usage("name"),
+    cluster("cluster|myid", 2, node_id, "Get the id of this node"),
+    cluster("cluster|myshardid", 2, shard_id, "Get the id of the shard"),
+    cluster("cluster|nodes", 2, nodes, "Describe all nodes"),
+    cluster("cluster|replicas", 3, replicas, "Describe the followers").usage("node-id"),
+    cluster("cluster|shards", 2, shards, "Describe the shard"),
+    cluster("cluster|slaves", 3, replicas, "Describe the followers").usage("node-id"),
+    cluster("cluster|slots", 2, slots, "Get the nodes that have the slots"),
+    family("sentinel", "loading stale", "sentinel")
+        .docs("2.8.4", "Depends on subcommand", "See this node as a sentinel of its cluster"),
+    named("sentinel|ckquorum", check_quorum, "Find out whether the master has a quorum"),
+    named("sentinel|get-master-addr-by-name", master_address, "Get the address of the master"),
+    sentinel("sentinel|help", 2, reply_help, HELP),
+    named("sentinel|master", describe_master, "Describe the master"),
+    sentinel("sentinel|masters", 2, masters, "Describe the master under each of its names"),
+    sentinel("sentinel|myid", 2, sentinel_id, "Get the id of this node"),
+    named("sentinel|replicas", followers, "Describe the followers"),
+    named("sentinel|sentinels", sentinels, "Describe the other nodes"),
+    named("sentinel|slaves", followers, "Describe the followers"),
+];
+
+const fn cluster(name: &'static str, arity: i8, function: Function, summary: &'static str) -> Row {
+    sentinel(name, arity, function, summary).docs("3.0.0", "O(1)", summary)
+}
+
+const fn sentinel(name: &'static str, arity: i8, function: Function, summary: &'static str) -> Row {
+    let row = subcommand(name, arity, function, "loading stale");
+    row.needs(Needs::FreshState).docs("2.8.4", "O(1)", summary)
+}
+
+/// A `SENTINEL` subcommand that takes the name of a master. Every name means this cluster.
+const fn named(name: &'static str, function: Function, summary: &'static str) -> Row {
+    sentinel(name, 3, function, summary).usage("master-name")
+}
+
+/// The status for a `CLUSTER` subcommand. StackExchange.Redis probes every server with one, and
+/// gives up databases and multi-key commands if it gets an answer.
+fn cluster_status(call: &Call<'_>) -> Result<Arc<Status>, CommandError> {
+    let only_probes = call.connection.client.names().library.starts_with("SE.Redis");
+    if only_probes && call.node.front.identity.pose != Pose::Cluster {
+        return Err("ERR This instance has cluster support disabled".into());
     }
+    Ok(call.node.status())
+}
+
+fn info(call: &mut Call<'_>) -> Outcome {
+    let status = cluster_status(call)?;
+    let (all, has_master) = (LAST_SLOT + 1, status.master.is_some());
+    let served = if has_master { all } else { 0 };
+    let numbers = [
+        ("slots_assigned", all),
+        ("slots_ok", served),
+        ("slots_pfail", 0),
+        ("slots_fail", all - served),
+        ("known_nodes", integer(status.nodes.len())),
+        ("size", 1),
+        ("current_epoch", integer(status.view)),
+        ("my_epoch", integer(status.view)),
+    ];
+    let mut text = format!("cluster_state:{}\r\n", if has_master { "ok" } else { "fail" });
+    for (name, number) in numbers {
+        let _ = write!(text, "cluster_{name}:{number}\r\n");
+    }
+    call.text(&text)
+}
+
+fn slot_of_key(call: &mut Call<'_>) -> Outcome {
+    let slot = key_slot(call.args.next()?);
+    cluster_status(call).and_then(|_| call.integer(slot))
+}
+
+fn node_id(call: &mut Call<'_>) -> Outcome {
+    cluster_status(call).and_then(|status| call.bulk(long_id(status.local)))
+}
+
+fn shard_id(call: &mut Call<'_>) -> Outcome {
+    cluster_status(call).and_then(|_| call.bulk(long_id(0)))
+}
+
+fn nodes(call: &mut Call<'_>) -> Outcome {
+    let status = cluster_status(call)?;
+    let master = master(&status).ok_or(NO_MASTER)?;
+    call.text(&known(&status).map(|node| line(&status, master, node) + "\n").collect::<String>())
+}
+
+fn replicas(call: &mut Call<'_>) -> Outcome {
+    let status = cluster_status(call)?;
+    let master = master(&status).ok_or(NO_MASTER)?;
+    let followers = || known(&status).filter(|node| node.id != master.id);
+    call.reply.array(followers().count());
+    followers().for_each(|node| call.reply.bulk(line(&status, master, node).as_bytes()));
+    DONE
+}
+
+fn shards(call: &mut Call<'_>) -> Outcome {
+    let (status, reply) = (cluster_status(call)?, &mut call.reply);
+    master(&status).ok_or(NO_MASTER)?;
+    reply.array(1);
+    reply.map(2);
+    reply.bulk(b"slots");
+    reply.array(2);
+    reply.integer(0);
+    reply.integer(LAST_SLOT);
+    reply.bulk(b"nodes");
+    reply.array(known(&status).count());
+    for node in known(&status) {
+        let (host, port) = split_address(&node.addr);
+        let role = if node.role == Role::Master { "master" } else { "replica" };
+        let health = match node.state {
+            State::Up => "online",
+            State::Recovering => "loading",
+            State::Down | State::Faulty => "fail",
+        };
+        reply.map(7);
+        for word in
+            ["id", &long_id(node.id), "ip", host, "endpoint", host, "role", role, "health", health]
+        {
+            reply.bulk(word.as_bytes());
+        }
+        for (name, number) in [("port", port.into()), ("replication-offset", integer(node.applied))]
+        {
+            reply.bulk(name.as_bytes());
+            reply.integer(number);
+        }
+    }
+    DONE
+}
+
+fn slots(call: &mut Call<'_>) -> Outcome {
+    let (status, reply) = (cluster_status(call)?, &mut call.reply);
+    let master = master(&status).ok_or(NO_MASTER)?;
+    let followers = || known(&status).filter(|it| it.id != master.id && it.state == State::Up);
+    reply.array(1);
+    reply.array(3 + followers().count());
+    reply.integer(0);
+    reply.integer(LAST_SLOT);
+    for node in [master].into_iter().chain(followers()) {
+        let (host, port) = split_address(&node.addr);
+        reply.array(4);
+        reply.bulk(host.as_bytes());
+        reply.integer(port.into());
+        reply.bulk(long_id(node.id).as_bytes());
+        reply.map(0);
+    }
+    DONE
+}
+
+/// A line of `CLUSTER NODES`.
+fn line(status: &Status, master: &NodeStatus, node: &NodeStatus) -> String {
+    let ((host, port), (_, peer_port)) = (split_address(&node.addr), split_address(&node.peer));
+    let own = if node.id == status.local { "myself," } else { "" };
+    let (failed, link) =
+        if node.state == State::Down { (",fail", "disconnected") } else { ("", "connected") };
+    let (role, followed, slots) = match node.id == master.id {
+        true => ("master", "-".to_owned(), format!(" 0-{LAST_SLOT}")),
+        false => ("slave", long_id(master.id), String::new()),
+    };
+    let (id, epoch) = (long_id(node.id), status.view);
+    format!(
+        "{id} {host}:{port}@{peer_port} {own}{role}{failed} {followed} 0 0 {epoch} {link}{slots}"
+    )
+}
+
+fn check_quorum(call: &mut Call<'_>) -> Outcome {
+    master(&call.node.status()).ok_or("NOQUORUM no master with a quorum can be reached")?;
+    call.reply.simple("OK the master has a quorum");
+    DONE
+}
+
+fn master_address(call: &mut Call<'_>) -> Outcome {
+    match master(&call.node.status()).map(|master| split_address(&master.addr)) {
+        Some((host, port)) => {
+            call.reply.array(2);
+            call.reply.bulk(host.as_bytes());
+            call.reply.bulk(port.to_string().as_bytes());
+        }
+        None => call.reply.null_array(),
+    }
+    DONE
+}
+
+fn describe_master(call: &mut Call<'_>) -> Outcome {
+    let (status, name) = (call.node.status(), String::from_utf8_lossy(call.args.next()?));
+    describe(&status, master(&status).ok_or(NO_MASTER)?, &name, "master", &mut call.reply);
+    DONE
+}
+
+fn masters(call: &mut Call<'_>) -> Outcome {
+    let status = call.node.status();
+    let all = || status.master_names().filter_map(|name| Some((name, master(&status)?)));
+    call.reply.array(all().count());
+    all().for_each(|(name, master)| describe(&status, master, name, "master", &mut call.reply));
+    DONE
+}
+
+fn sentinel_id(call: &mut Call<'_>) -> Outcome {
+    call.bulk(long_id(call.node.status().local))
+}
+
+fn followers(call: &mut Call<'_>) -> Outcome {
+    describe_all(call, "slave", |_, node| node.role != Role::Master)
+}
+
+fn sentinels(call: &mut Call<'_>) -> Outcome {
+    describe_all(call, "sentinel", |status, node| node.id != status.local)
 }
 
 fn describe_all(
-    status: &Status,
-    is_meant: impl Fn(&NodeStatus) -> bool,
+    call: &mut Call<'_>,
     kind: &str,
-    reply: &mut ReplyWriter<'_>,
-) {
-    let nodes = || known(status).filter(|node| is_meant(node));
-    reply.array(nodes().count());
-    nodes().for_each(|node| describe(status, node, &node.addr, kind, reply));
+    is_one: fn(&Status, &NodeStatus) -> bool,
+) -> Outcome {
+    let status = call.node.status();
+    let nodes = || known(&status).filter(|node| is_one(&status, node));
+    call.reply.array(nodes().count());
+    nodes().for_each(|node| describe(&status, node, &node.addr, kind, &mut call.reply));
+    DONE
 }
 
 fn describe(
@@ -98,156 +281,19 @@ fn describe(
     }
 }
 
-/// Answers `CLUSTER`.
-pub(crate) fn cluster(
-    session: &Session,
-    turn: &Turn,
-    spec: &CommandSpec,
-    request: Request<'_>,
-    reply: &mut ReplyWriter<'_>,
-) {
-    let status = status(turn);
-    // It asks every server, and gives up databases and keys of several slots if it gets an answer.
-    let only_probes = session.client.names().library.starts_with("SE.Redis");
-    match (spec.specific(&request).map_or("", CommandSpec::short_name), master(&status)) {
-        _ if only_probes && turn.front.identity.pose != Pose::Cluster => {
-            reply.error("ERR This instance has cluster support disabled");
-        }
-        ("help", _) => warlock_store::help_reply(spec, reply),
-        ("keyslot", _) => reply.integer(key_slot(&request[2]).into()),
-        ("myid", _) => reply.bulk(long_id(status.local).as_bytes()),
-        ("myshardid", _) => reply.bulk(long_id(0).as_bytes()),
-        ("info", _) => reply.verbatim("txt", summary(&status).as_bytes()),
-        (_, None) => reply.error(NO_MASTER),
-        ("slots", Some(master)) => slots(&status, master, reply),
-        ("shards", Some(_)) => shards(&status, reply),
-        ("nodes", Some(master)) => {
-            let lines: String = known(&status).map(|it| line(&status, master, it) + "\n").collect();
-            reply.verbatim("txt", lines.as_bytes());
-        }
-        (_, Some(master)) => {
-            let followers = || known(&status).filter(|node| node.id != master.id);
-            reply.array(followers().count());
-            followers().for_each(|node| reply.bulk(line(&status, master, node).as_bytes()));
-        }
-    }
-}
-
-/// Where a command belongs, if this node sends clients on and is not the master.
-pub(crate) fn redirection(
-    session: &Session,
-    turn: &Turn,
-    spec: &CommandSpec,
-    request: &Request<'_>,
-) -> Option<String> {
-    // The programs of this project know that any node will do.
-    let knows_better = || session.client.names().library.starts_with("warlock-");
-    if turn.shared.lease.held(|| turn.now).is_some() || knows_better() {
-        return None;
-    }
-    let (status, slot) = (status(turn), key_slot(spec.keys_named(request).first()?));
-    let (host, port) = split_address(&master(&status).filter(|it| it.id != status.local)?.addr);
-    Some(format!("MOVED {slot} {host}:{port}"))
-}
-
-fn slots(status: &Status, master: &NodeStatus, reply: &mut ReplyWriter<'_>) {
-    let followers = || known(status).filter(|node| node.id != master.id && node.state == State::Up);
-    reply.array(1);
-    reply.array(3 + followers().count());
-    reply.integer(0);
-    reply.integer(LAST_SLOT);
-    for node in [master].into_iter().chain(followers()) {
-        let (host, port) = split_address(&node.addr);
-        reply.array(4);
-        reply.bulk(host.as_bytes());
-        reply.integer(port.into());
-        reply.bulk(long_id(node.id).as_bytes());
-        reply.map(0);
-    }
-}
-
-fn shards(status: &Status, reply: &mut ReplyWriter<'_>) {
-    reply.array(1);
-    reply.map(2);
-    reply.bulk(b"slots");
-    reply.array(2);
-    reply.integer(0);
-    reply.integer(LAST_SLOT);
-    reply.bulk(b"nodes");
-    reply.array(known(status).count());
-    for node in known(status) {
-        let (host, port) = split_address(&node.addr);
-        let role = if node.role == Role::Master { "master" } else { "replica" };
-        let health = match node.state {
-            State::Up => "online",
-            State::Recovering => "loading",
-            State::Down | State::Faulty => "fail",
-        };
-        reply.map(7);
-        for word in
-            ["id", &long_id(node.id), "ip", host, "endpoint", host, "role", role, "health", health]
-        {
-            reply.bulk(word.as_bytes());
-        }
-        for (name, number) in [("port", port.into()), ("replication-offset", integer(node.applied))]
-        {
-            reply.bulk(name.as_bytes());
-            reply.integer(number);
-        }
-    }
-}
-
-/// A line of `CLUSTER NODES`.
-fn line(status: &Status, master: &NodeStatus, node: &NodeStatus) -> String {
-    let ((host, port), (_, peer_port)) = (split_address(&node.addr), split_address(&node.peer));
-    let own = if node.id == status.local { "myself," } else { "" };
-    let (failed, link) =
-        if node.state == State::Down { (",fail", "disconnected") } else { ("", "connected") };
-    let (role, followed, slots) = match node.id == master.id {
-        true => ("master", "-".to_owned(), format!(" 0-{LAST_SLOT}")),
-        false => ("slave", long_id(master.id), String::new()),
-    };
-    let (id, epoch) = (long_id(node.id), status.view);
-    format!(
-        "{id} {host}:{port}@{peer_port} {own}{role}{failed} {followed} 0 0 {epoch} {link}{slots}"
-    )
-}
-
-/// What `CLUSTER INFO` says.
-fn summary(status: &Status) -> String {
-    let (all, has_master) = (LAST_SLOT + 1, status.master.is_some());
-    let served = if has_master { all } else { 0 };
-    let numbers = [
-        ("slots_assigned", all),
-        ("slots_ok", served),
-        ("slots_pfail", 0),
-        ("slots_fail", all - served),
-        ("known_nodes", integer(status.nodes.len() as u64)),
-        ("size", 1),
-        ("current_epoch", integer(status.view)),
-        ("my_epoch", integer(status.view)),
-    ];
-    let mut text = format!("cluster_state:{}\r\n", if has_master { "ok" } else { "fail" });
-    for (name, number) in numbers {
-        let _ = write!(text, "cluster_{name}:{number}\r\n");
-    }
-    text
-}
-
-/// The members whose address for clients is known.
+/// The members whose client address is known.
 fn known(status: &Status) -> impl Iterator<Item = &NodeStatus> {
     status.nodes.iter().filter(|node| !node.addr.is_empty())
 }
 
-fn master(status: &Status) -> Option<&NodeStatus> {
+/// The master, if its client address is known.
+pub(crate) fn master(status: &Status) -> Option<&NodeStatus> {
     known(status).find(|node| Some(node.id) == status.master)
 }
 
-/// The id of a node as Redis has them.
+/// A node id in the form of Redis.
 fn long_id(node: u16) -> String {
     format!("{node:040}")
 }
 
 const LAST_SLOT: i64 = 16383;
-
-const NO_MASTER: &str = "CLUSTERDOWN no master with a quorum can be reached";

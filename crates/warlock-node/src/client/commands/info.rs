@@ -1,22 +1,33 @@
-//! `INFO`: facts of this node under the names that Redis gives them, and a section of its own.
+//! `INFO` and `ROLE`: the state of this node under the names that Redis uses.
 
 use std::fmt::{Display, Write as _};
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::Instant;
-use warlock_resp::{ReplyWriter, Request};
+use warlock_resp::Request;
 
-use crate::api::status::{NodeStatus, State};
+use super::call::{Call, DONE, NodeView, Outcome, integer};
+use super::command_table;
+use super::row::{Row, command};
+use crate::api::status::{NodeStatus, State, Status};
+use crate::client::state::DATABASES;
+use crate::util::address::split_address;
 
-use crate::client::commands::topology;
-use crate::client::connection::state::DATABASES;
-use crate::client::worker::Turn;
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    command("info", -1, info, "loading stale", "server").categories("dangerous")
+        .tips("nondeterministic_output request_policy:all_shards response_policy:special")
+        .docs("1.0.0", "O(1)", "Get information and statistics about the server")
+        .usage("[section [section ...]]"),
+    command("role", 1, role, "noscript loading stale fast", "server").categories("admin dangerous")
+        .docs("2.8.12", "O(1)", "Return the role of the instance in the context of replication"),
+];
 
 /// The Redis version whose commands this node speaks; clients choose features by it.
 pub(crate) const REDIS_VERSION: &str = "7.2.4";
 
 /// A section: its title, and what writes its lines.
-type Section = (&'static str, fn(&Turn, &mut Page));
+type Section = (&'static str, fn(NodeView<'_>, &mut Page));
 
 /// In the order of Redis. A field of Redis that this node cannot fill with what it knows is left
 /// out: dashboards show a gap, and no zero that means nothing.
@@ -31,26 +42,67 @@ const SECTIONS: &[Section] = &[
     ("Modules", |_, _| ()),
     (COMMAND_STATS, command_stats),
     ("Errorstats", error_stats),
-    ("Cluster", |turn, page| {
-        page.line("cluster_enabled", u8::from(topology::mode(turn) == "cluster"));
+    ("Cluster", |node, page| {
+        page.line("cluster_enabled", u8::from(node.mode() == "cluster"));
     }),
     ("Keyspace", keyspace),
     ("Warlock", warlock),
 ];
 
-/// The section that is long, so that who asks for no section does not get it.
+/// The one section that is too long to be included by default.
 const COMMAND_STATS: &str = "Commandstats";
 
-/// Answers `INFO`.
-pub(crate) fn run(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
+fn info(call: &mut Call<'_>) -> Outcome {
     let mut page = Page(String::with_capacity(4096));
-    for (title, write) in SECTIONS {
-        if is_wanted(title, request) {
-            page.title(title);
-            write(turn, &mut page);
-        }
+    for (title, write) in SECTIONS.iter().filter(|(title, _)| is_wanted(title, call.request)) {
+        page.title(title);
+        write(call.node, &mut page);
     }
-    reply.verbatim("txt", page.0.as_bytes());
+    call.text(&page.0)
+}
+
+fn role(call: &mut Call<'_>) -> Outcome {
+    let (status, applied) = (call.node.status(), integer(call.node.applied()));
+    let reply = &mut call.reply;
+    if call.node.poses_as_master() {
+        let followers: Vec<_> = others(&status).collect();
+        reply.array(3);
+        reply.bulk(b"master");
+        reply.integer(applied);
+        reply.array(followers.len());
+        for (host, port, node) in followers {
+            reply.array(3);
+            reply.bulk(host.as_bytes());
+            reply.bulk(port.to_string().as_bytes());
+            reply.bulk(node.applied.to_string().as_bytes());
+        }
+        return DONE;
+    }
+    let master = master_address(&status);
+    let (host, port) = master.unwrap_or(("", 0));
+    reply.array(5);
+    reply.bulk(b"slave");
+    reply.bulk(host.as_bytes());
+    reply.integer(i64::from(port));
+    reply.bulk(if master.is_some() { b"connected" } else { b"connect" });
+    reply.integer(applied);
+    DONE
+}
+
+/// The other nodes that are reachable, with their client addresses.
+fn others(status: &Status) -> impl Iterator<Item = (&str, u16, &NodeStatus)> {
+    let followers =
+        status.nodes.iter().filter(|node| node.id != status.local && node.state != State::Down);
+    followers.map(|node| {
+        let (host, port) = split_address(&node.addr);
+        (host, port, node)
+    })
+}
+
+/// The master's client address, if one is known.
+fn master_address(status: &Status) -> Option<(&str, u16)> {
+    let master = status.nodes.iter().find(|node| Some(node.id) == status.master)?;
+    Some(split_address(&master.addr))
 }
 
 fn is_wanted(title: &str, request: Request<'_>) -> bool {
@@ -82,54 +134,54 @@ impl Page {
     }
 }
 
-fn server(turn: &Turn, page: &mut Page) {
-    let identity = &turn.front.identity;
-    let process = turn.front.surroundings.process();
-    let uptime = turn.now.since(identity.started).millis() / 1000;
+fn server(node: NodeView<'_>, page: &mut Page) {
+    let identity = &node.front.identity;
+    let process = node.front.surroundings.process();
+    let uptime = node.now.since(identity.started).millis() / 1000;
     let file = identity.settings_file.as_ref().map(|path| path.display().to_string());
     page.line("redis_version", REDIS_VERSION);
     page.line("warlock_version", &identity.version);
-    page.line("warlock_feature_version", turn.shared.store.feature_version());
-    page.line("warlock_backend", turn.shared.store.backend());
-    page.line("redis_mode", topology::mode(turn));
+    page.line("warlock_feature_version", node.shared.store.feature_version());
+    page.line("warlock_backend", node.shared.store.backend());
+    page.line("redis_mode", node.mode());
     page.line("os", format_args!("{} {}", std::env::consts::OS, std::env::consts::ARCH));
     page.line("arch_bits", usize::BITS);
     page.line("monotonic_clock", "POSIX clock_gettime");
     page.line("multiplexing_api", "epoll");
     page.line("process_id", process.id);
     page.line("run_id", &identity.run_id);
-    page.line("tcp_port", turn.front.port);
-    page.line("server_time_usec", turn.front.surroundings.wall().micros());
+    page.line("tcp_port", node.front.port);
+    page.line("server_time_usec", node.front.surroundings.wall().micros());
     page.line("uptime_in_seconds", uptime);
     page.line("uptime_in_days", uptime / 86_400);
     page.line("hz", 10);
     page.line("configured_hz", 10);
     page.line("executable", process.executable.display());
     page.line("config_file", file.unwrap_or_default());
-    page.line("io_threads_active", u8::from(turn.front.workers > 1));
+    page.line("io_threads_active", u8::from(node.front.workers > 1));
 }
 
-fn clients(turn: &Turn, page: &mut Page) {
-    page.line("connected_clients", turn.shared.connections.load(Ordering::Relaxed));
+fn clients(node: NodeView<'_>, page: &mut Page) {
+    page.line("connected_clients", node.shared.connections.load(Ordering::Relaxed));
     page.line("cluster_connections", 0);
-    page.line("maxclients", turn.front.limits.connections);
-    let clients = turn.front.registry.all();
+    page.line("maxclients", node.front.limits.connections);
+    let clients = node.front.registry.all();
     let buffered = || clients.iter().map(|client| client.buffered());
     let input = buffered().map(|(input, _)| input).max();
     let output = buffered().map(|(_, output)| output).max();
     page.line("client_recent_max_input_buffer", input.unwrap_or(0));
     page.line("client_recent_max_output_buffer", output.unwrap_or(0));
-    page.line("blocked_clients", turn.front.blocked.load(Ordering::Relaxed));
-    let standings: Vec<_> = turn.front.registry.all().iter().map(|it| it.standing()).collect();
-    page.line("tracking_clients", standings.iter().filter(|it| it.redirection >= 0).count());
-    page.line("pubsub_clients", standings.iter().filter(|it| it.is_subscribed()).count());
-    page.line("cluster_blocked_clients", turn.shared.store.client_counts().blocked);
+    page.line("blocked_clients", node.front.blocked.load(Ordering::Relaxed));
+    let summaries: Vec<_> = node.front.registry.all().iter().map(|it| it.summary()).collect();
+    page.line("tracking_clients", summaries.iter().filter(|it| it.redirection >= 0).count());
+    page.line("pubsub_clients", summaries.iter().filter(|it| it.is_subscribed()).count());
+    page.line("cluster_blocked_clients", node.shared.store.client_counts().blocked);
 }
 
-fn memory(turn: &Turn, page: &mut Page) {
-    let process = turn.front.surroundings.process();
+fn memory(node: NodeView<'_>, page: &mut Page) {
+    let process = node.front.surroundings.process();
     let resident = process.resident_bytes;
-    let dataset = turn.shared.store.used_bytes();
+    let dataset = node.shared.store.used_bytes();
     page.size("used_memory", resident);
     page.size("used_memory_rss", resident);
     page.size("used_memory_peak", process.resident_bytes_max);
@@ -138,46 +190,46 @@ fn memory(turn: &Turn, page: &mut Page) {
     page.line("used_memory_dataset", dataset);
     page.line("used_memory_dataset_perc", percent(dataset, resident));
     page.size("total_system_memory", process.machine_bytes);
-    page.line("mem_clients_normal", crate::client::commands::memory::buffered(turn));
-    page.size("maxmemory", turn.front.limits.data);
-    page.line("maxmemory_policy", turn.shared.store.settings().get("maxmemory-policy"));
+    page.line("mem_clients_normal", super::memory::buffered(node));
+    page.size("maxmemory", node.front.limits.data);
+    page.line("maxmemory_policy", node.shared.store.settings().get("maxmemory-policy"));
     page.line("mem_allocator", "libc");
 }
 
-fn persistence(turn: &Turn, page: &mut Page) {
-    let loading = u8::from(turn.loading);
+fn persistence(node: NodeView<'_>, page: &mut Page) {
+    let loading = u8::from(node.is_loading);
     page.line("loading", loading);
     page.line("async_loading", 0);
     if loading == 1 {
         // Clients wait at least this long before they look again.
         page.line("loading_eta_seconds", 1);
     }
-    snapshots(turn, page);
+    snapshots(node, page);
     // The log of this node; taking a snapshot is what makes it shorter.
     page.line("aof_enabled", 1);
     page.line("aof_rewrite_in_progress", 0);
     // A node whose log cannot be written stops.
     page.line("aof_last_write_status", "ok");
-    page.line("aof_current_size", turn.shared.counters.log_bytes.load(Ordering::Relaxed));
+    page.line("aof_current_size", node.shared.counters.log_bytes.load(Ordering::Relaxed));
 }
 
 /// When the last snapshot was complete, in seconds of Unix time. Redis, too, says when it started
 /// if there was none since.
-pub(crate) fn last_save(turn: &Turn) -> u64 {
-    let last = turn.shared.snapshots.lock().last;
-    let saved = last.map_or(turn.front.identity.started, |(ended, _)| ended);
-    let wall = turn.front.surroundings.wall().micros() / 1_000_000;
-    wall.saturating_sub(turn.now.since(saved).millis() / 1000)
+pub(super) fn last_save(node: NodeView<'_>) -> u64 {
+    let last = node.shared.snapshots.lock().last;
+    let saved = last.map_or(node.front.identity.started, |(ended, _)| ended);
+    let wall = node.front.surroundings.wall().micros() / 1_000_000;
+    wall.saturating_sub(node.now.since(saved).millis() / 1000)
 }
 
 /// Snapshots, as Redis tells of its RDB files.
-fn snapshots(turn: &Turn, page: &mut Page) {
-    let history = *turn.shared.snapshots.lock();
-    let applied = turn.shared.counters.commands_applied.load(Ordering::Relaxed);
-    let seconds = |since: Instant| turn.now.since(since).millis() / 1000;
+fn snapshots(node: NodeView<'_>, page: &mut Page) {
+    let history = *node.shared.snapshots.lock();
+    let applied = node.shared.counters.commands_applied.load(Ordering::Relaxed);
+    let seconds = |since: Instant| node.now.since(since).millis() / 1000;
     page.line("rdb_changes_since_last_save", applied.saturating_sub(history.commands));
     page.line("rdb_bgsave_in_progress", u8::from(history.running.is_some()));
-    page.line("rdb_last_save_time", last_save(turn));
+    page.line("rdb_last_save_time", last_save(node));
     page.line("rdb_last_bgsave_status", if history.has_failed { "err" } else { "ok" });
     match history.last {
         Some((_, took)) => page.line("rdb_last_bgsave_time_sec", took.millis() / 1000),
@@ -187,16 +239,15 @@ fn snapshots(turn: &Turn, page: &mut Page) {
         Some((since, _)) => page.line("rdb_current_bgsave_time_sec", seconds(since)),
         None => page.line("rdb_current_bgsave_time_sec", -1),
     }
-    page.line("rdb_saves", turn.shared.counters.snapshots.load(Ordering::Relaxed));
+    page.line("rdb_saves", node.shared.counters.snapshots.load(Ordering::Relaxed));
 }
 
-fn stats(turn: &Turn, page: &mut Page) {
-    let front = &turn.front;
-    let totals = [&turn.shared.commands_total, &front.input_total, &front.output_total]
-        .map(|total| total.load(Ordering::Relaxed));
-    let [commands, input, output] = front.rates.lock().per_second(turn.now, totals);
+fn stats(node: NodeView<'_>, page: &mut Page) {
+    let front = &node.front;
+    let totals = front.totals.traffic(&node.shared.commands_total);
+    let [commands, input, output] = front.totals.per_second(node.now, totals);
     let kilobytes = |bytes: u64| format!("{}.{:02}", bytes / 1024, bytes % 1024 * 100 / 1024);
-    page.line("total_connections_received", turn.shared.connections_total.load(Ordering::Relaxed));
+    page.line("total_connections_received", node.shared.connections_total.load(Ordering::Relaxed));
     page.line("total_commands_processed", totals[0]);
     page.line("instantaneous_ops_per_sec", commands);
     page.line("total_net_input_bytes", totals[1]);
@@ -204,21 +255,21 @@ fn stats(turn: &Turn, page: &mut Page) {
     page.line("instantaneous_input_kbps", kilobytes(input));
     page.line("instantaneous_output_kbps", kilobytes(output));
     page.line("rejected_connections", front.refused.load(Ordering::Relaxed));
-    page.line("evicted_keys", turn.shared.store.evicted());
-    let [channels, patterns, shard_channels] = turn.shared.store.client_counts().topics;
+    page.line("evicted_keys", node.shared.store.evicted());
+    let [channels, patterns, shard_channels] = node.shared.store.client_counts().topics;
     page.line("pubsub_channels", channels);
     page.line("pubsub_patterns", patterns);
     page.line("pubsubshard_channels", shard_channels);
-    page.line("dismissed_clients", turn.front.dismissed.load(Ordering::Relaxed));
-    let errors: u64 = front.tally.lock().errors.values().sum();
+    page.line("dismissed_clients", node.front.dismissed.load(Ordering::Relaxed));
+    let errors: u64 = front.totals.stats().errors().values().sum();
     page.line("total_error_replies", errors);
 }
 
-fn replication(turn: &Turn, page: &mut Page) {
-    let status = topology::status(turn);
-    let applied = topology::applied(turn);
-    if topology::poses_as_master(turn) {
-        let followers: Vec<_> = topology::others(&status).collect();
+fn replication(node: NodeView<'_>, page: &mut Page) {
+    let status = node.status();
+    let applied = node.applied();
+    if node.poses_as_master() {
+        let followers: Vec<_> = others(&status).collect();
         page.line("role", "master");
         page.line("connected_slaves", followers.len());
         for (index, (host, port, node)) in followers.into_iter().enumerate() {
@@ -232,7 +283,7 @@ fn replication(turn: &Turn, page: &mut Page) {
             );
         }
     } else {
-        let master = topology::master_address(&status);
+        let master = master_address(&status);
         let (host, port) = master.unwrap_or(("", 0));
         page.line("role", "slave");
         page.line("master_host", host);
@@ -240,7 +291,7 @@ fn replication(turn: &Turn, page: &mut Page) {
         page.line("master_link_status", if master.is_some() { "up" } else { "down" });
         // A master is known for as long as it was heard of within its lease.
         page.line("master_last_io_seconds_ago", if master.is_some() { 0 } else { -1 });
-        page.line("master_sync_in_progress", u8::from(turn.loading));
+        page.line("master_sync_in_progress", u8::from(node.is_loading));
         page.line("slave_repl_offset", applied);
         page.line("slave_priority", 100);
         page.line("slave_read_only", 0);
@@ -259,8 +310,8 @@ fn link_state(node: &NodeStatus) -> &'static str {
     }
 }
 
-fn cpu(turn: &Turn, page: &mut Page) {
-    let process = turn.front.surroundings.process();
+fn cpu(node: NodeView<'_>, page: &mut Page) {
+    let process = node.front.surroundings.process();
     let seconds = |ticks: u64| format!("{}.{:02}0000", ticks / TICKS, ticks % TICKS);
     page.line("used_cpu_sys", seconds(process.system_ticks));
     page.line("used_cpu_user", seconds(process.user_ticks));
@@ -269,10 +320,9 @@ fn cpu(turn: &Turn, page: &mut Page) {
     page.line("used_cpu_user_children", seconds(0));
 }
 
-/// What commands were and cost this node's workers; what the log costs is not in it, as in Redis
-/// the disk is not.
-fn command_stats(turn: &Turn, page: &mut Page) {
-    for (name, count) in turn.front.tally.lock().commands() {
+/// The time that commands cost the workers. The log is not included, just as Redis omits the disk.
+fn command_stats(node: NodeView<'_>, page: &mut Page) {
+    for (name, count) in node.front.totals.stats().commands(command_table()) {
         let hundredths = count.nanos / count.calls.max(1) / 10;
         page.line(
             &format!("cmdstat_{name}"),
@@ -289,14 +339,14 @@ fn command_stats(turn: &Turn, page: &mut Page) {
     }
 }
 
-fn error_stats(turn: &Turn, page: &mut Page) {
-    for (word, count) in &turn.front.tally.lock().errors {
+fn error_stats(node: NodeView<'_>, page: &mut Page) {
+    for (word, count) in node.front.totals.stats().errors() {
         page.line(&format!("errorstat_{word}"), format_args!("count={count}"));
     }
 }
 
-fn keyspace(turn: &Turn, page: &mut Page) {
-    let store = &turn.shared.store;
+fn keyspace(node: NodeView<'_>, page: &mut Page) {
+    let store = &node.shared.store;
     for database in 0..DATABASES {
         let keys = store.keys(database);
         if keys > 0 {
@@ -308,10 +358,10 @@ fn keyspace(turn: &Turn, page: &mut Page) {
     }
 }
 
-fn warlock(turn: &Turn, page: &mut Page) {
-    let status = topology::status(turn);
-    page.line("cluster", &turn.front.identity.cluster);
-    page.line("node", turn.front.identity.node);
+fn warlock(node: NodeView<'_>, page: &mut Page) {
+    let status = node.status();
+    page.line("cluster", &node.front.identity.cluster);
+    page.line("node", node.front.identity.node);
     page.line("view", status.view);
     match status.master {
         Some(master) => page.line("master", master),
@@ -319,8 +369,8 @@ fn warlock(turn: &Turn, page: &mut Page) {
     }
     page.line("ballot", &status.ballot);
     page.line("members", status.nodes.len());
-    page.line("applied", topology::applied(turn));
-    page.line("log_time_us", turn.shared.store.log_time_us());
+    page.line("applied", node.applied());
+    page.line("log_time_us", node.shared.store.log_time_us());
 }
 
 /// `part` of `whole` in the form of Redis.

@@ -1,31 +1,35 @@
-//! `MEMORY`, except for `USAGE`, which reads the data.
+//! The `MEMORY` subcommands about the node. `MEMORY USAGE` is a data command.
 
-use warlock_resp::{ReplyWriter, Request};
-
+use super::call::{Call, DONE, NodeView, Outcome, integer};
+use super::row::{Row, help, subcommand};
 use crate::api::status::NodeStatus;
+use crate::client::state::DATABASES;
 
-use crate::client::commands::topology::{self, integer};
-use crate::client::connection::state::DATABASES;
-use crate::client::worker::Turn;
+const NONDETERMINISTIC: &str =
+    "nondeterministic_output request_policy:all_shards response_policy:special";
 
-/// Answers `MEMORY`.
-pub(crate) fn run(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    match request.arg(1).unwrap_or_default().to_ascii_lowercase().as_slice() {
-        b"doctor" => reply.verbatim("txt", diagnosis(&Facts::of(turn)).as_bytes()),
-        b"stats" => stats(&Facts::of(turn), reply),
-        b"purge" => reply.simple("OK"),
-        b"malloc-stats" => reply.bulk(b"Stats not supported for the current allocator"),
-        _ => {
-            if let Some(spec) = warlock_store::lookup(b"memory") {
-                warlock_store::help_reply(spec, reply);
-            }
-        }
-    }
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    subcommand("memory|doctor", 2, |call| call.text(&diagnosis(&Facts::of(call.node))), "")
+        .tips(NONDETERMINISTIC)
+        .docs("4.0.0", "O(1)", "Say what is wrong with the memory of this node"),
+    help("memory|help", "4.0.0"),
+    subcommand("memory|malloc-stats", 2, allocator_stats, "").tips(NONDETERMINISTIC)
+        .docs("4.0.0", "O(1)", "Accepted; the allocator has no statistics"),
+    subcommand("memory|purge", 2, |call| call.ok(), "")
+        .tips("request_policy:all_shards response_policy:all_succeeded")
+        .docs("4.0.0", "O(1)", "Accepted, as the allocator gives memory back by itself"),
+    subcommand("memory|stats", 2, stats, "").tips(NONDETERMINISTIC)
+        .docs("4.0.0", "O(N) for N clients", "Say what the memory of this node is used for"),
+];
+
+fn allocator_stats(call: &mut Call<'_>) -> Outcome {
+    call.bulk("Stats not supported for the current allocator")
 }
 
-/// What clients of this node hold: incomplete requests and unsent replies, in bytes.
-pub(crate) fn buffered(turn: &Turn) -> u64 {
-    let clients = turn.front.registry.all();
+/// Bytes of the incomplete requests and unsent replies of all clients.
+pub(super) fn buffered(node: NodeView<'_>) -> u64 {
+    let clients = node.front.registry.all();
     clients.iter().map(|client| client.buffered()).map(|(i, o)| (i + o) as u64).sum()
 }
 
@@ -43,24 +47,25 @@ struct Facts {
 }
 
 impl Facts {
-    fn of(turn: &Turn) -> Self {
-        let (process, store) = (turn.front.surroundings.process(), &turn.shared.store);
-        let status = topology::status(turn);
+    fn of(node: NodeView<'_>) -> Self {
+        let (process, store) = (node.front.surroundings.process(), &node.shared.store);
+        let status = node.status();
         let is_full = |node: &&NodeStatus| node.memory_full;
         Self {
             resident: process.resident_bytes,
             resident_max: process.resident_bytes_max,
             dataset: store.used_bytes(),
-            clients: buffered(turn),
-            clients_max: turn.front.limits.memory as u64,
+            clients: buffered(node),
+            clients_max: node.front.limits.memory as u64,
             keys: (0..DATABASES).map(|database| store.keys(database)).sum(),
             full: status.nodes.iter().filter(is_full).map(|node| node.id).collect(),
         }
     }
 }
 
-/// Answers `MEMORY STATS` with those facts of Redis that this node knows.
-fn stats(facts: &Facts, reply: &mut ReplyWriter<'_>) {
+/// Reports the fields of Redis that this node knows.
+fn stats(call: &mut Call<'_>) -> Outcome {
+    let (facts, reply) = (Facts::of(call.node), &mut call.reply);
     let counts = [
         ("peak.allocated", facts.resident_max),
         ("total.allocated", facts.resident),
@@ -83,6 +88,7 @@ fn stats(facts: &Facts, reply: &mut ReplyWriter<'_>) {
         reply.bulk(name.as_bytes());
         reply.double(share);
     }
+    DONE
 }
 
 /// `part` of `whole`, with two decimals.
@@ -91,7 +97,7 @@ fn percent(part: u64, whole: u64) -> f64 {
     f64::from(u32::try_from(hundredths).unwrap_or(u32::MAX)) / 100.0
 }
 
-/// What `MEMORY DOCTOR` says, to Sam as in Redis.
+/// The report of `MEMORY DOCTOR`, addressed to Sam as in Redis.
 fn diagnosis(facts: &Facts) -> String {
     let mut issues = Vec::new();
     if !facts.full.is_empty() {

@@ -1,13 +1,52 @@
-//! Connection commands: those that concern a connection or this node, not the data.
+//! Connection commands: those that concern the connection or the node, not the data.
+//!
+//! Each is one [row](row) and one function, side by side in one of the files here. The function
+//! gets a [`Call`](call::Call). `docs/internals/commands.md` shows how to add one.
 
-pub(crate) mod acl;
-pub(crate) mod client;
-pub(crate) mod config;
-pub(crate) mod discovery;
-pub(crate) mod info;
-pub(crate) mod maintenance;
-pub(crate) mod memory;
-pub(crate) mod monitor;
-pub(crate) mod server;
-pub(crate) mod slow_log;
-pub(crate) mod topology;
+mod acl;
+mod call;
+mod client;
+mod command;
+mod config;
+mod connection;
+mod diagnostics;
+mod discovery;
+mod info;
+mod maintenance;
+mod memory;
+mod monitor;
+mod row;
+mod server;
+mod table;
+mod tracking;
+mod transactions;
+mod wait;
+mod warlock;
+
+pub(super) use call::{Next, NodeView, OperationReply, ReplicasReply};
+pub(super) use discovery::master;
+pub(super) use maintenance::maintenance_notice;
+pub(super) use monitor::monitor_line;
+pub(super) use row::Needs;
+pub use table::command_table;
+pub(super) use table::{Command, Route, find, is_connection_command, look_up};
+
+/// The rows of all files, in the order in which `COMMAND` lists them.
+const ROWS: &[&[row::Row]] = &[
+    connection::COMMANDS,
+    transactions::COMMANDS,
+    client::COMMANDS,
+    tracking::COMMANDS,
+    maintenance::COMMANDS,
+    diagnostics::COMMANDS,
+    discovery::COMMANDS,
+    command::COMMANDS,
+    monitor::COMMANDS,
+    config::COMMANDS,
+    info::COMMANDS,
+    wait::COMMANDS,
+    server::COMMANDS,
+    acl::COMMANDS,
+    warlock::COMMANDS,
+    memory::COMMANDS,
+];

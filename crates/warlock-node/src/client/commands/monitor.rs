@@ -1,18 +1,36 @@
-//! `MONITOR`: a line for each command that a client sends to this node.
+//! `MONITOR`: pushes a line for each command that any client sends to this node.
 
 use std::io::Write as _;
 
 use warlock_resp::Request;
 
-use crate::client::Front;
-use crate::client::commands::slow_log::first_secret;
-use crate::client::connection::state::Session;
+use super::call::{Call, Outcome};
+use super::row::{Row, command};
+use crate::client::front::Front;
+use crate::client::front::slow_log::first_secret;
 use crate::client::limits::MONITORED_LENGTH_MAX;
+use crate::client::state::ConnectionState;
 
-/// The line for a command of this session, as a reply of RESP.
-pub(crate) fn line(front: &Front, session: &Session, request: Request<'_>) -> Vec<u8> {
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    command("monitor", 1, monitor, "admin noscript loading stale", "server")
+        .docs("1.0.0", "O(1)", "Be told of every command that clients send to this node"),
+];
+
+fn monitor(call: &mut Call<'_>) -> Outcome {
+    call.subscribers.set_monitor(call.connection.client.connection(), true, call.node.front);
+    call.connection.is_monitor = true;
+    call.ok()
+}
+
+/// The line for a request of this connection, encoded as a RESP reply.
+pub(crate) fn monitor_line(
+    front: &Front,
+    state: &ConnectionState,
+    request: Request<'_>,
+) -> Vec<u8> {
     let us = front.surroundings.wall().micros();
-    let (database, peer) = (session.database, session.client.peer());
+    let (database, peer) = (state.database, state.client.peer());
     let (seconds, fraction) = (us / 1_000_000, us % 1_000_000);
     let mut line = format!("+{seconds}.{fraction:06} [{database} {peer}]").into_bytes();
     let secrets = first_secret(request);

@@ -1,113 +1,114 @@
-//! Commands that operate a Redis server: what they mean for a node, or why they mean nothing.
+//! Commands that operate a Redis server, mapped to snapshots or refused with the reason.
 
 use std::sync::atomic::Ordering;
 
-use warlock_resp::{ReplyWriter, Request};
+use warlock_store::CommandError;
 
-use crate::client::commands::info::{self, REDIS_VERSION};
-use crate::client::commands::topology::integer;
-use crate::client::worker::Turn;
+use super::call::{Call, DONE, Next, Outcome};
+use super::info::{REDIS_VERSION, last_save};
+use super::row::{Needs, Row, command, family, help, subcommand};
+use crate::api::operations::Operation;
 
-/// Answers `LASTSAVE`.
-pub(crate) fn last_save(turn: &Turn, reply: &mut ReplyWriter<'_>) {
-    reply.integer(integer(info::last_save(turn)));
+const SNAPSHOT: &str = "admin noscript no_async_loading";
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    command("lastsave", 1, last_save_time, "loading stale fast", "server")
+        .categories("admin dangerous").tips("nondeterministic_output")
+        .docs("1.0.0", "O(1)", "Get the Unix time of the last snapshot of this node"),
+    command("save", 1, save, "admin noscript no_async_loading no_multi", "server")
+        .needs(Needs::Host)
+        .docs("1.0.0", "O(N) for N keys", "Take a snapshot, and wait until it is complete"),
+    command("bgsave", -1, save_in_background, SNAPSHOT, "server")
+        .docs("1.0.0", "O(1)", "Have this node take a snapshot").usage("[SCHEDULE]"),
+    command("bgrewriteaof", 1, rewrite_log, SNAPSHOT, "server")
+        .docs("1.0.0", "O(1)", "Have a snapshot take the place of the log of this node"),
+    family("module", "", "server")
+        .docs("4.0.0", "Depends on subcommand", "A container for module commands"),
+    help("module|help", "5.0.0"),
+    subcommand("module|list", 2, module_list, "admin noscript")
+        .tips("nondeterministic_output_order")
+        .docs("4.0.0", "O(1)", "List the loaded modules; there are none"),
+    subcommand("module|load", -3, refuse_module, SNAPSHOT)
+        .docs("4.0.0", "O(1)", "Refused: there are no modules").usage("path [arg [arg ...]]"),
+    subcommand("module|loadex", -3, refuse_module, SNAPSHOT)
+        .docs("7.0.0", "O(1)", "Refused: there are no modules").usage("path [arg [arg ...]]"),
+    subcommand("module|unload", 3, refuse_module, SNAPSHOT)
+        .docs("4.0.0", "O(1)", "Refused: there are no modules").usage("name"),
+    command("lolwut", -1, lolwut, "readonly fast", "server")
+        .docs("5.0.0", "O(1)", "Tell the version").usage("[VERSION version]"),
+    command("shutdown", -1, shutdown, "admin noscript loading stale no_multi allow_busy", "server")
+        .docs("1.0.0", "O(1)", "Refused: whoever started the node stops it")
+        .usage("[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]"),
+    command("debug", -2, debug, "admin noscript loading stale", "server")
+        .docs("1.0.0", "O(1)", "Refused: there are no debug commands")
+        .usage("subcommand [arg [arg ...]]"),
+];
+
+fn last_save_time(call: &mut Call<'_>) -> Outcome {
+    call.integer(last_save(call.node))
 }
 
-/// Answers `BGREWRITEAOF`: a snapshot takes the place of the log.
-pub(crate) fn rewrite_log(turn: &Turn, reply: &mut ReplyWriter<'_>) {
-    if is_taking_snapshot(turn) {
-        return reply.error("ERR Background append only file rewriting already in progress");
-    }
-    turn.shared.snapshot_wanted.store(true, Ordering::Relaxed);
-    reply.simple("Background append only file rewriting started");
+fn save(_: &mut Call<'_>) -> Outcome {
+    Ok(Next::Operate { operation: Operation::Save, reply: |_, reply| reply.simple("OK") })
 }
 
-/// Answers `BGSAVE`.
-pub(crate) fn save(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    match begin_snapshot(turn, request) {
-        Ok(text) => reply.simple(text),
-        Err(text) => reply.error(text),
-    }
-}
-
-/// `BGSAVE [SCHEDULE]`
-fn begin_snapshot(turn: &Turn, request: Request<'_>) -> Result<&'static str, &'static str> {
-    let is_scheduled = match (request.len(), request.arg(1)) {
-        (1, _) => false,
-        (2, Some(word)) if word.eq_ignore_ascii_case(b"SCHEDULE") => true,
-        _ => return Err("ERR syntax error"),
-    };
-    let is_busy = is_taking_snapshot(turn);
-    if is_busy && !is_scheduled {
-        return Err("ERR Background save already in progress");
-    }
-    turn.shared.snapshot_wanted.store(true, Ordering::Relaxed);
-    Ok(if is_busy { "Background saving scheduled" } else { "Background saving started" })
-}
-
-fn is_taking_snapshot(turn: &Turn) -> bool {
-    turn.shared.snapshots.lock().running.is_some()
-}
-
-/// Answers `LATENCY` as a Redis that monitors none.
-pub(crate) fn latency(request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    match request.arg(1).unwrap_or_default().to_ascii_lowercase().as_slice() {
-        b"latest" | b"history" => reply.array(0),
-        b"reset" => reply.integer(0),
-        b"graph" => {
-            let event = String::from_utf8_lossy(&request[2]).replace(['\r', '\n'], " ");
-            reply.error(&format!("ERR No samples available for event '{event}'"));
-        }
-        b"histogram" => reply.error(
-            "ERR no distribution is kept of how long commands take: INFO commandstats has averages",
-        ),
-        b"doctor" => reply.verbatim(
-            "txt",
-            b"I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this instance. \
-              SLOWLOG GET has slow commands, INFO commandstats what each kind costs, and /metrics \
-              the times of the cluster.\n",
-        ),
-        _ => help(b"latency", reply),
+fn save_in_background(call: &mut Call<'_>) -> Outcome {
+    let is_scheduled = call.args.takes("SCHEDULE");
+    call.args.end()?;
+    match (is_taking_snapshot(call), is_scheduled) {
+        (true, false) => Err("ERR Background save already in progress".into()),
+        (true, true) => request_snapshot(call, "Background saving scheduled"),
+        (false, _) => request_snapshot(call, "Background saving started"),
     }
 }
 
-/// Answers `MODULE`.
-pub(crate) fn module(turn: &Turn, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    match request.arg(1).unwrap_or_default().to_ascii_lowercase().as_slice() {
-        b"list" => list_modules(turn, reply),
-        b"help" => help(b"module", reply),
-        _ => reply
-            .error("ERR MODULE command not allowed: a side server loads them (backend.program)"),
+/// A snapshot is what shortens the log.
+fn rewrite_log(call: &mut Call<'_>) -> Outcome {
+    if is_taking_snapshot(call) {
+        return Err("ERR Background append only file rewriting already in progress".into());
     }
+    request_snapshot(call, "Background append only file rewriting started")
 }
 
-/// Those of the side server, if there is one.
-pub(crate) fn list_modules(turn: &Turn, reply: &mut ReplyWriter<'_>) {
-    reply.array(turn.shared.store.modules().count());
-    for (name, version) in turn.shared.store.modules() {
+pub(super) fn request_snapshot(call: &mut Call<'_>, reply: &str) -> Outcome {
+    call.node.shared.snapshot_wanted.store(true, Ordering::Relaxed);
+    call.reply.simple(reply);
+    DONE
+}
+
+fn is_taking_snapshot(call: &Call<'_>) -> bool {
+    call.node.shared.snapshots.lock().running.is_some()
+}
+
+/// Lists the modules of the backing Redis, if there is one.
+pub(super) fn module_list(call: &mut Call<'_>) -> Outcome {
+    let (store, reply) = (&call.node.shared.store, &mut call.reply);
+    reply.array(store.modules().count());
+    for (name, version) in store.modules() {
         reply.map(2);
         [b"name", name.as_bytes(), b"ver"].into_iter().for_each(|word| reply.bulk(word));
         reply.integer(version);
     }
+    DONE
 }
 
-/// Answers `LOLWUT`.
-pub(crate) fn lolwut(turn: &Turn, reply: &mut ReplyWriter<'_>) {
-    let version = &turn.front.identity.version;
-    let text = format!("Redis ver. {REDIS_VERSION}, as spoken by Warlock {version}\n");
-    reply.verbatim("txt", text.as_bytes());
+fn refuse_module(_: &mut Call<'_>) -> Outcome {
+    Err("ERR MODULE command not allowed: a side server loads them (backend.program)".into())
 }
 
-fn help(name: &[u8], reply: &mut ReplyWriter<'_>) {
-    if let Some(spec) = warlock_store::lookup(name) {
-        warlock_store::help_reply(spec, reply);
-    }
+fn lolwut(call: &mut Call<'_>) -> Outcome {
+    let version = &call.node.front.identity.version;
+    call.text(&format!("Redis ver. {REDIS_VERSION}, as spoken by Warlock {version}\n"))
 }
 
-/// The refusal of `DEBUG`.
-pub(crate) const NO_DEBUG: &str = "ERR DEBUG command not allowed: there are no debug commands";
+fn shutdown(_: &mut Call<'_>) -> Outcome {
+    Err(CommandError::refused(
+        "ERR clients cannot stop this node: stop its process, such as with systemctl stop \
+         warlockd; warlock-admin leave takes it out of the cluster",
+    ))
+}
 
-/// The refusal of `SHUTDOWN`.
-pub(crate) const NO_SHUTDOWN: &str = "ERR clients cannot stop this node: stop its process, such as \
-                                      with systemctl stop warlockd; warlock-admin leave takes it \
-                                      out of the cluster";
+fn debug(_: &mut Call<'_>) -> Outcome {
+    Err("ERR DEBUG command not allowed: there are no debug commands".into())
+}

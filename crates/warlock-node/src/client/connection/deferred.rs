@@ -1,4 +1,4 @@
-//! Commands of one connection that wait for their turn.
+//! The requests of one connection that wait for an earlier one.
 
 use std::collections::VecDeque;
 
@@ -6,11 +6,11 @@ use warlock_resp::{Progress, Request, RequestLimits, RequestParser, RequestSpans
 
 use crate::client::limits::BUFFER_RETAINED;
 
-/// Commands in the order in which they came, as copies: the input buffer moves on.
+/// A queue of requests. They are copies, because the input buffer is reused.
 ///
 /// They share one buffer, so holding a command back allocates nothing once the buffer is warm.
 #[derive(Debug, Default)]
-pub(crate) struct Held {
+pub(super) struct Deferred {
     bytes: Vec<u8>,
     /// Where the first command starts in `bytes`.
     start: usize,
@@ -23,12 +23,12 @@ pub(crate) struct Held {
 struct Item {
     /// Bytes of its encoding.
     length: usize,
-    kind: HeldKind,
+    kind: DeferredKind,
 }
 
-/// What a held command is, as far as the commands behind it have to know.
+/// How a deferred request affects those after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HeldKind {
+pub(super) enum DeferredKind {
     /// It only reads the store, so it may go through the log instead.
     Read,
     /// It must run by itself, but changes nothing in the store.
@@ -38,38 +38,34 @@ pub(crate) enum HeldKind {
     Barrier,
 }
 
-impl Held {
-    /// Commands held.
-    pub(crate) fn len(&self) -> usize {
+impl Deferred {
+    pub(super) fn len(&self) -> usize {
         self.items.len()
     }
 
-    /// Bytes held.
-    pub(crate) fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.bytes.len() - self.start
     }
 
-    /// Whether all held commands are reads of the store.
-    pub(crate) fn only_reads(&self) -> bool {
+    /// Whether all deferred commands are reads of the store.
+    pub(super) fn only_reads(&self) -> bool {
         self.others == 0
     }
 
     /// How many commands stand before the first that a ticket asked for now would not cover.
-    pub(crate) fn before_barrier(&self) -> usize {
-        let barrier = self.items.iter().position(|item| item.kind == HeldKind::Barrier);
+    pub(super) fn before_barrier(&self) -> usize {
+        let barrier = self.items.iter().position(|item| item.kind == DeferredKind::Barrier);
         barrier.unwrap_or(self.items.len())
     }
 
-    /// Adds a command.
-    pub(crate) fn push(&mut self, request: Request<'_>, kind: HeldKind) {
+    pub(super) fn push(&mut self, request: Request<'_>, kind: DeferredKind) {
         let before = self.bytes.len();
         encode_request(request.args(), &mut self.bytes);
         self.items.push_back(Item { length: self.bytes.len() - before, kind });
-        self.others += usize::from(kind != HeldKind::Read);
+        self.others += usize::from(kind != DeferredKind::Read);
     }
 
-    /// The first command.
-    pub(crate) fn first<'a>(&'a self, spans: &'a mut RequestSpans) -> Option<Request<'a>> {
+    pub(super) fn first<'a>(&'a self, spans: &'a mut RequestSpans) -> Option<Request<'a>> {
         let item = self.items.front()?;
         let bytes = &self.bytes[self.start..][..item.length];
         let mut parser = RequestParser::new(RequestLimits::CEILING);
@@ -81,11 +77,10 @@ impl Held {
         Some(spans.request(bytes))
     }
 
-    /// Removes the first command.
-    pub(crate) fn pop(&mut self) {
+    pub(super) fn pop(&mut self) {
         let Some(item) = self.items.pop_front() else { return };
         self.start += item.length;
-        self.others -= usize::from(item.kind != HeldKind::Read);
+        self.others -= usize::from(item.kind != DeferredKind::Read);
         if self.items.is_empty() {
             self.clear();
         } else if self.start >= self.bytes.len() / 2 {
@@ -94,8 +89,7 @@ impl Held {
         }
     }
 
-    /// Removes all commands.
-    pub(crate) fn clear(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.items.clear();
         self.items.shrink_to(BUFFER_RETAINED / size_of::<Item>());
         self.bytes.clear();
@@ -109,57 +103,57 @@ impl Held {
 mod tests {
     use super::*;
 
-    fn push(held: &mut Held, text: &str, kind: HeldKind) {
+    fn push(deferred: &mut Deferred, text: &str, kind: DeferredKind) {
         let mut input = Vec::new();
         let words: Vec<_> = text.split(' ').map(str::as_bytes).collect();
         encode_request(words.into_iter(), &mut input);
         let mut spans = RequestSpans::default();
         let mut parser = RequestParser::new(RequestLimits::AUTHENTICATED);
         let _ = parser.parse(&input, &mut spans).unwrap();
-        held.push(spans.request(&input), kind);
+        deferred.push(spans.request(&input), kind);
     }
 
-    fn first(held: &Held) -> Option<String> {
+    fn first(deferred: &Deferred) -> Option<String> {
         let mut spans = RequestSpans::default();
-        let request = held.first(&mut spans)?;
+        let request = deferred.first(&mut spans)?;
         Some(String::from_utf8(request.args().collect::<Vec<_>>().join(&b' ')).unwrap())
     }
 
     #[test]
     fn commands_come_out_in_the_order_in_which_they_went_in() {
-        let mut held = Held::default();
+        let mut deferred = Deferred::default();
         for number in 0..100 {
-            push(&mut held, &format!("GET key{number}"), HeldKind::Read);
+            push(&mut deferred, &format!("GET key{number}"), DeferredKind::Read);
         }
         for number in 0..100 {
-            assert_eq!(first(&held), Some(format!("GET key{number}")));
-            held.pop();
-            push(&mut held, &format!("GET key{}", number + 100), HeldKind::Read);
+            assert_eq!(first(&deferred), Some(format!("GET key{number}")));
+            deferred.pop();
+            push(&mut deferred, &format!("GET key{}", number + 100), DeferredKind::Read);
         }
-        assert_eq!(held.len(), 100);
+        assert_eq!(deferred.len(), 100);
         for number in 100..200 {
-            assert_eq!(first(&held), Some(format!("GET key{number}")));
-            held.pop();
+            assert_eq!(first(&deferred), Some(format!("GET key{number}")));
+            deferred.pop();
         }
-        assert_eq!((first(&held), held.bytes(), held.len()), (None, 0, 0));
+        assert_eq!((first(&deferred), deferred.bytes(), deferred.len()), (None, 0, 0));
     }
 
     #[test]
     fn a_ticket_covers_what_stands_before_the_first_write() {
-        let mut held = Held::default();
-        assert!(held.only_reads());
-        push(&mut held, "GET a", HeldKind::Read);
-        assert!(held.only_reads());
-        push(&mut held, "PING", HeldKind::Local);
-        assert!(!held.only_reads());
-        push(&mut held, "SET a 1", HeldKind::Barrier);
-        push(&mut held, "GET a", HeldKind::Read);
-        assert_eq!(held.before_barrier(), 2);
-        held.pop();
-        held.pop();
-        assert_eq!(held.before_barrier(), 0);
-        held.pop();
-        assert!(held.only_reads());
-        assert_eq!(held.before_barrier(), 1);
+        let mut deferred = Deferred::default();
+        assert!(deferred.only_reads());
+        push(&mut deferred, "GET a", DeferredKind::Read);
+        assert!(deferred.only_reads());
+        push(&mut deferred, "PING", DeferredKind::Local);
+        assert!(!deferred.only_reads());
+        push(&mut deferred, "SET a 1", DeferredKind::Barrier);
+        push(&mut deferred, "GET a", DeferredKind::Read);
+        assert_eq!(deferred.before_barrier(), 2);
+        deferred.pop();
+        deferred.pop();
+        assert_eq!(deferred.before_barrier(), 0);
+        deferred.pop();
+        assert!(deferred.only_reads());
+        assert_eq!(deferred.before_barrier(), 1);
     }
 }

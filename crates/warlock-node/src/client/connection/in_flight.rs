@@ -8,27 +8,30 @@ use warlock_store::limits::SHORT_VALUE;
 
 use crate::client::limits::{HEAVY_PATIENCE, LATE_ANSWER};
 
-/// Commands in the log; who was sent first is answered first.
+/// The commands that were sent to the log or the backing Redis. They are answered in order.
 #[derive(Debug)]
-pub(crate) struct InFlight {
+pub(super) struct InFlight {
     commands: VecDeque<&'static CommandSpec>,
-    /// The client knows no better of so many of the first than that their fate is open: what the
-    /// log answers to them is for nobody.
+    /// So many of the oldest were answered with `-UNKNOWN`. Their real replies are dropped.
     given_up: usize,
     /// How many the log has answered since the connection began.
     answered: u64,
-    /// Bytes of all since the last time that there was none.
+    /// Bytes of all commands since the queue was last empty.
     bytes: usize,
     /// One of them may take long.
     is_heavy: bool,
     /// One of them may give a key a long value that it has not now.
     moves_value: bool,
-    /// When the log last answered, or was to begin to.
+    /// The last one has a weight: it waits for its turn, and later ones would overtake it.
+    is_long: bool,
+    /// They are reads of this batch for the backing Redis.
+    proxied_batch: Option<u64>,
+    /// When the log last answered, or the first command was sent.
     heard: Instant,
 }
 
 impl InFlight {
-    pub(crate) const fn new(now: Instant) -> Self {
+    pub(super) const fn new(now: Instant) -> Self {
         let commands = VecDeque::new();
         Self {
             commands,
@@ -37,40 +40,58 @@ impl InFlight {
             bytes: 0,
             is_heavy: false,
             moves_value: false,
+            is_long: false,
+            proxied_batch: None,
             heard: now,
         }
     }
 
     /// Commands to which the log has not answered.
-    pub(crate) fn all(&self) -> usize {
+    pub(super) fn all(&self) -> usize {
         self.commands.len()
     }
 
     /// Commands to which the client has no reply.
-    pub(crate) fn unanswered(&self) -> usize {
+    pub(super) fn unanswered(&self) -> usize {
         self.commands.len() - self.given_up
     }
 
     /// How many commands were sent to the log since the connection began.
-    pub(crate) fn sent(&self) -> u64 {
+    pub(super) fn sent(&self) -> u64 {
         self.answered + self.commands.len() as u64
     }
 
     /// How many of these it has answered.
-    pub(crate) const fn answered(&self) -> u64 {
+    pub(super) const fn answered(&self) -> u64 {
         self.answered
     }
 
-    pub(crate) const fn bytes(&self) -> usize {
+    pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether the state does not tell how long values will be behind these commands.
-    pub(crate) fn may_bring_long(&self) -> bool {
+    pub(super) const fn is_long(&self) -> bool {
+        self.is_long
+    }
+
+    pub(super) const fn proxied_batch(&self) -> Option<u64> {
+        self.proxied_batch
+    }
+
+    pub(super) const fn note_weight(&mut self, weight: usize) {
+        self.is_long = weight > 0;
+    }
+
+    pub(super) const fn note_proxied(&mut self, batch: u64) {
+        self.proxied_batch = Some(batch);
+    }
+
+    /// Whether these commands may store a long value that the local state does not show yet.
+    pub(super) fn may_bring_long(&self) -> bool {
         self.bytes > SHORT_VALUE || (self.moves_value && self.unanswered() > 0)
     }
 
-    pub(crate) fn push(
+    pub(super) fn push(
         &mut self,
         spec: &'static CommandSpec,
         bytes: usize,
@@ -86,11 +107,11 @@ impl InFlight {
         self.commands.push_back(spec);
     }
 
-    /// The log has answered the first one: which that was, and whether the client waits for it.
+    /// Removes the oldest command. Returns it, and whether the client still waits for its reply.
     ///
     /// # Panics
-    /// If there is none: the core answers each command once.
-    pub(crate) fn pop(&mut self, now: Instant) -> (&'static CommandSpec, bool) {
+    /// If there is none: the host answers each command once.
+    pub(super) fn pop(&mut self, now: Instant) -> (&'static CommandSpec, bool) {
         let spec = self.commands.pop_front();
         self.answered += 1;
         let is_awaited = self.given_up == 0;
@@ -98,21 +119,26 @@ impl InFlight {
         (spec.expect("a reply to a command that was not sent to the log"), is_awaited)
     }
 
-    /// Gives the bytes back once there is no command any more.
-    pub(crate) fn settle(&mut self) -> usize {
-        if self.commands.is_empty() { std::mem::take(&mut self.bytes) } else { 0 }
+    /// Starts over if no command is left. Returns the bytes that are no longer in flight.
+    pub(super) fn release_if_empty(&mut self) -> usize {
+        if !self.commands.is_empty() {
+            return 0;
+        }
+        (self.is_long, self.proxied_batch) = (false, None);
+        std::mem::take(&mut self.bytes)
     }
 
-    /// Gives up on the first command that has no reply, and says which that is.
-    pub(crate) fn give_up(&mut self) -> Option<&'static CommandSpec> {
+    /// Gives up on the first command that has no reply, and returns it.
+    pub(super) fn give_up(&mut self) -> Option<&'static CommandSpec> {
         let spec = self.commands.get(self.given_up)?;
         self.given_up += 1;
         Some(spec)
     }
 
-    /// Whether the log has said nothing for much longer than a command may take.
-    pub(crate) fn is_overdue(&self, most: Span, now: Instant) -> bool {
+    /// Whether the log has been silent for much longer than a command may take. The host times a
+    /// long command out by itself.
+    pub(super) fn is_overdue(&self, most: Span, now: Instant) -> bool {
         let patience = if self.is_heavy { most.per_mille(1000 * HEAVY_PATIENCE) } else { most };
-        self.unanswered() > 0 && now.since(self.heard) > patience.plus(LATE_ANSWER)
+        !self.is_long && self.unanswered() > 0 && now.since(self.heard) > patience.plus(LATE_ANSWER)
     }
 }

@@ -1,12 +1,20 @@
-//! One client connection without its socket: unparsed bytes, commands in order, unsent replies.
+//! One client connection without its socket: turns bytes into requests, and sends the replies.
 
-pub(crate) mod deferred;
-pub(crate) mod flow;
-pub(crate) mod in_flight;
-pub(crate) mod output;
-pub(crate) mod state;
-pub(crate) mod tracking;
-pub(crate) mod transaction;
+mod admit;
+mod answers;
+mod closing;
+mod deferred;
+mod in_flight;
+mod local;
+mod output;
+mod pipeline;
+mod pushes;
+mod read;
+mod read_grant;
+mod request;
+mod subscriptions;
+mod wait;
+mod write;
 
 use std::io::{self, Write};
 use std::mem;
@@ -17,299 +25,278 @@ use warlock_resp::{Progress, ProtocolError, RequestParser, RequestSpans};
 use warlock_store::Fetch;
 use warlock_store::limits::LOOKED_AHEAD;
 
+pub use self::answers::Connections;
+use self::pipeline::Pipeline;
+use super::front::registry::{Client, Usage};
+use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
+use super::worker::Turn;
 use crate::api::worker::ConnectionId;
 
-use crate::client::connection::flow::{Flow, Waiting};
-use crate::client::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SENDS_FIRST_MIN, SPARE_MAX};
-use crate::client::worker::Turn;
-use crate::client::worker::registry::{Client, Usage};
-
-/// After so long without a byte a client has stopped in the middle of its request.
+/// A client that sends nothing for so long in the middle of a request is stuck.
 const STUCK: Span = Span::from_millis(5_000);
 
-/// Fewer bytes are few commands.
+/// Shorter input has too few commands for prefetching to pay.
 const LOOKED_AHEAD_MIN: usize = 4 * "*2\r\n$3\r\nGET\r\n$4\r\n1234\r\n".len();
 
 /// A client connection of one worker.
 #[derive(Debug)]
 pub struct Connection {
-    id: ConnectionId,
-    pub(crate) flow: Flow,
-    client: Arc<Client>,
+    pub(super) pipeline: Pipeline,
     parser: RequestParser,
     /// Whether the parser has the limits of an authenticated client.
     parser_authenticated: bool,
-    /// Bytes of an incomplete request, or of requests that must wait.
+    /// Bytes of an incomplete request, or of requests that are not parsed yet.
     input: Vec<u8>,
-    /// All bytes of the client have been received.
+    /// The client has closed its side.
     ended: bool,
-    /// Receiving stopped because the flow was blocked.
+    /// Parsing stopped because the pipeline took no more requests.
     stalled: bool,
     began: Instant,
-    /// When the client last took a byte, or had none to take.
-    progress: Instant,
     published: Option<Usage>,
 }
 
 impl Connection {
-    /// A new connection of `client`; `id` is never used twice by a worker.
+    /// A new connection of `client`. A worker never reuses an `id`.
     #[must_use]
     pub fn new(id: ConnectionId, client: Arc<Client>, turn: &Turn) -> Self {
         client.assign(id);
-        let flow = Flow::new(id, Arc::clone(&client), turn.now);
-        let authenticated = flow.session.authenticated;
+        let pipeline = Pipeline::new(id, client, turn.now);
+        let authenticated = pipeline.state.authenticated;
         Self {
-            id,
-            flow,
-            client,
+            pipeline,
             parser: RequestParser::new(turn.front.limits.request(authenticated)),
             parser_authenticated: authenticated,
             input: Vec::new(),
             ended: false,
             stalled: false,
             began: turn.now,
-            progress: turn.now,
             published: None,
         }
     }
 
-    /// The connection is beyond the limit: it takes nothing but what operators ask.
+    /// Marks the connection as over the connection limit: it may run only connection commands.
     pub const fn restrict(&mut self) {
-        self.flow.is_spare = true;
+        self.pipeline.state.is_spare = true;
     }
 
-    /// Whether the connection is beyond the limit.
-    #[must_use]
-    pub const fn is_spare(&self) -> bool {
-        self.flow.is_spare
-    }
-
-    /// Names the connection in chunks and answers.
-    #[must_use]
-    pub const fn id(&self) -> ConnectionId {
-        self.id
-    }
-
-    /// What others may see of the connection.
-    #[must_use]
-    pub fn client(&self) -> &Client {
-        &self.client
-    }
-
-    /// Bytes of replies that have not been sent.
-    #[must_use]
-    pub fn unsent(&self) -> usize {
-        self.flow.output.pending()
-    }
-
-    /// What the connection holds, in bytes: requests that are not complete or wait, and replies.
-    #[must_use]
-    pub fn memory(&self) -> usize {
-        self.input.capacity() + self.parser.memory() + self.flow.held_bytes() + self.unsent()
-    }
-
-    /// Whether the client has sent nothing for a while, and part of a request before that.
-    #[must_use]
-    pub fn is_stuck(&self, turn: &Turn) -> bool {
-        !self.stalled && !self.input.is_empty() && turn.now.since(self.client.seen()) > STUCK
-    }
-
-    /// Goes on with bytes that were received and had to wait. To be called before anything is
-    /// received in a turn.
+    /// Continues with requests that had to wait. Call it before receiving anything in a turn.
     pub fn resume(&mut self, spans: &mut RequestSpans, turn: &mut Turn) {
-        if self.flow.is_interrupted {
-            self.flow.advance(turn);
+        if self.pipeline.is_interrupted() {
+            self.pipeline.advance(turn);
         }
         if mem::take(&mut self.stalled) && !self.input.is_empty() {
             self.parse_kept(spans, turn);
         }
     }
 
-    /// Whether bytes of the client are to be received now. If not, then because there will be none,
-    /// or until [`Self::may_resume`].
+    /// Whether to read from the client now. If not, its stream has ended, or the connection waits
+    /// until [`Self::may_resume`].
     pub fn wants_input(&mut self, turn: &Turn) -> bool {
-        // What came before has its turn first: else it would be forgotten at the end, and pile up.
-        if self.stalled || self.flow.blocked(turn) {
+        // Earlier input comes first. It would otherwise pile up, and be lost at the end of stream.
+        if self.stalled || self.pipeline.is_stalled(turn) {
             self.stalled = true;
             return false;
         }
         if self.ended {
-            self.flow.close();
+            self.pipeline.closing.begin();
         }
         !self.ended
     }
 
-    /// What the commands in `bytes` need of an engine, if anything. Unless that is run before they
-    /// are [received](Self::receive), other clients wait for the disk too.
-    #[must_use]
-    pub fn fetch(&self, bytes: &[u8], spans: &mut RequestSpans, turn: &Turn) -> Option<Fetch> {
-        let (store, session) = (&turn.shared.store, &self.flow.session);
-        // A long request is not looked at again with each piece.
-        let is_worth = session.authenticated && self.input.len() <= BUFFER_RETAINED;
-        let mut fetch = store.fetch().filter(|_| is_worth)?;
-        if session.has_transaction() {
-            fetch.note_transaction();
-        }
-        let input = [&self.input, bytes].concat();
-        let (mut parser, mut rest) = (RequestParser::new(turn.front.limits.request), &input[..]);
-        while let Ok(Progress::Complete { consumed }) = parser.parse(rest, spans) {
-            fetch.add(store, session.database, &spans.request(rest));
-            rest = &rest[consumed..];
-        }
-        Some(fetch).filter(|fetch| fetch.count() > 0)
-    }
-
-    /// Takes bytes of the client, of any number and wherever they were cut.
+    /// Takes bytes from the client, cut at any point.
     pub fn receive(&mut self, bytes: &[u8], spans: &mut RequestSpans, turn: &mut Turn) {
-        self.client.touch(turn.now);
-        turn.count_input(bytes.len());
-        self.take(bytes, spans, turn);
-    }
-
-    /// The client will send nothing more; what it has sent is still answered, unless that has to
-    /// wait for the end of a pause or for a master: then it may have given up.
-    pub fn end(&mut self, turn: &mut Turn) {
-        self.ended = true;
-        if self.flow.end(turn) {
-            self.input.clear();
-        }
-    }
-
-    /// Whether a command waits in the state. Its client is not waited for once it has hung up.
-    #[must_use]
-    pub const fn is_parked(&self) -> bool {
-        self.flow.is_parked()
-    }
-
-    /// The node stops: a command that is parked waits no longer.
-    pub fn stop(&mut self, turn: &mut Turn) {
-        self.flow.stop_waiting(turn);
-    }
-
-    /// Runs commands whose turn has come. To be called when all answers of the turn are in: a held
-    /// read may need the last of them.
-    pub fn advance(&mut self, turn: &mut Turn) {
-        self.flow.advance(turn);
-    }
-
-    /// Tells that `ticket` is about to be asked for; answers whether a read here waits for it.
-    pub fn cover(&mut self, ticket: u64) -> bool {
-        self.flow.cover(ticket)
-    }
-
-    /// Ends the connection: whatever was asked for it is for nobody, and it is listed no more.
-    pub fn abandon(&mut self, turn: &mut Turn) {
-        self.flow.abandon(turn);
-        turn.front.leave(&self.client);
-    }
-
-    /// Whether serving stopped for a reason that is gone.
-    #[must_use]
-    pub fn may_resume(&self, turn: &Turn) -> bool {
-        self.flow.may_go_on(turn) || (self.stalled && !self.flow.blocked(turn))
-    }
-
-    /// Sends what `stream` takes in one call.
-    ///
-    /// # Errors
-    /// The connection is broken. A full socket is no error: it takes nothing.
-    pub fn flush(&mut self, stream: &mut impl Write, turn: &mut Turn) -> io::Result<()> {
-        if self.flow.output.pending() == 0 {
-            self.progress = turn.now;
-            self.flow.newest_reply = 0;
-            return Ok(());
-        }
-        let sent = self.flow.output.flush(stream)?;
-        turn.count_output(sent);
-        if sent > 0 {
-            self.progress = turn.now;
-            self.flow.sends_first = false;
-        }
-        Ok(())
-    }
-
-    /// Whether the client may go on sending after its last reply, which it would not get if the
-    /// connection were closed while there are bytes that nobody has read.
-    #[must_use]
-    pub const fn was_at_fault(&self) -> bool {
-        self.flow.was_at_fault && !self.ended
-    }
-
-    /// Whether the connection has nothing left to do.
-    #[must_use]
-    pub fn is_done(&self, turn: &Turn) -> bool {
-        if self.ended && (self.flow.waiting() == Waiting::ForEver || self.is_parked()) {
-            return true;
-        }
-        self.flow.is_finished() || (turn.stopping && self.flow.is_quiet())
-    }
-
-    /// Why the connection should be closed although it is not done, if it should.
-    #[must_use]
-    pub fn excess(&self, turn: &Turn) -> Option<&'static str> {
-        let limits = &turn.front.limits;
-        if self.flow.output.pending() > limits.output_hard + self.flow.newest_reply {
-            return Some("its unsent replies are past client.output_bytes_max");
-        }
-        let stalled = turn.now.since(self.progress);
-        if self.flow.over_soft_limit(turn) && stalled > limits.output_stall {
-            return Some("it does not read its replies");
-        }
-        if self.flow.is_dismissed() && self.unsent() > 0 && stalled > DISMISSAL_MAX {
-            return Some("it has missed messages, and does not read why");
-        }
-        if self.flow.is_spare && turn.now.since(self.began) > SPARE_MAX && self.flow.is_quiet() {
-            return Some("it is beyond the limit, and others have to get in");
-        }
-        let idle = turn.now.since(self.client.seen());
-        let listens = self.flow.session.is_subscribed() || self.flow.session.is_monitor;
-        if limits.idle.is_some_and(|limit| idle > limit) && self.flow.is_quiet() && !listens {
-            return Some("it is idle");
-        }
-        None
-    }
-
-    /// Looks whether the client takes its replies. To be called from time to time.
-    pub fn check_progress(&mut self, turn: &Turn) {
-        self.flow.sends_first = turn.now.since(self.progress) > SENDS_FIRST_MIN;
-    }
-
-    /// Answers commands to which the log has said nothing for too long, and says whether there were
-    /// any. To be called from time to time.
-    pub fn give_up(&mut self, turn: &mut Turn) -> bool {
-        self.flow.give_up(turn)
-    }
-
-    /// Whether commands are on their way through the log.
-    #[must_use]
-    pub fn awaits_log(&self) -> bool {
-        self.flow.awaits_log()
-    }
-
-    /// Publishes what others may see of the connection.
-    pub fn publish(&mut self) {
-        let usage = Usage {
-            standing: self.flow.session.standing(self.is_parked()),
-            input: self.input.len() + self.flow.held_bytes(),
-            output: self.flow.output.pending(),
-            waiting: self.flow.unanswered(),
-        };
-        if self.published != Some(usage) {
-            self.client.publish(usage);
-            self.published = Some(usage);
-        }
-    }
-
-    /// Parses `bytes`, which follow what is kept, and keeps what is incomplete.
-    fn take(&mut self, bytes: &[u8], spans: &mut RequestSpans, turn: &mut Turn) {
+        self.client().touch(turn.now);
+        turn.stats.count_input(bytes.len());
         if self.input.is_empty() {
-            // The common case: whole requests, parsed where they were read.
+            // The common case: whole requests, parsed in the buffer that they were read into.
             let consumed = self.parse(bytes, spans, turn);
             self.input.extend_from_slice(&bytes[consumed..]);
         } else {
             self.input.extend_from_slice(bytes);
             self.parse_kept(spans, turn);
         }
+    }
+
+    /// Handles the end of the client's stream. Its requests are still answered, except those that
+    /// wait for a master or for the end of a pause: the client may have given up on them.
+    pub fn end(&mut self, turn: &mut Turn) {
+        self.ended = true;
+        if self.pipeline.hang_up(turn) {
+            self.input.clear();
+        }
+    }
+
+    /// Cancels a blocked command, because the node is stopping.
+    pub fn stop(&mut self, turn: &mut Turn) {
+        if self.is_parked() {
+            self.pipeline.cancel(turn);
+        }
+    }
+
+    /// Runs deferred requests. Call it after all answers of the turn: a read may need the last.
+    pub fn advance(&mut self, turn: &mut Turn) {
+        self.pipeline.advance(turn);
+    }
+
+    /// Assigns the waiting reads to `ticket`, which is about to be requested. Returns whether there
+    /// are any.
+    pub fn cover(&mut self, ticket: u64) -> bool {
+        self.pipeline.read_grant.cover(ticket, self.pipeline.deferred.as_deref())
+    }
+
+    /// Withdraws the requests of a closed connection, and removes it from the list of clients.
+    pub fn abandon(&mut self, turn: &mut Turn) {
+        self.pipeline.abandon(turn);
+        turn.front.registry.close(self.client());
+    }
+
+    /// Sends as many replies as `stream` takes in one call.
+    ///
+    /// # Errors
+    /// The connection is broken. A full socket is no error.
+    pub fn flush(&mut self, stream: &mut impl Write, turn: &mut Turn) -> io::Result<()> {
+        turn.stats.count_output(self.pipeline.output.flush(stream, turn.now)?);
+        Ok(())
+    }
+
+    /// Checks whether the client reads its replies. Call it periodically.
+    pub fn check_progress(&mut self, turn: &Turn) {
+        self.pipeline.output.check_progress(turn.now);
+    }
+
+    /// Answers overdue commands with `-UNKNOWN`, and returns whether there were any. Call it
+    /// periodically.
+    pub fn give_up(&mut self, turn: &mut Turn) -> bool {
+        self.pipeline.give_up(turn)
+    }
+
+    /// Publishes what `CLIENT LIST` shows of the connection.
+    pub fn publish(&mut self) {
+        let usage = Usage {
+            summary: self.pipeline.state.summary(self.is_parked()),
+            input: self.input.len() + self.pipeline.buffered_bytes(),
+            output: self.unsent(),
+            waiting: self.pipeline.unanswered(),
+        };
+        if self.published != Some(usage) {
+            self.client().publish(usage);
+            self.published = Some(usage);
+        }
+    }
+
+    /// What the commands in `bytes` must read from a storage engine, if anything. Run it before
+    /// [receiving](Self::receive) them, or other clients wait for the disk too.
+    #[must_use]
+    pub fn fetch(&self, bytes: &[u8], spans: &mut RequestSpans, turn: &Turn) -> Option<Fetch> {
+        let (store, state) = (&turn.shared.store, &self.pipeline.state);
+        // A long request is not parsed again for each of its pieces.
+        let is_worth = state.authenticated && self.input.len() <= BUFFER_RETAINED;
+        let mut fetch = store.fetch().filter(|_| is_worth)?;
+        if state.transaction.is_open() {
+            fetch.note_transaction();
+        }
+        let input = [&self.input, bytes].concat();
+        let (mut parser, mut rest) = (RequestParser::new(turn.front.limits.request), &input[..]);
+        while let Ok(Progress::Complete { consumed }) = parser.parse(rest, spans) {
+            fetch.add(store, state.database, &spans.request(rest));
+            rest = &rest[consumed..];
+        }
+        Some(fetch).filter(|fetch| fetch.count() > 0)
+    }
+
+    /// The id of the connection in chunks and answers.
+    #[must_use]
+    pub const fn id(&self) -> ConnectionId {
+        self.pipeline.id
+    }
+
+    /// What other connections can see of this one.
+    #[must_use]
+    pub fn client(&self) -> &Client {
+        &self.pipeline.state.client
+    }
+
+    /// Whether the connection is over the connection limit.
+    #[must_use]
+    pub const fn is_spare(&self) -> bool {
+        self.pipeline.state.is_spare
+    }
+
+    /// Whether a command is blocked in the state machine.
+    #[must_use]
+    pub const fn is_parked(&self) -> bool {
+        self.pipeline.wait.is_blocked()
+    }
+
+    /// Whether commands wait for their replies from the log.
+    #[must_use]
+    pub fn awaits_log(&self) -> bool {
+        self.pipeline.awaits_log()
+    }
+
+    /// Bytes of unsent replies.
+    #[must_use]
+    pub fn unsent(&self) -> usize {
+        self.pipeline.output.pending()
+    }
+
+    /// Bytes of incomplete requests, waiting requests and unsent replies.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        let requests = self.input.capacity() + self.pipeline.buffered_bytes();
+        requests + self.parser.memory() + self.unsent()
+    }
+
+    /// Whether the client stopped sending in the middle of a request.
+    #[must_use]
+    pub fn is_stuck(&self, turn: &Turn) -> bool {
+        !self.stalled && !self.input.is_empty() && turn.now.since(self.client().seen()) > STUCK
+    }
+
+    /// Whether the reason for which the connection stopped is gone.
+    #[must_use]
+    pub fn may_resume(&self, turn: &Turn) -> bool {
+        (self.pipeline.is_interrupted() && !self.pipeline.is_output_full(turn))
+            || (self.stalled && !self.pipeline.is_stalled(turn))
+    }
+
+    /// Whether the last reply was a fatal error and the client may still be sending. Closing a
+    /// socket with unread input would discard that reply.
+    #[must_use]
+    pub const fn was_at_fault(&self) -> bool {
+        self.pipeline.closing.was_at_fault() && !self.ended
+    }
+
+    /// Whether the connection has nothing left to do.
+    #[must_use]
+    pub fn is_done(&self, turn: &Turn) -> bool {
+        (self.ended && self.pipeline.wait.is_unbounded())
+            || ((self.pipeline.closing.has_begun() || turn.stopping) && self.pipeline.is_quiet())
+    }
+
+    /// The limit that the connection has exceeded, if it must be closed for one.
+    #[must_use]
+    pub fn excess(&self, turn: &Turn) -> Option<&'static str> {
+        let (limits, pipeline) = (&turn.front.limits, &self.pipeline);
+        if pipeline.output.exceeds(limits.output_hard) {
+            return Some("its unsent replies are past client.output_bytes_max");
+        }
+        let stalled = pipeline.output.stalled_for(turn.now);
+        if pipeline.is_over_soft_limit(turn) && stalled > limits.output_stall {
+            return Some("it does not read its replies");
+        }
+        if pipeline.subscriptions.is_dismissed() && self.unsent() > 0 && stalled > DISMISSAL_MAX {
+            return Some("it has missed messages, and does not read the error reply");
+        }
+        if self.is_spare() && turn.now.since(self.began) > SPARE_MAX && pipeline.is_quiet() {
+            return Some("it is over client.connections_max, and its time is up");
+        }
+        let idle = turn.now.since(self.client().seen());
+        let gets_pushes = pipeline.state.is_subscribed() || pipeline.state.is_monitor;
+        if limits.idle.is_some_and(|limit| idle > limit) && pipeline.is_quiet() && !gets_pushes {
+            return Some("it is idle");
+        }
+        None
     }
 
     fn parse_kept(&mut self, spans: &mut RequestSpans, turn: &mut Turn) {
@@ -322,39 +309,40 @@ impl Connection {
         self.input = input;
     }
 
-    /// Hands all complete requests of `input` to the flow, and says how many bytes they were.
+    /// Hands the complete requests of `input` to the pipeline, and returns their length in bytes.
     fn parse(&mut self, input: &[u8], spans: &mut RequestSpans, turn: &mut Turn) -> usize {
         let began = turn.front.now();
         let (mut start, mut commands) = (0, 0);
         while start < input.len() {
-            if self.flow.blocked(turn) || (commands > 0 && turn.is_spent()) {
+            let must_yield = || commands > 0 && turn.time_slice.is_spent(turn.now, &turn.front);
+            if self.pipeline.is_stalled(turn) || must_yield() {
                 self.stalled = true;
                 break;
             }
             let rest = &input[start..];
             if commands % LOOKED_AHEAD == 0 && rest.len() >= LOOKED_AHEAD_MIN {
-                self.flow.look_ahead(rest, turn);
+                self.pipeline.look_ahead(rest, turn);
             }
             match self.parser.parse(rest, spans) {
                 Ok(Progress::Complete { consumed }) => {
-                    self.flow.accept(spans.request(rest), spans.is_inline(), turn);
+                    self.pipeline.accept(spans.request(rest), spans.is_inline(), turn);
                     self.follow_authentication(turn);
                     (start, commands) = (start + consumed, commands + 1);
                 }
                 Ok(Progress::Empty { consumed }) => start += consumed,
                 Ok(Progress::Incomplete) => break,
                 Err(error) => {
-                    self.flow.fail(self.complaint(error, turn));
+                    self.pipeline.fail(self.protocol_error(error, turn));
                     start = input.len();
                 }
             }
         }
-        turn.tally.took(turn.front.now().since(began));
+        turn.stats.took(turn.front.now().since(began));
         start
     }
 
-    /// What the client is told of its bytes; if they are too many, the log has it too.
-    fn complaint(&self, error: ProtocolError, turn: &mut Turn) -> String {
+    /// The reply to malformed input. An oversized request is also logged.
+    fn protocol_error(&self, error: ProtocolError, turn: &mut Turn) -> String {
         let limits = turn.front.limits.request;
         let most = if error == ProtocolError::RequestTooLong {
             limits.request_length
@@ -365,13 +353,15 @@ impl Connection {
         };
         let text =
             format!("ERR {error}: at most {most} bytes are allowed (client.request_bytes_max)");
-        turn.report_oversized(self.client.id(), &text);
+        if turn.oversized.lasts(turn.now) {
+            tracing::warn!(client = self.client().id(), "closing a client connection: {text}");
+        }
         text
     }
 
-    /// Limits depend on who the client is; the next request may follow in the same bytes.
+    /// Limits depend on who the client is, and its next request may be in the same input.
     fn follow_authentication(&mut self, turn: &Turn) {
-        let authenticated = self.flow.session.authenticated;
+        let authenticated = self.pipeline.state.authenticated;
         if authenticated != self.parser_authenticated {
             self.parser.set_limits(turn.front.limits.request(authenticated));
             self.parser_authenticated = authenticated;

@@ -2,38 +2,73 @@
 
 use std::io::{self, ErrorKind, Write};
 
-use crate::client::limits::BUFFER_RETAINED;
+use warlock_paxos::{Instant, Span};
 
-/// Bytes on their way to one client.
-#[derive(Debug, Default)]
-pub(crate) struct Output {
+use crate::client::limits::{BUFFER_RETAINED, SENDS_FIRST_MIN};
+
+/// The output buffer of one client, and how well the client keeps up with it.
+#[derive(Debug)]
+pub(super) struct Output {
     bytes: Vec<u8>,
     /// Bytes at the front that have been sent.
     sent: usize,
+    /// Length of the newest reply from the log. Its content may exist nowhere else any more, so it
+    /// is delivered however long it is.
+    newest_reply: usize,
+    /// When the client last took a byte, or had none to take.
+    progress: Instant,
+    /// The client reads nothing, perhaps because it sends its whole pipeline first.
+    sends_first: bool,
 }
 
 impl Output {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { bytes: Vec::new(), sent: 0, newest_reply: 0, progress: now, sends_first: false }
+    }
+
+    pub(super) fn append_from_log(&mut self, reply: &[u8]) {
+        self.bytes.extend_from_slice(reply);
+        self.newest_reply = reply.len();
+    }
+
+    pub(super) fn check_progress(&mut self, now: Instant) {
+        self.sends_first = self.stalled_for(now) > SENDS_FIRST_MIN;
+    }
+
+    pub(super) fn stalled_for(&self, now: Instant) -> Span {
+        now.since(self.progress)
+    }
+
+    pub(super) const fn sends_first(&self) -> bool {
+        self.sends_first
+    }
+
+    pub(super) fn exceeds(&self, hard_limit: usize) -> bool {
+        self.pending() > hard_limit + self.newest_reply
+    }
+
     /// Where to append replies.
-    pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
+    pub(super) fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.bytes
     }
 
     /// Bytes that have not been sent.
-    pub(crate) fn pending(&self) -> usize {
+    pub(super) fn pending(&self) -> usize {
         self.bytes.len() - self.sent
     }
 
-    /// Gives back what a reply took that was cut.
-    pub(crate) fn trim(&mut self) {
+    /// Frees the memory of a reply that was cut.
+    pub(super) fn trim(&mut self) {
         self.bytes.shrink_to(self.bytes.len() + BUFFER_RETAINED);
     }
 
-    /// Sends what the socket takes in one call, and says how much that was.
+    /// Sends what the socket takes in one call, and returns its length.
     ///
     /// # Errors
     /// The connection is broken. A full socket is no error: it takes nothing.
-    pub(crate) fn flush(&mut self, stream: &mut impl Write) -> io::Result<usize> {
+    pub(super) fn flush(&mut self, stream: &mut impl Write, now: Instant) -> io::Result<usize> {
         if self.pending() == 0 {
+            (self.progress, self.newest_reply) = (now, 0);
             return Ok(0);
         }
         let taken = loop {
@@ -46,6 +81,7 @@ impl Output {
             }
         };
         self.sent += taken;
+        (self.progress, self.sends_first) = (now, false);
         self.compact();
         Ok(taken)
     }
@@ -68,6 +104,8 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const NOW: Instant = Instant::from_nanos(0);
 
     /// A socket that takes at most `room` bytes.
     struct Socket {
@@ -95,13 +133,13 @@ mod tests {
     fn every_byte_is_sent_once_whatever_the_socket_takes() {
         let text: Vec<u8> = (0..=255).collect();
         for room in 1..=text.len() {
-            let mut output = Output::default();
+            let mut output = Output::new(NOW);
             let mut socket = Socket { room: 0, got: Vec::new() };
             output.buffer().extend_from_slice(&text);
             while output.pending() > 0 {
-                assert_eq!(output.flush(&mut socket).unwrap(), 0);
+                assert_eq!(output.flush(&mut socket, NOW).unwrap(), 0);
                 socket.room = room;
-                assert!(output.flush(&mut socket).unwrap() > 0);
+                assert!(output.flush(&mut socket, NOW).unwrap() > 0);
                 socket.room = 0;
             }
             assert_eq!(socket.got, text, "{room} bytes at a time");
@@ -110,10 +148,10 @@ mod tests {
 
     #[test]
     fn a_sent_buffer_keeps_little_memory() {
-        let mut output = Output::default();
+        let mut output = Output::new(NOW);
         output.buffer().resize(BUFFER_RETAINED * 8, b'x');
         let mut socket = Socket { room: usize::MAX, got: Vec::new() };
-        output.flush(&mut socket).unwrap();
+        output.flush(&mut socket, NOW).unwrap();
         assert!(output.bytes.capacity() <= BUFFER_RETAINED * 2);
     }
 }

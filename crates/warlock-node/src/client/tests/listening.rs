@@ -68,7 +68,7 @@ fn a_wait_of_unknown_fate_is_cancelled_and_its_late_reply_dropped() {
     let mut desk = Desk::new();
     desk.receive("BLPOP q 0\r\n");
     desk.finish();
-    desk.connection.flow.on_reply(b"-UNKNOWN\r\n", &mut desk.turn);
+    desk.connection.pipeline.on_reply(b"-UNKNOWN\r\n", &mut desk.turn);
     assert!(desk.cancels());
     desk.tell(vec![Event::Woken { connection: OWN, reply: b"-UNBLOCKED\r\n".to_vec() }]);
     assert_eq!(desk.replies(), "-UNKNOWN\r\n");

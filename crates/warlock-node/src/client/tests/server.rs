@@ -3,15 +3,6 @@
 use super::*;
 use crate::api::operations::Operation;
 
-impl Desk {
-    /// Sends these lines in a turn of their own, and gives the replies.
-    fn ask(&mut self, lines: &str) -> String {
-        self.turn.begin();
-        self.receive(format!("{lines}\r\n"));
-        self.replies()
-    }
-}
-
 /// What a bulk string is in RESP2.
 fn bulk(text: &str) -> String {
     format!("${}\r\n{text}\r\n", text.len())
@@ -147,7 +138,7 @@ fn save_is_answered_when_the_snapshot_is_complete() {
     let [WorkerRequest::Operate { operation: Operation::Save, .. }] = desk.finish() else {
         panic!("{:?}", desk.asks)
     };
-    desk.connection.flow.on_operated(Ok(Bytes::new()), &mut desk.turn);
+    desk.connection.pipeline.on_operated(Ok(Bytes::new()), &mut desk.turn);
     assert_eq!(desk.replies(), "+OK\r\n+PONG\r\n");
 }
 
@@ -171,7 +162,7 @@ fn waitaof_counts_disks() {
     let mut desk = Desk::new();
     assert_eq!(desk.ask("WAITAOF 1 2 0"), "");
     assert!(matches!(desk.finish(), [WorkerRequest::Wait { replicas: 2, deadline: None, .. }]));
-    desk.connection.flow.on_held(2, &mut desk.turn);
+    desk.connection.pipeline.on_held(2, &mut desk.turn);
     assert_eq!(desk.replies(), "*2\r\n:1\r\n:2\r\n");
     for (words, error) in [
         ("2 0 0", "value is out of range, must be between 0 and 1"),

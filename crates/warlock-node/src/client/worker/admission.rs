@@ -1,8 +1,8 @@
-//! Pipelines whose keys have come from the disk wait here, where single commands can pass them.
+//! Holds back pipelines whose keys were fetched from disk, so that single commands can pass them.
 //!
-//! A back end on disk applies some 20 MB a second, and the log knows no order but that of arrival.
-//! With all pipelines in it, a client that writes one key would wait for a megabyte of theirs. So
-//! the log gets what keeps it busy, and no more. In the same way a turn gets only so many reads.
+//! A disk back end applies about 20 MB a second, and the log keeps the order of arrival. With all
+//! pipelines in the log, a client that writes one key would wait for megabytes of theirs. So the
+//! log gets only enough to keep it busy. The reads of a turn are limited in the same way.
 
 use std::collections::VecDeque;
 

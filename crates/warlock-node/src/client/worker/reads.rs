@@ -1,8 +1,7 @@
-//! Reads that a side server answers, beside the log.
+//! Reads that the backing Redis answers, outside the log.
 //!
-//! Those of one turn go together. All that a connection has under way are among the same ones, and
-//! its other commands wait for them: so nothing is overtaken if they have to go through the log
-//! after all.
+//! The reads of one turn form a batch. A connection has reads in only one batch at a time, and its
+//! other commands wait for them. So nothing is overtaken if the batch must go through the log.
 
 use warlock_paxos::Instant;
 use warlock_resp::{Protocol, ReplyWriter, Request};
@@ -15,10 +14,10 @@ use crate::api::worker::{Answer, Caller, Chunk, Replies, Undelivered, WorkerRequ
 /// The reads of one turn of a worker.
 #[derive(Debug)]
 pub struct Reads {
-    pub(crate) chunk: Chunk,
+    chunk: Chunk,
     /// Estimate of the log time, in microseconds.
     now_us: u64,
-    /// One of them has no other right than that this node holds the master lease.
+    /// One of them is linearizable only while this node holds the master lease.
     needs_lease: bool,
 }
 
@@ -45,10 +44,14 @@ impl Reads {
         self.chunk.entries.len() - before
     }
 
-    /// Waits for the side server, and gives the answer for the worker.
+    pub(super) const fn count(&self) -> usize {
+        self.chunk.calls.len()
+    }
+
+    /// Waits for the backing Redis, and returns the answer for the worker.
     ///
     /// # Errors
-    /// The lease has ended meanwhile (L3): the core is to be asked this.
+    /// The lease ended meanwhile (L3). The caller sends this request to the host instead.
     pub fn run(
         self,
         shared: &Shared,

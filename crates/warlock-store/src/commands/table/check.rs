@@ -11,23 +11,31 @@ use crate::commands::legacy::Version;
 /// # Errors
 /// The text of the error reply, without the leading `-`, in the words of Redis.
 pub fn check(request: &Request<'_>) -> Result<&'static CommandSpec, String> {
-    let Some(spec) = lookup(request.name()) else {
-        return Err(unknown_command(request));
-    };
-    if !spec.accepts_length(request.len()) {
-        return Err(wrong_arity(spec));
-    }
-    if let Some(word) = request.arg(1)
-        && !spec.subcommands.is_empty()
-    {
-        let Some(sub) = spec.subcommand(word) else {
-            return Err(unknown_subcommand(request.name(), word));
-        };
-        if !sub.accepts_length(request.len()) {
-            return Err(wrong_arity(sub));
+    let spec = lookup(request.name()).ok_or_else(|| unknown_command(request))?;
+    spec.check(request).map(|()| spec)
+}
+
+impl CommandSpec {
+    /// Checks the subcommand and the number of arguments of a request for this command.
+    ///
+    /// # Errors
+    /// The error reply, without the leading `-`.
+    #[inline]
+    pub fn check(&self, request: &Request<'_>) -> Result<(), String> {
+        if !self.accepts_length(request.len()) {
+            return Err(wrong_arity(self));
         }
+        if let Some(word) = request.arg(1)
+            && !self.subcommands.is_empty()
+        {
+            let sub =
+                self.subcommand(word).ok_or_else(|| unknown_subcommand(request.name(), word))?;
+            if !sub.accepts_length(request.len()) {
+                return Err(wrong_arity(sub));
+            }
+        }
+        Ok(())
     }
-    Ok(spec)
 }
 
 /// Refuses a command or subcommand that `version` lacks, as a program of that version does.

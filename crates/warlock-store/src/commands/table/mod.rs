@@ -1,18 +1,14 @@
-//! The one table of commands: it drives dispatch, `COMMAND`, ACL categories and documentation.
+//! The command table of the state machine: it drives dispatch, `COMMAND` and ACL categories.
 //!
-//! A command that is not in here does not exist. Those on data stand beside their functions, in
-//! [`crate::commands`]. What the table says about a command is what Redis 7.2 says, so that clients
-//! which read it at run time behave alike.
+//! The rows of data commands stand beside their functions in [`crate::commands`], and say what
+//! Redis 7.2 says, so that clients which read them behave alike. Connection commands are declared
+//! in `warlock-node`; the table has only their [`reserved`] names.
 
 mod check;
-mod connection;
-mod diagnostics;
-mod discovery;
+mod key_slot;
 mod reply;
-mod server;
+pub(super) mod reserved;
 pub mod usage;
-mod users;
-mod warlock;
 
 use warlock_resp::{Request, RequestSpans};
 
@@ -25,19 +21,20 @@ use crate::log::entry::{Entries, Kind};
 
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};
-pub use discovery::key_slot;
+pub use key_slot::key_slot;
 pub(crate) use reply::help_in;
 pub use reply::{CATEGORIES, command_reply, help_reply};
 
-/// A command that the front end executes.
+/// What the state machine does with a connection command in a transaction or a script.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is the command of its name")]
-#[rustfmt::skip]
+#[expect(missing_docs, reason = "it answers the command of the variant's name")]
 pub enum ConnectionCommand {
-    Acl, Asking, Auth, BgRewriteAof, BgSave, Client, Cluster, Command, Config, Debug, Discard, Echo,
-    Exec, Hello, Info, LastSave, Latency, Lolwut, Memory, Module, Monitor, Multi, Ping, Quit,
-    ReadOnly, ReadWrite, Reset, Role, Save, Select, Sentinel, Shutdown, SlowLog, Unwatch, Wait,
-    WaitAof, Warlock, Watch,
+    Echo,
+    Ping,
+    Select,
+    Unwatch,
+    /// It refuses the command.
+    Other,
 }
 
 /// Who executes a command.
@@ -148,6 +145,28 @@ impl CommandSpec {
         Self { place, ..command(name, arity, class, None, flags, "module").light() }
     }
 
+    /// Describes a connection command.
+    #[must_use]
+    pub const fn connection(
+        name: &'static str,
+        arity: i8,
+        flags: &'static str,
+        group: &'static str,
+    ) -> Self {
+        command(name, arity, Class::Connection(ConnectionCommand::Other), None, flags, group)
+    }
+
+    /// Gives a connection command its place among those of a node, and the class that the state
+    /// machine knows it by.
+    #[must_use]
+    pub fn registered(self, place: usize) -> Self {
+        Self {
+            place,
+            class: lookup(self.name.as_bytes()).map_or(self.class, |it| it.class),
+            ..self
+        }
+    }
+
     pub(crate) const fn is_of_module(&self) -> bool {
         self.place >= COUNT
     }
@@ -168,8 +187,10 @@ impl CommandSpec {
         self.keys(index, 0, 1, flags)
     }
 
-    /// It has keys from `first` to `last`; see [`Place::Range`]. A last one of 0 means the first.
-    pub(crate) const fn keys(self, first: i8, last: i8, step: i8, flags: &'static str) -> Self {
+    /// It has a key every `step` arguments from `first` to `last`. A negative `last` counts from
+    /// the end, and 0 means `first`.
+    #[must_use]
+    pub const fn keys(self, first: i8, last: i8, step: i8, flags: &'static str) -> Self {
         let last = if last == 0 { first } else { last };
         self.keys_in(KeySpec { place: Place::Range { first, last, step }, flags })
     }
@@ -189,17 +210,23 @@ impl CommandSpec {
         self
     }
 
-    pub(crate) const fn categories(mut self, categories: &'static str) -> Self {
+    /// Sets the ACL categories that follow from neither the flags nor the group.
+    #[must_use]
+    pub const fn categories(mut self, categories: &'static str) -> Self {
         self.categories = categories;
         self
     }
 
-    pub(crate) const fn tips(mut self, tips: &'static str) -> Self {
+    /// Sets the hints for cluster clients and proxies.
+    #[must_use]
+    pub const fn tips(mut self, tips: &'static str) -> Self {
         self.tips = tips;
         self
     }
 
-    pub(crate) const fn docs(
+    /// Sets [`Self::since`], [`Self::complexity`] and [`Self::summary`].
+    #[must_use]
+    pub const fn docs(
         mut self,
         since: &'static str,
         complexity: &'static str,
@@ -209,7 +236,9 @@ impl CommandSpec {
         self
     }
 
-    pub(crate) const fn usage(mut self, usage: &'static str) -> Self {
+    /// Sets the syntax of the arguments.
+    #[must_use]
+    pub const fn usage(mut self, usage: &'static str) -> Self {
         self.usage = usage;
         self
     }
@@ -383,7 +412,7 @@ impl CommandSpec {
         has_word(self.flags, flag)
     }
 
-    /// Its place among [`COMMANDS`].
+    /// Its place among [`COMMANDS`], or among the connection commands of a node.
     #[must_use]
     pub const fn place(&self) -> usize {
         self.place
@@ -453,17 +482,6 @@ pub(crate) const fn write(
     command(name, arity, Class::Write, Some(function), flags, group)
 }
 
-/// A command that the front end executes.
-pub(crate) const fn connection(
-    name: &'static str,
-    arity: i8,
-    command: ConnectionCommand,
-    flags: &'static str,
-    group: &'static str,
-) -> CommandSpec {
-    self::command(name, arity, Class::Connection(command), None, flags, group)
-}
-
 const fn command(
     name: &'static str,
     arity: i8,
@@ -517,12 +535,7 @@ const fn has_word(text: &str, word: &str) -> bool {
 }
 
 const GROUPS: &[&[CommandSpec]] = &[
-    connection::COMMANDS,
-    diagnostics::COMMANDS,
-    discovery::COMMANDS,
-    server::COMMANDS,
-    users::COMMANDS,
-    warlock::COMMANDS,
+    reserved::COMMANDS,
     commands::bits::COMMANDS,
     commands::databases::COMMANDS,
     commands::dump::COMMANDS,

@@ -4,59 +4,51 @@ use smallvec::SmallVec;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::usage::{Argument, parse};
-use super::{COMMANDS, Class, CommandSpec, KeySpec, Place, lookup};
+use super::{Class, CommandSpec, KeySpec, Place};
 use crate::base::pattern::Pattern;
 use crate::commands::legacy::Version;
 
-/// Answers `COMMAND` and its subcommands. `request` must have passed [`check`](super::check()).
-pub fn command_reply(request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
+/// Answers `COMMAND` and its subcommands but `HELP`, for the commands in `table`. The request must
+/// have passed [`CommandSpec::check`].
+pub fn command_reply(table: &[CommandSpec], request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
     let named = || request.args().skip(2);
     if named().len() > NAMED_MAX {
         return reply.error("ERR too many commands are named at once");
     }
     match request.arg(1).map(<[u8]>::to_ascii_lowercase).as_deref() {
-        None => {
-            reply.array(COMMANDS.len());
-            for spec in COMMANDS {
-                info(spec, reply);
-            }
-        }
-        Some(b"count") => reply.integer(length(COMMANDS.len())),
-        Some(b"info") if request.len() == 2 => {
-            reply.array(COMMANDS.len());
-            for spec in COMMANDS {
+        Some(b"count") => reply.integer(length(table.len())),
+        None | Some(b"info") if request.len() <= 2 => {
+            reply.array(table.len());
+            for spec in table {
                 info(spec, reply);
             }
         }
         Some(b"info") => {
             reply.array(request.len() - 2);
             for name in named() {
-                match lookup_full(name) {
+                match lookup_full(table, name) {
                     Some(spec) => info(spec, reply),
                     None => reply.null(),
                 }
             }
         }
         Some(b"docs") if request.len() == 2 => {
-            reply.map(COMMANDS.len());
-            for spec in COMMANDS {
+            reply.map(table.len());
+            for spec in table {
                 docs(spec, reply);
             }
         }
         Some(b"docs") => {
-            let found: Vec<_> = named().filter_map(lookup_full).collect();
+            let found: Vec<_> = named().filter_map(|name| lookup_full(table, name)).collect();
             reply.map(found.len());
             for spec in found {
                 docs(spec, reply);
             }
         }
-        Some(b"list") => list(request, reply),
-        Some(b"getkeys") => get_keys(request, false, reply),
-        Some(b"getkeysandflags") => get_keys(request, true, reply),
-        _ => match lookup(request.name()) {
-            Some(spec) => help_reply(spec, reply),
-            None => reply.error("ERR syntax error"),
-        },
+        Some(b"list") => list(table, request, reply),
+        Some(b"getkeys") => get_keys(table, request, false, reply),
+        Some(b"getkeysandflags") => get_keys(table, request, true, reply),
+        _ => reply.error("ERR syntax error"),
     }
 }
 
@@ -85,7 +77,7 @@ pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWri
 }
 
 /// `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`
-fn list(request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
+fn list(table: &[CommandSpec], request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
     let filter: Option<(Vec<u8>, &[u8])> = match request.len() {
         2 => None,
         5 if request[2].eq_ignore_ascii_case(b"FILTERBY") => {
@@ -106,7 +98,7 @@ fn list(request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
         }
         Some(_) => return reply.error("ERR syntax error"),
     };
-    let listed: Vec<_> = COMMANDS.iter().filter(|spec| wanted(spec)).collect();
+    let listed: Vec<_> = table.iter().filter(|spec| wanted(spec)).collect();
     reply.array(listed.len());
     for spec in listed {
         reply.bulk(spec.name.as_bytes());
@@ -115,9 +107,14 @@ fn list(request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
 
 /// `COMMAND GETKEYS command [argument ...]`, and `GETKEYSANDFLAGS`, which also says what is done
 /// with each.
-fn get_keys(request: &Request<'_>, with_flags: bool, reply: &mut ReplyWriter<'_>) {
+fn get_keys(
+    table: &[CommandSpec],
+    request: &Request<'_>,
+    with_flags: bool,
+    reply: &mut ReplyWriter<'_>,
+) {
     let words: Vec<&[u8]> = request.args().skip(2).collect();
-    let spec = words.first().and_then(|name| lookup(name));
+    let spec = words.first().and_then(|name| lookup(table, name));
     let spec = spec.and_then(|spec| match spec.subcommands {
         [] => Some(spec),
         _ => spec.subcommand(words.get(1)?),
@@ -146,11 +143,15 @@ fn get_keys(request: &Request<'_>, with_flags: bool, reply: &mut ReplyWriter<'_>
     }
 }
 
+fn lookup<'t>(table: &'t [CommandSpec], name: &[u8]) -> Option<&'t CommandSpec> {
+    table.iter().find(|spec| spec.name.as_bytes().eq_ignore_ascii_case(name))
+}
+
 /// A command, or a subcommand by its full name.
-fn lookup_full(name: &[u8]) -> Option<&'static CommandSpec> {
+fn lookup_full<'t>(table: &'t [CommandSpec], name: &[u8]) -> Option<&'t CommandSpec> {
     match name.iter().position(|byte| *byte == b'|') {
-        None => lookup(name),
-        Some(bar) => lookup(&name[..bar])?.subcommand(&name[bar + 1..]),
+        None => lookup(table, name),
+        Some(bar) => lookup(table, &name[..bar])?.subcommand(&name[bar + 1..]),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The client connections of all workers, for `CLIENT LIST` and `CLIENT INFO`.
 //!
-//! A connection is entered when it opens and left out when it closes; in between its worker only
-//! stores to atomics of the connection's own record, once per turn, so nobody waits for anybody.
+//! A connection is added when it opens and removed when it closes. In between, its worker writes
+//! only to the connection's own record, once per turn, so workers do not wait for each other.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -15,7 +15,7 @@ use warlock_resp::Protocol;
 
 use crate::api::worker::ConnectionId;
 
-/// What others may know of one connection.
+/// What other connections can see of one connection.
 #[derive(Debug)]
 pub struct Client {
     /// Number of the connection, from 1, unique while the process runs.
@@ -30,9 +30,9 @@ pub struct Client {
     names: Mutex<Names>,
     /// When the last request came, in nanoseconds of the clock.
     seen: AtomicU64,
-    /// What its worker calls it.
+    /// Its [`ConnectionId`].
     connection: AtomicU64,
-    standing: Mutex<Standing>,
+    summary: Mutex<Summary>,
     input: AtomicUsize,
     output: AtomicUsize,
     waiting: AtomicUsize,
@@ -41,7 +41,7 @@ pub struct Client {
     closed: AtomicBool,
 }
 
-/// What a client says of itself.
+/// The names that a client has set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     /// `CLIENT SETNAME`.
@@ -52,9 +52,9 @@ pub(crate) struct Names {
     pub(crate) library_version: String,
 }
 
-/// What a connection is set to.
+/// The settings of a connection that `CLIENT LIST` shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct Summary {
     /// Last command, as the command table spells it; empty before the first.
     pub(crate) command: &'static str,
     /// Selected database.
@@ -65,18 +65,18 @@ pub(crate) struct Standing {
     pub(crate) subscriptions: [usize; 3],
     /// The id of the client that is told of tracked keys: 0 for this one, -1 without tracking.
     pub(crate) redirection: i64,
-    pub(crate) is_parked: bool,
+    pub(crate) is_blocked: bool,
     pub(crate) is_monitor: bool,
 }
 
-impl Standing {
+impl Summary {
     const NEW: Self = Self {
         command: "",
         database: 0,
         protocol: Protocol::Resp2,
         subscriptions: [0; 3],
         redirection: -1,
-        is_parked: false,
+        is_blocked: false,
         is_monitor: false,
     };
 
@@ -89,7 +89,7 @@ impl Standing {
         let flags = [
             ('O', self.is_monitor),
             ('P', self.is_subscribed()),
-            ('b', self.is_parked),
+            ('b', self.is_blocked),
             ('t', self.redirection >= 0),
         ];
         let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|it| it.0).collect();
@@ -100,7 +100,7 @@ impl Standing {
 /// The changing facts of a connection, in bytes and counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Usage {
-    pub(crate) standing: Standing,
+    pub(crate) summary: Summary,
     /// Bytes of an incomplete request.
     pub(crate) input: usize,
     /// Bytes of unsent replies.
@@ -126,7 +126,7 @@ impl Client {
             names: Mutex::default(),
             seen: AtomicU64::new(now.nanos()),
             connection: AtomicU64::new(0),
-            standing: Mutex::new(Standing::NEW),
+            summary: Mutex::new(Summary::NEW),
             input: AtomicUsize::new(0),
             output: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),
@@ -177,7 +177,7 @@ impl Client {
         Instant::from_nanos(self.seen.load(Ordering::Relaxed))
     }
 
-    /// Records what its worker calls the connection, before the client can say anything.
+    /// Records the id that its worker uses, before the first request.
     pub(crate) fn assign(&self, connection: ConnectionId) {
         self.connection.store(connection.0, Ordering::Release);
     }
@@ -190,30 +190,26 @@ impl Client {
         self.closed.load(Ordering::Relaxed)
     }
 
-    /// What the connection was set to at the end of its last turn.
-    pub(crate) fn standing(&self) -> Standing {
-        *self.standing.lock()
+    /// The settings at the end of the connection's last turn.
+    pub(crate) fn summary(&self) -> Summary {
+        *self.summary.lock()
     }
 
-    /// Publishes what the connection is set to.
-    pub(crate) fn publish_standing(&self, standing: Standing) {
-        *self.standing.lock() = standing;
+    pub(crate) fn publish_summary(&self, summary: Summary) {
+        *self.summary.lock() = summary;
     }
 
-    /// Publishes `usage`.
     pub(crate) fn publish(&self, usage: Usage) {
-        self.publish_standing(usage.standing);
+        self.publish_summary(usage.summary);
         self.input.store(usage.input, Ordering::Relaxed);
         self.output.store(usage.output, Ordering::Relaxed);
         self.waiting.store(usage.waiting, Ordering::Relaxed);
     }
 
-    /// What the client says of itself.
     pub(crate) fn names(&self) -> Names {
         self.names.lock().clone()
     }
 
-    /// Changes what the client says of itself.
     pub(crate) fn rename(&self, change: impl FnOnce(&mut Names)) {
         change(&mut self.names.lock());
     }
@@ -223,9 +219,9 @@ impl Client {
         let names = self.names();
         let seconds = |since: Instant| now.since(since).millis() / 1000;
         let (input, output) = self.buffered();
-        let standing = self.standing();
-        let Standing { subscriptions: [channels, patterns, shard], redirection, .. } = standing;
-        let command = if standing.command.is_empty() { "NULL" } else { standing.command };
+        let summary = self.summary();
+        let Summary { subscriptions: [channels, patterns, shard], redirection, .. } = summary;
+        let command = if summary.command.is_empty() { "NULL" } else { summary.command };
         writeln!(
             out,
             "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={channels} \
@@ -239,11 +235,11 @@ impl Client {
             names.name,
             seconds(self.opened),
             seconds(self.seen()),
-            standing.flags(),
-            standing.database,
+            summary.flags(),
+            summary.database,
             self.waiting.load(Ordering::Relaxed),
             size_of::<Self>() + input + output,
-            if standing.protocol == Protocol::Resp2 { 2 } else { 3 },
+            if summary.protocol == Protocol::Resp2 { 2 } else { 3 },
             names.library,
             names.library_version,
         )
@@ -258,34 +254,23 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    /// Enters a connection.
     pub(crate) fn open(&self, client: Arc<Client>) {
         self.clients.lock().insert(client.id, client);
     }
 
-    /// Leaves a connection out.
     pub(crate) fn close(&self, client: &Client) {
         client.closed.store(true, Ordering::Relaxed);
         self.clients.lock().remove(&client.id);
     }
 
     /// The connection with this number.
-    pub(crate) fn find(&self, id: u64) -> Option<Arc<Client>> {
-        self.clients.lock().get(&id).cloned()
+    pub(crate) fn find(&self, id: i64) -> Option<Arc<Client>> {
+        self.clients.lock().get(&u64::try_from(id).ok()?).cloned()
     }
 
     /// All connections, in the order in which they opened.
     pub(crate) fn all(&self) -> Vec<Arc<Client>> {
         // The lock is held for a copy of pointers only: opening and closing need it.
         self.clients.lock().values().cloned().collect()
-    }
-
-    /// The lines of all connections that `wanted` accepts, in the order in which they opened.
-    pub(crate) fn describe(&self, now: Instant, wanted: impl Fn(&Client) -> bool) -> String {
-        let mut out = String::new();
-        for client in self.all().iter().filter(|client| wanted(client)) {
-            client.describe(now, &mut out);
-        }
-        out
     }
 }

@@ -1,22 +1,19 @@
-//! `SLOWLOG`: commands that kept a worker of this node busy for long.
+//! The slow log: commands that kept a worker of this node busy for long.
 //!
-//! Writes are not among them: every node executes them, and their clients wait for disks and
-//! networks as well. Only what may take long is timed, because to look at the clock costs as much
-//! as many commands do; everything is while the threshold is below the default.
+//! Writes are not included: every node executes them, and their clients also wait for disks and
+//! networks. Reading the clock costs as much as a short command, so only commands that may be slow
+//! are timed, unless the threshold is below its default.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
-use warlock_paxos::Span;
-use warlock_resp::{ReplyWriter, Request};
+use parking_lot::{Mutex, MutexGuard};
+use warlock_paxos::{LogTime, Span};
+use warlock_resp::Request;
 
-use crate::client::Front;
-use crate::client::commands::topology::integer;
-use crate::client::connection::state as session;
+use super::registry::Client;
 use crate::client::limits::{SLOW_LOG_ARGUMENTS, SLOW_LOG_LENGTH, SLOW_LOG_WORD};
-use crate::client::worker::registry::Client;
 
 /// The newest slow commands of a node.
 #[derive(Debug)]
@@ -25,26 +22,21 @@ pub(crate) struct SlowLog {
     threshold_us: AtomicI64,
     /// How many entries are kept.
     length_max: AtomicI64,
-    entries: Mutex<Entries>,
-}
-
-#[derive(Debug, Default)]
-struct Entries {
-    /// Number of the next one.
-    next: u64,
+    next_number: AtomicU64,
     /// The newest first.
-    list: VecDeque<Entry>,
+    entries: Mutex<VecDeque<Entry>>,
 }
 
+/// One slow command.
 #[derive(Debug)]
-struct Entry {
-    number: u64,
+pub(crate) struct Entry {
+    pub(crate) number: u64,
     /// When the command ended, in seconds of Unix time.
-    time: u64,
-    took: Span,
-    words: Vec<Vec<u8>>,
-    peer: SocketAddr,
-    name: String,
+    pub(crate) time: u64,
+    pub(crate) took: Span,
+    pub(crate) words: Vec<Vec<u8>>,
+    pub(crate) peer: SocketAddr,
+    pub(crate) name: String,
 }
 
 impl Default for SlowLog {
@@ -52,6 +44,7 @@ impl Default for SlowLog {
         Self {
             threshold_us: AtomicI64::new(THRESHOLD_US),
             length_max: AtomicI64::new(SLOW_LOG_LENGTH),
+            next_number: AtomicU64::new(0),
             entries: Mutex::default(),
         }
     }
@@ -75,16 +68,20 @@ impl SlowLog {
         self.trim(&mut self.entries.lock());
     }
 
-    /// Whether nobody has changed what is entered and kept.
+    /// Whether threshold and length have their defaults.
     pub(crate) fn is_as_at_start(&self) -> bool {
         (self.threshold_us(), self.length_max()) == (THRESHOLD_US, SLOW_LOG_LENGTH)
     }
 
-    fn trim(&self, entries: &mut Entries) {
-        entries.list.truncate(usize::try_from(self.length_max()).unwrap_or(0));
+    pub(crate) fn entries(&self) -> MutexGuard<'_, VecDeque<Entry>> {
+        self.entries.lock()
     }
 
-    /// Whether commands are of interest that can never take long.
+    fn trim(&self, entries: &mut VecDeque<Entry>) {
+        entries.truncate(usize::try_from(self.length_max()).unwrap_or(0));
+    }
+
+    /// Whether even commands that are always fast must be timed.
     pub(crate) fn wants_all(&self) -> bool {
         (0..THRESHOLD_US).contains(&self.threshold_us())
     }
@@ -96,13 +93,12 @@ impl SlowLog {
 
     /// Enters a command of `client`.
     #[cold]
-    pub(crate) fn enter(&self, front: &Front, client: &Client, request: Request<'_>, took: Span) {
-        let time = front.surroundings.wall().micros() / 1_000_000;
+    pub(crate) fn enter(&self, client: &Client, request: Request<'_>, took: Span, now: LogTime) {
+        let time = now.micros() / 1_000_000;
         let (words, peer, name) = (words(request), client.peer(), client.names().name);
         let mut entries = self.entries.lock();
-        let number = entries.next;
-        entries.next += 1;
-        entries.list.push_front(Entry { number, time, took, words, peer, name });
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        entries.push_front(Entry { number, time, took, words, peer, name });
         self.trim(&mut entries);
     }
 }
@@ -132,7 +128,7 @@ fn words(request: Request<'_>) -> Vec<Vec<u8>> {
     words
 }
 
-/// From which word on a request may have passwords.
+/// The index of the first argument that may be a password.
 pub(crate) fn first_secret(request: Request<'_>) -> usize {
     let behind = |secrets: &[&[u8]]| {
         let is_one = |word: &[u8]| secrets.iter().any(|secret| word.eq_ignore_ascii_case(secret));
@@ -147,55 +143,8 @@ pub(crate) fn first_secret(request: Request<'_>) -> usize {
     }
 }
 
-/// Answers `SLOWLOG`.
-pub(crate) fn run(front: &Front, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    let log = &front.slow_log;
-    match request.arg(1).unwrap_or_default().to_ascii_lowercase().as_slice() {
-        b"get" => get(log, request, reply),
-        b"len" => reply.integer(integer(log.entries.lock().list.len() as u64)),
-        b"reset" => {
-            log.entries.lock().list.clear();
-            reply.simple("OK");
-        }
-        _ => {
-            if let Some(spec) = warlock_store::lookup(b"slowlog") {
-                warlock_store::help_reply(spec, reply);
-            }
-        }
-    }
-}
-
-fn get(log: &SlowLog, request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    let count = match (request.len(), request.arg(2)) {
-        (2, _) => Some(10),
-        (3, Some(word)) => session::parse_integer(word).filter(|count| *count >= -1),
-        _ => {
-            return reply.error(
-                "ERR unknown subcommand or wrong number of arguments for 'get'. Try SLOWLOG HELP.",
-            );
-        }
-    };
-    let Some(count) = count else {
-        return reply.error("ERR count should be greater than or equal to -1");
-    };
-    let entries = log.entries.lock();
-    // All of them if it is negative.
-    let count = usize::try_from(count).unwrap_or(usize::MAX).min(entries.list.len());
-    reply.array(count);
-    for entry in entries.list.iter().take(count) {
-        reply.array(6);
-        reply.integer(integer(entry.number));
-        reply.integer(integer(entry.time));
-        reply.integer(integer(entry.took.nanos() / 1000));
-        reply.array(entry.words.len());
-        entry.words.iter().for_each(|word| reply.bulk(word));
-        reply.bulk(entry.peer.to_string().as_bytes());
-        reply.bulk(entry.name.as_bytes());
-    }
-}
-
 /// The threshold at the start, as in Redis.
-pub(crate) const THRESHOLD_US: i64 = 10_000;
+const THRESHOLD_US: i64 = 10_000;
 
 #[cfg(test)]
 mod tests {

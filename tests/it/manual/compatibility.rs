@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::{env, fs};
 
+use warlock_node::client::command_table;
 use warlock_resp::Value;
-use warlock_store::{COMMANDS, CommandSpec};
-
-use crate::differential::Redis;
-use crate::transcripts::Server as _;
+use warlock_store::CommandSpec;
+use warlock_tests::{Cluster, Redis};
 
 const PAGE: &str = "docs/reference/compatibility.md";
 
@@ -21,7 +20,7 @@ replies, with all options, in RESP2 and RESP3. Programs can get the same informa
 `COMMAND DOCS`.
 
 The page is generated from the command tables of both servers. Do not edit it; run
-`UPDATE=1 cargo test --package warlock-store compatibility`.
+`UPDATE=1 cargo test --test it manual::compatibility`.
 
 ## Differences in all commands
 
@@ -206,17 +205,17 @@ const DIFFERENT: &[(&str, &str)] = &[
 
 #[test]
 fn the_list_of_commands_is_true() {
-    let redis = Redis::start();
-    let docs = redis.connect().command(&[b"COMMAND".to_vec(), b"DOCS".to_vec()]);
+    let cluster = Cluster::builder().prepare();
+    let docs = Redis::start(&cluster, &[]).client.ok(&["COMMAND", "DOCS"]);
     let written = render(&known(&docs));
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..").join(PAGE);
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(PAGE);
     if env::var_os("UPDATE").is_some() {
         fs::write(&path, &written).unwrap();
     }
     let found = fs::read_to_string(&path).unwrap_or_default();
     assert!(found == written, "{PAGE} is out of date: regenerate it with UPDATE=1");
     for (name, _) in DIFFERENT {
-        assert!(COMMANDS.iter().any(|spec| spec.name == *name), "{name} is not there");
+        assert!(command_table().iter().any(|spec| spec.name == *name), "{name} is not there");
     }
 }
 
@@ -267,13 +266,13 @@ fn pairs(value: &Value) -> Vec<(String, Vec<(String, Value)>)> {
 
 fn render(known: &BTreeMap<String, Known>) -> String {
     let mut groups: BTreeSet<&str> = known.values().map(|known| &known.group[..]).collect();
-    groups.extend(COMMANDS.iter().map(|spec| spec.group));
+    groups.extend(command_table().iter().map(|spec| spec.group));
     let mut text = HEAD.to_owned();
     for group in groups {
-        let here = COMMANDS.iter().filter(|spec| spec.group == group);
+        let here = command_table().iter().filter(|spec| spec.group == group);
         let (different, same): (Vec<&CommandSpec>, Vec<&CommandSpec>) =
             here.partition(|spec| difference(spec, known).is_some());
-        let is_here = |name: &str| COMMANDS.iter().any(|spec| spec.name == name);
+        let is_here = |name: &str| command_table().iter().any(|spec| spec.name == name);
         let absent = known.iter().filter(|(name, it)| it.group == group && !is_here(name));
         text.push_str(&format!("\n## {}\n", title(group)));
         list("Same", same.iter().map(|spec| spec.name), &mut text);

@@ -1,20 +1,68 @@
-//! What clients' commands were and cost, for `INFO`: each worker counts for itself, and adds it to
-//! what all have counted once per turn.
+//! Statistics for `INFO`. Each worker counts by itself, and adds to the totals once per turn.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::mem;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::{Mutex, MutexGuard};
 use warlock_paxos::{Instant, Span};
-use warlock_store::CommandSpec;
+use warlock_store::{Class, CommandSpec};
 
-/// Counts of one worker in this turn, or of all of them since the start.
+/// Numbers of commands, bytes received and bytes sent.
+type Traffic = [u64; 3];
+
+/// The statistics of all workers since the start, or since `CONFIG RESETSTAT`.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
-    /// By their place in the command table.
+pub(crate) struct Totals {
+    input: AtomicU64,
+    output: AtomicU64,
+    stats: Mutex<Stats>,
+    rates: Mutex<Rates>,
+}
+
+impl Totals {
+    /// Moves the counts of a worker here. `commands` is the node's count of commands.
+    pub(crate) fn add(&self, stats: &mut Stats, commands: &AtomicU64, now: Instant) {
+        let mut traffic = mem::take(&mut stats.traffic);
+        if traffic == [0; 3] {
+            return;
+        }
+        for (total, count) in [commands, &self.input, &self.output].into_iter().zip(&mut traffic) {
+            *count = total.fetch_add(*count, Ordering::Relaxed);
+        }
+        self.rates.lock().note(now, traffic);
+        stats.move_to(&mut self.stats.lock());
+    }
+
+    pub(crate) fn reset(&self) {
+        [&self.input, &self.output].iter().for_each(|total| total.store(0, Ordering::Relaxed));
+        *self.rates.lock() = Rates::default();
+        *self.stats.lock() = Stats::default();
+    }
+
+    pub(crate) fn traffic(&self, commands: &AtomicU64) -> Traffic {
+        [commands, &self.input, &self.output].map(|total| total.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn per_second(&self, now: Instant, traffic: Traffic) -> Traffic {
+        self.rates.lock().per_second(now, traffic)
+    }
+
+    pub(crate) fn stats(&self) -> MutexGuard<'_, Stats> {
+        self.stats.lock()
+    }
+}
+
+/// Counts of commands and errors: of one worker in this turn, or of all workers.
+#[derive(Debug, Default)]
+pub(crate) struct Stats {
+    traffic: Traffic,
+    /// By the [`index`] of the command.
     commands: Vec<Count>,
-    /// Places of commands that were counted.
+    /// The indexes that have counts.
     counted: Vec<usize>,
     /// Error replies by their first word.
-    pub(crate) errors: BTreeMap<String, u64>,
+    errors: BTreeMap<String, u64>,
     /// Commands that ran since the clock was last looked at, with how often in a row.
     untimed: Vec<(&'static CommandSpec, u64)>,
 }
@@ -32,7 +80,19 @@ pub(crate) struct Count {
     pub(crate) failed: u64,
 }
 
-impl Tally {
+impl Stats {
+    pub(crate) const fn count_command(&mut self) {
+        self.traffic[0] += 1;
+    }
+
+    pub(crate) const fn count_input(&mut self, bytes: usize) {
+        self.traffic[1] += bytes as u64;
+    }
+
+    pub(crate) const fn count_output(&mut self, bytes: usize) {
+        self.traffic[2] += bytes as u64;
+    }
+
     /// A command ran, or is on its way to the log.
     pub(crate) fn ran(&mut self, spec: &'static CommandSpec) {
         match self.untimed.last_mut() {
@@ -41,10 +101,10 @@ impl Tally {
         }
     }
 
-    /// The commands that [ran](Self::ran) since took so long: each as much as the others, because
-    /// looking at the clock for each would cost more than many of them.
+    /// Divides `span` evenly among the commands that [ran](Self::ran) since the last call. Reading
+    /// the clock for each would cost more than many of them.
     pub(crate) fn took(&mut self, span: Span) {
-        let mut untimed = std::mem::take(&mut self.untimed);
+        let mut untimed = mem::take(&mut self.untimed);
         let all: u64 = untimed.iter().map(|(_, calls)| calls).sum();
         let share = span.nanos() / all.max(1);
         for (spec, calls) in untimed.drain(..) {
@@ -73,37 +133,36 @@ impl Tally {
         }
     }
 
-    /// Adds these counts to `total`, and begins anew.
-    pub(crate) fn move_to(&mut self, total: &mut Self) {
+    fn move_to(&mut self, total: &mut Self) {
         self.took(Span::ZERO);
         for place in self.counted.drain(..) {
-            let Count { calls, nanos, rejected, failed } =
-                std::mem::take(&mut self.commands[place]);
+            let Count { calls, nanos, rejected, failed } = mem::take(&mut self.commands[place]);
             let total = total.count_at(place);
             total.calls += calls;
             total.nanos += nanos;
             total.rejected += rejected;
             total.failed += failed;
         }
-        for (word, count) in std::mem::take(&mut self.errors) {
+        for (word, count) in mem::take(&mut self.errors) {
             *total.errors.entry(word).or_default() += count;
         }
     }
 
-    /// The commands that somebody sent, by name.
-    pub(crate) fn commands(&self) -> impl Iterator<Item = (&'static str, Count)> {
-        let counts = warlock_store::COMMANDS.iter().filter_map(|spec| {
-            let count = self.commands.get(spec.place())?;
-            Some((spec.name, *count))
-        });
-        counts.filter(|(_, count)| *count != Count::default())
+    /// The names and counts of the commands of `table` that were used.
+    pub(crate) fn commands(&self, table: &[CommandSpec]) -> Vec<(&'static str, Count)> {
+        let counts = table.iter().filter_map(|it| Some((it.name, *self.commands.get(index(it))?)));
+        counts.filter(|(_, count)| *count != Count::default()).collect()
+    }
+
+    pub(crate) const fn errors(&self) -> &BTreeMap<String, u64> {
+        &self.errors
     }
 
     fn count(&mut self, spec: &CommandSpec) -> &mut Count {
-        self.count_at(spec.place())
+        self.count_at(index(spec))
     }
 
-    /// Whoever asks adds something.
+    /// The caller must add to the count.
     fn count_at(&mut self, place: usize) -> &mut Count {
         if place >= self.commands.len() {
             self.commands.resize(place + 1, Count::default());
@@ -115,8 +174,8 @@ impl Tally {
         count
     }
 
-    /// Counts an error reply by its first word, which is a code of this node and no text of a
-    /// client's: there are few.
+    /// Counts an error reply by its first word, an error prefix. Clients cannot choose those, so
+    /// there are few.
     fn error(&mut self, reply: &[u8]) {
         let text = reply.strip_prefix(b"-").unwrap_or(reply);
         let word = text.split(|byte| byte.is_ascii_whitespace()).next().unwrap_or_default();
@@ -124,15 +183,20 @@ impl Tally {
     }
 }
 
-/// [u64; 3] at some moments of the last seconds: commands, bytes received, bytes sent.
+/// Connection commands and data commands are numbered separately, so their places are interleaved.
+const fn index(spec: &CommandSpec) -> usize {
+    2 * spec.place() + matches!(spec.class, Class::Connection(_)) as usize
+}
+
+/// Samples of the traffic of the last seconds.
 #[derive(Debug, Default)]
-pub(crate) struct Rates {
-    samples: VecDeque<(Instant, [u64; 3])>,
+struct Rates {
+    samples: VecDeque<(Instant, Traffic)>,
 }
 
 impl Rates {
     /// Notes the totals as they were at `now`, before more was added to them.
-    pub(crate) fn note(&mut self, now: Instant, totals: [u64; 3]) {
+    fn note(&mut self, now: Instant, totals: Traffic) {
         if self.samples.back().is_some_and(|(last, _)| now.since(*last) < SAMPLE) {
             return;
         }
@@ -143,8 +207,8 @@ impl Rates {
     }
 
     /// How much `totals` grew per second up to `now`.
-    pub(crate) fn per_second(&self, now: Instant, totals: [u64; 3]) -> [u64; 3] {
-        let is_recent = |(at, _): &&(Instant, [u64; 3])| now.since(*at) <= WINDOW;
+    fn per_second(&self, now: Instant, totals: Traffic) -> Traffic {
+        let is_recent = |(at, _): &&(Instant, Traffic)| now.since(*at) <= WINDOW;
         let Some((since, before)) = self.samples.iter().find(is_recent) else { return [0; 3] };
         let millis = now.since(*since).millis().max(SAMPLE.millis());
         let mut rates = totals;
@@ -171,7 +235,7 @@ mod tests {
 
     #[test]
     fn counts_of_workers_add_up() {
-        let (mut one, mut total) = (Tally::default(), Tally::default());
+        let (mut one, mut total) = (Stats::default(), Stats::default());
         for _ in 0..2 {
             one.ran(spec("get"));
             one.ran(spec("set"));
@@ -182,7 +246,7 @@ mod tests {
             one.move_to(&mut total);
         }
         let get = Count { calls: 2, nanos: 300, ..Count::default() };
-        let mut commands: Vec<_> = total.commands().collect();
+        let mut commands = total.commands(warlock_store::COMMANDS);
         commands.sort_by_key(|(name, _)| *name);
         assert_eq!(commands, [("get", get), ("set", Count { failed: 2, ..get })]);
         let errors: Vec<_> = total.errors.into_iter().collect();

@@ -1,0 +1,154 @@
+//! What the function of a connection command gets, and what it returns.
+
+use std::sync::Arc;
+
+use warlock_paxos::{Instant, Span};
+use warlock_resp::{ReplyWriter, Request, decimal};
+use warlock_store::{Args, CommandError, CommandSpec, Transaction};
+
+use crate::api::operations::Operation;
+use crate::api::shared::Shared;
+use crate::api::status::Status;
+use crate::api::worker::ConnectionId;
+use crate::client::front::orders::Pause;
+use crate::client::front::{Front, Pose};
+use crate::client::state::ConnectionState;
+use crate::client::state::tracking::Tracking;
+use crate::client::worker::Turn;
+use crate::client::worker::subscribers::Subscribers;
+
+/// One call of a connection command. The number of its arguments has been checked.
+pub(super) struct Call<'a> {
+    /// The arguments after the name of the command or subcommand.
+    pub(super) args: Args<'a>,
+    pub(super) reply: ReplyWriter<'a>,
+    pub(super) connection: &'a mut ConnectionState,
+    pub(super) node: NodeView<'a>,
+    pub(super) subscribers: &'a mut Subscribers,
+    /// The whole request, including the name.
+    pub(super) request: Request<'a>,
+    /// The command, or the family of a subcommand.
+    pub(super) spec: &'static CommandSpec,
+}
+
+impl Call<'_> {
+    pub(super) fn ok(&mut self) -> Outcome {
+        self.reply.simple("OK");
+        DONE
+    }
+
+    pub(super) fn integer(&mut self, count: impl TryInto<i64>) -> Outcome {
+        self.reply.integer(integer(count));
+        DONE
+    }
+
+    pub(super) fn bulk(&mut self, bytes: impl AsRef<[u8]>) -> Outcome {
+        self.reply.bulk(bytes.as_ref());
+        DONE
+    }
+
+    /// Replies with a text for people.
+    pub(super) fn text(&mut self, text: &str) -> Outcome {
+        self.reply.verbatim("txt", text.as_bytes());
+        DONE
+    }
+}
+
+/// What a function returns. It must return an error before it writes a reply.
+pub(super) type Outcome = Result<Next, CommandError>;
+
+/// The reply is written, and nothing is left to do.
+pub(super) const DONE: Outcome = Ok(Next::Continue);
+
+/// What the connection does after the function has returned.
+#[derive(Debug)]
+pub(crate) enum Next {
+    /// Takes the next request.
+    Continue,
+    /// Closes once its replies are sent.
+    Close,
+    /// Ends its subscriptions, tracking and monitoring.
+    Reset,
+    /// Pauses the clients of the node.
+    Pause(Pause),
+    /// Cancels the `blocked` commands of killed connections, and possibly `closes` itself.
+    Kill { blocked: Vec<ConnectionId>, closes: bool },
+    /// Stops tracking keys.
+    Untrack,
+    /// Tracks keys once the log has confirmed it. The log gives the reply.
+    Track(Box<Tracking>),
+    /// Ends the blocked command of another connection. The log gives the reply.
+    Unblock { connection: ConnectionId, is_error: bool },
+    /// Changes these encoded cluster settings. The log gives the reply.
+    Configure(Vec<u8>),
+    /// Executes a transaction that may visit `value_bytes`. The log gives the reply.
+    Execute { transaction: Transaction, value_bytes: usize },
+    /// Waits until so many followers hold the writes, then replies.
+    AwaitReplicas { replicas: u64, deadline: Option<Instant>, reply: ReplicasReply },
+    /// Has the host carry out an operation, then replies.
+    Operate { operation: Operation, reply: OperationReply },
+}
+
+/// Writes the reply, given the number of followers that hold the writes.
+pub(crate) type ReplicasReply = fn(u64, &mut ReplyWriter<'_>);
+
+/// Writes the reply, given the result of a successful operation.
+pub(crate) type OperationReply = fn(&[u8], &mut ReplyWriter<'_>);
+
+/// What a connection command can see of its node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NodeView<'a> {
+    /// Limits, identity, clients and statistics.
+    pub(crate) front: &'a Front,
+    /// The store, and what the host publishes.
+    pub(crate) shared: &'a Shared,
+    /// When the worker's turn began.
+    pub(crate) now: Instant,
+    pub(crate) is_loading: bool,
+}
+
+impl<'a> NodeView<'a> {
+    pub(crate) fn of(turn: &'a Turn) -> Self {
+        let is_loading = turn.conditions.is_loading();
+        Self { front: &turn.front, shared: &turn.shared, now: turn.now, is_loading }
+    }
+
+    /// The cluster as the host last described it.
+    pub(crate) fn status(self) -> Arc<Status> {
+        Arc::clone(&self.shared.status.lock())
+    }
+
+    /// Whether clients are told that this node is the master.
+    pub(super) fn poses_as_master(self) -> bool {
+        let status = self.status();
+        status.master == Some(status.local) || self.front.identity.pose == Pose::Master
+    }
+
+    /// The `redis_mode` that clients are told.
+    pub(super) fn mode(self) -> &'static str {
+        if self.front.identity.pose == Pose::Cluster { "cluster" } else { "standalone" }
+    }
+
+    /// The last slot that this node has applied.
+    pub(super) fn applied(self) -> u64 {
+        self.shared.store.next_slot().saturating_sub(1)
+    }
+}
+
+pub(super) const SYNTAX: CommandError = CommandError::refused("ERR syntax error");
+
+/// Parses a timeout in milliseconds.
+pub(super) fn parse_timeout(text: &[u8]) -> Result<Span, CommandError> {
+    let timeout = decimal::parse(text).ok_or("ERR timeout is not an integer or out of range")?;
+    Ok(Span::from_millis(u64::try_from(timeout).map_err(|_| "ERR timeout is negative")?))
+}
+
+/// A count as a RESP integer.
+pub(super) fn integer(count: impl TryInto<i64>) -> i64 {
+    count.try_into().unwrap_or(i64::MAX)
+}
+
+/// An argument as an error reply repeats it.
+pub(super) fn shown(word: &[u8]) -> String {
+    String::from_utf8_lossy(word).replace(['\r', '\n'], " ")
+}

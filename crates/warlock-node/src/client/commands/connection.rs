@@ -1,0 +1,163 @@
+//! Commands that test or set up the connection itself.
+
+use warlock_resp::{Protocol, decimal};
+use warlock_store::CommandError;
+
+use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
+use super::client::parse_name;
+use super::info::REDIS_VERSION;
+use super::row::{Row, command};
+use super::server::module_list;
+use crate::client::state::{ReadLevel, Replies};
+
+const GREETING: &str = "noscript loading stale fast no_auth allow_busy";
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    command("ping", -1, ping, "fast", "connection").for_subscribers()
+        .tips("request_policy:all_shards response_policy:all_succeeded")
+        .docs("1.0.0", "O(1)", "Ping the server").usage("[message]"),
+    command("echo", 2, echo, "loading stale fast", "connection")
+        .docs("1.0.0", "O(1)", "Echo the given string").usage("message"),
+    command("readonly", -1, read_only, "loading stale fast", "cluster").categories("connection")
+        .docs("3.0.0", "O(1)", "Let reads of this connection show a state that may be old")
+        .usage("[ANY]"),
+    command("readwrite", 1, read_write, "loading stale fast", "cluster").categories("connection")
+        .docs("3.0.0", "O(1)", "End what READONLY began"),
+    command("select", 2, select, "loading stale fast", "connection")
+        .docs("1.0.0", "O(1)", "Change the selected database for the current connection")
+        .usage("index"),
+    command("hello", -1, hello, GREETING, "connection")
+        .docs("6.0.0", "O(1)", "Choose the protocol, and perhaps log in")
+        .usage("[protover [AUTH username password] [SETNAME clientname]]"),
+    command("auth", -2, auth, GREETING, "connection")
+        .docs("1.0.0", "O(1)", "Authenticate to the server").usage("[username] password"),
+    command("quit", -1, quit, GREETING, "connection").never_queued().for_subscribers()
+        .docs("1.0.0", "O(1)", "Close the connection"),
+    command("reset", 1, reset, GREETING, "connection").never_queued().for_subscribers()
+        .docs("6.2.0", "O(1)", "Reset the connection"),
+];
+
+fn ping(call: &mut Call<'_>) -> Outcome {
+    let message = call.args.next().ok();
+    if !call.args.is_empty() {
+        return Err(CommandError::Arity);
+    }
+    match message {
+        _ if call.connection.is_resp2_subscriber() => {
+            call.reply.array(2);
+            call.reply.bulk(b"pong");
+            call.reply.bulk(message.unwrap_or_default());
+        }
+        Some(message) => call.reply.bulk(message),
+        None => call.reply.simple("PONG"),
+    }
+    DONE
+}
+
+fn echo(call: &mut Call<'_>) -> Outcome {
+    let message = call.args.next()?;
+    call.bulk(message)
+}
+
+fn read_only(call: &mut Call<'_>) -> Outcome {
+    let is_any = call.args.takes("ANY");
+    call.args.end().map_err(|_| "ERR syntax error. READONLY takes nothing, or ANY")?;
+    call.connection.reads = if is_any { ReadLevel::Any } else { ReadLevel::Bounded };
+    call.ok()
+}
+
+fn read_write(call: &mut Call<'_>) -> Outcome {
+    call.connection.reads = ReadLevel::Linearizable;
+    call.ok()
+}
+
+fn select(call: &mut Call<'_>) -> Outcome {
+    call.connection.database = warlock_store::parse_database(call.args.next()?)?;
+    call.ok()
+}
+
+fn hello(call: &mut Call<'_>) -> Outcome {
+    let protocol = match call.args.next().ok().map(decimal::parse) {
+        None => call.connection.protocol,
+        Some(Some(2)) => Protocol::Resp2,
+        Some(Some(3)) => Protocol::Resp3,
+        Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
+        Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
+    };
+    let (mut user, mut name) = (None, None);
+    while let Ok(option) = call.args.next() {
+        if option.eq_ignore_ascii_case(b"AUTH") && call.args.len() >= 2 {
+            (user, _) = (Some(call.args.next()?), call.args.next()?);
+        } else if option.eq_ignore_ascii_case(b"SETNAME") && !call.args.is_empty() {
+            let length_max = call.node.front.limits.name_length;
+            name = Some(parse_name(call.args.next()?, "Client names", length_max)?);
+        } else {
+            let option = String::from_utf8_lossy(option);
+            return Err(format!("ERR Syntax error in HELLO option '{option}'").into());
+        }
+    }
+    if let Some(user) = user {
+        log_in(call, user)?;
+    }
+    if !call.connection.authenticated {
+        return Err(CommandError::refused(
+            "NOAUTH HELLO must be called with the client already authenticated, otherwise the \
+             HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and \
+             select the RESP protocol version at the same time",
+        ));
+    }
+    if let Some(name) = name {
+        call.connection.client.rename(|names| names.name = name);
+    }
+    call.connection.protocol = protocol;
+    call.reply.set_protocol(protocol);
+    call.reply.map(7);
+    for word in ["server", "redis", "version", REDIS_VERSION, "proto"] {
+        call.reply.bulk(word.as_bytes());
+    }
+    call.reply.integer(if protocol == Protocol::Resp2 { 2 } else { 3 });
+    call.reply.bulk(b"id");
+    call.reply.integer(integer(call.connection.client.id()));
+    let role = if call.node.poses_as_master() { "master" } else { "replica" };
+    for word in ["mode", call.node.mode(), "role", role, "modules"] {
+        call.reply.bulk(word.as_bytes());
+    }
+    module_list(call)
+}
+
+fn auth(call: &mut Call<'_>) -> Outcome {
+    match (call.args.len(), call.args.next()?) {
+        (1, _) => Err(CommandError::refused(
+            "ERR AUTH <password> called without any password configured for the default user. \
+             Are you sure your configuration is correct?",
+        )),
+        (2, user) => log_in(call, user).and_then(|()| call.ok()),
+        _ => Err(SYNTAX),
+    }
+}
+
+/// The only user is `default`. It has no password, so any password is accepted.
+fn log_in(call: &mut Call<'_>, user: &[u8]) -> Result<(), CommandError> {
+    if user != b"default" {
+        return Err("WRONGPASS invalid username-password pair or user is disabled.".into());
+    }
+    call.connection.authenticated = true;
+    Ok(())
+}
+
+fn quit(call: &mut Call<'_>) -> Outcome {
+    call.ok().and(Ok(Next::Close))
+}
+
+fn reset(call: &mut Call<'_>) -> Outcome {
+    let state = &mut *call.connection;
+    (state.protocol, state.database, state.reads) = (Protocol::Resp2, 0, ReadLevel::Linearizable);
+    if state.replies != Replies::Skip {
+        state.replies = Replies::All;
+    }
+    state.transaction.discard();
+    state.client.rename(|names| names.name.clear());
+    call.reply.simple("RESET");
+    Ok(Next::Reset)
+}

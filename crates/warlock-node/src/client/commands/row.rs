@@ -1,0 +1,142 @@
+//! The row that declares a connection command: its description, its function and when it may run.
+
+use warlock_resp::Request;
+use warlock_store::CommandSpec;
+
+use super::call::{Call, DONE, Outcome};
+
+/// The function of a connection command.
+pub(super) type Function = fn(&mut Call<'_>) -> Outcome;
+
+/// A connection command or subcommand.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Row {
+    pub(super) spec: CommandSpec,
+    pub(super) function: Function,
+    pub(super) needs: Needs,
+    /// Whether a request has these needs; otherwise it has none.
+    pub(super) has_needs: fn(Request<'_>) -> bool,
+    pub(super) is_never_queued: bool,
+    pub(super) suits_subscribers: bool,
+}
+
+/// What a connection command needs besides its connection and this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Needs {
+    Nothing,
+    /// A local state as fresh as that of a read. If no master confirms it, the command still runs.
+    FreshState,
+    /// The same, but it does not wait on a node that is not ready: an operator must not be held up.
+    FreshStateIfReady,
+    /// Proof that linearizable reads work. Without it the command fails with `-CLUSTERDOWN`.
+    Quorum,
+    /// The host: the function returns [`Next::Operate`](super::Next::Operate).
+    Host,
+    /// The followers: the function returns [`Next::AwaitReplicas`](super::Next::AwaitReplicas).
+    Replicas,
+    /// The queued commands: the function returns [`Next::Execute`](super::Next::Execute).
+    Transaction,
+}
+
+impl Needs {
+    /// Whether `CLIENT LIST` shows such a command as the last one of its connection.
+    pub(crate) const fn is_listed(self) -> bool {
+        matches!(self, Self::Nothing | Self::FreshState | Self::FreshStateIfReady)
+    }
+}
+
+/// A command. The flag `admin` puts it into the ACL categories `admin` and `dangerous`.
+pub(super) const fn command(
+    name: &'static str,
+    arity: i8,
+    function: Function,
+    flags: &'static str,
+    group: &'static str,
+) -> Row {
+    let spec = CommandSpec::connection(name, arity, flags, group);
+    Row {
+        spec: if spec.has_flag("admin") { spec.categories("admin dangerous") } else { spec },
+        function,
+        needs: Needs::Nothing,
+        has_needs: |_| true,
+        is_never_queued: false,
+        suits_subscribers: false,
+    }
+}
+
+/// A command that consists of subcommands.
+pub(super) const fn family(name: &'static str, flags: &'static str, group: &'static str) -> Row {
+    command(name, -2, reply_help, flags, group)
+}
+
+/// A subcommand, named `family|name`. It has the group of its family.
+pub(super) const fn subcommand(
+    name: &'static str,
+    arity: i8,
+    function: Function,
+    flags: &'static str,
+) -> Row {
+    command(name, arity, function, flags, "")
+}
+
+/// The `HELP` subcommand of a family, which lists the summaries of its rows.
+pub(super) const fn help(name: &'static str, since: &'static str) -> Row {
+    let summary = "Show helpful text about the different subcommands";
+    subcommand(name, 2, reply_help, "loading stale").docs(since, "O(1)", summary)
+}
+
+pub(super) fn reply_help(call: &mut Call<'_>) -> Outcome {
+    warlock_store::help_reply(call.spec, &mut call.reply);
+    DONE
+}
+
+impl Row {
+    /// Sets the version that introduced the command, its complexity and its summary.
+    pub(super) const fn docs(
+        self,
+        since: &'static str,
+        complexity: &'static str,
+        summary: &'static str,
+    ) -> Self {
+        Self { spec: self.spec.docs(since, complexity, summary), ..self }
+    }
+
+    /// Sets the syntax of the arguments, as in a manual.
+    pub(super) const fn usage(self, usage: &'static str) -> Self {
+        Self { spec: self.spec.usage(usage), ..self }
+    }
+
+    /// Sets the ACL categories that follow from neither the flags nor the group.
+    pub(super) const fn categories(self, categories: &'static str) -> Self {
+        Self { spec: self.spec.categories(categories), ..self }
+    }
+
+    /// Sets the hints for cluster clients and proxies.
+    pub(super) const fn tips(self, tips: &'static str) -> Self {
+        Self { spec: self.spec.tips(tips), ..self }
+    }
+
+    /// Declares that all arguments are keys, with these flags.
+    pub(super) const fn keys(self, flags: &'static str) -> Self {
+        Self { spec: self.spec.keys(1, -1, 1, flags), ..self }
+    }
+
+    pub(super) const fn needs(self, needs: Needs) -> Self {
+        Self { needs, ..self }
+    }
+
+    /// Declares needs that only some requests have.
+    pub(super) const fn needs_if(self, needs: Needs, has_needs: fn(Request<'_>) -> bool) -> Self {
+        Self { needs, has_needs, ..self }
+    }
+
+    /// Lets the function run at once between `MULTI` and `EXEC`.
+    pub(super) const fn never_queued(self) -> Self {
+        Self { is_never_queued: true, ..self }
+    }
+
+    /// Allows the command on a RESP2 connection that is subscribed.
+    pub(super) const fn for_subscribers(self) -> Self {
+        Self { suits_subscribers: true, ..self }
+    }
+}

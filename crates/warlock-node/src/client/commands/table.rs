@@ -1,0 +1,206 @@
+//! Looks a request up among the store's data commands and the node's connection commands.
+//!
+//! The state machine never sees the rows here, so adding one cannot change what a log entry does.
+
+use std::sync::LazyLock;
+
+use warlock_resp::{ReplyWriter, Request};
+use warlock_store::{Args, Bond, COMMANDS, Class, CommandSpec, Reader};
+
+use super::ROWS;
+use super::call::{Call, Next, NodeView};
+use super::row::{Needs, Row};
+use crate::client::state::ConnectionState;
+use crate::client::worker::Turn;
+
+/// The command that a request names.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Command {
+    /// The command, or the family of a subcommand.
+    pub(crate) spec: &'static CommandSpec,
+    /// The row of a connection command or subcommand.
+    row: Option<&'static Row>,
+}
+
+/// Where a request is executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// By the state machine of every node.
+    Log,
+    /// On this node's copy of the data.
+    Read,
+    /// By the function of its row.
+    Here(Needs),
+}
+
+/// Finds the command of a request, and checks the number of its arguments.
+///
+/// # Errors
+/// The error reply, without the leading `-`.
+#[inline]
+pub(crate) fn look_up(request: Request<'_>, store: &Reader) -> Result<Command, String> {
+    let in_store = store.check(&request);
+    if !in_store.as_ref().is_ok_and(|spec| is_on_data(spec.class_of(&request)))
+        && let Some(family) = TABLE.family(request.name())
+    {
+        family.spec.check(&request)?;
+        let name = family.spec.specific(&request).unwrap_or(&family.spec).name;
+        if let Some(row) = family.rows.iter().find(|row| row.spec.name == name) {
+            return Ok(Command { spec: &family.spec, row: Some(row) });
+        }
+    }
+    in_store.map(|spec| Command { spec, row: None })
+}
+
+/// The command called `name`, in any case.
+pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
+    TABLE.family(name).map(|family| &family.spec).or_else(|| warlock_store::lookup(name))
+}
+
+pub(crate) fn is_connection_command(request: Request<'_>) -> bool {
+    find(request.name()).is_some_and(|spec| !is_on_data(spec.class_of(&request)))
+}
+
+/// All commands of a node, in the order in which `COMMAND` lists them.
+#[must_use]
+pub fn command_table() -> &'static [CommandSpec] {
+    &TABLE.all
+}
+
+impl Command {
+    /// Calls the function of a connection command, which appends its reply to `out`.
+    pub(crate) fn call(
+        self,
+        request: Request<'_>,
+        state: &mut ConnectionState,
+        out: &mut Vec<u8>,
+        turn: &mut Turn,
+    ) -> Next {
+        let row = self.row.expect("only connection commands run here");
+        let Turn { front, shared, now, conditions, subscribers, .. } = turn;
+        let mut call = Call {
+            args: Args::new(request, if row.spec.name.contains('|') { 2 } else { 1 }),
+            reply: ReplyWriter::new(out, state.protocol),
+            connection: state,
+            node: NodeView { front, shared, now: *now, is_loading: conditions.is_loading() },
+            subscribers,
+            request,
+            spec: self.spec,
+        };
+        (row.function)(&mut call).unwrap_or_else(|error| {
+            call.reply.error(&error.text(row.spec.name));
+            Next::Continue
+        })
+    }
+
+    #[inline]
+    pub(crate) fn route(self, request: Request<'_>) -> Route {
+        match self.row {
+            Some(row) if (row.has_needs)(request) => Route::Here(row.needs),
+            Some(_) => Route::Here(Needs::Nothing),
+            // A read that may block or subscribe registers its client in the state machine.
+            None => match self.spec.class_of(&request) {
+                Class::Read if self.spec.bond(&request).is_none() => Route::Read,
+                Class::Read | Class::Write | Class::Connection(_) => Route::Log,
+            },
+        }
+    }
+
+    pub(crate) fn is_never_queued(self) -> bool {
+        self.row.is_some_and(|row| row.is_never_queued)
+    }
+
+    pub(crate) fn runs_while_loading(self) -> bool {
+        self.row.is_some_and(|row| row.spec.has_flag("loading"))
+    }
+
+    /// Whether a RESP2 connection that is subscribed may send the request.
+    pub(crate) fn suits_subscribers(self, request: Request<'_>) -> bool {
+        self.row.is_some_and(|row| row.suits_subscribers)
+            || self.spec.bond(&request) == Some(Bond::Listens)
+    }
+}
+
+static TABLE: LazyLock<Table> = LazyLock::new(Table::build);
+
+struct Table {
+    /// The commands that have a row, or a subcommand with one.
+    families: Vec<Family>,
+    all: Vec<CommandSpec>,
+}
+
+struct Family {
+    spec: CommandSpec,
+    /// The rows of the command and of its subcommands.
+    rows: Vec<&'static Row>,
+}
+
+impl Table {
+    /// Joins the rows into families, and appends the data commands. A data command such as `MEMORY`
+    /// may have connection subcommands.
+    fn build() -> Self {
+        let rows = || ROWS.iter().copied().flatten();
+        let own = rows().filter(|row| !row.spec.name.contains('|')).enumerate();
+        let own = own.map(|(place, row)| row.spec.registered(place));
+        let on_data = COMMANDS.iter().copied().filter(|spec| is_on_data(spec.class));
+        let mut table = Self { families: Vec::new(), all: Vec::new() };
+        for mut spec in own.chain(on_data) {
+            let is_member = |row: &&Row| row.spec.name.split('|').next() == Some(spec.name);
+            let rows: Vec<&Row> = rows().filter(is_member).collect();
+            if !rows.is_empty() {
+                let own = rows.iter().map(|row| row.spec).filter(|it| it.name != spec.name);
+                let on_data = spec.subcommands.iter().copied().filter(|it| is_on_data(it.class));
+                let subcommands = Vec::leak(own.chain(on_data).collect());
+                subcommands.iter_mut().for_each(|it| it.group = spec.group);
+                spec.subcommands = subcommands;
+                table.families.push(Family { spec, rows });
+            }
+            table.all.push(spec);
+        }
+        table
+    }
+
+    fn family(&self, name: &[u8]) -> Option<&Family> {
+        self.families.iter().find(|it| it.spec.name.as_bytes().eq_ignore_ascii_case(name))
+    }
+}
+
+const fn is_on_data(class: Class) -> bool {
+    !matches!(class, Class::Connection(_))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_subcommands(table: &[CommandSpec]) -> Vec<&CommandSpec> {
+        table.iter().flat_map(|spec| [spec].into_iter().chain(spec.subcommands)).collect()
+    }
+
+    #[test]
+    fn every_row_is_listed_once_and_documented() {
+        let listed = with_subcommands(command_table());
+        for Row { spec, .. } in ROWS.iter().copied().flatten() {
+            let name = spec.name;
+            let count = listed.iter().filter(|it| it.name == name).count();
+            assert_eq!(count, 1, "{name}: the name is taken, or its family has no row");
+            assert_eq!(name, name.to_ascii_lowercase());
+            let docs = [spec.since, spec.complexity, spec.summary];
+            assert!(!docs.contains(&"") && !spec.summary.ends_with('.'), "{name}: see docs()");
+            if find(name.as_bytes()).is_none_or(|it| it.subcommands.is_empty()) {
+                let usage = warlock_store::usage::parse(spec.usage);
+                let arguments: usize = usage.iter().map(|it| it.length_min()).sum();
+                let least = usize::from(spec.arity.unsigned_abs());
+                assert_eq!(name.split('|').count() + arguments, least, "{name}: arity or usage");
+            }
+        }
+    }
+
+    #[test]
+    fn every_name_that_the_store_reserves_has_a_row() {
+        let listed = with_subcommands(command_table());
+        for spec in with_subcommands(COMMANDS) {
+            assert!(listed.iter().any(|it| it.name == spec.name), "{}", spec.name);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
+
+use super::call::{Call, DONE, Next, Outcome};
+use super::row::{Needs, Row, command};
+
+const TRANSACTION: &str = "noscript loading stale fast allow_busy";
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    command("multi", 1, multi, TRANSACTION, "transactions").never_queued()
+        .docs("1.2.0", "O(1)", "Begin a transaction"),
+    command("exec", 1, exec, "noscript loading stale skip_slowlog", "transactions")
+        .needs(Needs::Transaction)
+        .docs("1.2.0", "O(N) for N commands", "Execute the commands of a transaction"),
+    command("discard", 1, discard, TRANSACTION, "transactions").never_queued()
+        .docs("2.0.0", "O(N) for N commands", "Give a transaction up"),
+    command("watch", -2, watch, TRANSACTION, "transactions").needs(Needs::FreshState)
+        .never_queued().keys("RO")
+        .docs("2.2.0", "O(N) for N keys", "Have a transaction fail if others touch these keys")
+        .usage("key [key ...]"),
+    command("unwatch", 1, unwatch, TRANSACTION, "transactions")
+        .docs("2.2.0", "O(1)", "Forget what WATCH said"),
+];
+
+fn multi(call: &mut Call<'_>) -> Outcome {
+    if call.connection.transaction.is_open() {
+        return Err("ERR MULTI calls can not be nested".into());
+    }
+    call.connection.transaction.begin(call.connection.database);
+    call.ok()
+}
+
+fn exec(call: &mut Call<'_>) -> Outcome {
+    let (transaction, value_bytes) = call.connection.transaction.end(call.connection.database)?;
+    if transaction.is_empty() {
+        call.reply.array(0);
+        return DONE;
+    }
+    Ok(Next::Execute { transaction, value_bytes })
+}
+
+fn discard(call: &mut Call<'_>) -> Outcome {
+    if !call.connection.transaction.is_open() {
+        return Err("ERR DISCARD without MULTI".into());
+    }
+    unwatch(call)
+}
+
+/// Watches from a state that includes all acknowledged writes, so that those are no conflict. If no
+/// master confirms that state, it watches from an older one: a conflict is never missed.
+fn watch(call: &mut Call<'_>) -> Outcome {
+    if call.connection.transaction.is_open() {
+        return Err("ERR WATCH inside MULTI is not allowed".into());
+    }
+    // A later read sees everything below this slot too.
+    let (slot, database) = (call.node.shared.store.next_slot(), call.connection.database);
+    call.args.rest().for_each(|key| call.connection.transaction.watch(database, key, slot));
+    call.ok()
+}
+
+fn unwatch(call: &mut Call<'_>) -> Outcome {
+    call.connection.transaction.discard();
+    call.ok()
+}

@@ -1,0 +1,115 @@
+//! `WARLOCK`: inspects and changes the cluster. `warlock-admin` is built on it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use serde::Serialize;
+
+use super::call::{Call, Next, Outcome, SYNTAX, integer};
+use super::row::{Function, Needs, Row, family, reply_help, subcommand};
+use super::server::request_snapshot;
+use crate::api::operations::{MembershipFacts, Operation};
+use crate::api::status::Status;
+use crate::api::worker::{Bulletin, Maintenance};
+use crate::client::worker::conditions::LOADING;
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Row] = &[
+    family("warlock", "loading stale", "warlock").categories("admin dangerous")
+        .docs("0.1.0", "Depends on subcommand", "A container for cluster commands"),
+    row("warlock|status", 2, status, "Return the state of every node as JSON"),
+    row("warlock|members", 2, members, "Return the state of every member as JSON"),
+    row("warlock|membership", 2, membership, "Return the membership in force as JSON"),
+    operation("warlock|promote", -3, "Give an observer a vote").usage("node [VIEW view] [DRYRUN]"),
+    operation("warlock|remove", -3, "Remove a node from the cluster")
+        .usage("node [VIEW view] [DRYRUN]"),
+    operation("warlock|leave", -2, "Remove this node from the cluster")
+        .usage("[VIEW view] [DRYRUN]"),
+    operation("warlock|replace", -4, "Give the vote of a node to another, and remove it")
+        .usage("old-node new-node [VIEW view] [DRYRUN]"),
+    operation("warlock|voters", -3, "Let exactly these nodes vote, and remove the others")
+        .usage("node [node ...] [VIEW view] [DRYRUN]"),
+    operation("warlock|readdress", -4, "Have the others reach a node at another address")
+        .usage("node address [VIEW view] [DRYRUN]"),
+    operation("warlock|transfer", -2, "Make another node the master").usage("[node]"),
+    operation("warlock|join", -3, "Have this node join the cluster of the node named")
+        .usage("address [OBSERVER]"),
+    row("warlock|digest", 2, digest, "Return applied slot and state digest of this node"),
+    row("warlock|ready", 2, ready, "Return OK if linearizable requests are served")
+        .needs(Needs::Quorum),
+    row("warlock|snapshot", 2, snapshot, "Have this node take a snapshot, and do not wait"),
+    operation("warlock|backup", -2, "Take a snapshot to be copied, or return a part of it")
+        .usage("[slot offset]"),
+    operation("warlock|reset", 2, "Have this node forget its data and get it from the others"),
+    row("warlock|drain", 2, drain, "Ask the clients of this node to move, and count those told"),
+    operation("warlock|upgrade", 3, "").usage("FINISH")
+        .docs("0.2.0", "O(1)", "Put the newest feature version into force"),
+    row("warlock|version", 2, version, "Return the version of this node"),
+    row("warlock|help", 2, reply_help, "Print this help"),
+];
+
+const fn row(name: &'static str, arity: i8, function: Function, summary: &'static str) -> Row {
+    let row = subcommand(name, arity, function, "loading stale");
+    row.categories("admin dangerous").docs("0.1.0", "O(1)", summary)
+}
+
+/// A subcommand that the host carries out.
+const fn operation(name: &'static str, arity: i8, summary: &'static str) -> Row {
+    row(name, arity, operate, summary).needs(Needs::Host)
+}
+
+fn operate(call: &mut Call<'_>) -> Outcome {
+    let operation = Operation::parse(call.request).ok_or(SYNTAX)??;
+    Ok(Next::Operate { operation, reply: |content, reply| reply.bulk(content) })
+}
+
+fn status(call: &mut Call<'_>) -> Outcome {
+    // The rest may be a tick old, but a new cluster must never show an old version.
+    let feature_version = call.node.shared.store.feature_version();
+    json(&Status { feature_version, ..Status::clone(&call.node.status()) }, call)
+}
+
+fn members(call: &mut Call<'_>) -> Outcome {
+    json(&call.node.status().nodes, call)
+}
+
+fn membership(call: &mut Call<'_>) -> Outcome {
+    let membership = Arc::clone(&call.node.shared.membership.lock());
+    json(&MembershipFacts::new(call.node.front.identity.node, &membership), call)
+}
+
+fn digest(call: &mut Call<'_>) -> Outcome {
+    // Slot and digest must be of the same moment to be comparable with another node's.
+    let checkpoint = call.node.shared.store.checkpoint();
+    call.reply.map(2);
+    call.reply.bulk(b"applied");
+    call.reply.integer(integer(checkpoint.next_slot.saturating_sub(1)));
+    call.reply.bulk(b"digest");
+    call.bulk(format!("{:016x}", checkpoint.digest))
+}
+
+fn ready(call: &mut Call<'_>) -> Outcome {
+    if !call.node.is_loading {
+        return call.ok();
+    }
+    let trouble = call.node.status().own_trouble().map(|it| format!("LOADING {}", it.reason));
+    Err(trouble.map_or(LOADING.into(), String::into))
+}
+
+fn snapshot(call: &mut Call<'_>) -> Outcome {
+    request_snapshot(call, "OK")
+}
+
+fn drain(call: &mut Call<'_>) -> Outcome {
+    call.subscribers.broadcast(Bulletin::Maintenance(Maintenance::Moving));
+    call.integer(call.node.shared.notified.load(Ordering::Relaxed))
+}
+
+fn version(call: &mut Call<'_>) -> Outcome {
+    call.bulk(&call.node.front.identity.version)
+}
+
+fn json(value: &impl Serialize, call: &mut Call<'_>) -> Outcome {
+    let text = serde_json::to_vec(value);
+    call.bulk(text.map_err(|error| format!("ERR cannot describe the cluster: {error}"))?)
+}

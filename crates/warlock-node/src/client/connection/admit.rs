@@ -1,0 +1,83 @@
+//! Decides whether a client may run a command now.
+//!
+//! [`admit`] is the only gate between looking a command up and running it. Every request passes it,
+//! whether it then runs here, reads, goes to the log or is queued in a transaction. A check of who
+//! may do what therefore belongs here.
+
+use warlock_resp::Request;
+use warlock_store::{Class, CommandSpec, key_slot};
+
+use crate::client::commands::{Command, NodeView, master};
+use crate::client::front::Pose;
+use crate::client::state::{ConnectionState, ReadLevel};
+use crate::client::worker::Turn;
+use crate::client::worker::conditions::LOADING;
+use crate::util::address::split_address;
+
+/// Proof that a command has passed [`admit`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Admitted(Command);
+
+impl Admitted {
+    const fn assertion(command: Command) -> Self {
+        Self(command)
+    }
+
+    pub(super) const fn command(self) -> Command {
+        self.0
+    }
+}
+
+/// Admits a command. It has no side effects, because a deferred request is admitted again when it
+/// is retried.
+///
+/// # Errors
+/// The error reply, without the leading `-`.
+#[inline]
+pub(super) fn admit(
+    command: Command,
+    request: Request<'_>,
+    state: &ConnectionState,
+    turn: &Turn,
+) -> Result<Admitted, String> {
+    let spec = command.spec;
+    if !state.authenticated && !spec.has_flag("no_auth") {
+        return Err("NOAUTH Authentication required.".to_owned());
+    }
+    if state.is_resp2_subscriber() && !command.suits_subscribers(request) {
+        return Err(format!(
+            "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET \
+             are allowed in this context",
+            spec.specific(&request).unwrap_or(spec).name
+        ));
+    }
+    if turn.conditions.is_loading() && !command.runs_while_loading() {
+        return Err(LOADING.to_owned());
+    }
+    if turn.front.identity.pose == Pose::Cluster
+        && let Some(moved) = redirection(spec, request, state, NodeView::of(turn))
+    {
+        return Err(moved);
+    }
+    turn.conditions.check_version(spec, &request, &turn.shared)?;
+    turn.conditions.check_room(spec, &request, &turn.shared)?;
+    Ok(Admitted::assertion(command))
+}
+
+/// The `MOVED` error with which a follower sends a Redis Cluster client to the master.
+fn redirection(
+    spec: &CommandSpec,
+    request: Request<'_>,
+    state: &ConnectionState,
+    node: NodeView<'_>,
+) -> Option<String> {
+    let is_stale_read = spec.class == Class::Read && state.reads != ReadLevel::Linearizable;
+    // Warlock's own clients know that any node will do.
+    let knows_better = || state.client.names().library.starts_with("warlock-");
+    if is_stale_read || node.shared.lease.held(|| node.now).is_some() || knows_better() {
+        return None;
+    }
+    let (status, slot) = (node.status(), key_slot(spec.keys_named(&request).first()?));
+    let (host, port) = split_address(&master(&status).filter(|it| it.id != status.local)?.addr);
+    Some(format!("MOVED {slot} {host}:{port}"))
+}

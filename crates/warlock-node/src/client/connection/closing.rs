@@ -1,0 +1,51 @@
+//! How a connection ends.
+
+/// Whether a connection still takes requests, and the error that it ends with.
+#[derive(Debug, Default)]
+pub(super) struct Closing {
+    /// The connection closes once all replies are sent.
+    has_begun: bool,
+    /// The error to send after all earlier replies, such as a protocol error.
+    fault: Option<String>,
+    /// That error was written. The client may still be sending.
+    was_at_fault: bool,
+}
+
+impl Closing {
+    /// Stops taking requests. Those already taken are still answered.
+    pub(super) const fn begin(&mut self) {
+        self.has_begun = true;
+    }
+
+    /// Closes after `QUIT`. Later input is not run, so an error in it is not reported either.
+    pub(super) fn begin_without_fault(&mut self) {
+        (self.has_begun, self.fault) = (true, None);
+    }
+
+    pub(super) fn fail(&mut self, text: String) {
+        self.fault = Some(text);
+    }
+
+    /// The error to write as the last reply, if there is one.
+    pub(super) fn take_fault(&mut self) -> Option<String> {
+        let text = self.fault.take()?;
+        (self.has_begun, self.was_at_fault) = (true, true);
+        Some(text)
+    }
+
+    pub(super) const fn takes_requests(&self) -> bool {
+        !self.has_begun && self.fault.is_none()
+    }
+
+    pub(super) const fn has_begun(&self) -> bool {
+        self.has_begun
+    }
+
+    pub(super) const fn has_fault(&self) -> bool {
+        self.fault.is_some()
+    }
+
+    pub(super) const fn was_at_fault(&self) -> bool {
+        self.was_at_fault
+    }
+}

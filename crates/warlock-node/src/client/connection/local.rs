@@ -1,0 +1,135 @@
+//! Runs connection commands, and carries out what they ask for.
+
+use bytes::Bytes;
+use warlock_resp::{ReplyWriter, Request};
+use warlock_store::{CommandSpec, Directive};
+
+use super::pipeline::Pipeline;
+use super::request::Step;
+use super::subscriptions::Pending;
+use super::wait::Awaiting;
+use crate::api::worker::WorkerRequest;
+use crate::client::commands::{Command, Needs, Next};
+use crate::client::worker::Turn;
+
+impl Pipeline {
+    /// Calls the function of a connection command.
+    pub(super) fn run_here(
+        &mut self,
+        command: Command,
+        needs: Needs,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        if needs.is_listed() {
+            self.state.note_command(command.spec, request);
+        }
+        let next = command.call(request, &mut self.state, self.output.buffer(), turn);
+        self.follow_up(command.spec, next, turn)
+    }
+
+    /// Handles a request between `MULTI` and `EXEC`. Nothing goes to the log until `EXEC`, so all
+    /// earlier requests have their replies.
+    pub(super) fn queue(
+        &mut self,
+        command: Command,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        let value_bytes = self.value_bytes(command.spec, request, turn);
+        self.state.transaction.note_values(value_bytes);
+        if command.is_never_queued() {
+            return self.run_here(command, Needs::Nothing, request, turn);
+        }
+        self.state.note_command(command.spec, request);
+        let length_max = turn.front.limits.request.request_length;
+        match self.state.transaction.queue(command.spec, request, length_max) {
+            Ok(()) => self.reply().simple("QUEUED"),
+            Err(text) => self.reply().error(text),
+        }
+        Step::Done
+    }
+
+    fn follow_up(&mut self, spec: &'static CommandSpec, next: Next, turn: &mut Turn) -> Step {
+        let connection = self.id;
+        match next {
+            Next::Continue => {}
+            Next::Close => return Step::Last,
+            Next::Reset => self.unsubscribe_all(turn),
+            Next::Pause(pause) => turn.orders.begin_pause(&turn.front.orders, pause, turn.now),
+            Next::Kill { blocked, closes } => {
+                for id in blocked {
+                    turn.batcher.flush(turn.now);
+                    turn.batcher.ask(|_| WorkerRequest::Cancel(id));
+                }
+                return if closes { Step::Last } else { Step::Done };
+            }
+            Next::Untrack => self.state.track(None, &mut turn.tracked),
+            Next::Track(tracking) => {
+                self.submit_directive(spec, Directive::Track, turn);
+                self.bind(Pending::Tracking(tracking), turn);
+            }
+            Next::Unblock { connection, is_error } => {
+                let id = connection.0.to_le_bytes();
+                let how = if is_error { Directive::Unblock(&id) } else { Directive::TimeOut(&id) };
+                self.submit_directive(spec, how, turn);
+            }
+            Next::Configure(new) => self.submit_directive(spec, Directive::Configure(&new), turn),
+            Next::Execute { transaction, value_bytes } => {
+                self.submit_transaction(spec, &transaction, value_bytes, turn);
+            }
+            Next::AwaitReplicas { replicas, deadline, reply } => {
+                turn.batcher.ask(|worker| WorkerRequest::Wait {
+                    worker,
+                    connection,
+                    replicas,
+                    deadline,
+                });
+                let has_deadline = deadline.is_some();
+                return self.await_host(spec, Awaiting::Replicas { has_deadline, reply }, turn);
+            }
+            Next::Operate { operation, reply } => {
+                turn.batcher.ask(|worker| WorkerRequest::Operate { worker, connection, operation });
+                return self.await_host(spec, Awaiting::Operation(reply), turn);
+            }
+        }
+        Step::Done
+    }
+
+    fn await_host(&mut self, spec: &'static CommandSpec, what: Awaiting, turn: &mut Turn) -> Step {
+        self.wait.begin(what, &turn.front);
+        turn.stats.ran(spec);
+        Step::Blocked
+    }
+
+    /// Takes the host's answer to `WAIT`.
+    pub(crate) fn on_held(&mut self, replicas: u64, turn: &mut Turn) {
+        if let Some(Awaiting::Replicas { reply, .. }) = self.wait.awaiting() {
+            self.end_host_wait(turn, |writer| reply(replicas, writer));
+        }
+    }
+
+    /// Takes the outcome of an operation.
+    pub(crate) fn on_operated(&mut self, outcome: Result<Bytes, String>, turn: &mut Turn) {
+        if let Some(Awaiting::Operation(reply)) = self.wait.awaiting() {
+            self.end_host_wait(turn, |writer| match outcome {
+                Ok(content) => reply(&content, writer),
+                Err(text) => writer.error(&text),
+            });
+        }
+    }
+
+    /// Answers the first deferred request, which has waited for the host.
+    fn end_host_wait(&mut self, turn: &mut Turn, answer: impl FnOnce(&mut ReplyWriter<'_>)) {
+        self.wait.end(&turn.front);
+        self.state.replies.begin();
+        let start = self.output.buffer().len();
+        answer(&mut self.reply());
+        turn.stats.replied(None, &self.output.buffer()[start..]);
+        self.end_reply(start);
+        if let Some(deferred) = &mut self.deferred {
+            deferred.pop();
+        }
+        self.advance(turn);
+    }
+}

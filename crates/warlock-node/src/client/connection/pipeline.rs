@@ -1,0 +1,311 @@
+//! Keeps the requests and replies of one connection in order.
+//!
+//! A request is in one of four places: answered, *in flight* (in the log), *deferred* (waiting for
+//! an earlier one), or not parsed yet. A connection that only writes, or only reads under a lease,
+//! defers nothing.
+
+use std::mem;
+use std::sync::Arc;
+
+use warlock_paxos::{Instant, mutant};
+use warlock_resp::{ReplyWriter, Request};
+use warlock_store::entry::Caller;
+use warlock_store::{Class, CommandSpec};
+
+use super::admit::Admitted;
+use super::closing::Closing;
+use super::deferred::{Deferred, DeferredKind};
+use super::in_flight::InFlight;
+use super::output::Output;
+use super::read_grant::ReadGrant;
+use super::request::Step;
+use super::subscriptions::Subscriptions;
+use super::wait::Wait;
+use crate::api::worker::{ConnectionId, WorkerRequest};
+use crate::client::commands::{self, Needs, Route};
+use crate::client::front::registry::Client;
+use crate::client::state::ConnectionState;
+use crate::client::worker::Turn;
+
+/// The requests of one connection that are under way, and their replies.
+///
+/// Its parts hold the state and make the decisions. Its methods connect the parts, grouped by
+/// route: `request.rs` leads to `write.rs`, `read.rs` and `local.rs`.
+#[derive(Debug)]
+pub(crate) struct Pipeline {
+    pub(super) id: ConnectionId,
+    pub(in crate::client) state: ConnectionState,
+    pub(super) output: Output,
+    pub(super) in_flight: InFlight,
+    /// Allocated on first use, and taken out while its requests run.
+    pub(super) deferred: Option<Box<Deferred>>,
+    pub(super) read_grant: ReadGrant,
+    pub(super) wait: Wait,
+    pub(super) subscriptions: Subscriptions,
+    pub(super) closing: Closing,
+    /// Deferred requests could run, but had to yield to other connections or to a slow reader.
+    is_interrupted: bool,
+}
+
+impl Pipeline {
+    pub(super) fn new(id: ConnectionId, client: Arc<Client>, now: Instant) -> Self {
+        Self {
+            id,
+            state: ConnectionState::new(client),
+            output: Output::new(now),
+            in_flight: InFlight::new(now),
+            deferred: None,
+            read_grant: ReadGrant::default(),
+            wait: Wait::default(),
+            subscriptions: Subscriptions::default(),
+            closing: Closing::default(),
+            is_interrupted: false,
+        }
+    }
+
+    /// Runs the deferred requests that no longer have to wait.
+    pub(super) fn advance(&mut self, turn: &mut Turn) {
+        let Some(mut deferred) = self.deferred.take() else { return self.report_fault() };
+        let all = deferred.len();
+        let began = (all > 0).then(|| turn.front.now());
+        let mut spans = mem::take(&mut turn.deferred_spans);
+        self.is_interrupted = false;
+        while let Some(request) = deferred.first(&mut spans) {
+            let must_yield = || turn.time_slice.is_spent(turn.now, &turn.front);
+            if self.is_output_full(turn) || (deferred.len() < all && must_yield()) {
+                self.is_interrupted = true;
+                break;
+            }
+            match self.step(request, turn) {
+                Step::Done => {
+                    deferred.pop();
+                    self.read_grant.spend();
+                }
+                Step::Last => {
+                    deferred.clear();
+                    self.closing.begin_without_fault();
+                }
+                Step::Blocked => break,
+            }
+        }
+        if deferred.len() == 0 {
+            self.read_grant.revoke();
+        }
+        turn.deferred_spans = spans;
+        if let Some(began) = began {
+            turn.stats.took(turn.front.now().since(began));
+        }
+        self.deferred = Some(deferred);
+        self.report_fault();
+    }
+
+    /// Calls `run` for a request, and does the bookkeeping around it: statistics, the slow log,
+    /// monitors, key tracking and `CLIENT REPLY`.
+    #[inline]
+    pub(super) fn measured(
+        &mut self,
+        admitted: Admitted,
+        request: Request<'_>,
+        turn: &mut Turn,
+        run: impl FnOnce(&mut Self, Admitted, Request<'_>, &mut Turn) -> Step,
+    ) -> Step {
+        let spec = admitted.command().spec;
+        let (start, in_flight) = (self.output.buffer().len(), self.in_flight.all());
+        self.state.replies.begin();
+        let is_heavy = spec.is_heavy(&request);
+        let began = turn.time_slice.start(is_heavy, &turn.front);
+        let step = run(self, admitted, request, turn);
+        let is_in_log = self.in_flight.all() > in_flight;
+        if step != Step::Blocked {
+            self.observe(spec, request, is_in_log, turn);
+        }
+        if step == Step::Blocked || is_in_log {
+            self.state.replies.postpone();
+            return step;
+        }
+        let reply = &self.output.buffer()[start..];
+        turn.stats.ran(spec);
+        turn.stats.replied(Some(spec), reply);
+        turn.memory.note_reply(reply.len());
+        turn.time_slice.note_work(is_heavy, reply.len());
+        if let Some(took) = began.map(|began| turn.time_slice.stop(began, &turn.front))
+            && turn.front.slow_log.wants(took)
+        {
+            let now = turn.front.surroundings.wall();
+            turn.front.slow_log.enter(&self.state.client, request, took, now);
+        }
+        self.end_reply(start);
+        step
+    }
+
+    /// Answers a request that was not found or not admitted.
+    pub(super) fn refuse(&mut self, request: Request<'_>, text: String, turn: &mut Turn) -> Step {
+        let (start, spec) = (self.output.buffer().len(), commands::find(request.name()));
+        let text = self.state.transaction.note_refusal(spec, text);
+        turn.stats.rejected(spec, text.as_bytes());
+        self.state.replies.begin();
+        self.reply().error(&text);
+        self.end_reply(start);
+        Step::Done
+    }
+
+    /// Drops the reply that begins at `start` of the output if the client does not want it.
+    pub(super) fn end_reply(&mut self, start: usize) {
+        if !self.state.replies.end() {
+            self.output.buffer().truncate(start);
+        }
+    }
+
+    pub(super) fn defer(&mut self, request: Request<'_>, kind: DeferredKind) {
+        self.deferred.get_or_insert_default().push(request, kind);
+    }
+
+    pub(super) fn drop_deferred(&mut self) {
+        if let Some(deferred) = &mut self.deferred {
+            deferred.clear();
+        }
+        self.read_grant.revoke();
+    }
+
+    pub(super) fn drop_deferred_and_close(&mut self) {
+        self.drop_deferred();
+        self.closing.begin();
+    }
+
+    /// Closes the connection with this error, once all earlier requests are answered.
+    pub(super) fn fail(&mut self, text: String) {
+        self.closing.fail(text);
+        self.report_fault();
+    }
+
+    fn report_fault(&mut self) {
+        if self.unanswered() == 0
+            && let Some(text) = self.closing.take_fault()
+        {
+            self.reply().error(&text);
+        }
+    }
+
+    /// Handles the end of the client's stream. Returns whether its requests were dropped, because
+    /// `CLIENT PAUSE` holds them and the client may have given up.
+    pub(super) fn hang_up(&mut self, turn: &mut Turn) -> bool {
+        self.report_hang_up(turn);
+        let has_writes = self.deferred.as_ref().is_some_and(|deferred| !deferred.only_reads());
+        let is_paused = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read })
+            && !self.wait.is_for_host();
+        if is_paused {
+            self.drop_deferred_and_close();
+        }
+        is_paused
+    }
+
+    /// Withdraws everything that was requested for a connection that has closed.
+    pub(super) fn abandon(&mut self, turn: &mut Turn) {
+        // A client that resets its connection, as Jedis does, sends no end of stream.
+        if !mutant!(ResetIsNoHangUp) {
+            self.report_hang_up(turn);
+        }
+        let connection = self.id;
+        if self.wait.is_for_host() {
+            turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection });
+        }
+        if self.in_flight.is_long() {
+            turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection });
+        }
+        self.wait.end(&turn.front);
+        turn.batcher.release(self.in_flight.bytes());
+        self.unsubscribe_all(turn);
+        turn.subscribers.remove(connection, &turn.shared);
+    }
+
+    /// The host remembers a hang-up only for commands that it has, so those are sent first.
+    fn report_hang_up(&self, turn: &mut Turn) {
+        if self.in_flight.all() > 0 {
+            turn.batcher.flush(turn.now);
+            turn.batcher.ask(|worker| WorkerRequest::HungUp { worker, connection: self.id });
+        }
+    }
+
+    /// Whether a request waits for a pause to end, for the outcome of a command that changes the
+    /// connection, or for proxied reads.
+    #[inline]
+    pub(super) fn must_wait(
+        &self,
+        spec: &CommandSpec,
+        route: Route,
+        request: Request<'_>,
+        turn: &Turn,
+    ) -> bool {
+        let class = match (route, self.state.transaction.has_writes()) {
+            (Route::Here(Needs::Transaction), true) => Class::Write,
+            (Route::Here(Needs::Transaction), false) => Class::Read,
+            _ => spec.class_of(&request),
+        };
+        turn.orders.pauses(class)
+            || self.subscriptions.delays(spec.bond(&request))
+            || (self.in_flight.proxied_batch().is_some() && route != Route::Read)
+    }
+
+    /// Whether the next request must not be parsed now.
+    pub(super) fn is_stalled(&self, turn: &Turn) -> bool {
+        !self.closing.takes_requests()
+            || self.in_flight.is_long()
+            || turn.stopping
+            || turn.flooded()
+            || self.in_flight.all() + self.deferred_count() >= turn.front.limits.pipeline_depth
+            || turn.batcher.fills_window(self.in_flight.bytes() + self.deferred_bytes())
+            || self.is_output_full(turn)
+    }
+
+    /// Whether the client must read before it gets more replies. One that sends its whole pipeline
+    /// first may go on up to the hard limit, or each side would wait for the other.
+    pub(super) fn is_output_full(&self, turn: &Turn) -> bool {
+        self.is_over_soft_limit(turn)
+            && !(self.output.sends_first() && self.state.authenticated && !turn.memory.is_crowded())
+    }
+
+    pub(super) fn is_over_soft_limit(&self, turn: &Turn) -> bool {
+        let soft =
+            turn.front.limits.output_soft(self.state.authenticated, turn.memory.is_crowded());
+        self.output.pending() >= soft && !mutant!(OutputUnbounded)
+    }
+
+    pub(super) const fn is_interrupted(&self) -> bool {
+        self.is_interrupted
+    }
+
+    /// Whether no reply is owed or unsent.
+    pub(super) fn is_quiet(&self) -> bool {
+        self.unanswered() == 0 && !self.closing.has_fault() && self.output.pending() == 0
+    }
+
+    /// The number of requests without a reply.
+    pub(super) fn unanswered(&self) -> usize {
+        self.in_flight.unanswered() + usize::from(self.wait.is_blocked()) + self.deferred_count()
+    }
+
+    pub(super) fn awaits_log(&self) -> bool {
+        self.in_flight.unanswered() > 0
+    }
+
+    pub(super) fn deferred_count(&self) -> usize {
+        self.deferred.as_ref().map_or(0, |deferred| deferred.len())
+    }
+
+    fn deferred_bytes(&self) -> usize {
+        self.deferred.as_ref().map_or(0, |deferred| deferred.bytes())
+    }
+
+    /// Bytes of the requests that are deferred or queued in a transaction.
+    pub(super) fn buffered_bytes(&self) -> usize {
+        self.deferred_bytes() + self.state.transaction.queued_bytes()
+    }
+
+    pub(super) const fn caller(&self) -> Caller {
+        Caller { connection: self.id, protocol: self.state.protocol }
+    }
+
+    pub(super) fn reply(&mut self) -> ReplyWriter<'_> {
+        ReplyWriter::new(self.output.buffer(), self.state.protocol)
+    }
+}

@@ -1,0 +1,239 @@
+//! Delivers what a client gets without asking: messages, invalidations, monitor lines, and the
+//! reply that ends a blocked command. A client that would miss one of them is closed.
+
+use std::mem;
+use std::sync::atomic::Ordering;
+
+use warlock_paxos::mutant;
+use warlock_resp::{Protocol, ReplyWriter, Request};
+use warlock_store::{Class, CommandSpec};
+
+use super::pipeline::Pipeline;
+use super::subscriptions::Pending;
+use super::wait::Awaiting;
+use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
+use crate::client::commands::monitor_line;
+use crate::client::limits::SUBSCRIBER_OUTPUT_MAX;
+use crate::client::state::Replies;
+use crate::client::state::tracking::Mode;
+use crate::client::worker::Turn;
+
+impl Pipeline {
+    /// Records that a command on its way to the log may register the connection.
+    pub(super) fn bind(&mut self, pending: Pending, turn: &mut Turn) {
+        if self.subscriptions.expect(pending) {
+            turn.subscribers.bind(self.id, &turn.shared);
+        }
+    }
+
+    /// Removes the connection from the state machine, after all commands that it has sent.
+    pub(super) fn cancel(&mut self, turn: &mut Turn) {
+        if self.subscriptions.unbind() {
+            turn.batcher.flush(turn.now);
+            turn.batcher.ask(|_| WorkerRequest::Cancel(self.id));
+        }
+    }
+
+    /// Ends subscriptions, tracking and monitoring.
+    pub(super) fn unsubscribe_all(&mut self, turn: &mut Turn) {
+        self.state.subscriptions = [0; 3];
+        self.state.track(None, &mut turn.tracked);
+        if mem::take(&mut self.state.is_monitor) {
+            turn.subscribers.set_monitor(self.id, false, &turn.front);
+        }
+        self.cancel(turn);
+    }
+
+    /// Shows a command that ran, or `is_in_log`, to the monitors, and tracks the keys it reads.
+    #[inline]
+    pub(super) fn observe(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        is_in_log: bool,
+        turn: &mut Turn,
+    ) {
+        if turn.front.monitors.load(Ordering::Relaxed) > 0
+            && !spec.specific(&request).unwrap_or(spec).has_flag("admin")
+        {
+            let line = monitor_line(&turn.front, &self.state, request);
+            turn.subscribers.broadcast(Bulletin::Monitored(line));
+        }
+        let Some(tracking) = &mut self.state.tracking else { return };
+        // What a script reads is not known here, so all its declared keys count.
+        let reads = spec.class_of(&request) == Class::Read || spec.group == "scripting";
+        if tracking.tracks_next() && reads {
+            let keys = spec.keys_named(&request).into_iter();
+            tracking.queued.extend(keys.map(|key| turn.shared.store.hash(key)));
+        }
+        if self.state.transaction.is_open() {
+            return;
+        }
+        // An invalidation that is pushed before the reply must not end the tracking of its key.
+        if !is_in_log || mutant!(TrackedTooEarly) {
+            turn.tracked.remember(tracking.queued.drain(..), self.id);
+        } else if !tracking.queued.is_empty() {
+            tracking.in_log.push_back((self.in_flight.sent(), mem::take(&mut tracking.queued)));
+        }
+        tracking.is_exception &= spec.name == "client";
+    }
+
+    /// Takes the reply to the blocked command.
+    pub(super) fn on_woken(&mut self, reply: &[u8], turn: &mut Turn) {
+        let Some(Awaiting::Data(spec)) = self.wait.awaiting() else { return };
+        self.wait.end(&turn.front);
+        if turn.stopping && reply.starts_with(b"-UNBLOCKED") {
+            // As when Redis stops: clients reconnect by themselves, but pass errors on.
+            return self.drop_deferred_and_close();
+        }
+        self.deliver(spec, reply, turn);
+    }
+
+    /// Tells a blocked client that it may have been served without this node knowing.
+    pub(super) fn give_up_blocked(&mut self, reason: &str, turn: &mut Turn) {
+        if self.wait.is_blocked() {
+            let text = format!("-UNKNOWN {reason}; the command may or may not take effect\r\n");
+            self.on_woken(text.as_bytes(), turn);
+            self.dismiss_if_subscribed(reason, turn);
+            self.cancel(turn);
+        }
+    }
+
+    pub(super) const fn on_subscribed(&mut self, counts: [usize; 3]) {
+        if self.subscriptions.is_active() {
+            self.state.subscriptions = counts;
+        }
+    }
+
+    /// Takes a message, encoded as a RESP2 array.
+    pub(super) fn on_message(&mut self, push: &[u8], turn: &mut Turn) {
+        if self.state.is_subscribed() && self.has_room(push.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
+            let out = self.output.buffer();
+            let start = out.len();
+            out.extend_from_slice(push);
+            if self.state.protocol == Protocol::Resp3 {
+                out[start] = b'>';
+            }
+        }
+    }
+
+    pub(super) fn on_patterns_untried(&mut self, turn: &mut Turn) {
+        let [_, patterns, _] = self.state.subscriptions;
+        if patterns > 0 {
+            self.dismiss("there are too many patterns to be tried on a long key", turn);
+        }
+    }
+
+    pub(super) fn on_maintenance(&mut self, push: &[u8], turn: &mut Turn) {
+        if self.state.protocol == Protocol::Resp3 {
+            self.on_monitored(push, turn);
+        }
+    }
+
+    pub(super) fn on_monitored(&mut self, line: &[u8], turn: &mut Turn) {
+        if self.has_room(line.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
+            self.output.buffer().extend_from_slice(line);
+        }
+    }
+
+    /// Handles a change of a tracked key, or of all keys. Returns the connection that gets the
+    /// invalidation if that is another one.
+    pub(super) fn on_changed(
+        &mut self,
+        key: Option<&[u8]>,
+        is_own_change: bool,
+        turn: &mut Turn,
+    ) -> Option<ConnectionId> {
+        let tracking = self.state.tracking.as_ref()?;
+        if is_own_change && tracking.skips_own {
+            // The client keeps the key in its cache, so it must hear of the next change.
+            if tracking.mode != Mode::Broadcast {
+                turn.tracked.remember(key.map(|key| turn.shared.store.hash(key)), self.id);
+            }
+            return None;
+        }
+        if let Some(other) = tracking.redirect.as_ref().filter(|other| !other.is_closed()) {
+            return Some(other.connection());
+        }
+        let (id, is_resp3) = (self.state.redirection(), self.state.protocol == Protocol::Resp3);
+        if is_resp3 && id == 0 {
+            self.on_invalidated(key, turn);
+        } else if is_resp3 && self.has_room(0, usize::MAX, turn) {
+            let mut reply = self.reply();
+            reply.push(2);
+            reply.bulk(b"tracking-redir-broken");
+            reply.integer(id);
+        }
+        None
+    }
+
+    /// Pushes an invalidation. In RESP2 only a subscriber can receive one.
+    pub(super) fn on_invalidated(&mut self, key: Option<&[u8]>, turn: &mut Turn) {
+        /// About the length of an invalidation without its key, in bytes.
+        const AROUND_KEY: usize = 64;
+        let can_hear = self.state.protocol == Protocol::Resp3 || self.state.is_subscribed();
+        if can_hear && self.has_room(key.map_or(0, <[u8]>::len) + AROUND_KEY, usize::MAX, turn) {
+            invalidate(key, &mut self.reply());
+        }
+    }
+
+    /// Whether the client gets a push of `length` bytes. It is dismissed instead if it has `most`
+    /// unsent bytes already, or if the worker has no memory left.
+    fn has_room(&mut self, length: usize, most: usize, turn: &mut Turn) -> bool {
+        let (pending, most) = (self.output.pending(), most.min(turn.front.limits.output_hard));
+        if self.subscriptions.is_dismissed() || self.closing.has_begun() {
+            return false;
+        }
+        if pending >= most && !mutant!(SlowSubscriberKept) {
+            self.dismiss("it takes its messages more slowly than they come", turn);
+        } else if !turn.memory.reserve_push(pending, length) {
+            self.dismiss("client.memory_max has no room for its messages", turn);
+        }
+        !self.subscriptions.is_dismissed()
+    }
+
+    pub(super) fn dismiss_if_subscribed(&mut self, reason: &str, turn: &mut Turn) {
+        if self.state.is_subscribed() || self.state.tracking.is_some() {
+            self.dismiss(reason, turn);
+        }
+    }
+
+    /// Closes the connection with an error, because it would miss messages from now on.
+    pub(super) fn dismiss(&mut self, reason: &str, turn: &mut Turn) {
+        if !self.subscriptions.dismiss() {
+            return;
+        }
+        turn.subscribers.note_dismissal(self.state.client.id(), reason, &turn.front, turn.now);
+        // Not every client empties its cache when a connection ends.
+        match self.state.tracking.as_ref().map(|tracking| &tracking.redirect) {
+            Some(Some(other)) => {
+                let connection = other.connection();
+                turn.subscribers.broadcast(Bulletin::Invalidated { connection, key: None });
+            }
+            Some(None) if self.state.protocol == Protocol::Resp3 => {
+                invalidate(None, &mut self.reply());
+            }
+            Some(None) | None => {}
+        }
+        self.drop_deferred();
+        self.unsubscribe_all(turn);
+        self.state.replies = Replies::All;
+        self.fail(format!("ERR closing the connection, which would miss messages: {reason}"));
+    }
+}
+
+fn invalidate(key: Option<&[u8]>, reply: &mut ReplyWriter<'_>) {
+    let words: &[&[u8]] = match reply.protocol() {
+        Protocol::Resp2 => &[b"message", b"__redis__:invalidate"],
+        Protocol::Resp3 => &[b"invalidate"],
+    };
+    reply.push(words.len() + 1);
+    words.iter().for_each(|word| reply.bulk(word));
+    match key {
+        Some(key) => {
+            reply.array(1);
+            reply.bulk(key);
+        }
+        None => reply.null(),
+    }
+}

@@ -1,0 +1,122 @@
+//! Answers reads from the local store or the backing Redis, after a read index if they need one.
+
+use warlock_resp::{Request, glance};
+use warlock_store::{CommandSpec, ReadOutcome};
+
+use super::pipeline::Pipeline;
+use super::read_grant::Permit;
+use super::request::Step;
+use crate::api::replies::NO_MASTER;
+use crate::client::commands::Needs;
+use crate::client::state::ReadLevel;
+use crate::client::worker::Turn;
+
+impl Pipeline {
+    /// Prefetches the keys of the reads at the start of `input`, if they are about to run.
+    pub(super) fn look_ahead(&self, input: &[u8], turn: &Turn) {
+        let (next, store, database) = (glance(input), &turn.shared.store, self.state.database);
+        let looks = |[name, ..]: [&[u8]; 3]| {
+            warlock_store::lookup(name).is_some_and(|it| it.is_looked_up(store.has_long(database)))
+        };
+        if self.unanswered() == 0 && next.clone().next().is_some_and(looks) {
+            store.look_ahead(database, next);
+        }
+    }
+
+    pub(super) fn read(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        let (now_us, level) = (turn.log_time_us(), self.state.reads);
+        let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
+            return self.await_read_index(turn);
+        };
+        self.state.note_command(spec, request);
+        let store = &turn.shared.store;
+        let mut read_at = |_: &Permit<'_>, now_us| {
+            let database = self.state.database;
+            let mut reply = self.reply();
+            reply.limit(turn.memory.reply_limit(turn.now));
+            let outcome = store.read_checked(spec, database, &request, now_us, &mut reply);
+            if reply.is_cut() {
+                turn.memory.note_cut(&turn.front.limits, turn.now);
+                self.output.trim();
+            }
+            outcome == ReadOutcome::Done
+        };
+        // A key may have expired by the clock but not yet in the log, and only the log may decide
+        // that. A client that accepts any staleness gets the key as it is.
+        let is_answered = read_at(&permit, now_us)
+            || (level == ReadLevel::Any
+                && [store.log_time_us(), 0].into_iter().any(|at| read_at(&permit, at)));
+        if !is_answered {
+            self.submit(spec, request, turn);
+        }
+        Step::Done
+    }
+
+    /// Passes a read to the backing Redis if that is possible now. Returns whether it did.
+    pub(super) fn proxy(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> bool {
+        let (level, database) = (self.state.reads, self.state.database);
+        let permit = self.read_grant.permit(level, &turn.front, &turn.shared);
+        let Some(needs_lease) = permit.map(|permit| permit.needs_lease()) else { return false };
+        let now_us = if level == ReadLevel::Any { 0 } else { turn.log_time_us() };
+        let batch = turn.batcher.proxied_batch();
+        let is_next = self.in_flight.all() == 0 || self.in_flight.proxied_batch() == Some(batch);
+        // The reply to a tracked read could arrive after the invalidation of its key.
+        let is_tracked = self.state.tracking.is_some();
+        if !is_next || is_tracked || !turn.shared.store.proxies(spec, database, now_us) {
+            return false;
+        }
+        self.state.note_command(spec, request);
+        let (caller, now_us) = (self.caller(), turn.log_time_us());
+        let length =
+            turn.batcher.proxy(now_us, |it| it.push(caller, database, request, needs_lease));
+        self.in_flight.note_proxied(batch);
+        self.in_flight.push(spec, length, spec.is_heavy(&request), turn.now);
+        turn.stats.ran(spec);
+        true
+    }
+
+    /// Whether a connection command with these needs cannot run without a read index.
+    pub(super) fn lacks_read_index(&self, needs: Needs, turn: &Turn) -> bool {
+        let lacks = |level| self.read_grant.permit(level, &turn.front, &turn.shared).is_none();
+        let is_unready =
+            || self.read_grant.is_idle() && turn.shared.status.lock().unready.is_some();
+        let awaits_answer = || lacks(self.state.reads) && !self.read_grant.is_answered();
+        match needs {
+            Needs::FreshState => awaits_answer(),
+            Needs::FreshStateIfReady => awaits_answer() && !is_unready(),
+            Needs::Quorum => !turn.conditions.is_loading() && lacks(ReadLevel::Linearizable),
+            Needs::Nothing | Needs::Host | Needs::Replicas | Needs::Transaction => false,
+        }
+    }
+
+    /// Has a request wait for a read index, or refuses it if no master confirmed the last one.
+    pub(super) fn await_read_index(&mut self, turn: &mut Turn) -> Step {
+        if self.read_grant.is_answered() {
+            let unready = turn.shared.status.lock().unready.clone();
+            let error = unready.map(|reason| format!("CLUSTERDOWN {reason}"));
+            self.reply().error(error.as_deref().unwrap_or(NO_MASTER));
+            return Step::Done;
+        }
+        if self.read_grant.want() {
+            turn.read_indexes.want(self.id);
+        }
+        Step::Blocked
+    }
+
+    /// Takes the answer to a read index request.
+    pub(crate) fn on_indexed(&mut self, ticket: u64, allowed: bool, turn: &mut Turn) {
+        if self.read_grant.answer(ticket, allowed, self.deferred.as_deref()) {
+            self.advance(turn);
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! The path of every request. [`Connection`](super::Connection) has parsed it; here it is
+//!
+//! 1. looked up in the command tables,
+//! 2. [admitted](admit) or refused,
+//! 3. and sent to the log, read from the store, or run here.
+//!
+//! A request that must wait for an earlier one is deferred, and later takes the same path again.
+
+use warlock_paxos::mutant;
+use warlock_resp::{Request, looks_like_http};
+
+use super::admit::{Admitted, admit};
+use super::deferred::DeferredKind;
+use super::pipeline::Pipeline;
+use crate::client::commands::{self, Needs, Route};
+use crate::client::limits::TOO_MANY_CONNECTIONS;
+use crate::client::worker::Turn;
+
+/// What became of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// It was answered or sent to the log.
+    Done,
+    /// It was answered, and the connection closes.
+    Last,
+    /// It must wait.
+    Blocked,
+}
+
+impl Pipeline {
+    /// Takes the next request of the client.
+    pub(super) fn accept(&mut self, request: Request<'_>, is_inline: bool, turn: &mut Turn) {
+        turn.stats.count_command();
+        let is_http_line = || request.arg(2).is_some_and(|word| word.starts_with(b"HTTP/"));
+        if looks_like_http(request.name()) || (is_inline && is_http_line()) {
+            tracing::warn!(
+                client = self.state.client.id(),
+                "closing a connection that speaks HTTP: possibly a browser that was tricked"
+            );
+            return self.drop_deferred_and_close();
+        }
+        if self.state.is_spare && !commands::is_connection_command(request) {
+            return self.fail(TOO_MANY_CONNECTIONS.to_owned());
+        }
+        if self.deferred_count() > 0 {
+            let kind = self.deferred_kind(request, turn);
+            if kind != DeferredKind::Barrier || !self.write_with_deferred_reads(request, turn) {
+                self.defer(request, kind);
+            }
+            return;
+        }
+        match self.step(request, turn) {
+            Step::Done => {}
+            Step::Last => self.closing.begin(),
+            Step::Blocked => self.defer(request, self.deferred_kind(request, turn)),
+        }
+    }
+
+    /// Runs the oldest request that has not run yet, unless it must wait.
+    pub(super) fn step(&mut self, request: Request<'_>, turn: &mut Turn) -> Step {
+        if self.wait.is_waiting() {
+            return Step::Blocked;
+        }
+        match self.look_up_and_admit(request, turn) {
+            Ok(admitted) => self.measured(admitted, request, turn, Self::dispatch),
+            // The error must not overtake the replies from the log.
+            Err(_) if self.awaits_log() => Step::Blocked,
+            Err(text) => self.refuse(request, text, turn),
+        }
+    }
+
+    fn look_up_and_admit(&self, request: Request<'_>, turn: &Turn) -> Result<Admitted, String> {
+        let command = commands::look_up(request, &turn.shared.store)?;
+        admit(command, request, &self.state, turn)
+    }
+
+    /// Sends an admitted request to the log, reads it from the store, or runs it here.
+    fn dispatch(&mut self, admitted: Admitted, request: Request<'_>, turn: &mut Turn) -> Step {
+        let command = admitted.command();
+        let (spec, route) = (command.spec, command.route(request));
+        if self.must_wait(spec, route, request, turn) {
+            return Step::Blocked;
+        }
+        if self.state.transaction.is_open() && route != Route::Here(Needs::Transaction) {
+            return self.queue(command, request, turn);
+        }
+        match route {
+            Route::Log => self.write(spec, request, turn),
+            Route::Read if turn.shared.store.has_redis() && self.proxy(spec, request, turn) => {
+                Step::Done
+            }
+            // The remaining routes reply at once, so all earlier requests must have their replies.
+            _ if self.in_flight.proxied_batch().is_some() => Step::Blocked,
+            _ if self.awaits_log() && !mutant!(RepliesOutOfOrder) => Step::Blocked,
+            Route::Read => self.read(spec, request, turn),
+            Route::Here(needs) if self.lacks_read_index(needs, turn) => self.await_read_index(turn),
+            Route::Here(needs) => self.run_here(command, needs, request, turn),
+        }
+    }
+
+    /// How a request that is about to be deferred affects those after it.
+    fn deferred_kind(&self, request: Request<'_>, turn: &Turn) -> DeferredKind {
+        let admitted = self.look_up_and_admit(request, turn).ok();
+        match admitted.map(|admitted| admitted.command().route(request)) {
+            _ if self.state.transaction.is_open() => DeferredKind::Local,
+            Some(Route::Read) => DeferredKind::Read,
+            Some(Route::Log | Route::Here(Needs::Replicas | Needs::Transaction)) => {
+                DeferredKind::Barrier
+            }
+            Some(Route::Here(_)) | None => DeferredKind::Local,
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The one command of a connection that may wait for a long time.
+
+use std::sync::atomic::Ordering;
+
+use warlock_store::CommandSpec;
+
+use crate::client::commands::{OperationReply, ReplicasReply};
+use crate::client::front::Front;
+
+/// What a command waits for.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Awaiting {
+    /// Followers that hold the writes (`WAIT`). The command stays first among the deferred.
+    Replicas { has_deadline: bool, reply: ReplicasReply },
+    /// An operation of the host. The command stays first among the deferred.
+    Operation(OperationReply),
+    /// Data: the command is blocked in the state machine, like `BLPOP`.
+    Data(&'static CommandSpec),
+}
+
+/// The wait of a connection, if it has one. It keeps the node's count of blocked clients.
+#[derive(Debug, Default)]
+pub(super) struct Wait(Option<Awaiting>);
+
+impl Wait {
+    pub(super) fn begin(&mut self, awaiting: Awaiting, front: &Front) {
+        if self.0.replace(awaiting).is_none() {
+            front.blocked.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn end(&mut self, front: &Front) {
+        if self.0.take().is_some() {
+            front.blocked.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) const fn awaiting(&self) -> Option<Awaiting> {
+        self.0
+    }
+
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.0.is_some()
+    }
+
+    pub(super) const fn is_blocked(&self) -> bool {
+        matches!(self.0, Some(Awaiting::Data(_)))
+    }
+
+    pub(super) const fn is_for_host(&self) -> bool {
+        self.is_waiting() && !self.is_blocked()
+    }
+
+    /// Whether the wait may never end, so that a client that hangs up must not be kept.
+    pub(super) const fn is_unbounded(&self) -> bool {
+        self.is_blocked() || matches!(self.0, Some(Awaiting::Replicas { has_deadline: false, .. }))
+    }
+}

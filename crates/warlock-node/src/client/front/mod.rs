@@ -1,0 +1,171 @@
+//! What all I/O workers of a node share: limits, identity, the list of clients and statistics.
+
+pub(super) mod orders;
+pub(super) mod registry;
+pub(super) mod slow_log;
+pub(super) mod stats;
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use warlock_paxos::{Instant, LogTime};
+
+use self::orders::Orders;
+use self::registry::{Client, Registry};
+use self::slow_log::SlowLog;
+use self::stats::Totals;
+use super::limits::{Limits, REQUEST_LENGTH_MAX};
+
+/// The state that the workers and connections of a node share.
+#[derive(Debug)]
+pub struct Front {
+    /// The limits on what clients may cost.
+    pub limits: Limits,
+    /// How this node describes itself.
+    pub identity: Identity,
+    /// The port for clients.
+    pub port: u16,
+    /// The number of I/O workers, at least 1.
+    pub workers: usize,
+    /// Connections refused because of the connection limit.
+    pub refused: AtomicU64,
+    pub(super) surroundings: Box<dyn Surroundings>,
+    pub(super) registry: Registry,
+    pub(super) orders: Orders,
+    next_client: AtomicU64,
+    /// Connections that are blocked on a key, in `WAIT` or in an operation.
+    pub(super) blocked: AtomicU64,
+    /// Connections in `MONITOR`.
+    pub(super) monitors: AtomicU64,
+    /// Connections that were closed because they would have missed messages.
+    pub(super) dismissed: AtomicU64,
+    pub(super) totals: Totals,
+    pub(super) slow_log: SlowLog,
+    /// Values of `CONFIG SET` parameters that have no effect in Warlock, by name.
+    pub(super) kept: Mutex<BTreeMap<&'static str, String>>,
+}
+
+impl Front {
+    /// A front end without clients. A request that does not fit into a message between nodes is
+    /// refused whatever `limits` allow.
+    #[must_use]
+    pub fn new(
+        mut limits: Limits,
+        identity: Identity,
+        port: u16,
+        workers: usize,
+        surroundings: Box<dyn Surroundings>,
+    ) -> Self {
+        limits.request.request_length = limits.request.request_length.min(REQUEST_LENGTH_MAX);
+        Self {
+            next_client: AtomicU64::new(u64::from(identity.node) * CLIENTS_APART + 1),
+            limits,
+            identity,
+            port,
+            workers: workers.max(1),
+            refused: AtomicU64::new(0),
+            surroundings,
+            registry: Registry::default(),
+            orders: Orders::default(),
+            blocked: AtomicU64::new(0),
+            monitors: AtomicU64::new(0),
+            dismissed: AtomicU64::new(0),
+            totals: Totals::default(),
+            slow_log: SlowLog::default(),
+            kept: Mutex::default(),
+        }
+    }
+
+    /// Registers a client that connected from `peer` to `local` over the socket `file`.
+    #[must_use]
+    pub fn enter(
+        &self,
+        peer: SocketAddr,
+        local: SocketAddr,
+        file: i32,
+        now: Instant,
+    ) -> Arc<Client> {
+        let number = self.next_client.fetch_add(1, Ordering::Relaxed);
+        let client = Arc::new(Client::new(number, peer, local, file, now));
+        self.registry.open(Arc::clone(&client));
+        client
+    }
+
+    /// Reads the monotonic clock.
+    #[must_use]
+    pub fn now(&self) -> Instant {
+        self.surroundings.now()
+    }
+}
+
+/// The distance between the client ids of two nodes. An id that is sent to the wrong node, as in
+/// `CLIENT KILL`, then matches no client there.
+const CLIENTS_APART: u64 = 1_000_000_000;
+
+/// The clocks and process facts that the daemon or the simulator provides.
+pub trait Surroundings: Debug + Send + Sync + 'static {
+    /// The clock that measures leases (L1). Every read of local state reads it again (L3).
+    fn now(&self) -> Instant;
+
+    /// The wall clock, for display only.
+    fn wall(&self) -> LogTime;
+
+    /// What the operating system reports about the process.
+    fn process(&self) -> ProcessFacts;
+}
+
+/// What the operating system reports about the process, for `INFO`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProcessFacts {
+    /// Process id.
+    pub id: u32,
+    /// Path of the program; empty if unknown.
+    pub executable: PathBuf,
+    /// Resident memory in bytes; zero if unknown.
+    pub resident_bytes: u64,
+    /// Peak resident memory in bytes; zero if unknown.
+    pub resident_bytes_max: u64,
+    /// Memory of the machine, in bytes; zero if unknown.
+    pub machine_bytes: u64,
+    /// Processor time in user mode, in hundredths of a second; zero if unknown.
+    pub user_ticks: u64,
+    /// Processor time in kernel mode, in hundredths of a second; zero if unknown.
+    pub system_ticks: u64,
+}
+
+/// How a node describes itself in `INFO`, `HELLO`, `CONFIG GET` and `WARLOCK`.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    /// Name of the cluster.
+    pub cluster: String,
+    /// Node id.
+    pub node: u16,
+    /// Version of `warlockd`.
+    pub version: String,
+    /// Data directory.
+    pub data_dir: PathBuf,
+    /// The settings file, if there is one.
+    pub settings_file: Option<PathBuf>,
+    /// 40 hexadecimal digits that differ from boot to boot.
+    pub run_id: String,
+    /// When the process started.
+    pub started: Instant,
+    /// The role that the node reports to clients.
+    pub pose: Pose,
+}
+
+/// The role that a node reports to clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pose {
+    /// Its true role, master or replica. It accepts every command in either.
+    Own,
+    /// Always master.
+    Master,
+    /// A node of a Redis Cluster: a follower redirects clients to the master.
+    Cluster,
+}

@@ -1,0 +1,148 @@
+//! The settings of one connection, which connection commands read and change.
+
+pub(super) mod tracking;
+pub(super) mod transaction;
+
+use std::sync::Arc;
+
+use warlock_resp::{Protocol, Request};
+use warlock_store::CommandSpec;
+use warlock_store::entry::User;
+
+use self::tracking::Tracking;
+use self::transaction::TransactionState;
+use super::front::registry::{Client, Summary};
+use super::worker::tracked_keys::TrackedKeys;
+
+/// The number of databases of a cluster.
+pub(super) const DATABASES: u8 = 16;
+
+/// What a client has selected, enabled and begun on its connection.
+#[derive(Debug)]
+pub(crate) struct ConnectionState {
+    /// What other connections can see of this one.
+    pub(super) client: Arc<Client>,
+    pub(super) protocol: Protocol,
+    /// The selected database, below [`DATABASES`].
+    pub(super) database: u8,
+    /// True from the start, because there are no passwords.
+    pub(super) authenticated: bool,
+    /// The user in whose name its commands are executed.
+    pub(super) user: User,
+    command: &'static str,
+    pub(super) reads: ReadLevel,
+    pub(super) replies: Replies,
+    pub(super) transaction: TransactionState,
+    /// The numbers of subscribed channels, patterns and shard channels.
+    pub(super) subscriptions: [usize; 3],
+    pub(super) tracking: Option<Box<Tracking>>,
+    pub(super) is_monitor: bool,
+    /// The connection is over the connection limit, and may run only connection commands.
+    pub(super) is_spare: bool,
+}
+
+impl ConnectionState {
+    pub(super) fn new(client: Arc<Client>) -> Self {
+        Self {
+            client,
+            protocol: Protocol::Resp2,
+            database: 0,
+            authenticated: true,
+            user: User::DEFAULT,
+            command: "",
+            reads: ReadLevel::Linearizable,
+            replies: Replies::All,
+            transaction: TransactionState::default(),
+            subscriptions: [0; 3],
+            tracking: None,
+            is_monitor: false,
+            is_spare: false,
+        }
+    }
+
+    /// Remembers the last command, for `CLIENT LIST`.
+    pub(super) fn note_command(&mut self, spec: &'static CommandSpec, request: Request<'_>) {
+        self.command = spec.specific(&request).unwrap_or(spec).name;
+    }
+
+    /// Replaces the tracking options; `None` turns tracking off.
+    pub(super) fn track(&mut self, tracking: Option<Box<Tracking>>, tracked: &mut TrackedKeys) {
+        let id = self.client.connection();
+        for prefix in self.tracking.iter().flat_map(|old| &old.prefixes) {
+            tracked.remove_prefix(prefix, id);
+        }
+        for prefix in tracking.iter().flat_map(|new| &new.prefixes) {
+            tracked.add_prefix(prefix.clone(), id);
+        }
+        self.tracking = tracking;
+    }
+
+    /// What `CLIENT LIST` shows of these settings.
+    pub(super) fn summary(&self, is_blocked: bool) -> Summary {
+        let Self { command, database, protocol, subscriptions, is_monitor, .. } = *self;
+        let redirection = self.redirection();
+        Summary { command, database, protocol, subscriptions, redirection, is_blocked, is_monitor }
+    }
+
+    /// The id of the client that gets the invalidations: 0 for this one, -1 without tracking.
+    pub(super) fn redirection(&self) -> i64 {
+        let Some(tracking) = &self.tracking else { return -1 };
+        tracking.redirect.as_ref().map_or(0, |it| i64::try_from(it.id()).unwrap_or(i64::MAX))
+    }
+
+    pub(super) fn is_subscribed(&self) -> bool {
+        self.subscriptions != [0; 3]
+    }
+
+    /// Whether the client could not tell a reply from a message, because RESP2 has no pushes.
+    pub(super) fn is_resp2_subscriber(&self) -> bool {
+        self.protocol == Protocol::Resp2 && self.is_subscribed()
+    }
+}
+
+/// How stale the reads of a connection may be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReadLevel {
+    /// Not at all: a read sees every write that was acknowledged before it arrived.
+    Linearizable,
+    /// Up to [`Limits::staleness`](super::limits::Limits::staleness) (`READONLY`).
+    Bounded,
+    /// As stale as this node's state is (`READONLY ANY`).
+    Any,
+}
+
+/// Which replies a client wants (`CLIENT REPLY`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Replies {
+    All,
+    None,
+    /// All but the reply to the next command.
+    SkipNext,
+    /// All but the reply to the command that is running.
+    Skip,
+}
+
+impl Replies {
+    /// A command is about to be answered.
+    pub(super) fn begin(&mut self) {
+        if *self == Self::SkipNext {
+            *self = Self::Skip;
+        }
+    }
+
+    /// The command will be answered later instead.
+    pub(super) fn postpone(&mut self) {
+        if *self == Self::Skip {
+            *self = Self::SkipNext;
+        }
+    }
+
+    /// The command was answered. Returns whether the client wants the reply.
+    pub(super) fn end(&mut self) -> bool {
+        let is_wanted = matches!(self, Self::All | Self::SkipNext);
+        if *self == Self::Skip {
+            *self = Self::All;
+        }
+        is_wanted
+    }
+}

@@ -1,0 +1,50 @@
+//! The `CLIENT TRACKING` options of one connection.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::client::front::registry::Client;
+
+/// How a connection tracks keys for client-side caching.
+#[derive(Debug, Default)]
+pub(crate) struct Tracking {
+    pub(crate) mode: Mode,
+    /// The client that gets the invalidations instead (`REDIRECT`).
+    pub(crate) redirect: Option<Arc<Client>>,
+    /// The connection's own writes invalidate nothing (`NOLOOP`).
+    pub(crate) skips_own: bool,
+    /// Every key with one of these prefixes is tracked, read or not (`BCAST`).
+    pub(crate) prefixes: Vec<Vec<u8>>,
+    /// `CLIENT CACHING` inverts the mode for the next command or transaction.
+    pub(crate) is_exception: bool,
+    /// Hashes of the keys that the open transaction reads.
+    pub(crate) queued: Vec<u64>,
+    /// Hashes of the keys that commands in the log read, each with its command's sequence number.
+    pub(crate) in_log: VecDeque<(u64, Vec<u64>)>,
+}
+
+impl Tracking {
+    /// Whether the keys of the next read are tracked.
+    pub(crate) const fn tracks_next(&self) -> bool {
+        match self.mode {
+            Mode::Read => true,
+            Mode::OptIn => self.is_exception,
+            Mode::OptOut => !self.is_exception,
+            Mode::Broadcast => false,
+        }
+    }
+}
+
+/// Which keys a connection tracks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Those that it reads.
+    #[default]
+    Read,
+    /// Those that it reads after `CLIENT CACHING YES`.
+    OptIn,
+    /// Those that it reads, except after `CLIENT CACHING NO`.
+    OptOut,
+    /// Those with one of its prefixes.
+    Broadcast,
+}

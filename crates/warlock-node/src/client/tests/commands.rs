@@ -1,0 +1,62 @@
+//! Looking commands up, admitting them, and describing them.
+
+use super::*;
+
+#[test]
+fn an_unauthenticated_client_may_only_introduce_itself() {
+    let ask = |line| {
+        let mut desk = Desk::new();
+        desk.connection.pipeline.state.authenticated = false;
+        desk.ask(line)
+    };
+    let refusal = "-NOAUTH Authentication required.\r\n";
+    for line in ["HELLO 3", "AUTH x", "QUIT", "RESET"] {
+        assert_ne!(ask(line), refusal, "{line}");
+    }
+    for line in ["GET k", "SET k v", "PING", "MULTI", "CLIENT LIST", "INFO", "WARLOCK READY"] {
+        assert_eq!(ask(line), refusal, "{line}");
+    }
+    assert_eq!(ask("AUTH default x\r\nPING"), "+OK\r\n+PONG\r\n");
+}
+
+#[test]
+fn a_command_is_admitted_before_it_is_queued() {
+    let mut desk = Desk::new();
+    assert_eq!(desk.ask("MULTI\r\nSET k v"), "+OK\r\n+QUEUED\r\n");
+    desk.turn.shared.recovered.store(false, Ordering::Relaxed);
+    assert!(desk.ask("SET k v").starts_with("-LOADING"));
+    assert!(desk.ask("EXEC").starts_with("-EXECABORT"));
+}
+
+#[test]
+fn only_connection_commands_that_the_state_machine_answers_are_queued() {
+    let mut desk = Desk::new();
+    let queued = desk.ask("MULTI\r\nPING\r\nECHO a\r\nSELECT 1\r\nUNWATCH");
+    assert_eq!(queued, format!("+OK\r\n{}", "+QUEUED\r\n".repeat(4)));
+    assert_eq!(desk.ask("MULTI"), "-ERR MULTI calls can not be nested\r\n");
+    assert_eq!(desk.ask("WATCH k"), "-ERR WATCH inside MULTI is not allowed\r\n");
+    for line in ["LOLWUT", "CLIENT ID", "MEMORY STATS", "WAIT 0 0", "WARLOCK READY"] {
+        assert_eq!(desk.ask(line), "-ERR Command not allowed inside a transaction\r\n", "{line}");
+    }
+    assert_eq!(desk.ask("DISCARD\r\nPING"), "+OK\r\n+PONG\r\n");
+}
+
+#[test]
+fn a_data_command_can_have_connection_subcommands() {
+    let mut desk = Desk::with_lease_until(u64::MAX);
+    assert_eq!(desk.ask("MEMORY PURGE\r\nMEMORY USAGE k"), "+OK\r\n$-1\r\n");
+    assert_eq!(desk.ask("MEMORY x"), "-ERR unknown subcommand 'x'. Try MEMORY HELP.\r\n");
+    let help = desk.ask("MEMORY HELP");
+    assert!(help.contains("+DOCTOR\r\n") && help.contains("+USAGE\r\n"), "{help}");
+}
+
+#[test]
+fn command_describes_connection_commands_as_redis_does() {
+    let mut desk = Desk::new();
+    let echo =
+        "*1 *10 $4 echo :2 *3 +loading +stale +fast :0 :0 :0 *2 +@fast +@connection *0 *0 *0 ";
+    assert_eq!(desk.ask("COMMAND INFO echo"), echo.replace(' ', "\r\n"));
+    assert!(desk.ask("COMMAND INFO ping").contains("request_policy:all_shards"));
+    assert!(desk.ask("COMMAND HELP").contains("+COUNT\r\n+    Get total number of Redis"));
+    assert_eq!(desk.ask("COMMAND COUNT"), format!(":{}\r\n", command_table().len()));
+}

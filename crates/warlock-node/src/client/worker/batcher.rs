@@ -1,0 +1,229 @@
+//! Batches the commands of a worker into chunks for the log, and queues its requests to the host.
+
+use std::cell::Cell;
+use std::mem;
+
+use warlock_paxos::Instant;
+use warlock_store::entry::{self, Head};
+
+use super::polling::Awaited;
+use super::reads::Reads;
+use crate::api::worker::{Caller, Chunk, WorkerRequest};
+use crate::client::limits::{
+    ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, CHUNK_COMMANDS, CHUNK_HELD_LENGTH,
+    CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits, PIPELINE_BYTES, PIPELINE_BYTES_MIN,
+    POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
+};
+use crate::util::window::SendWindow;
+
+/// Decides when the commands that a worker has gathered leave, and how many may be in flight.
+#[derive(Debug)]
+pub(crate) struct Batcher {
+    worker: usize,
+    /// Requests for the host, in order.
+    asks: Vec<WorkerRequest>,
+    /// The chunk that is being gathered: its encoded commands, and the caller of each.
+    entries: Vec<u8>,
+    calls: Vec<Caller>,
+    /// How many commands of the chunk are not urgent.
+    unhurried: usize,
+    /// The reads gathered for the backing Redis, and the number of that batch.
+    proxied: Option<Reads>,
+    proxied_batch: u64,
+    /// Bytes of the commands that are gathered or in the log.
+    bytes_in_flight: usize,
+    /// Commands that were sent and have no answer yet.
+    unanswered: usize,
+    /// When the last chunk left.
+    sent: Instant,
+    /// What the worker waits for if a single client is writing, and since when.
+    awaited: Option<(Awaited, Instant)>,
+    /// The bytes that one connection may have in flight.
+    window: SendWindow,
+    /// A connection has filled the window.
+    was_full: Cell<bool>,
+    /// The round trip being measured: when its chunk left, and the answers still to come.
+    probe: Option<(Instant, usize)>,
+}
+
+impl Batcher {
+    pub(super) fn new(worker: usize, limits: &Limits) -> Self {
+        let most = limits.pipeline_bytes;
+        Self {
+            worker,
+            asks: Vec::new(),
+            entries: Vec::new(),
+            calls: Vec::new(),
+            unhurried: 0,
+            proxied: None,
+            proxied_batch: 0,
+            bytes_in_flight: 0,
+            unanswered: 0,
+            sent: Instant::from_nanos(0),
+            awaited: None,
+            window: SendWindow::new(PIPELINE_BYTES_MIN.min(most), PIPELINE_BYTES.min(most), most),
+            was_full: Cell::new(false),
+            probe: None,
+        }
+    }
+
+    /// Adds a command to the chunk and returns its encoded length. A command with a
+    /// [weight](Chunk::weight) gets a chunk of its own.
+    pub(crate) fn submit<'a>(
+        &mut self,
+        caller: Caller,
+        head: Head,
+        words: impl ExactSizeIterator<Item = &'a [u8]>,
+        weight: usize,
+        now: Instant,
+    ) -> usize {
+        if weight > 0 {
+            self.flush(now);
+        }
+        let before = self.entries.len();
+        entry::encode(head, words, &mut self.entries);
+        self.calls.push(caller);
+        let length = self.entries.len() - before;
+        self.bytes_in_flight += length;
+        if weight > 0 || self.entries.len() >= CHUNK_LENGTH || self.calls.len() >= CHUNK_COMMANDS {
+            self.send_chunk(weight, now);
+        }
+        length
+    }
+
+    /// Records whether the next command that is submitted may wait for others to share its slot.
+    pub(crate) fn note_urgency(&mut self, is_unhurried: bool) {
+        self.unhurried += usize::from(is_unhurried);
+    }
+
+    /// Has `push` add a read to the batch for the backing Redis, and returns its encoded length.
+    pub(crate) fn proxy(&mut self, now_us: u64, push: impl FnOnce(&mut Reads) -> usize) -> usize {
+        let length = push(self.proxied.get_or_insert_with(|| Reads::new(self.worker, now_us)));
+        self.bytes_in_flight += length;
+        length
+    }
+
+    pub(super) fn take_proxied(&mut self) -> Option<Reads> {
+        let reads = self.proxied.take()?;
+        self.proxied_batch += 1;
+        self.unanswered += reads.count();
+        Some(reads)
+    }
+
+    /// Sends the chunk now, unless it is empty. Whatever is asked next cannot overtake it.
+    pub(crate) fn flush(&mut self, now: Instant) {
+        if !self.calls.is_empty() {
+            self.send_chunk(0, now);
+        }
+    }
+
+    /// Queues a request for the host; `ask` gets the index of this worker.
+    pub(crate) fn ask(&mut self, ask: impl FnOnce(usize) -> WorkerRequest) {
+        self.asks.push(ask(self.worker));
+    }
+
+    pub(super) fn take_asks(&mut self) -> impl Iterator<Item = WorkerRequest> {
+        self.asks.drain(..)
+    }
+
+    /// Records that the host answered this many commands, even if their connections have closed.
+    ///
+    /// # Panics
+    /// If it answered more than were sent.
+    pub(crate) fn answered(&mut self, commands: usize, now: Instant) {
+        assert!(self.unanswered >= commands, "a command was answered twice");
+        self.unanswered -= commands;
+        if self.unanswered == 0 && commands > 0 {
+            self.awaited = self.awaited.map(|_| (Awaited::Command, now));
+        }
+        match &mut self.probe {
+            Some((at, left)) if *left <= commands => {
+                if self.was_full.take() {
+                    self.window.note_full();
+                }
+                self.window.note_round_trip(now.since(*at));
+                self.probe = None;
+            }
+            Some((_, left)) => *left -= commands,
+            None => {}
+        }
+    }
+
+    /// Stops counting the bytes of commands that were answered or abandoned.
+    pub(crate) const fn release(&mut self, bytes: usize) {
+        self.bytes_in_flight -= bytes;
+    }
+
+    /// Whether a connection with so many bytes of unanswered commands must wait. Otherwise a few
+    /// connections could fill the log and delay all others.
+    pub(crate) fn fills_window(&self, bytes: usize) -> bool {
+        let is_full = bytes >= self.window.bytes();
+        if is_full {
+            self.was_full.set(true);
+        }
+        is_full
+    }
+
+    /// Until when the chunk waits for the answers to earlier chunks, if it does.
+    ///
+    /// A slot costs the same for one command as for a hundred, and the clients that wait for its
+    /// answers send their next commands together. Commands that left in between would form a
+    /// second group of clients that never merges with the first, and each group would pay for its
+    /// own slots. The wait is bounded in bytes and in time, so that pipelines and slow disks still
+    /// overlap.
+    ///
+    /// Session renewals wait longer, and even if nothing is in flight: thousands a second that
+    /// arrive one by one would otherwise keep the log busy all the time.
+    pub(super) fn held_until(&self, now: Instant) -> Option<Instant> {
+        let is_unhurried = self.unhurried >= self.calls.len();
+        let until = self.sent.after(if is_unhurried { UNHURRIED_HELD_MAX } else { CHUNK_HELD_MAX });
+        let holds = !self.calls.is_empty()
+            && (self.unanswered > 0 || is_unhurried)
+            && self.entries.len() < CHUNK_HELD_LENGTH
+            && self.calls.len() < CHUNK_COMMANDS / 2
+            && now < until;
+        holds.then_some(until)
+    }
+
+    pub(super) fn bytes_to_keep_log_busy(&self) -> usize {
+        let round_us = self.window.quickest().map_or(0, |round| round.nanos() / 1000);
+        let busy = usize::try_from(round_us * ADMITTED_BYTES_PER_MICRO).unwrap_or(usize::MAX);
+        busy.max(ADMITTED_BYTES_MIN)
+    }
+
+    pub(super) const fn bytes_in_flight(&self) -> usize {
+        self.bytes_in_flight
+    }
+
+    pub(super) const fn gathered(&self) -> usize {
+        self.calls.len()
+    }
+
+    pub(super) const fn awaited(&self) -> Option<(Awaited, Instant)> {
+        self.awaited
+    }
+
+    /// The number of the batch that the next proxied read joins.
+    pub(crate) const fn proxied_batch(&self) -> u64 {
+        self.proxied_batch
+    }
+
+    fn send_chunk(&mut self, weight: usize, now: Instant) {
+        // Sized like this chunk: two allocations per turn, however many commands it has.
+        let entries = Vec::with_capacity(self.entries.len().min(CHUNK_RESERVED));
+        let calls = Vec::with_capacity(self.calls.len());
+        let chunk = Chunk {
+            worker: self.worker,
+            entries: mem::replace(&mut self.entries, entries),
+            calls: mem::replace(&mut self.calls, calls),
+            weight,
+            cancelled: Vec::new(),
+        };
+        self.unanswered += chunk.calls.len();
+        let is_lone = self.unanswered <= POLLED_COMMANDS_MAX && self.unhurried < chunk.calls.len();
+        self.awaited = is_lone.then_some((Awaited::Answer, now));
+        (self.sent, self.unhurried) = (now, 0);
+        self.probe.get_or_insert((now, self.unanswered));
+        self.asks.push(WorkerRequest::Write(chunk));
+    }
+}

@@ -1,0 +1,99 @@
+//! The conditions of the node under which valid commands are refused.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use warlock_paxos::Slot;
+use warlock_resp::Request;
+use warlock_store::{Class, CommandSpec, FEATURE_VERSION};
+
+use crate::api::shared::Shared;
+use crate::api::status::NodeStatus;
+
+/// The error for a command on data while the node is catching up. Clients retry it by themselves.
+pub(crate) const LOADING: &str =
+    "LOADING this node does not have all data yet: try again, or use another node";
+
+/// A copy of the conditions, taken once per turn so that commands read no shared memory for them.
+#[derive(Debug)]
+pub(crate) struct Conditions {
+    is_loading: bool,
+    feature_version: u32,
+    /// The disk or the memory of a node is full.
+    lacks_room: bool,
+}
+
+impl Conditions {
+    pub(super) const STARTING: Self =
+        Self { is_loading: true, feature_version: 1, lacks_room: false };
+
+    pub(super) fn read(shared: &Shared) -> Self {
+        Self {
+            is_loading: !shared.recovered.load(Ordering::Acquire),
+            feature_version: shared.store.feature_version(),
+            lacks_room: shared.lacks_room.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Whether the node is recovering, or lacks what others have decided.
+    pub(crate) const fn is_loading(&self) -> bool {
+        self.is_loading
+    }
+
+    /// Refuses a data command that the feature version in force lacks. The state machine would
+    /// refuse it too, but as an unknown command and without the remedy.
+    #[inline]
+    pub(crate) fn check_version(
+        &self,
+        spec: &CommandSpec,
+        request: &Request<'_>,
+        shared: &Shared,
+    ) -> Result<(), String> {
+        if self.feature_version >= FEATURE_VERSION {
+            return Ok(());
+        }
+        let needed = spec.feature_version_of(request);
+        let is_on_data = !matches!(spec.class_of(request), Class::Connection(_));
+        // The first batch of a new cluster puts the newest version into force.
+        let is_new = shared.store.next_slot() == Slot::FIRST.position();
+        if needed <= self.feature_version || !is_on_data || is_new {
+            return Ok(());
+        }
+        Err(format!(
+            "ERR '{}' needs feature version {needed}, and the cluster is at {}: see \
+             `warlock-admin upgrade status`",
+            spec.name, self.feature_version
+        ))
+    }
+
+    /// Refuses a command that may add data while a node is full.
+    #[inline]
+    pub(crate) fn check_room(
+        &self,
+        spec: &CommandSpec,
+        request: &Request<'_>,
+        shared: &Shared,
+    ) -> Result<(), String> {
+        if !self.lacks_room {
+            return Ok(());
+        }
+        let (spec, request) = spec.guarded(request).unwrap_or((spec, *request));
+        if !spec.has_flag("denyoom") || spec.renews(&request) { Ok(()) } else { name_full(shared) }
+    }
+}
+
+/// Fails with the nodes that are full. There are none if room was made since the turn began.
+fn name_full(shared: &Shared) -> Result<(), String> {
+    let status = Arc::clone(&shared.status.lock());
+    let on = |what: &str, is_short: fn(&NodeStatus) -> bool| {
+        let short = status.nodes.iter().filter(|node| is_short(node));
+        let nodes: Vec<String> = short.map(|node| format!("n{}", node.id)).collect();
+        (!nodes.is_empty()).then(|| format!("{what} full on {}", nodes.join(", ")))
+    };
+    let disks = on("disk", |node| node.disk_full);
+    let memory = on("memory (backend.memory_max)", |node| node.memory_full);
+    match disks.into_iter().chain(memory).collect::<Vec<_>>().join(", ") {
+        full if full.is_empty() => Ok(()),
+        full => Err(format!("OOM {full}: the command was not executed")),
+    }
+}

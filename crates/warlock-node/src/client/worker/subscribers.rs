@@ -1,0 +1,92 @@
+//! The connections of a worker that receive pushes, and the pushes for other workers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::atomic::Ordering;
+
+use warlock_paxos::Instant;
+
+use crate::api::shared::Shared;
+use crate::api::worker::{Bulletin, ConnectionId};
+use crate::client::front::Front;
+use crate::util::throttle::LogThrottle;
+
+/// Lists the recipients of each kind of push, and keeps the node-wide counts of them up to date.
+#[derive(Debug, Default)]
+pub(crate) struct Subscribers {
+    /// Connections that have ever blocked, subscribed or tracked keys.
+    bound: BTreeSet<ConnectionId>,
+    monitors: BTreeSet<ConnectionId>,
+    /// Connections that want maintenance notices, and whether with an address.
+    notified: BTreeMap<ConnectionId, bool>,
+    /// Pushes for the connections of all workers.
+    bulletins: Vec<Bulletin>,
+    dismissals: LogThrottle,
+}
+
+impl Subscribers {
+    /// Adds a connection that the state machine is about to know of.
+    pub(crate) fn bind(&mut self, id: ConnectionId, shared: &Shared) {
+        self.bound.insert(id);
+        shared.has_audience.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_monitor(&mut self, id: ConnectionId, is_monitor: bool, front: &Front) {
+        if is_monitor && self.monitors.insert(id) {
+            front.monitors.fetch_add(1, Ordering::Relaxed);
+        } else if !is_monitor && self.monitors.remove(&id) {
+            front.monitors.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Starts maintenance notices for a connection that gets none.
+    pub(crate) fn start_notices(&mut self, id: ConnectionId, wants_address: bool, shared: &Shared) {
+        self.notified.insert(id, wants_address);
+        shared.notified.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn stop_notices(&mut self, id: ConnectionId, shared: &Shared) {
+        if self.notified.remove(&id).is_some() {
+            shared.notified.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Forgets a connection that has closed.
+    pub(crate) fn remove(&mut self, id: ConnectionId, shared: &Shared) {
+        self.bound.remove(&id);
+        self.stop_notices(id, shared);
+    }
+
+    /// Queues a bulletin for all workers, including this one.
+    pub(crate) fn broadcast(&mut self, bulletin: Bulletin) {
+        self.bulletins.push(bulletin);
+    }
+
+    pub(super) fn take_bulletins(&mut self) -> Option<Vec<Bulletin>> {
+        (!self.bulletins.is_empty()).then(|| mem::take(&mut self.bulletins))
+    }
+
+    /// Counts, and occasionally logs, a client that is closed because it would miss messages.
+    pub(crate) fn note_dismissal(&mut self, client: u64, why: &str, front: &Front, now: Instant) {
+        front.dismissed.fetch_add(1, Ordering::Relaxed);
+        if self.dismissals.lasts(now) {
+            tracing::warn!(
+                client,
+                reason = why,
+                "closing a client connection that would miss messages"
+            );
+        }
+    }
+
+    pub(crate) const fn bound(&self) -> &BTreeSet<ConnectionId> {
+        &self.bound
+    }
+
+    pub(crate) const fn monitors(&self) -> &BTreeSet<ConnectionId> {
+        &self.monitors
+    }
+
+    pub(crate) const fn notified(&self) -> &BTreeMap<ConnectionId, bool> {
+        &self.notified
+    }
+}

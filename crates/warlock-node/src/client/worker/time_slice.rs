@@ -1,0 +1,49 @@
+//! Times commands, for the slow log and for fairness between connections.
+
+use std::cell::Cell;
+
+use warlock_paxos::{Instant, Span};
+
+use crate::client::front::Front;
+use crate::client::limits::{HEAVY_REPLY, TURN_MAX};
+
+/// Decides when a connection must yield to others. Reading the clock costs as much as a short
+/// command, so it is read only around commands that may be slow.
+#[derive(Debug, Default)]
+pub(crate) struct TimeSlice {
+    /// The slow log needs every command timed.
+    times_all: bool,
+    /// A command of this turn may have been slow.
+    is_heavy: bool,
+    /// When the last timed command ended; saves the next reading of the clock.
+    ended: Cell<Option<Instant>>,
+}
+
+impl TimeSlice {
+    pub(super) fn new(times_all: bool) -> Self {
+        Self { times_all, ..Self::default() }
+    }
+
+    /// The start time of a command, if it is to be timed.
+    pub(crate) fn start(&self, is_heavy: bool, front: &Front) -> Option<Instant> {
+        (is_heavy || self.times_all).then(|| front.now())
+    }
+
+    /// The duration of a timed command that has just ended.
+    pub(crate) fn stop(&self, began: Instant, front: &Front) -> Span {
+        let ended = front.now();
+        self.ended.set(Some(ended));
+        ended.since(began)
+    }
+
+    /// Records a command that ran and wrote a reply of `length` bytes.
+    pub(crate) const fn note_work(&mut self, is_heavy: bool, length: usize) {
+        self.is_heavy |= is_heavy || length >= HEAVY_REPLY;
+    }
+
+    /// Whether the turn that began at `began` has lasted too long.
+    pub(crate) fn is_spent(&self, began: Instant, front: &Front) -> bool {
+        let now = || self.ended.take().unwrap_or_else(|| front.now());
+        self.is_heavy && now().since(began) > TURN_MAX
+    }
+}
