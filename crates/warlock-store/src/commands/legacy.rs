@@ -18,7 +18,7 @@ pub const FEATURE_VERSION: u32 = 2;
 struct Differences {
     version: u32,
     /// Commands and subcommands (`family|name`) that it lacks. Scripts can tell an unknown command
-    /// from a forbidden one, so connection commands are listed too.
+    /// from a forbidden one, so reserved names are listed too.
     missing_commands: &'static [&'static str],
     /// Directives that it lacks, by their first word.
     missing_directives: &'static [&'static str],

@@ -72,7 +72,7 @@ fn errors_have_the_words_of_redis() {
 #[test]
 fn no_connection_command_of_the_table_is_forgotten() {
     let node = Node::master();
-    let specs = warlock_store::COMMANDS.iter();
+    let specs = warlock_node::client::command_table().iter();
     for spec in specs.filter(|spec| matches!(spec.class, warlock_store::Class::Connection(_))) {
         let commands: Vec<_> = match spec.subcommands {
             [] => vec![(spec.name.to_owned(), spec.arity)],
