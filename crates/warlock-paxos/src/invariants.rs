@@ -5,27 +5,19 @@
 
 use alloc::format;
 use alloc::string::String;
-use core::fmt;
 
 use crate::base::limits::WINDOW_MAX;
 use crate::node::Node;
 
 /// An invariant that a node breaks.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{invariant}: {found}")]
 pub struct Violation {
     /// Its number in `docs/internals/invariants.md`.
     pub invariant: &'static str,
     /// What was found instead.
     pub found: String,
 }
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.invariant, self.found)
-    }
-}
-
-impl core::error::Error for Violation {}
 
 /// Checks everything that one node alone can break.
 ///
@@ -53,9 +45,9 @@ fn ballots_are_promised_before_use(node: &Node) -> Result<(), Violation> {
             format!("{slot} accepted under {ballot}, but the acceptor is at {promised}")
         })?;
     }
-    let Some(lead) = node.leader.lead() else { return Ok(()) };
-    require(lead.ballot <= promised, "P2", || {
-        format!("leads with {}, but its acceptor is at {promised}", lead.ballot)
+    let Some(lead) = node.leader.leadership() else { return Ok(()) };
+    require(lead.ballot() <= promised, "P2", || {
+        format!("leads with {}, but its acceptor is at {promised}", lead.ballot())
     })
 }
 
@@ -78,9 +70,9 @@ fn unknown_slots_are_not_held(node: &Node) -> Result<(), Violation> {
 
 /// W1: a leader's own slots are less than a window beyond what its ballot decided.
 fn the_window_is_kept(node: &Node) -> Result<(), Violation> {
-    let Some(lead) = node.leader.lead() else { return Ok(()) };
-    let (decided, next) = (lead.decided(), lead.next_slot);
-    let recovering = next <= lead.barrier;
+    let Some(lead) = node.leader.leadership() else { return Ok(()) };
+    let (decided, next) = (lead.window().decided(), lead.window().next_slot());
+    let recovering = next <= lead.barrier();
     require(recovering || next.distance_from(decided) <= WINDOW_MAX, "W1", || {
         format!("the next slot is {next}, but only {decided} is decided")
     })
@@ -104,9 +96,9 @@ fn reads_are_served_only_by_a_recovered_master(node: &Node) -> Result<(), Violat
     if node.leader.serves_until().is_none() {
         return Ok(());
     }
-    let lead = node.leader.lead().filter(|lead| lead.leaving.is_none());
+    let lead = node.leader.leadership().filter(|lead| !lead.is_leaving());
     let applied = node.replica.applied();
-    let barrier = lead.map(|lead| lead.barrier);
+    let barrier = lead.map(|lead| lead.barrier());
     require(barrier.is_some_and(|barrier| applied >= barrier), "L3", || {
         format!("serves reads at {applied} with barrier {barrier:?}")
     })
@@ -148,16 +140,16 @@ fn only_electors_lead_and_in_their_view(node: &Node) -> Result<(), Violation> {
 /// left is held, and finds no lease if the leader has no part in it.
 fn a_change_follows_what_is_secured(node: &Node) -> Result<(), Violation> {
     let leader = &node.leader;
-    let Some(lead) = leader.lead() else { return Ok(()) };
-    let Some(changing) = &lead.changing else { return Ok(()) };
-    let (present, next) = (leader.membership(), &changing.next);
-    let follows = present.may_be_followed_by(next) && lead.inherited.is_none();
+    let Some(lead) = leader.leadership() else { return Ok(()) };
+    let Some(next) = lead.reconfigurer().proposed() else { return Ok(()) };
+    let present = leader.membership();
+    let follows = present.may_be_followed_by(next) && !lead.reconfigurer().has_inherited();
     require(follows, "M1", || format!("{next} is proposed in {present}"))?;
     // That it was held is asserted when it is proposed; a node may be reset afterwards.
-    let applied = leader.applied() >= lead.barrier;
-    require(applied, "M3", || format!("{next} is proposed before {} is applied", lead.barrier))?;
-    let silent = next.is_elector(node.id()) || lead.lease.end().is_none();
-    require(silent, "M5", || format!("{next} is proposed under the lease of {}", lead.ballot))
+    let applied = leader.applied() >= lead.barrier();
+    require(applied, "M3", || format!("{next} is proposed before {} is applied", lead.barrier()))?;
+    let silent = next.is_elector(node.id()) || lead.lease_end().is_none();
+    require(silent, "M5", || format!("{next} is proposed under the lease of {}", lead.ballot()))
 }
 
 fn require(

@@ -29,19 +29,20 @@ mod role;
 mod wire;
 
 pub use acceptor::{Acceptor, AcceptorState};
+pub use base::fault::Fault;
 pub use base::ids::{
     Ballot, Incarnation, NodeId, Origin, ReconfigurationSlot, Slot, SlotRange, View,
 };
-pub use base::limits;
+pub use base::limits::{self, MESSAGE_LENGTH_MAX};
 pub use base::random::SplitMix64;
 pub use base::time::{Instant, LogTime, Run, Span};
 pub use base::timing::{Timing, TimingError};
-pub use leader::health::Fault;
 pub use leader::upgrade::Support;
 pub use leader::{Leader, LeaderState};
 pub use membership::change::{Change, ChangeRequest, Refusal, Verdict};
+pub use membership::tally::Tally;
 pub use membership::used_ids::UsedIds;
-pub use membership::{MalformedMembership, Member, Membership, MembershipRecord, Seat, Tally};
+pub use membership::{MalformedMembership, Member, Membership, MembershipRecord, Seat};
 pub use node::{Node, NodeEffect, NodeState};
 pub use replica::{Replica, ReplicaState};
 pub use role::commander::Commander;
@@ -51,8 +52,8 @@ pub use role::scout::Scout;
 pub use wire::batch::{Batch, FeatureVersion, MalformedBatch, Proposal, Stamp};
 pub use wire::boots::{Boot, BootReport, Boots, Durable, Met, MetMember};
 pub use wire::codec::{
-    DecodeError, MESSAGE_LENGTH_MAX, MESSAGE_VERSION, MESSAGE_VERSION_MIN, decode,
-    decode_membership, encode, encode_membership,
+    DecodeError, MESSAGE_VERSION, MESSAGE_VERSION_MIN, decode, decode_membership, encode,
+    encode_membership,
 };
 pub use wire::horizon::Horizon;
 pub use wire::message::{

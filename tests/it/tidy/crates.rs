@@ -91,7 +91,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-wal",
         ],
     ),
-    ("warlock-paxos", &["bytes", "wincode"]),
+    ("warlock-paxos", &["bytes", "thiserror", "wincode"]),
     ("warlock-rdb", &["crc", "thiserror", "warlock-resp"]),
     ("warlock-resp", &["bytes", "thiserror"]),
     (

@@ -4,7 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::Acceptor;
-use crate::base::ids::{Ballot, NodeId, Slot, View};
+use crate::base::ids::{NodeId, View};
 use crate::base::time::Instant;
 use crate::membership::{Membership, MembershipRecord};
 use crate::role::output::{Notice, Output, Tell};
@@ -14,7 +14,7 @@ use crate::wire::record::Record;
 impl Acceptor {
     /// Handles a request to accept a membership for the next reconfiguration slot. Of two under
     /// one ballot the second is ignored (M1): no sound leader proposes it.
-    pub fn handle_p2a_view(
+    pub(super) fn handle_p2a_view(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -30,8 +30,7 @@ impl Acceptor {
             && record.view == ballot.view.next()
             && known.is_none_or(|known| known.record == record)
             && self.membership.is_voter(self.node)
-            && self.is_admitted()
-            && !self.has_lost_state();
+            && self.may_vote();
         if !takes || !self.membership.is_elector(from) {
             return;
         }
@@ -41,19 +40,14 @@ impl Acceptor {
             out.push(Output::Send { to: from, message: Message::P2bView(p2b) });
             return;
         }
-        if ballot > self.ballot {
-            self.persist_decided(now, out);
-            self.raise_ballot(ballot);
-            out.push(Output::Tell(Tell::Promised(ballot)));
-        }
-        let record = (!again).then_some(Reconfiguration { ballot, record });
-        if let Some(accepted) = &record {
-            self.reconfiguration = Some(accepted.clone());
-        }
-        let record = record.map(Record::AcceptView);
+        self.promise(now, ballot, out);
+        assert!(self.ballot == ballot, "P2: accepted {view} under {ballot} at {}", self.ballot);
+        let accepted = Reconfiguration { ballot, record };
+        let record = (!again).then(|| Record::AcceptView(accepted.clone()));
+        self.reconfiguration = Some(accepted);
         let p2b = P2bView { asked: ballot, promised: ballot, view };
         let then = vec![Output::Send { to: from, message: Message::P2bView(p2b) }];
-        self.persist(now, record, then, out);
+        self.disk.persist(now, record, then, out);
     }
 
     /// Handles the word that a membership is decided: from now on lower views are refused. Of two
@@ -70,11 +64,16 @@ impl Acceptor {
         let Ok(membership) = Membership::from_record(record.clone()) else {
             return;
         };
-        self.membership = membership.clone();
+        let before = core::mem::replace(&mut self.membership, membership.clone());
+        assert!(membership.view() > before.view(), "M4: {membership} comes after {before}");
         self.reconfiguration = None;
-        self.ask_anew();
-        if mutant!(ViewEndsGrants) {
-            self.grant = None;
+        if let Some(recovery) = &mut self.recovery {
+            recovery.restart();
+        }
+        if mutant!(ViewEndsGrants)
+            && let Some(ballot) = self.granted_to(now)
+        {
+            self.grants.release(ballot);
         }
         let admitted = self.is_admitted();
         // The others of this node act on it only once a restart would remember it.
@@ -86,7 +85,7 @@ impl Acceptor {
         if !admitted {
             then.push(Output::Notify(Notice::Retired));
         }
-        self.persist(now, Some(Record::InForce(record)), then, out);
+        self.disk.persist(now, Some(Record::InForce(record)), then, out);
     }
 
     /// The membership in force.
@@ -115,7 +114,7 @@ impl Acceptor {
     ) -> bool {
         let lower = view < self.membership.view() && !mutant!(LowerViewAccepted);
         if lower {
-            self.tell_in_force(from, out);
+            self.send_in_force(from, out);
         }
         lower
     }
@@ -129,21 +128,15 @@ impl Acceptor {
         if from == self.node || !stranger {
             return false;
         }
-        self.tell_in_force(from, out);
+        self.send_in_force(from, out);
         true
     }
 
-    fn tell_in_force(&self, to: NodeId, out: &mut Vec<Output>) {
+    fn send_in_force(&self, to: NodeId, out: &mut Vec<Output>) {
         if to == self.node || self.membership.members().is_empty() {
             return;
         }
         let record = self.membership.record().clone();
         out.push(Output::Send { to, message: Message::InForce(InForce { record }) });
-    }
-
-    /// What is durable here for the leader of `ballot`.
-    pub(super) fn held_under(&self, ballot: Ballot) -> Slot {
-        let recorded = self.recorded();
-        if ballot == self.ballot { self.held_durably.max(recorded) } else { recorded }
     }
 }

@@ -14,6 +14,9 @@ pub const WINDOW_MAX: u64 = 8;
 /// Slots in flight where a round trip costs no more than a sync: one syncing, one on its way.
 pub const WINDOW_MIN: u64 = 2;
 
+/// The longest encoded message in bytes; the transport refuses longer frames.
+pub const MESSAGE_LENGTH_MAX: usize = 8 * 1024 * 1024;
+
 /// Commands in one batch, in bytes; longer commands come in parts.
 ///
 /// Larger batches save hardly any syncs, but hold up what comes behind them: this one takes 200 ms
@@ -95,8 +98,8 @@ const _: () = assert!(WINDOW_MIN <= WINDOW_MAX && WINDOW_MIN > 0);
 // What an acceptor has not heard to be decided goes into one `P1b`: the slots that a master
 // recovered and proposed again, its barrier, and as many behind that.
 const _: () = {
-    assert!(4 * WINDOW_MAX < (crate::wire::codec::MESSAGE_LENGTH_MAX / BATCH_BYTES) as u64);
-    assert!(LEARNED_BYTES + BATCH_BYTES < crate::wire::codec::MESSAGE_LENGTH_MAX);
+    assert!(4 * WINDOW_MAX < (MESSAGE_LENGTH_MAX / BATCH_BYTES) as u64);
+    assert!(LEARNED_BYTES + BATCH_BYTES < MESSAGE_LENGTH_MAX);
 };
 const _: () = assert!(LOG_BYTES_KEPT <= LOG_BYTES_MAX);
 

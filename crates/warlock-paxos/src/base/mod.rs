@@ -1,5 +1,6 @@
 //! Identifiers, time, limits and randomness: the vocabulary of all other modules.
 
+pub(crate) mod fault;
 pub(crate) mod ids;
 pub mod limits;
 pub(crate) mod random;

@@ -1,7 +1,5 @@
 //! Spans that the protocol depends on, and the relations between them that make it safe.
 
-use core::fmt;
-
 use crate::base::time::{Instant, Span};
 
 /// The tunable spans of one cluster; every node must have the same.
@@ -13,27 +11,18 @@ pub struct Timing {
 }
 
 /// Why spans do not fit together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum TimingError {
     /// The lease must outlast several heartbeats, or one lost message ends it.
+    #[error("the lease must be at least 3 heartbeats long")]
     LeaseTooShort,
     /// A clock error of a fifth leaves nothing of the lease.
+    #[error("the clock error must be below 200 per mille")]
     ClockErrorTooLarge,
     /// A heartbeat must take some time.
+    #[error("the heartbeat must be at least 1 ms")]
     NoHeartbeat,
 }
-
-impl fmt::Display for TimingError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::LeaseTooShort => "the lease must be at least 3 heartbeats long",
-            Self::ClockErrorTooLarge => "the clock error must be below 200 per mille",
-            Self::NoHeartbeat => "the heartbeat must be at least 1 ms",
-        })
-    }
-}
-
-impl core::error::Error for TimingError {}
 
 impl Timing {
     /// L = 500 ms, renewed every 100 ms, rho = 5 %.

@@ -6,14 +6,14 @@
 
 use alloc::collections::BTreeMap;
 
+use crate::base::fault::Fault;
 use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::DIGESTS_KEPT;
-use crate::leader::health::Fault;
 use crate::membership::Membership;
 
 /// The digests of all nodes that were heard lately.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Digests {
+pub(super) struct Digests {
     said: BTreeMap<NodeId, BTreeMap<Slot, u64>>,
     /// The newest slot that each node was judged at, and the newest at which it was right.
     judged: BTreeMap<NodeId, (Slot, Option<Slot>)>,
@@ -21,7 +21,7 @@ pub(crate) struct Digests {
 
 impl Digests {
     /// Takes note of what a node says of its state before `slot`.
-    pub(crate) fn note(&mut self, node: NodeId, slot: Slot, digest: u64) {
+    pub(super) fn note(&mut self, node: NodeId, slot: Slot, digest: u64) {
         let said = self.said.entry(node).or_default();
         if said.last_key_value().is_some_and(|(&last, _)| slot < last) {
             // It has started again, and computes its state anew.
@@ -35,25 +35,25 @@ impl Digests {
     }
 
     /// Nothing that was said of the state of a node is true of the one that it has now.
-    pub(crate) fn forget(&mut self, node: NodeId) {
+    pub(super) fn forget(&mut self, node: NodeId) {
         self.said.remove(&node);
         self.judged.remove(&node);
     }
 
     /// What the node said last.
-    pub(crate) fn newest(&self, node: NodeId) -> Option<(Slot, u64)> {
+    pub(super) fn newest(&self, node: NodeId) -> Option<(Slot, u64)> {
         let (&slot, &digest) = self.said.get(&node)?.last_key_value()?;
         Some((slot, digest))
     }
 
     /// The newest slot before which the state of a node was that of a majority, since its start.
-    pub(crate) fn right(&self, node: NodeId) -> Option<Slot> {
+    pub(super) fn right(&self, node: NodeId) -> Option<Slot> {
         self.judged.get(&node).and_then(|&(_, right)| right)
     }
 
     /// Judges whoever has said anything of its state before `slot`: what is wrong with it, if
     /// anything is. Who stands alone is not judged, nor whoever was judged at a later slot.
-    pub(crate) fn judge(
+    pub(super) fn judge(
         &mut self,
         slot: Slot,
         membership: &Membership,

@@ -10,7 +10,6 @@ use alloc::collections::{BTreeMap, VecDeque};
 
 use crate::base::ids::{Ballot, NodeId, Slot, View};
 use crate::base::time::{Instant, Span};
-use crate::leader::health::{Fault, Faults};
 use crate::leader::upgrade::Support;
 use crate::membership::Membership;
 use crate::role::output::Mastership;
@@ -18,9 +17,6 @@ use crate::wire::message::Standing;
 
 /// Heartbeats whose answers still say something about the present.
 const ROUNDS_REMEMBERED: usize = 32;
-
-/// How many times longer than a node may be silent it may get no further with what is decided.
-const STANDSTILL: u64 = 5;
 
 #[derive(Clone, Debug, Default, Hash)]
 struct Peer {
@@ -33,29 +29,26 @@ struct Peer {
 
 /// What one node knows of the others.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Surroundings {
+pub(super) struct FailureDetector {
     node: NodeId,
     patience: Span,
     peers: BTreeMap<NodeId, Peer>,
     rounds: VecDeque<(u64, Instant)>,
     released: Ballot,
     view: View,
-    /// What is wrong with those that answer.
-    pub(crate) faults: Faults,
 }
 
-impl Surroundings {
-    pub(crate) fn new(node: NodeId, membership: &Membership, patience: Span) -> Self {
+impl FailureDetector {
+    pub(super) fn new(node: NodeId, membership: &Membership, patience: Span) -> Self {
         let peers = membership.others(node).iter().map(|&other| (other, Peer::default())).collect();
         let view = membership.view();
-        let faults = Faults::new(patience.per_mille(1000 * STANDSTILL));
         let (rounds, released) = (VecDeque::new(), Ballot::ZERO);
-        Self { node, patience, peers, rounds, released, view, faults }
+        Self { node, patience, peers, rounds, released, view }
     }
 
     /// Goes on with the nodes of a new membership: what is known of those that stay is kept, and
     /// who leads in an older view is no master any more (M4).
-    pub(crate) fn enter(&mut self, membership: &Membership) {
+    pub(super) fn enter(&mut self, membership: &Membership) {
         self.peers.retain(|&node, _| membership.is_member(node));
         for &other in membership.others(self.node).iter() {
             self.peers.entry(other).or_default();
@@ -67,7 +60,7 @@ impl Surroundings {
         ballot > self.released && ballot.view >= self.view
     }
 
-    pub(crate) fn note_round(&mut self, number: u64, sent: Instant) {
+    pub(super) fn note_round(&mut self, number: u64, sent: Instant) {
         if self.rounds.len() == ROUNDS_REMEMBERED {
             self.rounds.pop_front();
         }
@@ -75,38 +68,38 @@ impl Surroundings {
     }
 
     /// A round trip proves the connection as of when the round was sent.
-    pub(crate) fn note_ack(&mut self, from: NodeId, number: u64) {
+    pub(super) fn note_ack(&mut self, from: NodeId, number: u64) {
         let sent = self.rounds.iter().find(|(round, _)| *round == number).map(|&(_, sent)| sent);
         if let (Some(peer), Some(sent)) = (self.peers.get_mut(&from), sent) {
             peer.round_trip = peer.round_trip.max(Some(sent));
         }
     }
 
-    pub(crate) fn note_silent(&mut self, from: NodeId, silent: bool) {
+    pub(super) fn note_silent(&mut self, from: NodeId, silent: bool) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.silent = silent;
         }
     }
 
     /// Whether the node said lately that it can promise a ballot.
-    pub(crate) fn may_promise(&self, node: NodeId) -> bool {
+    pub(super) fn may_promise(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| !peer.silent)
     }
 
-    pub(crate) fn note_heard(&mut self, now: Instant, from: NodeId, standing: Standing) {
+    pub(super) fn note_heard(&mut self, now: Instant, from: NodeId, standing: Standing) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.heard = Some((now, standing));
         }
     }
 
-    pub(crate) fn note_support(&mut self, from: NodeId, support: Support) {
+    pub(super) fn note_support(&mut self, from: NodeId, support: Support) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.support = support;
         }
     }
 
     /// What each other member supports; `None` for one that was not heard lately.
-    pub(crate) fn supports(&self, now: Instant) -> impl Iterator<Item = Option<Support>> {
+    pub(super) fn supports(&self, now: Instant) -> impl Iterator<Item = Option<Support>> {
         self.peers.values().map(move |peer| {
             let is_heard = peer.heard.is_some_and(|(at, _)| now.since(at) < self.patience);
             is_heard.then_some(peer.support)
@@ -114,7 +107,7 @@ impl Surroundings {
     }
 
     /// A closed connection is no proof, but a reason not to wait for silence.
-    pub(crate) fn note_down(&mut self, node: NodeId) {
+    pub(super) fn note_down(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             *peer = Peer::default();
         }
@@ -124,16 +117,15 @@ impl Surroundings {
                 *barrier = barrier.filter(|_| ballot.node != node);
             }
         }
-        self.faults.forget(node);
     }
 
     /// The master of `ballot` gave up: what still calls it master is old.
-    pub(crate) fn note_released(&mut self, ballot: Ballot) {
+    pub(super) fn note_released(&mut self, ballot: Ballot) {
         self.released = self.released.max(ballot);
     }
 
     /// The master with the highest ballot that says of itself that it has a quorum.
-    pub(crate) fn master(&self, now: Instant) -> Option<(Ballot, Slot)> {
+    pub(super) fn master(&self, now: Instant) -> Option<(Ballot, Slot)> {
         self.heard(now)
             .filter_map(|(_, standing)| match standing {
                 Standing::Master { ballot, barrier } => Some((ballot, barrier)),
@@ -143,28 +135,29 @@ impl Surroundings {
             .max()
     }
 
-    /// The master with the highest ballot to which another node passes on what it is told. Nobody
+    /// The master with the highest ballot to which another node passes on what it is heard_at.
+    /// Nobody
     /// says so who needs a detour too: so nothing goes round in circles.
-    pub(crate) fn detour(&self, now: Instant) -> Option<Mastership> {
+    pub(super) fn relay(&self, now: Instant) -> Option<Mastership> {
         let heard = self.master(now).map(|(ballot, _)| ballot);
-        let detours = self.peers.iter().filter_map(|(&via, peer)| {
-            let (told, standing) = peer.heard?;
+        let relays = self.peers.iter().filter_map(|(&via, peer)| {
+            let (heard_at, standing) = peer.heard?;
             let Standing::Follower { ballot, barrier: Some(barrier) } = standing else {
                 return None;
             };
             // All miss a master that is gone at the same time: what they said before is void.
             let last = self.peers.get(&ballot.node)?.heard;
-            let missed = last.map_or(told, |(at, _)| at.after(self.patience));
-            let is_news = heard == Some(ballot) || told >= missed;
-            let is_open = now.since(told) < self.patience && self.reaches(now, via);
-            let counts = is_news && is_open && self.counts(ballot) && !mutant!(NoDetour);
+            let missed = last.map_or(heard_at, |(at, _)| at.after(self.patience));
+            let is_current = heard == Some(ballot) || heard_at >= missed;
+            let is_open = now.since(heard_at) < self.patience && self.reaches(now, via);
+            let counts = is_current && is_open && self.counts(ballot) && !mutant!(NoDetour);
             counts.then_some(Mastership { ballot, barrier, via })
         });
-        detours.max_by_key(|detour| detour.ballot)
+        relays.max_by_key(|relay| relay.ballot)
     }
 
     /// Whether anybody that is heard is, or sees, a master with a quorum.
-    pub(crate) fn somebody_is_happy(&self, now: Instant) -> bool {
+    pub(super) fn any_sees_master(&self, now: Instant) -> bool {
         self.heard(now).any(|(_, standing)| match standing {
             Standing::Master { ballot, .. } | Standing::Follower { ballot, .. } => {
                 self.counts(ballot)
@@ -174,34 +167,17 @@ impl Surroundings {
     }
 
     /// Whether round trips with enough nodes for an election, this one included, succeeded lately.
-    pub(crate) fn is_quorum_connected(&self, now: Instant, membership: &Membership) -> bool {
+    pub(super) fn is_quorum_connected(&self, now: Instant, membership: &Membership) -> bool {
         membership.is_election_quorum(|node| self.reaches(now, node))
     }
 
     /// Whether a round trip with `node` succeeded lately; this node reaches itself.
-    pub(crate) fn reaches(&self, now: Instant, node: NodeId) -> bool {
+    pub(super) fn reaches(&self, now: Instant, node: NodeId) -> bool {
         let peer = self.peers.get(&node).and_then(|peer| peer.round_trip);
         node == self.node || peer.is_some_and(|at| now.since(at) < self.patience)
     }
 
-    /// Whether `node` answers and nothing is wrong with it, so that it may lead.
-    pub(crate) fn is_well(&self, now: Instant, node: NodeId) -> bool {
-        let fault = self.faults.of(now, node).filter(|_| !mutant!(HungDiskCountsAsPresent));
-        self.reaches(now, node) && fault.is_none()
-    }
-
-    /// Whether `node` answers and can take part in what is decided.
-    pub(crate) fn is_present(&self, now: Instant, node: NodeId) -> bool {
-        let fault = self.faults.of(now, node).filter(|_| !mutant!(HungDiskCountsAsPresent));
-        self.reaches(now, node) && fault.is_none_or(|(fault, _)| !fault.is_absence())
-    }
-
-    /// Whether this node can make a promise of its own durable, without which it cannot lead.
-    pub(crate) fn can_promise(&self, now: Instant) -> bool {
-        self.faults.of(now, self.node).is_none_or(|(fault, _)| fault != Fault::Disk)
-    }
-
-    pub(crate) fn connected(&self, now: Instant) -> impl Iterator<Item = NodeId> + '_ {
+    pub(super) fn connected(&self, now: Instant) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.iter().filter_map(move |(&node, peer)| {
             let fresh = peer.round_trip.is_some_and(|at| now.since(at) < self.patience);
             fresh.then_some(node)
@@ -211,14 +187,14 @@ impl Surroundings {
     /// Whether heartbeats to `node` have not made the round trip for as long as it takes to miss
     /// somebody: it may be heard, but does not hear. Of a node that was not asked for so long
     /// nothing is known.
-    pub(crate) fn is_deaf(&self, now: Instant, node: NodeId) -> bool {
+    pub(super) fn is_deaf(&self, now: Instant, node: NodeId) -> bool {
         let asked = self.rounds.front().is_some_and(|(_, sent)| now.since(*sent) >= self.patience);
         let answers = self.connected(now).any(|connected| connected == node);
         asked && node != self.node && !answers
     }
 
     /// Whether a heartbeat of `node` came lately, whatever it said.
-    pub(crate) fn hears(&self, now: Instant, node: NodeId) -> bool {
+    pub(super) fn hears(&self, now: Instant, node: NodeId) -> bool {
         self.heard(now).any(|(heard, _)| heard == node)
     }
 
@@ -256,10 +232,10 @@ mod tests {
         Standing::Follower { ballot: ballot(round, number), barrier: Some(Slot::FIRST) }
     }
 
-    fn five() -> (Membership, Surroundings) {
+    fn five() -> (Membership, FailureDetector) {
         let membership = Membership::new(View::new(1), (1..=5).map(NodeId::new));
-        let surroundings = Surroundings::new(node(1), &membership, PATIENCE);
-        (membership, surroundings)
+        let detector = FailureDetector::new(node(1), &membership, PATIENCE);
+        (membership, detector)
     }
 
     #[test]
@@ -277,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_asked_for_long_and_never_answered_is_deaf() {
+    fn a_node_that_never_answers_is_deaf() {
         let (_, mut seen) = five();
         assert!(!seen.is_deaf(at(0), node(2)));
         seen.note_round(7, at(0));
@@ -311,24 +287,24 @@ mod tests {
     }
 
     #[test]
-    fn who_follows_is_happy_but_no_master() {
+    fn a_follower_sees_a_master_but_is_none() {
         let (_, mut seen) = five();
         seen.note_heard(at(0), node(2), follower(4, 3));
         assert_eq!(seen.master(at(0)), None);
-        assert!(seen.somebody_is_happy(at(399)));
-        assert!(!seen.somebody_is_happy(at(400)));
+        assert!(seen.any_sees_master(at(399)));
+        assert!(!seen.any_sees_master(at(400)));
     }
 
     #[test]
-    fn a_released_ballot_makes_nobody_happy() {
+    fn a_released_ballot_counts_as_no_master() {
         let (_, mut seen) = five();
         seen.note_heard(at(0), node(2), master(4, 2));
         seen.note_heard(at(0), node(3), follower(4, 2));
         seen.note_released(ballot(4, 2));
         assert_eq!(seen.master(at(0)), None);
-        assert!(!seen.somebody_is_happy(at(0)));
+        assert!(!seen.any_sees_master(at(0)));
         seen.note_heard(at(1), node(3), follower(5, 2));
-        assert!(seen.somebody_is_happy(at(1)));
+        assert!(seen.any_sees_master(at(1)));
     }
 
     #[test]

@@ -1,130 +1,190 @@
-//! What may be wrong with a node that answers: heartbeats come from memory, and say nothing of the
-//! disk, without which it confirms nothing.
+//! Tracks the faults of nodes that still answer heartbeats.
 //!
-//! Each node tells what it knows of itself. Besides, whoever hears the master knows whom it waits
-//! for in vain.
+//! Heartbeats are answered from memory, so they prove nothing about a disk. Faults come from three
+//! sources: each node's own report, the log positions in heartbeats, and the comparison of digests.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::fmt;
 
-use wincode::{SchemaRead, SchemaWrite};
-
+use super::digests::Digests;
+use crate::base::fault::Fault;
 use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::PROMOTION_LAG_MAX;
 use crate::base::time::{Instant, Span};
+use crate::membership::Membership;
+use crate::role::output::{Notice, Output};
+use crate::wire::message::{Heartbeat, Standing};
 
-/// What is wrong with a node that answers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
-pub enum Fault {
-    /// Its disk does not confirm writes within a lease, or not at all.
-    Disk,
-    /// Its disk does not answer reads: it goes on, but can help nobody to catch up, nor start
-    /// again.
-    Reads,
-    /// It lacks much of what is decided, and gets no further.
-    Behind,
-    /// Its state is not that of most others, so that its memory or its snapshot is damaged.
-    Contradicted,
-    /// Its state differs from another one, and no majority tells which is right.
-    InDoubt,
+/// A lagging node is faulty after this many failure detector timeouts without progress.
+const STANDSTILL: u64 = 5;
+
+/// The faults of all nodes, including this one. Each fault comes with the instant when it began.
+#[derive(Clone, Debug, Hash)]
+pub(super) struct Health {
+    node: NodeId,
+    /// How long a lag or an unresolved difference of states may last before it is a fault.
+    patience: Span,
+    /// What each node reports about itself.
+    reported: BTreeMap<NodeId, (Fault, Instant)>,
+    lagging: BTreeMap<(NodeId, Progress), Lag>,
+    digests: Digests,
+    /// The nodes whose state is wrong or unconfirmed.
+    states: BTreeMap<NodeId, (Fault, Instant)>,
+    /// The faults that the host knows.
+    published: BTreeMap<NodeId, Fault>,
 }
 
-impl Fault {
-    /// Whether the node counts as absent for what is to be decided. Which state it has computed
-    /// from the log makes no difference to that.
-    #[must_use]
-    pub const fn is_absence(self) -> bool {
-        matches!(self, Self::Disk | Self::Behind)
-    }
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Disk => "its disk does not confirm writes in time",
-            Self::Reads => "its disk does not answer reads",
-            Self::Behind => "it lacks much of what is decided, and gets no further",
-            Self::Contradicted => "its state is not that of most others",
-            Self::InDoubt => "its state differs, and no majority tells which is right",
-        })
-    }
-}
-
-/// What a node is to get further with.
+/// The two log positions in which a node can lag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Progress {
-    /// What is durable.
+enum Progress {
     Held,
-    /// What is applied.
     Applied,
 }
 
-/// How far a node is that lacks much.
+/// The position of a node that is far behind.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Lag {
     reached: Slot,
-    /// What is below was decided when anybody last said so.
+    /// The watermark at the last report.
     decided: Slot,
-    /// When it got as far as it is.
+    /// When the node got to `reached`.
     since: Instant,
 }
 
-/// The faults of all nodes, this one included, as this node knows them.
-#[derive(Clone, Debug, Hash)]
-pub(crate) struct Faults {
-    /// How long a node may stand still.
-    patience: Span,
-    /// What each says of itself, and since when.
-    own: BTreeMap<NodeId, (Fault, Instant)>,
-    /// Those that lack much.
-    lagging: BTreeMap<(NodeId, Progress), Lag>,
-    /// Whose state is wrong, or may be, and since when.
-    states: BTreeMap<NodeId, (Fault, Instant)>,
-    told: BTreeMap<NodeId, (Fault, Instant)>,
-}
-
-impl Faults {
-    pub(crate) const fn new(patience: Span) -> Self {
+impl Health {
+    /// `timeout` is that of the failure detector.
+    pub(super) fn new(node: NodeId, timeout: Span) -> Self {
         Self {
-            patience,
-            own: BTreeMap::new(),
+            node,
+            patience: timeout.per_mille(1000 * STANDSTILL),
+            reported: BTreeMap::new(),
             lagging: BTreeMap::new(),
+            digests: Digests::default(),
             states: BTreeMap::new(),
-            told: BTreeMap::new(),
+            published: BTreeMap::new(),
         }
     }
 
-    /// Takes the word of a node about itself: what is wrong, and for how long.
-    pub(crate) fn note_own(&mut self, now: Instant, node: NodeId, fault: Option<(Fault, Span)>) {
+    /// Records the fault that `node` reports about itself, with how long it has lasted.
+    pub(super) fn note_reported(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        fault: Option<(Fault, Span)>,
+    ) {
         let Some((fault, lasted)) = fault else {
-            self.own.remove(&node);
+            self.reported.remove(&node);
             return;
         };
-        if self.own.get(&node).is_none_or(|(known, _)| *known != fault) {
-            self.own.insert(node, (fault, now.before(lasted)));
+        if self.reported.get(&node).is_none_or(|(known, _)| *known != fault) {
+            self.reported.insert(node, (fault, now.before(lasted)));
         }
     }
 
-    /// Takes note of what the comparison of states says of a node.
-    pub(crate) fn note_state(&mut self, now: Instant, node: NodeId, fault: Option<Fault>) {
-        let Some(fault) = fault else {
-            self.states.remove(&node);
-            return;
-        };
-        let since = self.states.get(&node).map_or(now, |&(_, since)| since);
-        self.states.insert(node, (fault, since));
+    /// Records the sender's log position. A master's heartbeat has the positions of all nodes.
+    pub(super) fn note_heartbeat(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        heartbeat: &Heartbeat,
+        applied: Slot,
+    ) {
+        self.note_progress(now, (from, Progress::Applied), heartbeat.applied, applied);
+        if let Standing::Master { .. } = heartbeat.standing {
+            self.note_progress(now, (self.node, Progress::Applied), applied, heartbeat.decided);
+            // This node knows its own position better than the master, which may not hear it.
+            let others = heartbeat.held.iter().copied().filter(|(node, _)| *node != self.node);
+            self.note_held(now, &others.collect::<Vec<_>>(), heartbeat.decided);
+        }
     }
 
-    /// What is wrong with the state of a node for certain: doubts may end as more nodes are heard.
-    pub(crate) fn of_state(&self, now: Instant, node: NodeId) -> Option<Fault> {
-        let &(fault, since) = self.states.get(&node)?;
-        let certain = fault == Fault::Contradicted || now.since(since) > self.patience;
-        certain.then_some(fault)
+    pub(super) fn note_digest(&mut self, slot: Slot, digest: u64) {
+        self.digests.note(self.node, slot, digest);
     }
 
-    /// Takes note that a node has come to `reached`, when everything below `decided` is decided.
-    pub(crate) fn note_progress(
+    /// Compares the states of all nodes at the slot of the digest in `heartbeat`.
+    pub(super) fn compare_states(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        heartbeat: &Heartbeat,
+        membership: &Membership,
+    ) {
+        let Some((slot, digest)) = heartbeat.digest else { return };
+        if from != self.node {
+            self.digests.note(from, slot, digest);
+        }
+        for (node, fault) in self.digests.judge(slot, membership) {
+            let since = self.states.remove(&node).map_or(now, |(_, since)| since);
+            self.states.extend(fault.map(|fault| (node, (fault, since))));
+        }
+    }
+
+    /// Forgets all verdicts on this node's state, which a peer's snapshot has replaced.
+    pub(super) fn forget_own_state(&mut self) {
+        self.digests.forget(self.node);
+        self.states.remove(&self.node);
+    }
+
+    /// Forgets a node that is down. It may return as another process.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.reported.remove(&node);
+        self.states.remove(&node);
+        self.lagging.retain(|(lagging, _), _| *lagging != node);
+    }
+
+    /// Records the positions in this node's `own` heartbeat, and notifies the host of changed
+    /// faults.
+    pub(super) fn publish(
+        &mut self,
+        now: Instant,
+        own: &Heartbeat,
+        membership: &Membership,
+        out: &mut Vec<Output>,
+    ) {
+        let applied = (self.node, Progress::Applied);
+        if !own.held.is_empty() {
+            self.note_progress(now, applied, own.applied, own.decided);
+            self.note_held(now, &own.held, own.decided);
+        } else if let Some(lag) = self.lagging.get(&applied) {
+            // A node can catch up without hearing a master.
+            self.note_progress(now, applied, own.applied, lag.decided);
+        }
+        let changes = self.changes(now, membership.everyone().iter().copied()).into_iter();
+        out.extend(changes.map(|(node, fault)| Output::Notify(Notice::Fault { node, fault })));
+        if let Some((fault, _)) = self.state_fault(now, self.node) {
+            out.push(Output::Notify(Notice::Diverged {
+                fault,
+                right: self.digests.right(self.node),
+            }));
+        }
+    }
+
+    /// The newest digest of this node's state.
+    pub(super) fn digest(&self) -> Option<(Slot, u64)> {
+        self.digests.newest(self.node)
+    }
+
+    /// The most serious fault of `node`.
+    pub(super) fn fault(&self, now: Instant, node: NodeId) -> Option<(Fault, Instant)> {
+        let lags = self.lagging.range((node, Progress::Held)..=(node, Progress::Applied));
+        let since = lags.map(|(_, lag)| lag.since).min();
+        let overdue = since.filter(|&since| now.since(since) > self.patience);
+        let behind = overdue.map(|since| (Fault::Behind, since));
+        let reported = self.reported.get(&node).copied();
+        let absence = reported.filter(|(fault, _)| fault.is_absence());
+        absence.or(behind).or(reported).or(self.state_fault(now, node))
+    }
+
+    /// An unconfirmed state is a fault only after a while, because more digests may confirm it.
+    fn state_fault(&self, now: Instant, node: NodeId) -> Option<(Fault, Instant)> {
+        let fault = self.states.get(&node).copied();
+        fault.filter(|&(fault, since)| {
+            fault == Fault::Contradicted || now.since(since) > self.patience
+        })
+    }
+
+    fn note_progress(
         &mut self,
         now: Instant,
         of: (NodeId, Progress),
@@ -140,60 +200,33 @@ impl Faults {
         self.lagging.insert(of, Lag { reached, decided, since });
     }
 
-    /// Takes note of how far this node is by itself, whether it hears a master or not.
-    pub(crate) fn note_own_progress(&mut self, now: Instant, node: NodeId, applied: Slot) {
-        let of = (node, Progress::Applied);
-        if let Some(known) = self.lagging.get(&of) {
-            self.note_progress(now, of, applied, known.decided);
-        }
-    }
-
-    /// Takes note of what a master knows to be durable where. Of nodes that it does not name it
-    /// knows nothing: they may have all of it, by way of others.
-    pub(crate) fn note_held(&mut self, now: Instant, held: &[(NodeId, Slot)], decided: Slot) {
-        let is_named = |node: NodeId| held.iter().any(|(named, _)| *named == node);
-        self.lagging.retain(|(node, what), _| *what != Progress::Held || is_named(*node));
+    /// Records a master's list of durable positions. A node that is not listed does not count as
+    /// lagging, because it may have learned the log from other nodes.
+    fn note_held(&mut self, now: Instant, held: &[(NodeId, Slot)], decided: Slot) {
+        let is_listed = |node: NodeId| held.iter().any(|(listed, _)| *listed == node);
+        self.lagging.retain(|(node, what), _| *what != Progress::Held || is_listed(*node));
         for &(node, held) in held {
             self.note_progress(now, (node, Progress::Held), held, decided);
         }
     }
 
-    /// Nothing is known any more of a node that is gone, or comes back as another process.
-    pub(crate) fn forget(&mut self, node: NodeId) {
-        self.own.remove(&node);
-        self.states.remove(&node);
-        self.lagging.retain(|(lagging, _), _| *lagging != node);
-    }
-
-    /// What is wrong with a node, and since when.
-    pub(crate) fn of(&self, now: Instant, node: NodeId) -> Option<(Fault, Instant)> {
-        let lags = self.lagging.range((node, Progress::Held)..=(node, Progress::Applied));
-        let since = lags.map(|(_, lag)| lag.since).min();
-        let overdue = since.filter(|&since| now.since(since) > self.patience);
-        let behind = overdue.map(|since| (Fault::Behind, since));
-        let own = self.own.get(&node).copied();
-        let state =
-            self.of_state(now, node).zip(self.states.get(&node)).map(|(fault, it)| (fault, it.1));
-        own.filter(|(fault, _)| fault.is_absence()).or(behind).or(own).or(state)
-    }
-
-    /// What has changed since the last call, for `nodes`.
-    pub(crate) fn news(
+    /// The faults of `nodes` that have changed since the last call.
+    fn changes(
         &mut self,
         now: Instant,
         nodes: impl IntoIterator<Item = NodeId>,
     ) -> Vec<(NodeId, Option<(Fault, Instant)>)> {
-        let mut told = BTreeMap::new();
-        let mut news = Vec::new();
+        let mut before = core::mem::take(&mut self.published);
+        let mut changes = Vec::new();
         for node in nodes {
-            let (known, found) = (self.told.remove(&node), self.of(now, node));
-            if known.map(|(fault, _)| fault) != found.map(|(fault, _)| fault) {
-                news.push((node, found));
+            let found = self.fault(now, node);
+            if before.remove(&node) != found.map(|(fault, _)| fault) {
+                changes.push((node, found));
             }
-            told.extend(found.map(|found| (node, found)));
+            self.published.extend(found.map(|(fault, _)| (node, fault)));
         }
-        news.extend(core::mem::replace(&mut self.told, told).into_keys().map(|gone| (gone, None)));
-        news
+        changes.extend(before.into_keys().map(|removed| (removed, None)));
+        changes
     }
 }
 
@@ -204,36 +237,36 @@ mod tests {
     use super::*;
 
     const N2: NodeId = NodeId::new(2);
-    const PATIENCE: Span = Span::from_millis(1000);
+    const PATIENCE: Span = Span::from_millis(1000 / STANDSTILL);
 
     fn at(milliseconds: u64) -> Instant {
         Instant::from_nanos(0).after(Span::from_millis(milliseconds))
     }
 
     #[test]
-    fn a_fault_lasts_since_it_began_and_is_news_once() {
-        let mut faults = Faults::new(PATIENCE);
-        faults.note_own(at(900), N2, Some((Fault::Disk, Span::from_millis(600))));
-        faults.note_own(at(1000), N2, Some((Fault::Disk, Span::from_millis(699))));
+    fn a_fault_keeps_its_start_and_is_reported_once() {
+        let mut health = Health::new(NodeId::new(1), PATIENCE);
+        health.note_reported(at(900), N2, Some((Fault::Disk, Span::from_millis(600))));
+        health.note_reported(at(1000), N2, Some((Fault::Disk, Span::from_millis(699))));
         let found = Some((Fault::Disk, at(300)));
-        assert_eq!(faults.of(at(1000), N2), found);
-        assert_eq!(faults.news(at(1000), [N2]), vec![(N2, found)]);
-        assert_eq!(faults.news(at(1000), [N2]), vec![]);
-        faults.note_own(at(1100), N2, None);
-        assert_eq!(faults.news(at(1100), [N2]), vec![(N2, None)]);
+        assert_eq!(health.fault(at(1000), N2), found);
+        assert_eq!(health.changes(at(1000), [N2]), vec![(N2, found)]);
+        assert_eq!(health.changes(at(1000), [N2]), vec![]);
+        health.note_reported(at(1100), N2, None);
+        assert_eq!(health.changes(at(1100), [N2]), vec![(N2, None)]);
     }
 
     #[test]
-    fn only_who_lacks_much_and_stands_still_is_behind() {
-        let mut faults = Faults::new(PATIENCE);
+    fn only_a_node_that_lags_far_and_makes_no_progress_is_behind() {
+        let mut health = Health::new(NodeId::new(1), PATIENCE);
         let mut lags = |time, reached: u64, decided: u64| {
-            faults.note_progress(
+            health.note_progress(
                 at(time),
                 (N2, Progress::Held),
                 Slot::new(reached),
                 Slot::new(decided),
             );
-            faults.of(at(time), N2)
+            health.fault(at(time), N2)
         };
         assert_eq!(lags(0, 5, 90), None);
         assert_eq!(lags(900, 6, 190), None, "it moves");
@@ -243,11 +276,11 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_behind_of_whom_the_master_knows_nothing() {
-        let mut faults = Faults::new(PATIENCE);
-        faults.note_held(at(0), &[(N2, Slot::new(5))], Slot::new(900));
-        assert_eq!(faults.of(at(1001), N2), Some((Fault::Behind, at(0))));
-        faults.note_held(at(1002), &[], Slot::new(900));
-        assert_eq!(faults.of(at(1002), N2), None);
+    fn a_node_that_the_master_does_not_list_is_not_behind() {
+        let mut health = Health::new(NodeId::new(1), PATIENCE);
+        health.note_held(at(0), &[(N2, Slot::new(5))], Slot::new(900));
+        assert_eq!(health.fault(at(1001), N2), Some((Fault::Behind, at(0))));
+        health.note_held(at(1002), &[], Slot::new(900));
+        assert_eq!(health.fault(at(1002), N2), None);
     }
 }

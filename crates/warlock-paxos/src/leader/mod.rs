@@ -1,115 +1,108 @@
-//! The leader: becomes master by an election, proposes batches, keeps the lease (PMMC 2.3, L1-L5).
+//! The leader: wins an election, proposes batches and keeps the lease (PMMC 2.3, L1 to L5).
 //!
-//! It decides who may lead and what is proposed for which slot. It must never propose for a slot
-//! anything but the pvalue of the highest ballot that its quorum reported (P3), and never let a
-//! local read pass unless its lease runs and what it recovered is applied (L3).
+//! ```text
+//!             campaign             phase 1 complete
+//! Following -----------> Scouting ------------------> Leading
+//!     ^                     |                            |
+//!     +---------------------+----------------------------+
+//!      preempted, timed out       step down
+//! ```
+//!
+//! [`Leader`] dispatches inputs and makes these transitions, which are in [`election`].
+//! [`Leadership`] holds the state of one ballot after phase 1. It cannot change the phase: it
+//! returns a [`StepDown`] verdict instead. [`Context`] holds the parts that outlive a ballot.
 
-mod changing;
+mod candidacy;
 mod clocks;
 mod digests;
-mod elections;
+mod election;
 mod failure_detector;
-pub(crate) mod health;
+mod health;
+mod heartbeats;
 mod leadership;
-mod leaving;
-mod mastership;
-mod proposing;
+mod progress;
 pub(crate) mod upgrade;
-mod upgrading;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use self::candidacy::Candidacy;
+use self::clocks::Clocks;
+use self::failure_detector::FailureDetector;
+use self::health::Health;
+use self::heartbeats::Heartbeats;
+use self::leadership::{Leadership, StepDown};
+use self::progress::ApplyProgress;
+use self::upgrade::{Support, Upgrade};
 use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::random::SplitMix64;
 use crate::base::time::{Instant, LogTime};
 use crate::base::timing::Timing;
-use crate::leader::clocks::log::LogClock;
-use crate::leader::clocks::wall::WallClocks;
-use crate::leader::digests::Digests;
-use crate::leader::failure_detector::Surroundings;
-use crate::leader::leadership::Lead;
-use crate::leader::upgrade::{Support, Upgrade};
 use crate::membership::Membership;
-use crate::role::output::{Mastership, Output, Tell};
+use crate::membership::change::{ChangeRequest, Refusal, Verdict};
+use crate::role::output::{Notice, Output, Reason, Tell};
 use crate::role::route::Input;
 use crate::wire::batch::FeatureVersion;
-use crate::wire::message::{Message, Shortage, Standing};
+use crate::wire::message::{
+    Ack, Heartbeat, InForce, Memory, Message, P2b, P2bView, Propose, ReadIndex, Remind, Shortage,
+    Standing,
+};
+
+/// The leader role of one node.
+#[derive(Clone, Debug, Hash)]
+pub struct Leader {
+    phase: Phase,
+    context: Context,
+    /// The ballot that this node has handed over, and until when it waits for a successor.
+    handed_over: Option<(Ballot, Instant)>,
+}
+
+/// The recovered state from which a leader starts.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct LeaderState {
+    /// The highest ballot on this node's disk.
+    pub ballot: Ballot,
+    /// Every slot below is applied.
+    pub applied: Slot,
+    /// The log time of the newest applied batch.
+    pub log_time: LogTime,
+    /// The last recorded reading of the log clock, dated by this node's wall clock.
+    pub noted: Option<LogTime>,
+    /// The seed for jitter and batch seeds.
+    pub seed: u64,
+    /// The newest feature version that this node supports.
+    pub feature_version: FeatureVersion,
+    /// Acceptor state may be lost, and with it ballots that this node has used.
+    pub state_lost: bool,
+}
 
 #[derive(Clone, Debug, Hash)]
 enum Phase {
     Following,
     Scouting { ballot: Ballot, give_up: Instant },
-    Leading(Box<Lead>),
+    Leading(Box<Leadership>),
 }
 
-/// What a leader starts from.
-#[derive(Clone, Copy, Debug, Hash)]
-pub struct LeaderState {
-    /// The highest ballot that the node's disk holds.
-    pub ballot: Ballot,
-    /// Every slot below is applied.
-    pub applied: Slot,
-    /// Log time of the newest batch applied.
-    pub log_time: LogTime,
-    /// What the log clock showed, and the wall clock of this node as its date, as it wrote down.
-    pub noted: Option<LogTime>,
-    /// Seed for jitter and batch seeds.
-    pub seed: u64,
-    /// The newest feature version that this node supports.
-    pub feature_version: FeatureVersion,
-    /// Promises may be lost, and with them ballots that this node stood for.
-    pub state_lost: bool,
-}
-
-/// The leader role of one node.
+/// The parts of a leader that exist in every phase.
 #[derive(Clone, Debug, Hash)]
-pub struct Leader {
+struct Context {
     node: NodeId,
     membership: Membership,
     timing: Timing,
-    phase: Phase,
-    ballot_seen: Ballot,
-    surroundings: Surroundings,
-    clock: LogClock,
     random: SplitMix64,
-    applied: Slot,
-    /// A batch is being applied that takes long.
-    is_applying: bool,
-    /// When something was applied last.
-    progressed: Instant,
-    wall_clocks: WallClocks,
-    noted: Option<LogTime>,
-    /// The disk has what the clocks show, or will soon.
-    are_clocks_noted: bool,
-    /// What log time was by the wall clock when this process first looked at it. Who sets that
-    /// later moves the date only.
-    reckoned: Option<(LogTime, Instant)>,
-    round: u64,
-    heartbeat_at: Instant,
-    /// When to scout, drawn when the conditions for it began to hold.
-    scout_at: Option<Instant>,
-    /// Somebody else is being elected, or this node has just left: do not scout before.
-    held_back_until: Instant,
-    /// The mastership given up last, and how long to stay for the election of a successor.
-    farewell: Option<(Ballot, Instant)>,
-    mastership_told: Option<Mastership>,
-    standing_told: Standing,
-    deadline: Option<LogTime>,
-    /// Nodes whose clients may wait for any slot.
-    listeners: Vec<NodeId>,
-    digests: Digests,
+    candidacy: Candidacy,
+    detector: FailureDetector,
+    health: Health,
+    heartbeats: Heartbeats,
+    clocks: Clocks,
+    progress: ApplyProgress,
     upgrade: Upgrade,
-    /// The disk of this node is nearly full.
-    shortage: Option<Shortage>,
-    /// This node is not part of the membership in force, and takes part in nothing (M4).
-    retired: bool,
-    /// It may have forgotten ballots of its own, and would use one twice if it stood for election.
-    state_lost: bool,
+    /// Nodes that are notified of every decision at once.
+    listeners: Vec<NodeId>,
 }
 
 impl Leader {
-    /// The leader of `node`, started at `now`.
+    /// Creates the leader of `node`, which starts at `now`.
     #[must_use]
     pub fn new(
         node: NodeId,
@@ -118,56 +111,33 @@ impl Leader {
         state: LeaderState,
         now: Instant,
     ) -> Self {
-        let surroundings = Surroundings::new(node, &membership, timing.patience());
         let mut random = SplitMix64::new(state.seed);
-        // An answer to an earlier process of this node must not pass for one to a round of this
-        // process.
-        let round = if mutant!(RoundsStartAtZero) { 0 } else { random.next_u64() >> 1 };
         let retired = membership != Membership::unknown() && !membership.is_member(node);
-        Self {
+        let context = Context {
+            candidacy: Candidacy::new(node, &state, retired, now),
+            detector: FailureDetector::new(node, &membership, timing.patience()),
+            health: Health::new(node, timing.patience()),
+            heartbeats: Heartbeats::new(&mut random, now),
+            clocks: Clocks::new(node, state.log_time, state.noted),
+            progress: ApplyProgress::new(state.applied, now),
+            upgrade: Upgrade::new(state.feature_version, now.after(timing.patience())),
+            listeners: Vec::new(),
             node,
             membership,
             timing,
-            phase: Phase::Following,
-            ballot_seen: state.ballot,
-            surroundings,
-            clock: LogClock::new(state.log_time),
             random,
-            applied: state.applied,
-            is_applying: false,
-            progressed: now,
-            wall_clocks: WallClocks::default(),
-            noted: state.noted,
-            are_clocks_noted: true,
-            reckoned: None,
-            round,
-            heartbeat_at: now,
-            scout_at: None,
-            held_back_until: now,
-            farewell: None,
-            mastership_told: None,
-            standing_told: Standing::NoMaster,
-            deadline: None,
-            listeners: Vec::new(),
-            digests: Digests::default(),
-            upgrade: Upgrade {
-                own: Support { newest: state.feature_version, is_manual: false },
-                waits_until: now.after(timing.patience()),
-            },
-            shortage: None,
-            retired,
-            state_lost: state.state_lost,
-        }
+        };
+        Self { phase: Phase::Following, context, handed_over: None }
     }
 
-    /// Handles whatever is routed to the leader.
+    /// Handles an input that was routed to the leader.
     #[expect(clippy::wildcard_enum_match_arm, reason = "routing sends nothing else here")]
     pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Peer { from, message } => match message {
                 Message::Propose(propose) => self.handle_propose(now, from, propose, out),
                 Message::Ack(ack) => self.handle_ack(now, from, &ack, out),
-                Message::ReadIndex(ask) => self.handle_read_index(now, from, &ask, out),
+                Message::ReadIndex(ask) => self.handle_read_index(now, from, ask, out),
                 Message::HandOver(ask) => self.handle_hand_over(now, &ask, out),
                 Message::Remind(ask) => self.handle_remind(from, ask, out),
                 Message::P2b(p2b) => self.handle_late_p2b(now, from, &p2b, out),
@@ -176,15 +146,19 @@ impl Leader {
             },
             Input::Tell(tell) => match tell {
                 Tell::Applied { slot, log_time } => self.handle_applied(now, slot, log_time, out),
-                Tell::Restored => self.handle_restored(now),
+                Tell::Restored => self.context.health.forget_own_state(),
                 Tell::Promised(ballot) => self.handle_promised(now, ballot, out),
-                Tell::Adopted(adopted) => self.handle_adopted(now, adopted, out),
+                Tell::Adopted(adopted) => self.handle_adopted(now, &adopted, out),
                 Tell::Preempted { ballot, by } => self.handle_preempted(now, ballot, by, out),
                 Tell::Accomplished { ballot, slot } => {
-                    self.handle_accomplished(now, ballot, slot, out);
+                    self.lead(now, out, |lead, cx, out| {
+                        lead.handle_accomplished(cx, now, ballot, slot, out)
+                    });
                 }
                 Tell::Held { node, ballot, held } => {
-                    self.handle_held(now, node, ballot, held, out);
+                    if let Some(lead) = self.phase.leading_with(ballot) {
+                        lead.handle_held(&self.context, now, node, held, out);
+                    }
                 }
                 Tell::Heard { from, heartbeat } => self.handle_heard(now, from, &heartbeat, out),
                 Tell::InForce { membership, admitted } => {
@@ -193,128 +167,375 @@ impl Leader {
                 other => panic!("routing brought {other:?} to the leader"),
             },
         }
+        self.assert_ballot();
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
+    /// Does what is due: heartbeats, retries, elections and stepping down.
+    ///
+    /// `wall` is the reading of this node's wall clock.
+    pub fn handle_timeout(&mut self, now: Instant, wall: LogTime, out: &mut Vec<Output>) {
+        if now >= self.context.heartbeats.due_at() {
+            self.context.clocks.read_wall_clock(now, wall, &self.context.timing);
+            self.publish_mastership(now, out);
+            self.check_deadlines(now, out);
+            let cx = &mut self.context;
+            match self.phase.leadership_mut() {
+                Some(lead) => lead.tick(cx, now, out),
+                None => cx.clocks.set_date(now, &cx.membership, false, out),
+            }
+            self.send_heartbeats(now, out);
+        }
+        self.lead(now, out, |lead, cx, out| lead.handle_timeout(cx, now, out));
+        self.await_successor(now, out);
+        self.consider_scouting(now, out);
+        self.assert_ballot();
+    }
+
+    /// Handles the host's request for a membership change. Answers with [`Notice::ChangeAnswered`].
+    pub fn handle_change(
+        &mut self,
+        now: Instant,
+        ticket: u64,
+        request: &ChangeRequest,
+        out: &mut Vec<Output>,
+    ) {
+        match self.judge(now, request) {
+            Ok(next) => {
+                let lead = self.phase.leadership_mut().expect("M1: only a master grants a change");
+                lead.begin_change(&self.context, now, Some(ticket), next, out);
+            }
+            Err(refusal) => {
+                let verdict = Verdict::Refused(refusal);
+                out.push(Output::Notify(Notice::ChangeAnswered { ticket, verdict }));
+            }
+        }
+    }
+
+    /// Keeps the feature version from rising until [`finish_upgrade`](Self::finish_upgrade), as
+    /// long as this node is a member.
+    pub const fn upgrade_manually(&mut self) {
+        self.context.upgrade.set_manual();
+    }
+
+    /// Requests the newest feature version that every member supports, if this node leads. The
+    /// request is lost if it steps down before the next batch is decided.
+    pub fn finish_upgrade(&mut self, now: Instant) {
+        if let Some(lead) = self.phase.leadership_mut() {
+            let cx = &self.context;
+            lead.request_feature_version(cx.upgrade.supported(cx.detector.supports(now)));
+        }
+    }
+
+    /// Records that a slow batch has started or finished applying. A new master waits for it
+    /// instead of stepping down, because any other node would take as long.
+    pub const fn note_applying(&mut self, now: Instant, is_applying: bool) {
+        self.context.progress.note_applying(now, is_applying);
+    }
+
+    /// Records whether this node's clock readings reach its disk. If they do not, it stops
+    /// reporting its wall clock, because after an outage it would count from an old record.
+    pub const fn note_clocks_noted(&mut self, are_noted: bool) {
+        self.context.clocks.note_recorded(are_noted);
+    }
+
+    /// Records the earliest log time at which a key expires, so that an idle log advances then.
+    pub const fn note_deadline(&mut self, deadline: Option<LogTime>) {
+        self.context.clocks.note_expiry(deadline);
+    }
+
+    /// Has `nodes` notified of every decision at once instead of with the next heartbeat, because
+    /// their clients wait for the writes of other nodes.
+    pub fn note_listeners(&mut self, nodes: Vec<NodeId>) {
+        self.context.listeners = nodes;
+    }
+
+    /// Records the digest of this node's state before `slot`, which heartbeats report.
+    pub fn note_digest(&mut self, slot: Slot, digest: u64) {
+        self.context.health.note_digest(slot, digest);
+    }
+
+    /// Records which resource this node is short of, which heartbeats report.
+    pub const fn note_shortage(&mut self, shortage: Option<Shortage>) {
+        self.context.heartbeats.note_shortage(shortage);
+    }
+
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Instant> {
-        let (leaving, changing) = match &self.phase {
-            Phase::Leading(lead) => (
-                lead.leaving.map(|leaving| leaving.deadline),
-                lead.changing.as_ref().map(|changing| changing.ask_again_at),
-            ),
-            Phase::Following | Phase::Scouting { .. } => (None, None),
-        };
-        let farewell = self.farewell.map(|(_, deadline)| deadline);
-        let timeouts = [Some(self.heartbeat_at), self.scout_at, leaving, changing, farewell];
+        let timeouts = [
+            Some(self.context.heartbeats.due_at()),
+            self.context.candidacy.scout_at(),
+            self.leadership().and_then(Leadership::next_timeout),
+            self.handed_over.map(|(_, deadline)| deadline),
+        ];
         timeouts.into_iter().flatten().min()
     }
 
-    /// Does what is due: heartbeats, elections, stepping down.
+    /// The membership that `request` would propose now. Changes nothing, so it serves `--dry-run`.
     ///
-    /// `wall` is what the wall clock shows: one of those that tell the log clock the date.
-    pub fn handle_timeout(&mut self, now: Instant, wall: LogTime, out: &mut Vec<Output>) {
-        if now >= self.heartbeat_at {
-            let date = wall.date_micros();
-            let by_note = self.noted.map_or(LogTime::ZERO, |noted| noted.on(date));
-            let (log, at) = *self.reckoned.get_or_insert((by_note, now));
-            // Until a log clock runs, none may have measured less.
-            let passed = self.timing.least_elsewhere(now.since(at));
-            self.wall_clocks.note(now, self.node, log.after(passed).dated(date));
-            self.check_mastership(now, out);
-            self.start_log_clock(now, out);
-            self.miss_voters(now);
-            self.set_date(now, out);
-            self.want_tick(now);
-            self.try_propose(now, out);
-            self.send_heartbeats(now, out);
-        }
-        self.ask_again_for_change(now, out);
-        self.consider_changing(now, out);
-        self.finish_leaving(now, out);
-        self.consider_farewell(now, out);
-        self.consider_scouting(now, out);
+    /// # Errors
+    /// The [`Refusal`] that the request would get.
+    pub fn judge(&self, now: Instant, request: &ChangeRequest) -> Result<Membership, Refusal> {
+        let Some(lead) = self.leadership().filter(|lead| lead.is_master(now)) else {
+            let master = self.master(now).map(|ballot| ballot.node);
+            return Err(Refusal::NotMaster {
+                master: master.filter(|&it| it != self.context.node),
+            });
+        };
+        lead.judge(&self.context, now, request)
     }
 
-    /// Takes note that a batch is being applied that takes long, or was: who leads anew waits for
-    /// it, as every other node would have to.
-    pub const fn note_applying(&mut self, now: Instant, is_applying: bool) {
-        (self.is_applying, self.progressed) = (is_applying, now);
-    }
-
-    /// Takes note of whether the disk has what the clocks of this node show. If it hangs, the wall
-    /// clock tells nobody anything: after an outage it would count from what is on record.
-    pub const fn note_clocks_noted(&mut self, are_noted: bool) {
-        self.are_clocks_noted = are_noted;
-    }
-
-    /// Takes note of the earliest log time at which a key expires, so that an idle log moves on.
-    pub const fn note_deadline(&mut self, deadline: Option<LogTime>) {
-        self.deadline = deadline;
-    }
-
-    /// Has these nodes told of every decision at once, and not with the next heartbeat: their
-    /// clients wait for what others propose.
-    pub fn note_listeners(&mut self, nodes: Vec<NodeId>) {
-        self.listeners = nodes;
-    }
-
-    /// Takes note of the digest of this node's state before a slot, to be told with heartbeats and
-    /// compared with those of others.
-    pub fn note_digest(&mut self, slot: Slot, digest: u64) {
-        self.digests.note(self.node, slot, digest);
-    }
-
-    /// Takes note of what the node has too little of, to be told with heartbeats.
-    pub const fn note_shortage(&mut self, shortage: Option<Shortage>) {
-        self.shortage = shortage;
-    }
-
-    /// The ballot that this node leads with, if phase 1 is done.
+    /// The ballot with which this node leads, if phase 1 is complete.
     #[must_use]
     pub fn leads(&self) -> Option<Ballot> {
-        match &self.phase {
-            Phase::Leading(lead) => Some(lead.ballot),
-            Phase::Following | Phase::Scouting { .. } => None,
-        }
+        self.leadership().map(Leadership::ballot)
     }
 
-    /// The ballot that this node tries to get promised.
+    /// The ballot for which this node runs phase 1.
     #[must_use]
-    pub fn scouts_with(&self) -> Option<Ballot> {
-        match &self.phase {
-            Phase::Scouting { ballot, .. } => Some(*ballot),
-            Phase::Following | Phase::Leading(_) => None,
-        }
+    pub const fn scouts_with(&self) -> Option<Ballot> {
+        if let Phase::Scouting { ballot, .. } = self.phase { Some(ballot) } else { None }
     }
 
-    pub(crate) fn lead(&self) -> Option<&Lead> {
-        match &self.phase {
-            Phase::Leading(lead) => Some(lead),
-            Phase::Following | Phase::Scouting { .. } => None,
-        }
+    /// Until when local reads are linearizable; `None` if they are not (L3).
+    #[must_use]
+    pub fn serves_until(&self) -> Option<Instant> {
+        self.leadership().filter(|lead| lead.serves_reads(&self.context))?.lease_end()
+    }
+
+    /// The nodes that have recently answered a heartbeat.
+    #[must_use]
+    pub fn connected(&self, now: Instant) -> Vec<NodeId> {
+        self.context.detector.connected(now).collect()
+    }
+
+    /// The newest membership that the acceptor has reported to be in force.
+    #[must_use]
+    pub const fn membership(&self) -> &Membership {
+        &self.context.membership
+    }
+
+    /// The ballot of the master, as this node sees it.
+    #[must_use]
+    pub fn master(&self, now: Instant) -> Option<Ballot> {
+        self.context.mastership(now, self.leadership()).map(|master| master.ballot)
+    }
+
+    pub(crate) fn leadership(&self) -> Option<&Leadership> {
+        if let Phase::Leading(lead) = &self.phase { Some(lead) } else { None }
     }
 
     pub(crate) const fn applied(&self) -> Slot {
-        self.applied
+        self.context.progress.applied()
     }
 
-    /// The nodes with which heartbeats make the round trip.
-    #[must_use]
-    pub fn connected(&self, now: Instant) -> Vec<NodeId> {
-        self.surroundings.connected(now).collect()
+    /// Handles commands for the log. A follower relays them to the master.
+    fn handle_propose(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        propose: Propose,
+        out: &mut Vec<Output>,
+    ) {
+        let cx = &mut self.context;
+        match self.phase.leadership_mut() {
+            Some(lead) => lead.handle_propose(cx, now, propose, out),
+            None => out.extend(cx.relay(now, from, propose.origin.node, Message::Propose(propose))),
+        }
     }
 
-    /// The membership in force, as far as the leader has been told.
-    #[must_use]
-    pub const fn membership(&self) -> &Membership {
-        &self.membership
+    /// Handles a request for the slot at which a follower's reads are linearizable (L3).
+    fn handle_read_index(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        ask: ReadIndex,
+        out: &mut Vec<Output>,
+    ) {
+        match self.phase.leadership_mut() {
+            Some(lead) => lead.handle_read_index(&self.context, now, from, ask, out),
+            None => out.push(self.context.relay_read_index(now, None, from, ask)),
+        }
     }
 
-    /// The master that this node believes in.
-    #[must_use]
-    pub fn master(&self, now: Instant) -> Option<Ballot> {
-        self.mastership(now).map(|master| master.ballot)
+    /// Handles the reply to a heartbeat, from a peer or from this node's acceptor.
+    fn handle_ack(&mut self, now: Instant, from: NodeId, ack: &Ack, out: &mut Vec<Output>) {
+        let cx = &mut self.context;
+        cx.candidacy.note_ballot(ack.promised, &cx.membership);
+        cx.detector.note_ack(from, ack.round);
+        cx.detector.note_silent(from, ack.silent);
+        cx.health.note_reported(now, from, ack.fault);
+        if ack.view < cx.membership.view() && from != cx.node {
+            let record = cx.membership.record().clone();
+            out.push(Output::Send { to: from, message: Message::InForce(InForce { record }) });
+        }
+        if self.leadership().is_some() {
+            self.lead(now, out, |lead, cx, out| lead.handle_ack(cx, now, from, ack, out));
+        } else {
+            self.publish_mastership(now, out);
+            self.consider_scouting(now, out);
+        }
+    }
+
+    /// Handles a heartbeat.
+    fn handle_heard(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        heartbeat: &Heartbeat,
+        out: &mut Vec<Output>,
+    ) {
+        let (leads, cx) = (self.leadership().is_some(), &mut self.context);
+        cx.health.compare_states(now, from, heartbeat, &cx.membership);
+        if from == cx.node {
+            return;
+        }
+        cx.candidacy.note_ballot(heartbeat.ballot, &cx.membership);
+        cx.detector.note_heard(now, from, heartbeat.standing);
+        cx.detector.note_support(from, Support::of(heartbeat));
+        cx.health.note_heartbeat(now, from, heartbeat, cx.progress.applied());
+        cx.clocks.note_wall_clock(now, from, heartbeat.wall);
+        // The master need not have the highest ballot: other candidates may have lost with one.
+        let is_master = matches!(heartbeat.standing, Standing::Master { ballot, .. }
+            if cx.detector.master(now).is_some_and(|(known, _)| known == ballot));
+        if is_master {
+            if let Some(time) = heartbeat.log_time.filter(|_| !leads) {
+                cx.clocks.follow(now, time);
+            }
+            self.stop_scouting(out);
+        }
+        if mutant!(YieldToAnyHigher) && self.leads().is_some_and(|own| own < heartbeat.ballot) {
+            self.step_down(now, Reason::Preempted, out);
+            self.back_off(now);
+        }
+        if mutant!(OneWayIsAlive) {
+            let (round, promised) =
+                (self.context.heartbeats.round(), self.context.candidacy.ballot_seen());
+            let (view, held, recorded) = (heartbeat.view, Slot::FIRST, Slot::FIRST);
+            let (granted, fault, silent) = (true, None, false);
+            let ack = Ack { round, view, promised, held, recorded, granted, fault, silent };
+            self.handle_ack(now, from, &ack, out);
+        }
+        self.publish_mastership(now, out);
+        self.await_successor(now, out);
+        self.consider_scouting(now, out);
+    }
+
+    /// Handles the replica's report that every slot below `slot` is applied.
+    fn handle_applied(
+        &mut self,
+        now: Instant,
+        slot: Slot,
+        log_time: LogTime,
+        out: &mut Vec<Output>,
+    ) {
+        assert!(slot >= self.applied(), "P5: applied falls from {} to {slot}", self.applied());
+        self.context.progress.note_applied(now, slot);
+        self.context.clocks.note_applied(now, log_time);
+        self.lead(now, out, |lead, cx, out| lead.handle_applied(cx, now, out));
+    }
+
+    /// Handles a `P2b` that arrived after its commander was retired.
+    fn handle_late_p2b(&mut self, now: Instant, from: NodeId, p2b: &P2b, out: &mut Vec<Output>) {
+        if p2b.promised > p2b.asked {
+            // The quorum did not need this acceptor, but it will refuse all later slots too.
+            self.handle_preempted(now, p2b.asked, p2b.promised, out);
+        } else if p2b.promised == p2b.asked
+            && let Some(lead) = self.phase.leading_with(p2b.asked)
+        {
+            lead.handle_held(&self.context, now, from, p2b.held, out);
+        }
+    }
+
+    /// Handles an acceptor's reply to a proposed membership (M1).
+    fn handle_p2b_view(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        p2b: &P2bView,
+        out: &mut Vec<Output>,
+    ) {
+        if p2b.promised > p2b.asked {
+            self.handle_preempted(now, p2b.asked, p2b.promised, out);
+        } else if p2b.promised == p2b.asked
+            && let Some(lead) = self.phase.leading_with(p2b.asked)
+        {
+            lead.reconfigurer_mut().handle_accepted(&self.context, from, p2b.view, out);
+        }
+    }
+
+    /// Handles the request of a node that lost its acceptor state. The local acceptor replies, but
+    /// it cannot know yet what this leader has just sent to other nodes.
+    fn handle_remind(&self, to: NodeId, ask: Remind, out: &mut Vec<Output>) {
+        let own = match &self.phase {
+            Phase::Following => Memory::default(),
+            Phase::Scouting { ballot, .. } => Memory { ballot: *ballot, ..Memory::default() },
+            Phase::Leading(lead) => lead.memory(),
+        };
+        out.push(Output::Tell(Tell::Remind { to, ask, own }));
+    }
+
+    /// Runs `act` if this node leads, and carries out its verdict.
+    fn lead(
+        &mut self,
+        now: Instant,
+        out: &mut Vec<Output>,
+        act: impl FnOnce(&mut Leadership, &mut Context, &mut Vec<Output>) -> Option<StepDown>,
+    ) {
+        match self.phase.leadership_mut().and_then(|lead| act(lead, &mut self.context, out)) {
+            None => {}
+            Some(StepDown::Failure(reason)) => self.step_down(now, reason, out),
+            Some(StepDown::Transfer { successor, is_requested }) => {
+                self.hand_over(now, successor, is_requested, out);
+            }
+        }
+    }
+
+    fn send_heartbeats(&mut self, now: Instant, out: &mut Vec<Output>) {
+        self.context.send_heartbeats(now, self.phase.leadership_mut(), out);
+    }
+
+    fn publish_mastership(&mut self, now: Instant, out: &mut Vec<Output>) {
+        let mastership = self.context.mastership(now, self.leadership());
+        self.context.heartbeats.publish_mastership(mastership, out);
+    }
+
+    /// The ballot with which this node scouts or leads.
+    fn ballot(&self) -> Option<Ballot> {
+        self.leads().or(self.scouts_with())
+    }
+
+    /// Asserts what holds for this node's own ballot between any two inputs.
+    fn assert_ballot(&self) {
+        let Some(ballot) = self.ballot() else { return };
+        let Context { node, membership, candidacy, .. } = &self.context;
+        assert!(ballot.node == *node, "P2: {node} uses the ballot {ballot}");
+        assert!(ballot <= candidacy.ballot_seen(), "P2: {ballot} could be used a second time");
+        assert!(ballot.view == membership.view(), "M4: {ballot} is used in {membership}");
+    }
+}
+
+impl Phase {
+    fn leadership_mut(&mut self) -> Option<&mut Leadership> {
+        if let Self::Leading(lead) = self { Some(lead) } else { None }
+    }
+
+    fn leading_with(&mut self, ballot: Ballot) -> Option<&mut Leadership> {
+        self.leadership_mut().filter(|lead| lead.ballot() == ballot)
+    }
+}
+
+impl Context {
+    /// Whether `node` answers heartbeats and has no fault, so that it may lead.
+    fn is_healthy(&self, now: Instant, node: NodeId) -> bool {
+        let fault = self.health.fault(now, node).filter(|_| !mutant!(HungDiskCountsAsPresent));
+        self.detector.reaches(now, node) && fault.is_none()
+    }
+
+    /// Whether `node` answers heartbeats and can take part in a quorum.
+    fn is_present(&self, now: Instant, node: NodeId) -> bool {
+        let fault = self.health.fault(now, node).filter(|_| !mutant!(HungDiskCountsAsPresent));
+        self.detector.reaches(now, node) && fault.is_none_or(|(fault, _)| !fault.is_absence())
     }
 }
 
@@ -322,7 +543,6 @@ impl Leader {
 mod tests {
     use super::*;
     use crate::base::ids::View;
-    use crate::wire::message::Heartbeat;
 
     const NOW: Instant = Instant::from_nanos(0);
 
@@ -342,7 +562,7 @@ mod tests {
 
     fn heartbeat(leader: &mut Leader) -> Heartbeat {
         let mut out = Vec::new();
-        leader.handle_timeout(leader.heartbeat_at, LogTime::ZERO, &mut out);
+        leader.handle_timeout(leader.context.heartbeats.due_at(), LogTime::ZERO, &mut out);
         for output in out {
             if let Output::Broadcast { message: Message::Heartbeat(heartbeat), .. } = output {
                 return heartbeat;
@@ -359,15 +579,15 @@ mod tests {
     fn the_log_clock_of_the_master_is_followed_beside_a_higher_ballot() {
         let mut leader = started(1);
         let ballot = |round, node| Ballot { view: View::new(1), round, node: NodeId::new(node) };
-        let (master, in_vain) = (ballot(1, 2), ballot(2, 3));
+        let (master, loser) = (ballot(1, 2), ballot(2, 3));
         let standing = Standing::Master { ballot: master, barrier: Slot::FIRST };
         let other = heartbeat(&mut started(2));
-        let from_other = Heartbeat { ballot: in_vain, ..other.clone() };
+        let from_other = Heartbeat { ballot: loser, ..other.clone() };
         let log_time = Some(LogTime::from_micros(7));
         let from_master = Heartbeat { ballot: master, lease: true, standing, log_time, ..other };
-        leader.handle_heard(NOW, in_vain.node, &from_other, &mut Vec::new());
+        leader.handle_heard(NOW, loser.node, &from_other, &mut Vec::new());
         leader.handle_heard(NOW, master.node, &from_master, &mut Vec::new());
-        assert_eq!(leader.clock.now(NOW), log_time);
+        assert_eq!(leader.context.clocks.log().now(NOW), log_time);
     }
 
     #[test]

@@ -24,16 +24,32 @@ impl Support {
 /// The part of a leader that deals with feature versions. Its methods take what the other members
 /// support, with `None` for one that was not heard lately.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Upgrade {
-    pub(crate) own: Support,
+pub(super) struct Upgrade {
+    own: Support,
     /// Until when the first election of a new cluster waits for members that were not heard.
-    pub(crate) waits_until: Instant,
+    waits_until: Instant,
 }
 
 impl Upgrade {
+    pub(super) const fn new(newest: FeatureVersion, waits_until: Instant) -> Self {
+        Self { own: Support { newest, is_manual: false }, waits_until }
+    }
+
+    pub(super) const fn set_manual(&mut self) {
+        self.own.is_manual = true;
+    }
+
+    pub(super) const fn wait_until(&mut self, deadline: Instant) {
+        self.waits_until = deadline;
+    }
+
+    pub(super) const fn own(&self) -> Support {
+        self.own
+    }
+
     /// The newest version that every member supports. A member that is not heard may come back with
     /// an older program.
-    pub(crate) fn supported(
+    pub(super) fn supported(
         &self,
         others: impl Iterator<Item = Option<Support>>,
     ) -> FeatureVersion {
@@ -43,7 +59,7 @@ impl Upgrade {
     }
 
     /// The version that may take effect without an operator.
-    pub(crate) fn automatic(
+    pub(super) fn automatic(
         &self,
         others: impl Iterator<Item = Option<Support>>,
     ) -> FeatureVersion {
@@ -55,7 +71,7 @@ impl Upgrade {
 
     /// Whether a node with an empty log delays its election: a new cluster starts with the newest
     /// version only if its first master has heard every member.
-    pub(crate) fn waits(
+    pub(super) fn waits(
         &self,
         now: Instant,
         mut others: impl Iterator<Item = Option<Support>>,

@@ -4,9 +4,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
+use crate::base::fault::Fault;
 use crate::base::ids::{Incarnation, NodeId, Slot, View};
 use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
-use crate::leader::health::Fault;
 use crate::membership::used_ids::UsedIds;
 use crate::membership::{Member, Membership, MembershipRecord, Seat};
 

@@ -5,9 +5,9 @@
 //! everything else a majority of the new ones (M2).
 
 pub(crate) mod change;
+pub(crate) mod tally;
 pub(crate) mod used_ids;
 
-use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -69,16 +69,9 @@ pub struct MembershipRecord {
 }
 
 /// Why a charter is no membership.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[error("malformed membership: {0}")]
 pub struct MalformedMembership(&'static str);
-
-impl fmt::Display for MalformedMembership {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "not a membership: {}", self.0)
-    }
-}
-
-impl core::error::Error for MalformedMembership {}
 
 impl MembershipRecord {
     fn nodes(&self, belongs: impl Fn(&Member) -> bool) -> Arc<[NodeId]> {
@@ -97,7 +90,7 @@ impl MembershipRecord {
         )?;
         require(
             self.used.is_sound() && members.iter().all(|member| self.used.contains(member.node)),
-            "a node id is not noted as used",
+            "a node id is not recorded as used",
         )?;
         require(count(Seat::Voter) > 0, "it has no voter")?;
         require(count(Seat::Voter) <= VOTERS_MAX && voted <= VOTERS_MAX, "too many voters")?;
@@ -112,7 +105,7 @@ impl MembershipRecord {
             true => voted > 0 && changed && left_voted,
             false => voted == 0 && count(Seat::Leaving) == 0,
         };
-        require(sound, "its previous voters do not fit")
+        require(sound, "its previous voters are inconsistent")
     }
 }
 
@@ -408,63 +401,5 @@ impl fmt::Display for MembershipRecord {
             Ok(membership) => membership.fmt(f),
             Err(_) => write!(f, "{}[?]", self.view),
         }
-    }
-}
-
-/// Which voters answered one question. Answers of others, and second answers, never count (P4).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Tally {
-    answered: BTreeSet<NodeId>,
-}
-
-impl Tally {
-    /// Counts `node` if its answer counts and it has not answered yet; says whether it counted.
-    pub fn add(&mut self, membership: &Membership, node: NodeId) -> bool {
-        let counted = match mutant!(DuplicateAnswersCount) && self.contains(node) {
-            false => node,
-            true => self.missing(membership).first().copied().unwrap_or(node),
-        };
-        let counts = membership.is_elector(node) || mutant!(ObserverCounts);
-        counts && self.answered.insert(counted)
-    }
-
-    /// Whether a majority of the voters answered: enough to choose, and for the lease.
-    #[must_use]
-    pub fn is_quorum(&self, membership: &Membership) -> bool {
-        if mutant!(ObserverCounts) {
-            return self.answered.len() >= membership.quorum();
-        }
-        membership.is_quorum(|node| self.contains(node))
-    }
-
-    /// Whether enough answered for an election: in a transitional view also a majority of the
-    /// previous voters (M2).
-    #[must_use]
-    pub fn is_election_quorum(&self, membership: &Membership) -> bool {
-        self.is_quorum(membership) && membership.is_election_quorum(|node| self.contains(node))
-    }
-
-    /// Whether `node` was counted.
-    #[must_use]
-    pub fn contains(&self, node: NodeId) -> bool {
-        self.answered.contains(&node)
-    }
-
-    /// Whether everybody whose promise counts answered.
-    #[must_use]
-    pub fn is_complete(&self, membership: &Membership) -> bool {
-        membership.electors().iter().all(|&elector| self.contains(elector))
-    }
-
-    /// Those whose promise counts and that have not answered.
-    #[must_use]
-    pub fn missing(&self, membership: &Membership) -> Vec<NodeId> {
-        membership.electors().iter().copied().filter(|&node| !self.contains(node)).collect()
-    }
-
-    /// The voters that have not answered.
-    #[must_use]
-    pub fn missing_voters(&self, membership: &Membership) -> Vec<NodeId> {
-        membership.voters().iter().copied().filter(|&voter| !self.contains(voter)).collect()
     }
 }

@@ -75,12 +75,12 @@ struct Behind {
     slot: Slot,
     ask_at: Instant,
     /// A peer was asked in vain: asking at once again would only make a storm.
-    in_vain: bool,
+    is_fruitless: bool,
 }
 
 /// Catching up of one replica.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct CatchUp {
+pub(super) struct CatchUp {
     retry: Span,
     /// How long an answer with content may take.
     patience: Span,
@@ -104,7 +104,7 @@ pub(crate) struct CatchUp {
 }
 
 impl CatchUp {
-    pub(crate) const fn new(retry: Span) -> Self {
+    pub(super) const fn new(retry: Span) -> Self {
         Self {
             retry,
             patience: retry.per_mille(1000 * CONTENT_PATIENCE),
@@ -122,24 +122,24 @@ impl CatchUp {
         }
     }
 
-    pub(crate) const fn note_detour(&mut self, detour: Option<NodeId>) {
+    pub(super) const fn note_detour(&mut self, detour: Option<NodeId>) {
         self.detour = detour;
     }
 
-    pub(crate) fn note_decided(&mut self, node: NodeId, decided: Slot) {
+    pub(super) fn note_decided(&mut self, node: NodeId, decided: Slot) {
         let known = self.decided.entry(node).or_insert(decided);
         *known = (*known).max(decided);
     }
 
     /// A peer may say less than before, if it lost its data.
-    pub(crate) fn note_applied(&mut self, now: Instant, node: NodeId, applied: Slot) {
+    pub(super) fn note_applied(&mut self, now: Instant, node: NodeId, applied: Slot) {
         self.applied.insert(node, (applied, now));
     }
 
     /// What the connected peer that lags most has applied.
     ///
     /// Its last word may come behind the news that its connection is closed.
-    pub(crate) fn lowest_applied(&self, now: Instant) -> Option<Slot> {
+    pub(super) fn lowest_applied(&self, now: Instant) -> Option<Slot> {
         let silence = self.retry.per_mille(1000 * HEARTBEATS_MISSED);
         let heard = self.applied.values().filter(|(_, at)| now.since(*at) < silence);
         heard.map(|(applied, _)| *applied).min()
@@ -151,7 +151,7 @@ impl CatchUp {
     /// that waiting is in vain; otherwise a peer may just have heard a moment earlier. The master
     /// has enough to do: it is asked when the others were asked in vain. If this node does not
     /// reach it nothing comes by itself, so the node between them tells each slot that follows.
-    pub(crate) fn consider(
+    pub(super) fn consider(
         &mut self,
         now: Instant,
         applied: Slot,
@@ -179,10 +179,10 @@ impl CatchUp {
             }
             return;
         }
-        let fresh = Behind { slot: applied, ask_at: now.after(self.retry), in_vain: false };
+        let fresh = Behind { slot: applied, ask_at: now.after(self.retry), is_fruitless: false };
         let behind = self.behind.filter(|behind| behind.slot == applied).unwrap_or(fresh);
         self.behind = Some(behind);
-        let urgent = (missing || self.detour.is_some()) && !behind.in_vain;
+        let urgent = (missing || self.detour.is_some()) && !behind.is_fruitless;
         if !urgent && now < behind.ask_at {
             return;
         }
@@ -194,7 +194,7 @@ impl CatchUp {
 
     /// Takes note of an answer; the replica has already taken its batches. Asks for more if there
     /// is.
-    pub(crate) fn handle_learned(
+    pub(super) fn handle_learned(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -208,6 +208,10 @@ impl CatchUp {
         if !self.learning.is_some_and(is_due) {
             return;
         }
+        assert!(
+            self.fetching.is_none() && !self.installing,
+            "P5: log and snapshot are fetched at once"
+        );
         self.learning = None;
         let newer = learned.snapshot.is_some_and(|slot| slot > applied);
         let any = mutant!(OlderSnapshotInstalled) && learned.snapshot.is_some();
@@ -215,12 +219,12 @@ impl CatchUp {
         let may_lead = self.master.is_none_or(|master| master == from);
         let is_spared = may_lead && self.turn == 0 && self.preparing == 0;
         if newer && learned.batches.is_empty() && is_spared {
-            self.note_in_vain(now, applied, true);
+            self.note_fruitless(now, applied, true);
         } else if (newer && learned.batches.is_empty()) || any {
             self.begin_fetching(now, from, learned.snapshot, out);
         } else if learned.batches.is_empty() {
             let is_preparing = learned.decided > applied && learned.snapshot.is_none();
-            self.note_in_vain(now, applied, is_preparing);
+            self.note_fruitless(now, applied, is_preparing);
         } else {
             (self.turn, self.preparing) = (0, 0);
             if learned.decided > applied {
@@ -229,9 +233,9 @@ impl CatchUp {
         }
     }
 
-    fn note_in_vain(&mut self, now: Instant, applied: Slot, is_preparing: bool) {
+    fn note_fruitless(&mut self, now: Instant, applied: Slot, is_preparing: bool) {
         let ask_at = now.after(self.retry);
-        self.behind = Some(Behind { slot: applied, ask_at, in_vain: true });
+        self.behind = Some(Behind { slot: applied, ask_at, is_fruitless: true });
         self.preparing = if is_preparing { self.preparing + 1 } else { PREPARING_MAX };
         if self.preparing >= PREPARING_MAX {
             self.preparing = 0;
@@ -240,7 +244,7 @@ impl CatchUp {
     }
 
     /// Takes a part of a snapshot, and asks for the next or has the whole installed.
-    pub(crate) fn handle_chunk(
+    pub(super) fn handle_chunk(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -252,10 +256,11 @@ impl CatchUp {
         let Some(fetching) = &mut self.fetching else {
             return;
         };
+        assert!(!self.installing, "P5: a snapshot is fetched while another is installed");
         if fetching.node == from && bytes.is_empty() {
             // It is gone there, or others are being served.
             (self.fetching, self.partial) = (None, None);
-            self.note_in_vain(now, applied, false);
+            self.note_fruitless(now, applied, false);
             return;
         }
         let is_ours = fetching.node == from
@@ -269,7 +274,7 @@ impl CatchUp {
         let old = slot <= applied && !mutant!(OlderSnapshotInstalled);
         if end > total || old {
             (self.fetching, self.partial) = (None, None);
-            self.note_in_vain(now, applied, false);
+            self.note_fruitless(now, applied, false);
             return;
         }
         fetching.slot = Some(slot);
@@ -294,7 +299,7 @@ impl CatchUp {
     }
 
     /// The host has written everything of the snapshot up to `end`.
-    pub(crate) fn note_written(&mut self, slot: Slot, end: u64, out: &mut Vec<Output>) {
+    pub(super) fn note_written(&mut self, slot: Slot, end: u64, out: &mut Vec<Output>) {
         let ours = |fetching: &&mut Fetching| fetching.slot == Some(slot);
         if let Some(fetching) = self.fetching.as_mut().filter(ours) {
             fetching.written = fetching.written.max(end);
@@ -304,20 +309,20 @@ impl CatchUp {
 
     /// Whether the host is about to replace the state by a snapshot: until it has, nothing may be
     /// applied.
-    pub(crate) const fn is_installing(&self) -> bool {
+    pub(super) const fn is_installing(&self) -> bool {
         self.installing
     }
 
     /// The host could not install the snapshot: who sent it may have no better one, so that
     /// another node is asked next.
-    pub(crate) fn handle_install_refused(&mut self) {
+    pub(super) fn handle_install_refused(&mut self) {
         let turn = self.turn + 1;
         self.handle_install_finished();
         self.turn = turn;
     }
 
     /// The host has installed the snapshot.
-    pub(crate) fn handle_install_finished(&mut self) {
+    pub(super) fn handle_install_finished(&mut self) {
         self.installing = false;
         (self.turn, self.preparing) = (0, 0);
         self.behind = None;
@@ -326,14 +331,14 @@ impl CatchUp {
     }
 
     /// Forgets whoever is not part of the membership any more.
-    pub(crate) fn retain(&mut self, others: &[NodeId]) {
+    pub(super) fn retain(&mut self, others: &[NodeId]) {
         let gone: Vec<NodeId> = self.decided.keys().chain(self.applied.keys()).copied().collect();
         for node in gone.into_iter().filter(|node| !others.contains(node)) {
             self.handle_peer_down(node);
         }
     }
 
-    pub(crate) fn handle_peer_down(&mut self, node: NodeId) {
+    pub(super) fn handle_peer_down(&mut self, node: NodeId) {
         self.decided.remove(&node);
         self.applied.remove(&node);
         self.learning = self.learning.filter(|learning| learning.node != node);
@@ -343,7 +348,7 @@ impl CatchUp {
         }
     }
 
-    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
         let behind = match (&self.learning, &self.fetching) {
             (None, None) => self.behind.map(|behind| behind.ask_at),
             _ => None,
@@ -353,7 +358,7 @@ impl CatchUp {
         [behind.filter(|_| !self.installing), learning, fetching].into_iter().flatten().min()
     }
 
-    pub(crate) fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
         if self.learning.is_some_and(|learning| learning.ask_again_at <= now) {
             self.learning = None;
             self.turn += 1;
@@ -362,6 +367,7 @@ impl CatchUp {
         if fetching.ask_again_at > now {
             return;
         }
+        assert!(self.learning.is_none(), "P5: log and snapshot are fetched at once");
         fetching.ask_again_at = now.after(self.patience);
         if fetching.requested > fetching.received {
             fetching.attempts += 1;
@@ -483,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_asked_for_at_once_but_not_again_when_that_was_in_vain() {
+    fn what_is_missing_is_asked_for_at_once_but_not_again_when_that_was_is_fruitless() {
         let (mut catch_up, mut out) = (CatchUp::new(RETRY), Vec::new());
         catch_up.note_decided(PEER, Slot::new(5));
         catch_up.consider(at(0), Slot::new(3), true, None, &mut out);

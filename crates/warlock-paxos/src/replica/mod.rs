@@ -5,22 +5,24 @@
 //! accepted pvalue for decided on another ballot's word.
 
 mod catch_up;
+mod log;
 mod reads;
 mod submissions;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use crate::base::ids::{Ballot, Incarnation, NodeId, Slot};
-use crate::base::limits::{LEARNED_BYTES, LOG_BYTES_KEPT, LOG_BYTES_MAX};
+use crate::base::limits::LEARNED_BYTES;
 use crate::base::time::{Instant, LogTime};
 use crate::base::timing::Timing;
 use crate::replica::catch_up::CatchUp;
+use crate::replica::log::RecentLog;
 use crate::replica::reads::Reads;
 use crate::replica::submissions::Submissions;
-use crate::role::output::{Event, Mastership, Notice, Output, Tell};
+use crate::role::output::{Event, Fate, Mastership, Notice, Output, Tell};
 use crate::role::route::Input;
 use crate::wire::batch::Batch;
 use crate::wire::message::{
@@ -50,11 +52,7 @@ pub struct Replica {
     node: NodeId,
     applied: Slot,
     log_time: LogTime,
-    log: VecDeque<Batch>,
-    log_start: Slot,
-    log_bytes: usize,
-    /// Most bytes of the log in memory if nobody lags, and at all.
-    log_bytes_max: (usize, usize),
+    log: RecentLog,
     snapshot: Option<Slot>,
     /// From here on the host can read decided slots back.
     log_on_disk: Slot,
@@ -83,10 +81,7 @@ impl Replica {
             node,
             applied: snapshot,
             log_time,
-            log: VecDeque::new(),
-            log_start: snapshot,
-            log_bytes: 0,
-            log_bytes_max: (LOG_BYTES_KEPT, LOG_BYTES_MAX),
+            log: RecentLog::new(snapshot),
             snapshot: (snapshot > Slot::FIRST).then_some(snapshot),
             log_on_disk: Slot::new(u64::MAX),
             accepted: BTreeMap::new(),
@@ -134,7 +129,9 @@ impl Replica {
                 Message::Learned(learned) => self.handle_learned(now, from, learned, out),
                 Message::ReadIndexed(answer) => self.handle_read_indexed(now, answer, out),
                 Message::Declined(declined) => self.handle_declined(now, &declined, out),
-                Message::SnapshotFetch(fetch) => Self::handle_snapshot_fetch(from, &fetch, out),
+                Message::SnapshotFetch(SnapshotFetch { slot, offset }) => {
+                    out.push(Output::Notify(Notice::ReadSnapshot { to: from, slot, offset }));
+                }
                 Message::SnapshotChunk(chunk) => self.handle_snapshot_chunk(now, from, chunk, out),
                 other => panic!("routing brought {other:?} to the replica"),
             },
@@ -172,7 +169,7 @@ impl Replica {
         if !self.retired && self.submissions.submit(ticket, commands, deadline) {
             self.submissions.flush(now, self.mastership, self.applied, out);
         } else {
-            let fate = crate::role::output::Fate::NotExecuted;
+            let fate = Fate::NotExecuted;
             out.push(Output::Notify(Notice::Failed { ticket, fate }));
         }
     }
@@ -195,7 +192,8 @@ impl Replica {
 
     /// Handles a new membership. A node that is not part of it answers what waits at once: nobody
     /// will tell it what became of that.
-    pub fn handle_members(&mut self, others: &[NodeId], admitted: bool, out: &mut Vec<Output>) {
+    fn handle_members(&mut self, others: &[NodeId], admitted: bool, out: &mut Vec<Output>) {
+        assert!(!others.contains(&self.node), "P7: {} is listed as its own peer", self.node);
         self.catch_up.retain(others);
         self.retired = !admitted;
         if self.retired {
@@ -205,7 +203,7 @@ impl Replica {
     }
 
     /// Handles what this node's acceptor accepted.
-    pub fn handle_accepted(&mut self, now: Instant, pvalue: PValue, out: &mut Vec<Output>) {
+    fn handle_accepted(&mut self, now: Instant, pvalue: PValue, out: &mut Vec<Output>) {
         let PValue { ballot, slot, batch } = pvalue;
         if slot < self.applied {
             return;
@@ -261,8 +259,10 @@ impl Replica {
         mastership: Option<Mastership>,
         out: &mut Vec<Output>,
     ) {
+        let relay = mastership.and_then(|master| master.detour());
+        assert!(relay != Some(self.node), "{} would be its own relay", self.node);
         self.mastership = mastership;
-        self.catch_up.note_detour(mastership.and_then(|master| master.detour()));
+        self.catch_up.note_detour(relay);
         // The way to the same master may be another one, and what went the old way is lost.
         self.submissions.send_again(mastership, out);
         self.submissions.flush(now, mastership, self.applied, out);
@@ -302,25 +302,11 @@ impl Replica {
             self.learners.insert(from, learn.from);
             return;
         }
-        let mut batches = Vec::new();
-        let mut bytes = 0;
-        if learn.from >= self.log_start {
-            let skip = usize::try_from(learn.from.distance_from(self.log_start))
-                .expect("the log in memory is shorter than memory");
-            for batch in self.log.iter().skip(skip) {
-                let length = batch.as_bytes().len();
-                if bytes > 0 && bytes + length > LEARNED_BYTES {
-                    break;
-                }
-                bytes += length;
-                batches.push(batch.clone());
-            }
-        }
-        if learn.from < self.log_start {
-            let from_disk = Notice::ReadLog { to: from, from: learn.from };
-            out.push(Output::Notify(from_disk));
+        assert!(self.log.end() == self.applied, "P5: the log would be served with a wrong offset");
+        let Some(batches) = self.log.read(learn.from) else {
+            out.push(Output::Notify(Notice::ReadLog { to: from, from: learn.from }));
             return;
-        }
+        };
         let snapshot = self.snapshot.filter(|_| mutant!(OlderSnapshotInstalled));
         let learned = Learned { from: learn.from, batches, decided: self.applied, snapshot };
         out.push(Output::Send { to: from, message: Message::Learned(learned) });
@@ -336,7 +322,7 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         // From an older snapshot the log could not be followed either.
-        let reaches = |slot: Slot| slot >= self.log_start.min(self.log_on_disk);
+        let reaches = |slot: Slot| slot >= self.log.start().min(self.log_on_disk);
         let snapshot = self.snapshot.filter(|&slot| {
             (batches.is_empty() && slot > from && reaches(slot)) || mutant!(OlderSnapshotInstalled)
         });
@@ -368,13 +354,17 @@ impl Replica {
     }
 
     /// Handles the word of this node's leader that it holds the lease: answers a follower's read.
-    pub fn handle_vouched(
+    fn handle_vouched(
         &self,
         to: NodeId,
         ask: ReadIndex,
         decision: Decision,
         out: &mut Vec<Output>,
     ) {
+        assert!(
+            decision.ballot.node == self.node,
+            "L3: a read index for the lease of another node"
+        );
         let answer = ReadIndexed { ask, index: Some(decision), applied: self.applied };
         out.push(Output::Send { to, message: Message::ReadIndexed(answer) });
     }
@@ -403,12 +393,6 @@ impl Replica {
         }
     }
 
-    /// Handles a peer's wish for a part of a snapshot.
-    pub fn handle_snapshot_fetch(from: NodeId, fetch: &SnapshotFetch, out: &mut Vec<Output>) {
-        let SnapshotFetch { slot, offset } = *fetch;
-        out.push(Output::Notify(Notice::ReadSnapshot { to: from, slot, offset }));
-    }
-
     /// Handles a part of a snapshot.
     pub fn handle_snapshot_chunk(
         &mut self,
@@ -432,9 +416,7 @@ impl Replica {
         self.catch_up.handle_install_finished();
         self.applied = slot;
         self.log_time = log_time;
-        self.log.clear();
-        self.log_bytes = 0;
-        self.log_start = slot;
+        self.log.restart_at(slot);
         self.snapshot = Some(slot);
         self.accepted = self.accepted.split_off(&slot);
         self.chosen = self.chosen.split_off(&slot);
@@ -471,7 +453,7 @@ impl Replica {
     /// Keeps less of the log in memory than usual, or more: so many bytes if nobody lags, and so
     /// many at all.
     pub const fn limit_log(&mut self, kept: usize, max: usize) {
-        self.log_bytes_max = (kept, max);
+        self.log.limit(kept, max);
     }
 
     /// Handles a closed connection.
@@ -492,6 +474,8 @@ impl Replica {
 
     /// Gives up what is overdue, and asks again for what does not come.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
+        let is_idle = || self.reads.next_timeout().is_none();
+        assert!(!self.retired || is_idle(), "M4: a retired node keeps a read waiting");
         self.submissions.handle_timeout(now, self.mastership, out);
         self.reads.handle_timeout(now, self.mastership.map(|master| master.via), out);
         self.catch_up.handle_timeout(now, out);
@@ -511,16 +495,13 @@ impl Replica {
     /// The first slot that the log in memory still holds.
     #[must_use]
     pub const fn log_start(&self) -> Slot {
-        self.log_start
+        self.log.start()
     }
 
     /// The decided content of an applied slot, while the log in memory holds it.
     #[must_use]
     pub fn decided(&self, slot: Slot) -> Option<&Batch> {
-        if slot < self.log_start {
-            return None;
-        }
-        self.log.get(usize::try_from(slot.distance_from(self.log_start)).ok()?)
+        self.log.get(slot)
     }
 
     /// Takes the decided content of a slot. If another one is known already then a peer lies, and
@@ -546,6 +527,7 @@ impl Replica {
             self.apply(now, slot, batch, out);
         }
         assert!(self.applied >= before, "P5: applied fell from {before} to {}", self.applied);
+        assert!(self.log.end() == self.applied, "P5: the log does not end at {}", self.applied);
         if self.applied > before {
             let (slot, log_time) = (self.applied, self.log_time);
             out.push(Output::Tell(Tell::Decided { slot, contents }));
@@ -553,7 +535,7 @@ impl Replica {
             for (node, from) in core::mem::take(&mut self.learners) {
                 self.handle_learn(node, &Learn { from, wait: true }, out);
             }
-            self.trim_log(now);
+            self.log.trim(self.catch_up.lowest_applied(now));
             self.submissions.flush(now, self.mastership, self.applied, out);
             self.reads.release(self.applied, out);
         }
@@ -583,24 +565,9 @@ impl Replica {
             }
         }
         self.log_time = self.log_time.then(batch.stamp().log_time);
-        self.log_bytes += batch.as_bytes().len();
-        self.log.push_back(batch.clone());
+        self.log.push(batch.clone());
         self.applied = slot.next();
         out.push(Output::Notify(Notice::Apply { slot, batch, tickets }));
-    }
-
-    /// Drops the oldest batches from memory: those that every node heard of lately has applied, and
-    /// beyond a bound also others. Who lacks them gets a snapshot.
-    fn trim_log(&mut self, now: Instant) {
-        let needed = self.catch_up.lowest_applied(now);
-        let (kept, max) = self.log_bytes_max;
-        while self.log_bytes > max
-            || (self.log_bytes > kept && needed.is_none_or(|slot| self.log_start < slot))
-        {
-            let Some(batch) = self.log.pop_front() else { return };
-            self.log_bytes -= batch.as_bytes().len();
-            self.log_start = self.log_start.next();
-        }
     }
 
     fn consider_catching_up(&mut self, now: Instant, out: &mut Vec<Output>) {
@@ -706,9 +673,10 @@ mod tests {
         replica.handle_peer_down(PEER);
         replica.catch_up.note_applied(at(0), PEER, Slot::FIRST);
         (1..50).for_each(|slot| replica.handle_chosen(at(0), long(slot), &mut out));
-        assert!(replica.log_bytes > LOG_BYTES_KEPT);
+        assert_eq!(replica.log_start(), Slot::FIRST);
         replica.handle_chosen(at(10_000), long(50), &mut out);
-        assert!(replica.log_bytes <= LOG_BYTES_KEPT);
+        let kept = replica.applied().distance_from(replica.log_start());
+        assert!(kept * 200_000 <= crate::limits::LOG_BYTES_KEPT as u64);
     }
 
     #[test]

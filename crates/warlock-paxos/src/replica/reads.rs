@@ -22,7 +22,7 @@ struct Read {
 
 /// The reads of one node that wait for the master's word or for the log.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Reads {
+pub(super) struct Reads {
     node: NodeId,
     next_id: u64,
     reads: BTreeMap<u64, Read>,
@@ -30,11 +30,11 @@ pub(crate) struct Reads {
 }
 
 impl Reads {
-    pub(crate) const fn new(node: NodeId, first_id: u64, retry: Span) -> Self {
+    pub(super) const fn new(node: NodeId, first_id: u64, retry: Span) -> Self {
         Self { node, next_id: first_id, reads: BTreeMap::new(), retry }
     }
 
-    pub(crate) fn ask(
+    pub(super) fn ask(
         &mut self,
         now: Instant,
         ticket: u64,
@@ -43,11 +43,11 @@ impl Reads {
         out: &mut Vec<Output>,
     ) {
         let read = Read { ticket, deadline, ask_again_at: None, index: None };
-        self.question(now, read, master, out);
+        self.request(now, read, master, out);
     }
 
     /// Takes the master's word for the question `id`.
-    pub(crate) fn confirm(&mut self, id: u64, slot: Slot) {
+    pub(super) fn confirm(&mut self, id: u64, slot: Slot) {
         if let Some(read) = self.reads.get_mut(&id) {
             read.index = Some(slot);
             read.ask_again_at = None;
@@ -55,7 +55,7 @@ impl Reads {
     }
 
     /// Lets those reads go that have all they wait for.
-    pub(crate) fn release(&mut self, applied: Slot, out: &mut Vec<Output>) {
+    pub(super) fn release(&mut self, applied: Slot, out: &mut Vec<Output>) {
         if self.reads.is_empty() {
             return;
         }
@@ -70,7 +70,7 @@ impl Reads {
     }
 
     /// Asks the new master what no master has confirmed.
-    pub(crate) fn ask_again(
+    pub(super) fn ask_again(
         &mut self,
         now: Instant,
         master: Option<NodeId>,
@@ -80,18 +80,18 @@ impl Reads {
     }
 
     /// Refuses everything: this node will not hear of it any more.
-    pub(crate) fn give_up(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn give_up(&mut self, out: &mut Vec<Output>) {
         for (_, Read { ticket, .. }) in core::mem::take(&mut self.reads) {
             out.push(Output::Notify(Notice::ReadReady { ticket, allowed: false }));
         }
     }
 
-    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
         let instants = self.reads.values();
         instants.flat_map(|read| [Some(read.deadline), read.ask_again_at]).flatten().min()
     }
 
-    pub(crate) fn handle_timeout(
+    pub(super) fn handle_timeout(
         &mut self,
         now: Instant,
         master: Option<NodeId>,
@@ -121,12 +121,12 @@ impl Reads {
             self.reads.iter().filter(|(_, read)| due(read)).map(|(&id, _)| id).collect();
         for id in ids {
             if let Some(read) = self.reads.remove(&id) {
-                self.question(now, read, master, out);
+                self.request(now, read, master, out);
             }
         }
     }
 
-    fn question(
+    fn request(
         &mut self,
         now: Instant,
         mut read: Read,
@@ -139,7 +139,8 @@ impl Reads {
         };
         self.next_id = id + 1;
         read.ask_again_at = master.map(|_| now.after(self.retry));
-        self.reads.insert(id, read);
+        let earlier = self.reads.insert(id, read);
+        assert!(earlier.is_none(), "L3: the read index request #{id} is used twice");
         if let Some(to) = master {
             let message = Message::ReadIndex(ReadIndex { asker: self.node, id });
             out.push(Output::Send { to, message });

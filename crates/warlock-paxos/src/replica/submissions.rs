@@ -32,7 +32,7 @@ struct Submission {
 
 /// The submissions of one node in the order in which clients must see their replies.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Submissions {
+pub(super) struct Submissions {
     node: NodeId,
     incarnation: Incarnation,
     next_sequence: u64,
@@ -49,7 +49,7 @@ pub(crate) struct Submissions {
 const RESENDS_DOUBLED: u32 = 2;
 
 impl Submissions {
-    pub(crate) const fn new(
+    pub(super) const fn new(
         node: NodeId,
         incarnation: Incarnation,
         first_sequence: u64,
@@ -68,7 +68,7 @@ impl Submissions {
     }
 
     /// Takes commands; false, and nothing done, if too much waits already.
-    pub(crate) fn submit(&mut self, ticket: u64, commands: Bytes, deadline: Instant) -> bool {
+    pub(super) fn submit(&mut self, ticket: u64, commands: Bytes, deadline: Instant) -> bool {
         if self.bytes > 0 && self.bytes + commands.len() > SUBMISSIONS_BYTES_MAX {
             return false;
         }
@@ -79,7 +79,7 @@ impl Submissions {
 
     /// Proposes to the master what it has not been proposed, once everything proposed to earlier
     /// masters is known to be in the log or never to come.
-    pub(crate) fn flush(
+    pub(super) fn flush(
         &mut self,
         now: Instant,
         mastership: Option<Mastership>,
@@ -107,13 +107,15 @@ impl Submissions {
             self.waiting[index].sent = Some(Sent { ballot, sequence });
             self.send(index, via, out);
         }
+        let last = self.waiting.back().map(|last| last.sent.map(|sent| sent.ballot));
+        assert!(last.is_none_or(|to| to == Some(ballot)), "Fate: proposals wait for two masters");
         if self.resend_at.is_none() && !self.waiting.is_empty() {
             self.resend_at = Some(now.after(self.resend_after));
         }
     }
 
     /// Takes note of what the master declined.
-    pub(crate) fn decline(&mut self, declined: &Declined) {
+    pub(super) fn decline(&mut self, declined: &Declined) {
         for waiting in &mut self.waiting {
             let refused = |sent: Sent| {
                 sent.ballot == declined.ballot && sent.sequence >= declined.from_sequence
@@ -128,7 +130,7 @@ impl Submissions {
     ///
     /// One master puts proposals of one node into the log in their order. So those before this one
     /// that have not come will never come: a later master filled their slot with something else.
-    pub(crate) fn applied(
+    pub(super) fn applied(
         &mut self,
         now: Instant,
         origin: Origin,
@@ -154,7 +156,7 @@ impl Submissions {
     /// Gives up all that was proposed, because slots were skipped: a snapshot stands for them, and
     /// it does not say what of this was in them. So neither does a later slot prove that something
     /// earlier never came, nor may it be proposed again.
-    pub(crate) fn handle_skipped(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn handle_skipped(&mut self, out: &mut Vec<Output>) {
         while self.proposed_to().is_some() {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
             let fate = Fate::Unknown;
@@ -163,21 +165,22 @@ impl Submissions {
     }
 
     /// Gives up everything: this node will not hear of it any more.
-    pub(crate) fn give_up(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn give_up(&mut self, out: &mut Vec<Output>) {
         self.handle_skipped(out);
-        while let Some(Submission { ticket, .. }) = self.pop() {
+        while let Some(Submission { ticket, sent, .. }) = self.pop() {
+            assert!(sent.is_none(), "Fate: a proposed submission is reported as not executed");
             let fate = Fate::NotExecuted;
             out.push(Output::Notify(Notice::Failed { ticket, fate }));
         }
     }
 
-    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
         let deadline = self.waiting.front().map(|front| front.deadline);
         deadline.into_iter().chain(self.resend_at).min()
     }
 
     /// Gives up what is overdue, and sends again what may have got lost.
-    pub(crate) fn handle_timeout(
+    pub(super) fn handle_timeout(
         &mut self,
         now: Instant,
         mastership: Option<Mastership>,
@@ -199,7 +202,7 @@ impl Submissions {
     }
 
     /// Sends again what the master was sent before.
-    pub(crate) fn send_again(&self, mastership: Option<Mastership>, out: &mut Vec<Output>) {
+    pub(super) fn send_again(&self, mastership: Option<Mastership>, out: &mut Vec<Output>) {
         let Some(Mastership { ballot, via, .. }) = mastership else {
             return;
         };
@@ -212,7 +215,7 @@ impl Submissions {
 
     /// Those proposed come first and under one ballot, each with a higher sequence than the one
     /// before.
-    pub(crate) fn are_in_order(&self) -> bool {
+    pub(super) fn are_in_order(&self) -> bool {
         let sequences: Vec<u64> = self
             .waiting
             .iter()
@@ -245,6 +248,7 @@ impl Submissions {
     fn pop(&mut self) -> Option<Submission> {
         let submission = self.waiting.pop_front()?;
         self.bytes -= submission.commands.len();
+        assert!(self.bytes == 0 || !self.waiting.is_empty(), "an empty queue counts bytes");
         Some(submission)
     }
 }

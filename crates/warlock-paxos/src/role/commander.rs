@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 
 use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::time::{Instant, Span};
-use crate::membership::{Membership, Tally};
+use crate::membership::Membership;
+use crate::membership::tally::Tally;
 use crate::role::output::{Output, Tell};
 use crate::wire::batch::Batch;
 use crate::wire::message::{Message, P2a, P2b};
@@ -69,7 +70,7 @@ impl Commander {
     pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.everyone().clone();
-        out.push(Output::Broadcast { to, message: self.question() });
+        out.push(Output::Broadcast { to, message: self.request() });
     }
 
     /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
@@ -80,15 +81,16 @@ impl Commander {
 
     /// Asks those again that have not accepted: the question or the answer may be lost.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
-        if self.done || self.retry_at.is_none_or(|at| now < at) {
+        if self.retry_at.is_none_or(|at| now < at) {
             return;
         }
+        assert!(!self.done, "P4: the finished commander of {} retries", self.slot);
         // Each time waits longer, so that a slow disk is not given more work than it can do; but
         // not for long, as clients wait for what was lost.
         self.retry_at = Some(now.after(self.retry));
         self.retry = self.retry.plus(self.retry).min(self.retry_max);
         for to in self.accepts.missing_voters(&self.membership) {
-            out.push(Output::Send { to, message: self.question() });
+            out.push(Output::Send { to, message: self.request() });
         }
     }
 
@@ -123,7 +125,7 @@ impl Commander {
         }
     }
 
-    fn question(&self) -> Message {
+    fn request(&self) -> Message {
         Message::P2a(P2a {
             ballot: self.ballot,
             slot: self.slot,
@@ -133,6 +135,7 @@ impl Commander {
     }
 
     fn finish(&mut self) {
+        assert!(!self.done, "P4: the commander of {} reports two outcomes", self.slot);
         self.done = true;
         self.retry_at = None;
     }

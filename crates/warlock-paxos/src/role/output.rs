@@ -7,9 +7,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::base::fault::Fault;
 use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::time::{Instant, LogTime};
-use crate::leader::health::Fault;
 use crate::membership::change::Verdict;
 use crate::membership::{Membership, MembershipRecord};
 use crate::role::commander::Commander;
@@ -417,18 +417,4 @@ pub enum Reason {
     ViewChanged,
     /// It is not part of the new membership.
     Retired,
-}
-
-impl core::fmt::Display for Reason {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str(match self {
-            Self::LeaseLost => "no quorum renewed its lease",
-            Self::DiskStalled => "its own log has not synced for a whole lease",
-            Self::Preempted => "a higher ballot was promised",
-            Self::RecoveryStalled => "it could not learn what is decided",
-            Self::HandedOver => "it was asked to hand over",
-            Self::ViewChanged => "a new membership is in force",
-            Self::Retired => "it is not part of the new membership",
-        })
-    }
 }

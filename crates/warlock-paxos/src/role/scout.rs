@@ -9,7 +9,8 @@ use alloc::vec::Vec;
 
 use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::time::{Instant, LogTime, Span};
-use crate::membership::{Membership, Tally};
+use crate::membership::Membership;
+use crate::membership::tally::Tally;
 use crate::role::output::{Adopted, Event, Notice, Output, Tell};
 use crate::wire::batch::Batch;
 use crate::wire::message::{InForce, Message, P1a, P1b, Reconfiguration};
@@ -27,7 +28,7 @@ pub struct Scout {
     answers: BTreeMap<NodeId, Answer>,
     done: bool,
     /// The first slot that is lost, if the host was told of one.
-    lost_told: Option<Slot>,
+    lost_logged: Option<Slot>,
 }
 
 /// What of a promise matters later: its pvalues, and the slots for which it does not count.
@@ -56,7 +57,7 @@ impl Scout {
             promises: Tally::default(),
             answers: BTreeMap::new(),
             done: false,
-            lost_told: None,
+            lost_logged: None,
         }
     }
 
@@ -70,7 +71,7 @@ impl Scout {
     pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.electors().clone();
-        out.push(Output::Broadcast { to, message: self.question() });
+        out.push(Output::Broadcast { to, message: self.request() });
     }
 
     /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
@@ -81,12 +82,13 @@ impl Scout {
 
     /// Asks those again that have not promised: the question may be lost, or a lease has run out.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
-        if self.done || self.retry_at.is_none_or(|at| now < at) {
+        if self.retry_at.is_none_or(|at| now < at) {
             return;
         }
+        assert!(!self.done, "P4: the finished scout of {} retries", self.ballot);
         self.retry_at = Some(now.after(self.retry));
         for to in self.promises.missing(&self.membership) {
-            out.push(Output::Send { to, message: self.question() });
+            out.push(Output::Send { to, message: self.request() });
         }
     }
 
@@ -104,7 +106,7 @@ impl Scout {
             // It can promise once it knows the view; it is asked again soon.
             let record = self.membership.record().clone();
             out.push(Output::Send { to: from, message: Message::InForce(InForce { record }) });
-            out.push(Output::Send { to: from, message: self.question() });
+            out.push(Output::Send { to: from, message: self.request() });
             return;
         }
         if p1b.promised < self.ballot || !self.promises.add(&self.membership, from) {
@@ -113,7 +115,8 @@ impl Scout {
         let P1b { decided, known, pvalues, unknown, log_time, reconfiguration, .. } = p1b;
         let log_clock = log_time.map(|time| (time, now));
         let answer = Answer { decided, known, pvalues, unknown, log_clock, reconfiguration };
-        self.answers.insert(from, answer);
+        let earlier = self.answers.insert(from, answer);
+        assert!(earlier.is_none(), "P4: the promise of {from} is counted twice");
         // The own promise too: a ballot that the own disk does not know could be used by two
         // processes of this node, one after the other.
         let own = self.promises.contains(self.ballot.node) || mutant!(OwnPromiseNotNeeded);
@@ -125,7 +128,7 @@ impl Scout {
         }
     }
 
-    fn question(&self) -> Message {
+    fn request(&self) -> Message {
         Message::P1a(P1a { ballot: self.ballot, decided: self.decided_here })
     }
 
@@ -155,7 +158,7 @@ impl Scout {
         }
         let known = self.answers.values().map(|answer| answer.known).fold(Slot::FIRST, Slot::max);
         let is_lost = slot < known && !mutant!(LosingCopyWins);
-        if is_lost && self.lost_told.replace(slot) != Some(slot) {
+        if is_lost && self.lost_logged.replace(slot) != Some(slot) {
             out.push(Output::Notify(Notice::Log(Event::Lost(slot))));
         }
         !is_lost

@@ -80,16 +80,9 @@ pub struct Proposal {
 pub struct Batch(Bytes);
 
 /// Bytes that are not a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[error("malformed batch: a length field exceeds the data")]
 pub struct MalformedBatch;
-
-impl fmt::Display for MalformedBatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the bytes are not a batch: a length points outside of them")
-    }
-}
-
-impl core::error::Error for MalformedBatch {}
 
 const STAMP_LENGTH: usize = LogTime::LENGTH + 8 + 4;
 const HEAD_LENGTH: usize = STAMP_LENGTH + 4;

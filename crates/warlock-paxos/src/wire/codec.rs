@@ -12,7 +12,7 @@ use bytes::BufMut;
 use wincode::config::{self, Configuration};
 
 use crate::base::ids::{Ballot, Slot};
-use crate::base::limits::NUMBERS_END;
+use crate::base::limits::{MESSAGE_LENGTH_MAX, NUMBERS_END};
 use crate::base::time::LogTime;
 use crate::membership::{Membership, MembershipRecord};
 use crate::wire::batch::Batch;
@@ -29,42 +29,32 @@ pub const MESSAGE_VERSION: u8 = 2;
 pub const MESSAGE_VERSION_MIN: u8 = 1;
 
 /// Version of the encoding of charters.
-const CHARTER_VERSION: u8 = 1;
-
-/// The longest encoded message in bytes; the transport refuses longer frames.
-pub const MESSAGE_LENGTH_MAX: usize = 8 * 1024 * 1024;
+const MEMBERSHIP_VERSION: u8 = 1;
 
 /// Why bytes are not a message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// There is not even a version byte.
+    #[error("empty message")]
     Empty,
     /// The bytes are of a version that this node does not know.
+    #[error(fmt = describe_version)]
     Version(u8),
     /// The bytes do not hold together.
+    #[error("malformed message")]
     Malformed,
 }
 
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Empty => f.write_str("empty message"),
-            Self::Version(version) if *version > MESSAGE_VERSION => write!(
-                f,
-                "message version {version} is newer than {MESSAGE_VERSION}, the newest that this \
-                 node speaks: upgrade it"
-            ),
-            Self::Version(version) => write!(
-                f,
-                "message version {version} is older than {MESSAGE_VERSION_MIN}, the oldest that \
-                 this node speaks"
-            ),
-            Self::Malformed => f.write_str("malformed message"),
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "`thiserror` passes fields by reference")]
+fn describe_version(version: &u8, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(f, "message version {version} is ")?;
+    match *version > MESSAGE_VERSION {
+        true => {
+            write!(f, "newer than {MESSAGE_VERSION}, the newest that this node speaks: upgrade it")
         }
+        false => write!(f, "older than {MESSAGE_VERSION_MIN}, the oldest that this node speaks"),
     }
 }
-
-impl core::error::Error for DecodeError {}
 
 type WireConfiguration = Configuration<true, MESSAGE_LENGTH_MAX>;
 
@@ -113,8 +103,9 @@ pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
 #[must_use]
 pub fn encode_membership(record: &MembershipRecord) -> Vec<u8> {
     let mut out = Vec::new();
-    out.put_u8(CHARTER_VERSION);
-    config::serialize_into(&mut out, record, CONFIGURATION).expect("every charter has an encoding");
+    out.put_u8(MEMBERSHIP_VERSION);
+    config::serialize_into(&mut out, record, CONFIGURATION)
+        .expect("every membership has an encoding");
     out
 }
 
@@ -124,7 +115,7 @@ pub fn encode_membership(record: &MembershipRecord) -> Vec<u8> {
 /// [`DecodeError`] for anything else.
 pub fn decode_membership(bytes: &[u8]) -> Result<MembershipRecord, DecodeError> {
     let (&version, body) = bytes.split_first().ok_or(DecodeError::Empty)?;
-    if version != CHARTER_VERSION {
+    if version != MEMBERSHIP_VERSION {
         return Err(DecodeError::Version(version));
     }
     let record =

@@ -2,7 +2,6 @@
 
 use core::fmt;
 
-use crate::role::output::{Event, Fate, Notice};
 use crate::wire::message::{Heartbeat, Memory, Message, P1b, Reconfiguration, Reminded, Standing};
 use crate::wire::record::PValue;
 
@@ -135,95 +134,6 @@ impl fmt::Display for Standing {
             Self::Master { ballot, barrier } => write!(f, "master {ballot} from {barrier}"),
             Self::Follower { ballot, .. } => write!(f, "follows {ballot}"),
             Self::NoMaster => f.write_str("unhappy"),
-        }
-    }
-}
-
-impl fmt::Display for Fate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NotExecuted => "not executed",
-            Self::Unknown => "unknown",
-        })
-    }
-}
-
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Scouting(ballot) => write!(f, "scouts with {ballot}"),
-            Self::Leading { ballot, from, barrier } => {
-                write!(f, "leads with {ballot}, recovers {from} to below {barrier}")
-            }
-            Self::LeaseHeld(ballot) => write!(f, "holds the lease of {ballot}"),
-            Self::SteppedDown(ballot, reason) => write!(f, "steps down from {ballot}: {reason}"),
-            Self::CatchingUp { from, to, node } => {
-                write!(f, "lacks {from} to below {to}, asks {node}")
-            }
-            Self::Changing(membership) => {
-                write!(f, "proposes {} {membership}", membership.view().slot())
-            }
-            Self::Contradicted(slot) => write!(f, "is told two contents of {slot}"),
-            Self::Unreadable(slot) => write!(f, "finds too few who can read {slot}"),
-            Self::Lost(slot) => write!(f, "finds {slot} decided and too few who can read it"),
-            Self::StateLost { waiting } if waiting.is_empty() => {
-                f.write_str("lost promises, as others did, so that nobody knows all of them")
-            }
-            Self::StateLost { waiting } => {
-                f.write_str("lost promises, and votes again once it is reminded by")?;
-                waiting.iter().try_for_each(|node| write!(f, " {node}"))
-            }
-            Self::Reminded(ballot) => write!(f, "is reminded of {ballot}, and votes again"),
-            Self::ClockStarted { stopped, started } => {
-                write!(f, "has the log clock go on from {stopped} at {started}")
-            }
-            Self::DateStepped { before, after } => write!(f, "sets the date: {before}, {after}"),
-        }
-    }
-}
-
-impl fmt::Display for Notice {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Apply { slot, batch, .. } => write!(f, "applies {slot} {batch}"),
-            Self::Failed { ticket, fate } => write!(f, "fails submission {ticket}: {fate}"),
-            Self::ReadReady { ticket, allowed: true } => write!(f, "allows read {ticket}"),
-            Self::ReadReady { ticket, allowed: false } => write!(f, "refuses read {ticket}"),
-            Self::Serve(Some(_)) => f.write_str("serves local reads"),
-            Self::Serve(None) => f.write_str("serves no local reads"),
-            Self::Master(Some(ballot)) => write!(f, "sees master {ballot}"),
-            Self::Master(None) => f.write_str("sees no master"),
-            Self::Held(held) => {
-                f.write_str("held")?;
-                held.iter().try_for_each(|(node, slot)| write!(f, " {node} {slot}"))
-            }
-            Self::Clocks { log, .. } => write!(f, "log clock {log}"),
-            Self::SnapshotWanted => f.write_str("wants a snapshot to be taken"),
-            Self::ReadLog { to, from } => write!(f, "reads its log from {from} for {to}"),
-            Self::ReadSnapshot { to, slot, offset } => {
-                write!(f, "sends {to} a part of")?;
-                match slot {
-                    Some(slot) => write!(f, " snapshot {slot} from {offset}"),
-                    None => write!(f, " the newest snapshot from {offset}"),
-                }
-            }
-            Self::WriteSnapshot { slot, offset, bytes, total } => {
-                let end = offset + bytes.len() as u64;
-                write!(f, "writes snapshot {slot} bytes {offset}..{end} of {total}")
-            }
-            Self::InstallSnapshot { slot } => write!(f, "installs snapshot {slot}"),
-            Self::Diverged { fault, .. } => write!(f, "finds of itself that {fault}"),
-            Self::Fault { node, fault: Some((fault, _)) } => {
-                write!(f, "finds {node} faulty: {fault}")
-            }
-            Self::Fault { node, fault: None } => write!(f, "finds {node} well again"),
-            Self::HandedOver => f.write_str("has handed over"),
-            Self::ChangeAnswered { ticket, verdict } => {
-                write!(f, "answers change {ticket}: {verdict}")
-            }
-            Self::InForce(membership) => write!(f, "enters {membership}"),
-            Self::Retired => f.write_str("is retired"),
-            Self::Log(event) => write!(f, "{event}"),
         }
     }
 }

@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use wincode::{SchemaRead, SchemaWrite};
 
+use crate::base::fault::Fault;
 use crate::base::ids::{Ballot, NodeId, Origin, Slot, SlotRange, View};
 use crate::base::time::{LogTime, Span};
-use crate::leader::health::Fault;
 use crate::membership::MembershipRecord;
 use crate::wire::batch::{Batch, FeatureVersion};
 use crate::wire::boots::Met;
@@ -451,6 +451,24 @@ pub struct Memory {
     /// The membership of the highest ballot that it accepted or proposed for the next
     /// reconfiguration slot.
     pub reconfiguration: Option<Reconfiguration>,
+}
+
+impl Default for Memory {
+    fn default() -> Self {
+        Self { ballot: Ballot::ZERO, end: Slot::FIRST, reconfiguration: None }
+    }
+}
+
+impl Memory {
+    /// Adds what another node remembers.
+    pub fn merge(&mut self, other: Self) {
+        self.ballot = self.ballot.max(other.ballot);
+        self.end = self.end.max(other.end);
+        let ballot = |memory: &Self| memory.reconfiguration.as_ref().map(|it| it.ballot);
+        if ballot(&other) > ballot(self) {
+            self.reconfiguration = other.reconfiguration;
+        }
+    }
 }
 
 /// Asks for a part of a snapshot.

@@ -25,7 +25,7 @@ pub(crate) struct LogClock {
 
 impl LogClock {
     /// A clock that has heard of no running log clock yet; the log has reached `applied`.
-    pub(crate) const fn new(applied: LogTime) -> Self {
+    pub(super) const fn new(applied: LogTime) -> Self {
         Self { anchor: None, basis: Run::NONE, heard: LogTime::ZERO, applied, apart_since: None }
     }
 
@@ -49,7 +49,7 @@ impl LogClock {
     }
 
     /// Begins another run of a clock that goes on.
-    pub(crate) fn begin_run(&mut self, run: Run) {
+    pub(super) fn begin_run(&mut self, run: Run) {
         if let Some((time, _)) = &mut self.anchor {
             *time = time.in_run(run);
         }
@@ -61,7 +61,7 @@ impl LogClock {
     }
 
     /// Follows a reading of the master's clock.
-    pub(crate) fn follow(&mut self, now: Instant, time: LogTime) {
+    pub(super) fn follow(&mut self, now: Instant, time: LogTime) {
         if (self.heard.run(), self.heard.micros()) < (time.run(), time.micros()) {
             self.heard = time;
             self.adopt(now, time);
@@ -69,14 +69,14 @@ impl LogClock {
     }
 
     /// Starts, as the new master's clock, from the lowest reading of its quorum.
-    pub(crate) fn adopt(&mut self, now: Instant, time: LogTime) {
+    pub(super) fn adopt(&mut self, now: Instant, time: LogTime) {
         self.anchor = Some((self.not_below_log(time), now));
         self.basis = time.run();
     }
 
     /// Records the stamp of a batch of the log, which may be old. A clock that is behind goes on
     /// from it.
-    pub(crate) fn note_applied(&mut self, now: Instant, time: LogTime) {
+    pub(super) fn note_applied(&mut self, now: Instant, time: LogTime) {
         let reading = self.now(now);
         self.applied = self.applied.then(time);
         if let Some(behind) = reading.filter(|it| it.micros() < time.micros()) {
@@ -86,7 +86,7 @@ impl LogClock {
 
     /// Starts the clock after all nodes were down, from what log time is by their wall clocks if
     /// that is known, and never below the log. That of a new cluster begins with the date.
-    pub(crate) fn start(
+    pub(super) fn start(
         &mut self,
         now: Instant,
         run: Run,
@@ -105,7 +105,7 @@ impl LogClock {
 
     /// Sets the date of a running clock, if it is the master's, to what the wall clocks agree on,
     /// and says if it stepped. A step waits until they have agreed for a while.
-    pub(crate) fn set_date(&mut self, now: Instant, date: u64, is_master: bool) -> bool {
+    pub(super) fn set_date(&mut self, now: Instant, date: u64, is_master: bool) -> bool {
         let Some(reading) = self.now(now) else {
             return false;
         };
@@ -121,7 +121,7 @@ impl LogClock {
     }
 
     /// Whether the date was corrected by so much that an idle log must hear of it.
-    pub(crate) fn has_corrected_date(&self, now: Instant) -> bool {
+    pub(super) fn has_corrected_date(&self, now: Instant) -> bool {
         let known = self.applied.date_ahead();
         self.now(now).is_some_and(|it| it.date_ahead().abs_diff(known) >= DATE_DRIFT_MICROS)
     }

@@ -1,124 +1,205 @@
-//! The master's hand on the log clock.
+//! The leader's clocks: the log clock, and the wall clocks that start it and set its date.
+//!
+//! `docs/internals/clocks.md` explains the rules.
 
-pub(crate) mod log;
-pub(crate) mod wall;
+mod log;
+mod wall;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::{Leader, Phase};
-use crate::base::ids::NodeId;
+use self::log::LogClock;
+use self::wall::WallClocks;
+use super::failure_detector::FailureDetector;
+use crate::base::ids::{Ballot, NodeId};
 use crate::base::limits::IDLE_MICROS_MAX;
 use crate::base::time::{Instant, LogTime, Run};
-use crate::leader::leadership::Lead;
+use crate::base::timing::Timing;
+use crate::membership::Membership;
 use crate::role::output::{Event, Notice, Output};
 
-impl Leader {
-    /// Begins a run of the log clock that the quorum knows, or starts it when nobody does. How far
-    /// it had come is known when the log is applied, and for how long it stood still only if all
-    /// voters have told what their wall clocks show: one that is not heard may have gone on, and
-    /// then it did not stand still.
-    pub(super) fn start_log_clock(&mut self, now: Instant, out: &mut Vec<Output>) {
-        let Phase::Leading(lead) = &self.phase else {
-            return;
-        };
-        let own = Run::of(lead.ballot);
-        if self.applied < lead.barrier {
-            return;
+/// What one node knows about time in the cluster.
+#[derive(Clone, Debug, Hash)]
+pub(super) struct Clocks {
+    node: NodeId,
+    log: LogClock,
+    walls: WallClocks,
+    /// The reading that was on disk at startup: log time, dated by this node's wall clock.
+    recorded: Option<LogTime>,
+    /// The disk has the current readings, or will have them soon.
+    is_recording: bool,
+    /// The log time that the first reading of the wall clock implied. Setting the wall clock later
+    /// moves only the date.
+    estimate: Option<(LogTime, Instant)>,
+    /// The voters that do not record the log clock; tracked only while this node leads.
+    absent: BTreeSet<NodeId>,
+    /// The earliest log time at which a key expires.
+    expiry: Option<LogTime>,
+}
+
+impl Clocks {
+    pub(super) fn new(node: NodeId, applied: LogTime, recorded: Option<LogTime>) -> Self {
+        Self {
+            node,
+            log: LogClock::new(applied),
+            walls: WallClocks::default(),
+            recorded,
+            is_recording: true,
+            estimate: None,
+            absent: BTreeSet::new(),
+            expiry: None,
         }
-        match self.clock.run() {
-            Some(run) if run >= own => return,
-            Some(_) => {
-                self.clock.begin_run(own);
-                return self.send_heartbeats(now, out);
+    }
+
+    pub(super) const fn note_recorded(&mut self, is_recording: bool) {
+        self.is_recording = is_recording;
+    }
+
+    pub(super) const fn note_expiry(&mut self, expiry: Option<LogTime>) {
+        self.expiry = expiry;
+    }
+
+    /// Records a reading of this node's wall clock.
+    pub(super) fn read_wall_clock(&mut self, now: Instant, wall: LogTime, timing: &Timing) {
+        let date = wall.date_micros();
+        let implied = self.recorded.map_or(LogTime::ZERO, |recorded| recorded.on(date));
+        let (log, at) = *self.estimate.get_or_insert((implied, now));
+        // The estimate must not run ahead of the slowest clock that another node may have.
+        let passed = timing.least_elsewhere(now.since(at));
+        self.walls.note(now, self.node, log.after(passed).dated(date));
+    }
+
+    /// Records a peer's wall clock; `None` if the peer reports none or is down.
+    pub(super) fn note_wall_clock(&mut self, now: Instant, node: NodeId, wall: Option<LogTime>) {
+        match wall {
+            Some(wall) => self.walls.note(now, node, wall),
+            None => self.walls.forget(node),
+        }
+    }
+
+    /// Follows a reading of the master's log clock.
+    pub(super) fn follow(&mut self, now: Instant, time: LogTime) {
+        self.log.follow(now, time);
+    }
+
+    /// Records the log time of the newest applied batch.
+    pub(super) fn note_applied(&mut self, now: Instant, time: LogTime) {
+        self.log.note_applied(now, time);
+    }
+
+    /// Takes over the log clock after phase 1, from the `lowest` reading of the quorum.
+    pub(super) fn take_over(&mut self, now: Instant, lowest: Option<LogTime>) {
+        self.absent.clear();
+        if let Some(time) = lowest {
+            self.log.adopt(now, time);
+        }
+    }
+
+    /// Begins the run of the master with `ballot`, and returns whether it did so now.
+    ///
+    /// If no node of the quorum knew a running log clock, it restarts from the applied log. The
+    /// outage counts only if all voters report their wall clocks: an unreachable voter may have
+    /// kept running, and then there was no outage.
+    pub(super) fn begin_run(
+        &mut self,
+        now: Instant,
+        ballot: Ballot,
+        membership: &Membership,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        let own = Run::of(ballot);
+        match self.log.run() {
+            Some(run) if run >= own => return false,
+            Some(_) => self.log.begin_run(own),
+            None if !self.walls.are_known(membership) => return false,
+            None => {
+                let stopped = self.log.applied();
+                let date = self.walls.agreed(now, membership, stopped.date_micros());
+                let log_time = self.walls.log_time(now, membership, stopped.run());
+                let started = self.log.start(now, own, date, log_time);
+                assert!(
+                    started.micros() >= stopped.micros(),
+                    "log time falls from {stopped} to {started}"
+                );
+                out.push(Output::Notify(Notice::Log(Event::ClockStarted { stopped, started })));
             }
-            None if !self.wall_clocks.are_known(&self.membership) => return,
-            None => {}
         }
-        let stopped = self.clock.applied();
-        let date = self.wall_clocks.agreed(now, &self.membership, stopped.date_micros());
-        let log_time = self.wall_clocks.log_time(now, &self.membership, stopped.run());
-        let started = self.clock.start(now, own, date, log_time);
-        assert!(started.micros() >= stopped.micros(), "log time falls from {stopped} to {started}");
-        out.push(Output::Notify(Notice::Log(Event::ClockStarted { stopped, started })));
-        self.send_heartbeats(now, out);
+        true
     }
 
-    /// Whether a quorum has heard the log clock from this master. Before that nothing is decided or
-    /// read by it: if the master went, the next would start another, by wall clocks.
-    pub(super) fn has_told_time(&self, lead: &Lead) -> bool {
-        let has_told = |basis| lead.lease.has_told_time(basis) || mutant!(TimeToldToNobody);
-        self.clock.basis().is_some_and(has_told)
-    }
-
-    /// Begins another run of the log clock once a voter is missing, or its disk does not take what
-    /// its clocks show: what it has on record says nothing of how far the log clock falls behind
-    /// from now on, or that somebody sets its own.
-    pub(super) fn miss_voters(&mut self, now: Instant) {
-        let Phase::Leading(lead) = &mut self.phase else {
-            return;
+    /// Begins another run when a voter becomes unreachable or stops recording its clocks. That
+    /// voter's record does not show how far the log clock falls behind from now on, or that its
+    /// wall clock is set.
+    pub(super) fn track_voters(
+        &mut self,
+        now: Instant,
+        ballot: Ballot,
+        membership: &Membership,
+        detector: &FailureDetector,
+    ) {
+        let records = |node: NodeId| match node == self.node {
+            true => self.is_recording,
+            false => detector.reaches(now, node) && self.walls.is_known(node),
         };
-        let connected: BTreeSet<_> = self.surroundings.connected(now).collect();
-        let has_noted = |node: NodeId| match node == self.node {
-            true => self.are_clocks_noted,
-            false => connected.contains(&node) && self.wall_clocks.is_known(node),
-        };
-        let voters = self.membership.voters().iter().copied();
-        let missing: BTreeSet<_> = voters.filter(|it| !has_noted(*it)).collect();
-        // Whoever was there for a moment may have written down what it saw.
-        let misses = !missing.is_subset(&lead.missing);
-        lead.missing = missing;
-        if let Some(run) = self.clock.run().filter(|run| misses && run.master == lead.ballot) {
-            self.clock.begin_run(Run { part: run.part.saturating_add(1), ..run });
+        let absent: BTreeSet<_> =
+            membership.voters().iter().copied().filter(|it| !records(*it)).collect();
+        // A voter that was back only briefly may have recorded the current run.
+        let lost_one = !absent.is_subset(&self.absent);
+        self.absent = absent;
+        if let Some(run) = self.log.run().filter(|run| lost_one && run.master == ballot) {
+            self.log.begin_run(Run { part: run.part.saturating_add(1), ..run });
         }
     }
 
-    /// What others may know of the wall clock of this node. Where no log clock runs there is
-    /// nothing to write down, and all are needed to start one.
-    pub(super) fn told_wall_clock(&self, now: Instant) -> Option<LogTime> {
-        let is_told = self.are_clocks_noted || self.clock.now(now).is_none();
-        self.wall_clocks.reading(now, self.node).filter(|_| is_told)
-    }
-
-    /// Tells the host what the clocks show.
-    pub(super) fn show_clocks(&self, now: Instant, out: &mut Vec<Output>) {
-        let wall = self.wall_clocks.reading(now, self.node);
-        if let (Some(log), Some(wall)) = (self.clock.now(now), wall) {
-            let wall_micros = wall.date_micros();
-            out.push(Output::Notify(Notice::Clocks { log, wall_micros, at: now }));
-        }
-    }
-
-    /// Has the date follow the wall clocks on which a quorum agrees. Who does not lead only watches
-    /// them, so that a new master need not wait as long again.
-    pub(super) fn set_date(&mut self, now: Instant, out: &mut Vec<Output>) {
-        let Some(before) = self.clock.now(now) else {
-            return;
-        };
-        let date = self.wall_clocks.agreed(now, &self.membership, before.date_micros());
-        let leads = matches!(self.phase, Phase::Leading(_));
-        if self.clock.set_date(now, date, leads) {
+    /// Makes the date follow the wall clocks of a quorum. A follower only watches them, so that it
+    /// need not wait again if it becomes master.
+    pub(super) fn set_date(
+        &mut self,
+        now: Instant,
+        membership: &Membership,
+        leads: bool,
+        out: &mut Vec<Output>,
+    ) {
+        let Some(before) = self.log.now(now) else { return };
+        let date = self.walls.agreed(now, membership, before.date_micros());
+        if self.log.set_date(now, date, leads) {
             let after = before.dated(date);
             out.push(Output::Notify(Notice::Log(Event::DateStepped { before, after })));
         }
     }
 
-    /// Has an idle log move on when a key expires, when the date was corrected, or when the feature
-    /// version can rise; and now and then while keys are to expire, as after a restart of all nodes
-    /// their time may go on from there.
-    pub(super) fn want_tick(&mut self, now: Instant) {
-        // It stays due while a batch has left keys for the next one.
-        let due = match (self.clock.now(now), self.deadline) {
-            (Some(time), Some(deadline)) => {
-                let idle_until = self.clock.applied().micros().saturating_add(IDLE_MICROS_MAX);
-                deadline.micros().min(idle_until) <= time.micros()
-            }
-            _ => false,
-        };
-        let due = due || self.clock.has_corrected_date(now);
-        self.consider_upgrade(now);
-        if let Phase::Leading(lead) = &mut self.phase {
-            lead.tick_wanted |= due;
+    /// Reports the readings to the host.
+    pub(super) fn publish(&self, now: Instant, out: &mut Vec<Output>) {
+        if let (Some(log), Some(wall)) = (self.log.now(now), self.walls.reading(now, self.node)) {
+            out.push(Output::Notify(Notice::Clocks {
+                log,
+                wall_micros: wall.date_micros(),
+                at: now,
+            }));
         }
+    }
+
+    /// Whether an idle log needs a batch: when a key is due or the date was corrected. It also
+    /// needs one now and then while keys have a TTL, because after a restart of all nodes their
+    /// time may resume from the last batch.
+    pub(super) fn needs_batch(&self, now: Instant) -> bool {
+        // The expiry stays due while a batch has left expired keys for the next one.
+        let is_due = self.log.now(now).zip(self.expiry).is_some_and(|(time, expiry)| {
+            let idle_until = self.log.applied().micros().saturating_add(IDLE_MICROS_MAX);
+            expiry.micros().min(idle_until) <= time.micros()
+        });
+        is_due || self.log.has_corrected_date(now)
+    }
+
+    /// The wall clock reading for heartbeats. It is withheld while the disk does not record it,
+    /// unless no log clock runs: then there is nothing to record, and all nodes are needed to start
+    /// one.
+    pub(super) fn reported_wall_clock(&self, now: Instant) -> Option<LogTime> {
+        let is_reported = self.is_recording || self.log.now(now).is_none();
+        self.walls.reading(now, self.node).filter(|_| is_reported)
+    }
+
+    pub(super) const fn log(&self) -> &LogClock {
+        &self.log
     }
 }

@@ -14,42 +14,42 @@ use crate::membership::Membership;
 
 /// What this node last heard of each wall clock.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct WallClocks {
+pub(super) struct WallClocks {
     /// Each as it was at a time of this node; `None` for a clock that was never set.
     shown: BTreeMap<NodeId, Option<(LogTime, Instant)>>,
 }
 
 impl WallClocks {
     /// Records the date that the wall clock of `node` shows, and what the log time is by that.
-    pub(crate) fn note(&mut self, now: Instant, node: NodeId, shown: LogTime) {
+    pub(super) fn note(&mut self, now: Instant, node: NodeId, shown: LogTime) {
         let is_set = WALL_CLOCK_MICROS.contains(&shown.date_micros());
         self.shown.insert(node, is_set.then_some((shown, now)));
     }
 
     /// Whether `node` tells what its wall clock shows.
-    pub(crate) fn is_known(&self, node: NodeId) -> bool {
+    pub(super) fn is_known(&self, node: NodeId) -> bool {
         self.shown.contains_key(&node)
     }
 
     /// Forgets a node that is gone: its clock may be set meanwhile.
-    pub(crate) fn forget(&mut self, node: NodeId) {
+    pub(super) fn forget(&mut self, node: NodeId) {
         self.shown.remove(&node);
     }
 
     /// What the wall clock of `node` shows, if that is known: 1970 if it was never set.
-    pub(crate) fn reading(&self, now: Instant, node: NodeId) -> Option<LogTime> {
+    pub(super) fn reading(&self, now: Instant, node: NodeId) -> Option<LogTime> {
         let shown = self.shown.get(&node)?;
         Some(shown.map_or(LogTime::ZERO, |(shown, at)| shown.after(now.since(at))))
     }
 
     /// Whether a quorum has told what its clocks show.
-    pub(crate) fn are_known(&self, membership: &Membership) -> bool {
+    pub(super) fn are_known(&self, membership: &Membership) -> bool {
         let voters = membership.voters().iter();
         voters.filter(|node| self.shown.contains_key(node)).count() >= membership.quorum()
     }
 
     /// The date, in microseconds since the Unix epoch, if it was thought to be `date`.
-    pub(crate) fn agreed(&self, now: Instant, membership: &Membership, date: u64) -> u64 {
+    pub(super) fn agreed(&self, now: Instant, membership: &Membership, date: u64) -> u64 {
         let mut readings: Vec<u64> =
             self.readings(now, membership).map(LogTime::date_micros).collect();
         readings.sort_unstable();
@@ -66,7 +66,7 @@ impl WallClocks {
     /// last written in this `run` of the log clock. Each wall clock counts from what it showed
     /// itself in the last run, as it may have been wrong, and set right since. Whoever has not seen
     /// that run would count an outage before it against what was written after that.
-    pub(crate) fn log_time(&self, now: Instant, membership: &Membership, run: Run) -> Option<u64> {
+    pub(super) fn log_time(&self, now: Instant, membership: &Membership, run: Run) -> Option<u64> {
         let last = self.readings(now, membership).map(LogTime::run).fold(run, Run::max);
         let has_seen = |shown: &LogTime| shown.run() == last || mutant!(OutagesCountTwice);
         let readings = self.readings(now, membership).filter(has_seen);

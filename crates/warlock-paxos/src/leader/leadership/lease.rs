@@ -5,7 +5,8 @@ use alloc::collections::VecDeque;
 use crate::base::ids::NodeId;
 use crate::base::time::{Instant, Run};
 use crate::base::timing::Timing;
-use crate::membership::{Membership, Tally};
+use crate::membership::Membership;
+use crate::membership::tally::Tally;
 
 /// Rounds that may still be answered; older ones are worth nothing, their lease would be over.
 const ROUNDS_REMEMBERED: usize = 16;
@@ -21,7 +22,7 @@ struct Round {
 
 /// The lease of one ballot, as far as its master can prove it.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct MasterLease {
+pub(super) struct MasterLease {
     rounds: VecDeque<Round>,
     end: Option<Instant>,
     /// The run of which a quorum has heard.
@@ -31,7 +32,7 @@ pub(crate) struct MasterLease {
 impl MasterLease {
     /// Notes that round `number` asks for the lease at `sent`, before anything is sent, and says
     /// what the log clock shows in this `run`, if there is one.
-    pub(crate) fn begin_round(&mut self, number: u64, sent: Instant, run: Option<Run>) {
+    pub(super) fn begin_round(&mut self, number: u64, sent: Instant, run: Option<Run>) {
         if self.rounds.len() == ROUNDS_REMEMBERED {
             self.rounds.pop_front();
         }
@@ -41,7 +42,7 @@ impl MasterLease {
     /// Counts a grant for round `number`; says whether the master may do more by it.
     ///
     /// Only grants of the same round are summed, and the lease runs from when that round was sent.
-    pub(crate) fn grant(
+    pub(super) fn grant(
         &mut self,
         number: u64,
         from: NodeId,
@@ -75,27 +76,27 @@ impl MasterLease {
     }
 
     /// Whether round `number` is one of this ballot that may still be answered.
-    pub(crate) fn has_round(&self, number: u64) -> bool {
+    pub(super) fn has_round(&self, number: u64) -> bool {
         self.rounds.iter().any(|round| round.number == number)
     }
 
     /// Gives the lease up: no round that was sent counts any more (L5, M5).
-    pub(crate) fn give_up(&mut self) {
+    pub(super) fn give_up(&mut self) {
         *self = Self::default();
     }
 
     /// Whether a quorum has heard of this ballot what the log clock shows, in this `run` or later.
-    pub(crate) fn has_told_time(&self, run: Run) -> bool {
+    pub(super) fn has_told_time(&self, run: Run) -> bool {
         self.told >= Some(run)
     }
 
     /// When the lease ends; `None` before a quorum granted one round.
-    pub(crate) const fn end(&self) -> Option<Instant> {
+    pub(super) const fn end(&self) -> Option<Instant> {
         self.end
     }
 
     /// Whether the lease runs at `now`.
-    pub(crate) fn is_held(&self, now: Instant) -> bool {
+    pub(super) fn is_held(&self, now: Instant) -> bool {
         self.end.is_some_and(|end| now < end)
     }
 }

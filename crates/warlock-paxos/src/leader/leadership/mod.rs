@@ -1,442 +1,349 @@
-//! What a leader keeps while it leads with one ballot: the queue, the slots in flight, the window.
+//! Leading with one ballot, from the completion of phase 1 until stepping down.
+//!
+//! | part | owns | driven by |
+//! |---|---|---|
+//! | [`ProposalQueue`] | proposals that have no slot yet | [`proposing`] |
+//! | [`Window`] | the slots in flight (W1) | [`proposing`] |
+//! | [`Replication`] | how much of the log each node holds (M3, M6) | [`proposing`] |
+//! | [`MasterLease`] | the grants of the lease (L1) | this module |
+//! | [`Reconfigurer`] | the membership change in flight (M1) | [`change`] |
+//! | [`Transfer`] | the leadership transfer in progress (L5, M5) | [`transfer`] |
 
+mod change;
 mod lease;
+mod proposing;
+mod queue;
+mod reconfigurer;
+mod replication;
+mod transfer;
+mod window;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use crate::base::ids::{Ballot, Incarnation, NodeId, Origin, Slot};
-use crate::base::limits::{BATCH_BYTES, QUEUE_BYTES_MAX, READS_ASKED_MAX, WINDOW_MAX, WINDOW_MIN};
-use crate::base::time::Instant;
-use crate::leader::leadership::lease::MasterLease;
-use crate::membership::{Membership, Tally};
-use crate::wire::batch::{FeatureVersion, Proposal};
-use crate::wire::message::{Propose, ReadIndex};
+use self::lease::MasterLease;
+use self::queue::ProposalQueue;
+use self::reconfigurer::Reconfigurer;
+use self::replication::Replication;
+use self::transfer::Transfer;
+use self::window::Window;
+use super::Context;
+use crate::base::fault::Fault;
+use crate::base::ids::{Ballot, NodeId, Slot};
+use crate::base::limits::{READS_ASKED_MAX, WINDOW_MAX};
+use crate::base::time::{Instant, LogTime};
+use crate::role::output::{Adopted, Event, Notice, Output, Reason, Tell};
+use crate::wire::batch::FeatureVersion;
+use crate::wire::message::{Ack, Decision, Heartbeat, Memory, Message, ReadIndex, Release};
 
-/// A slot that was proposed and is not applied yet.
+/// The state of a leader whose ballot has completed phase 1.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct InFlight {
-    pub(crate) proposed: Instant,
-    /// A quorum accepted it under the ballot of this leader.
-    pub(crate) chosen: bool,
-    /// Other nodes whose clients wait for it.
-    pub(crate) waiting: Vec<NodeId>,
+pub(crate) struct Leadership {
+    ballot: Ballot,
+    adopted_at: Instant,
+    /// The first slot that this ballot fills with its own proposals.
+    barrier: Slot,
+    /// The feature version that this ballot's batches request. It only rises.
+    feature_version: FeatureVersion,
+    queue: ProposalQueue,
+    window: Window,
+    replication: Replication,
+    lease: MasterLease,
+    reconfigurer: Reconfigurer,
+    transfer: Option<Transfer>,
+    /// Read index requests that arrived before this node could answer them.
+    deferred_reads: Vec<(NodeId, ReadIndex)>,
 }
 
-/// A membership that this ballot proposes.
-#[derive(Clone, Debug, Hash)]
-pub(crate) struct Changing {
-    /// Whoever asked for it, if it was asked for here.
-    pub(crate) ticket: Option<u64>,
-    pub(crate) next: Membership,
-    pub(crate) accepts: Tally,
-    pub(crate) ask_again_at: Instant,
-    /// A quorum accepted it.
-    pub(crate) decided: bool,
+/// The verdict that a leadership must end.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum StepDown {
+    /// The master cannot do its work.
+    Failure(Reason),
+    /// A leadership transfer is ready. `is_requested` is whether the host waits for it.
+    Transfer { successor: Option<NodeId>, is_requested: bool },
 }
 
-/// Leading with one ballot, from adoption to stepping down.
-#[derive(Clone, Debug, Hash)]
-pub(crate) struct Lead {
-    pub(crate) ballot: Ballot,
-    pub(crate) adopted: Instant,
-    /// The first slot that this ballot fills on its own account.
-    pub(crate) barrier: Slot,
-    pub(crate) next_slot: Slot,
-    pub(crate) lease: MasterLease,
-    pub(crate) lease_reported: bool,
-    /// The voters that do not see how the log clock goes.
-    pub(crate) missing: BTreeSet<NodeId>,
-    pub(crate) in_flight: BTreeMap<Slot, InFlight>,
-    held: BTreeMap<NodeId, Slot>,
-    /// The feature version that the batches of this ballot ask for; it only rises.
-    pub(crate) feature_version: FeatureVersion,
-    pub(crate) tick_wanted: bool,
-    pub(crate) leaving: Option<Leaving>,
-    /// Questions for a read index that came before this node may answer one.
-    asked: Vec<(NodeId, ReadIndex)>,
-    pub(crate) changing: Option<Changing>,
-    /// What an earlier leader of the view had accepted for the next reconfiguration slot: it must
-    /// be proposed again before anything else may be.
-    pub(crate) inherited: Option<Membership>,
-    streams: BTreeMap<(NodeId, Incarnation), u64>,
-    queue: VecDeque<Proposal>,
-    queue_bytes: usize,
-    rounds: Quickest,
-    syncs: Smoothed,
-}
-
-/// A master on its way out (L5).
-#[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct Leaving {
-    /// When to go even if slots are still in flight.
-    pub(crate) deadline: Instant,
-    /// Who shall lead next, if the operator said.
-    pub(crate) to: Option<NodeId>,
-    /// It goes because it is not part of the next membership, which it has to decide first (M5).
-    pub(crate) retiring: bool,
-    /// The host waits for the end of it.
-    pub(crate) asked: bool,
-}
-
-impl Lead {
-    pub(crate) fn new(ballot: Ballot, adopted: Instant, from: Slot, barrier: Slot) -> Self {
-        Self {
+impl Leadership {
+    /// Begins to lead: proposes the recovered pvalues again, and no-ops up to the barrier (P3, W1).
+    pub(super) fn begin(
+        cx: &mut Context,
+        now: Instant,
+        adopted: &Adopted,
+        out: &mut Vec<Output>,
+    ) -> Self {
+        let (ballot, from) = (adopted.ballot, adopted.decided);
+        let recovered = adopted.pvalues.last().map_or(from, |pvalue| pvalue.slot.next()).max(from);
+        let window = if mutant!(BarrierWithoutWindow) { 1 } else { WINDOW_MAX };
+        let barrier = Slot::new(recovered.position() + window);
+        let mut lead = Self {
             ballot,
-            adopted,
+            adopted_at: now,
             barrier,
-            next_slot: from,
-            lease: MasterLease::default(),
-            lease_reported: false,
-            missing: BTreeSet::new(),
-            in_flight: BTreeMap::new(),
-            held: BTreeMap::new(),
             feature_version: FeatureVersion::FIRST,
-            tick_wanted: false,
-            leaving: None,
-            asked: Vec::new(),
-            changing: None,
-            inherited: None,
-            streams: BTreeMap::new(),
-            queue: VecDeque::new(),
-            queue_bytes: 0,
-            rounds: Quickest::default(),
-            syncs: Smoothed::default(),
+            queue: ProposalQueue::default(),
+            window: Window::new(from),
+            replication: Replication::default(),
+            lease: MasterLease::default(),
+            reconfigurer: Reconfigurer::new(
+                ballot,
+                adopted.reconfiguration.clone(),
+                &cx.membership,
+            ),
+            transfer: None,
+            deferred_reads: Vec::new(),
+        };
+        cx.clocks.take_over(now, adopted.log_time);
+        out.push(Output::Notify(Notice::Log(Event::Leading { ballot, from, barrier })));
+        out.push(Output::Tell(Tell::Ahead { node: adopted.informant, decided: from }));
+        out.push(Output::Tell(Tell::Watermark { ballot, decided: from }));
+        lead.propose_recovered(cx, now, adopted, out);
+        assert!(lead.window.next_slot() == barrier, "W1: {ballot} leaves a gap below {barrier}");
+        lead
+    }
+
+    /// Stops serving, and gives up everything that is queued or in flight.
+    pub(super) fn end(mut self, cx: &Context, reason: Reason, out: &mut Vec<Output>) {
+        if !(mutant!(HandOverWhileServing) && reason == Reason::HandedOver) {
+            out.push(Output::Notify(Notice::Serve(None)));
         }
-    }
-
-    /// Queues a proposal unless it or a later one came before, or the one before it is missing.
-    pub(crate) fn enqueue(&mut self, propose: Propose) {
-        let Propose { origin, previous, commands, .. } = propose;
-        let stream = (origin.node, origin.incarnation);
-        let last = self.streams.get(&stream).copied();
-        let repeated = last.is_some_and(|last| origin.sequence <= last) && !mutant!(NoDedup);
-        let gap = previous.is_some() && previous != last && !mutant!(NoDedup);
-        let full = self.queue_bytes + commands.len() > QUEUE_BYTES_MAX && self.queue_bytes > 0;
-        if repeated || gap || full {
-            return;
+        out.push(Output::Notify(Notice::Log(Event::SteppedDown(self.ballot, reason))));
+        self.decline_queue(out);
+        out.extend(self.window.slots().map(|slot| Output::RetireCommander(self.ballot, slot)));
+        // A master that continues in the next view keeps its grants, which exclude other candidates
+        // meanwhile (M5).
+        if reason != Reason::ViewChanged || self.is_leaving() {
+            self.release_lease(cx, out);
         }
-        self.streams.insert(stream, origin.sequence);
-        self.queue_bytes += commands.len();
-        self.queue.push_back(Proposal { origin, commands });
+        self.reconfigurer.abandon(out);
     }
 
-    /// Keeps a follower's question for a read index until this node serves reads; `false` if there
-    /// are too many.
-    pub(crate) fn keep_asked(&mut self, from: NodeId, ask: ReadIndex) -> bool {
-        let room = self.asked.len() < READS_ASKED_MAX;
-        if room {
-            self.asked.push((from, ask));
+    /// Handles the reply to a heartbeat: the sender's log position and its grant of the lease (L1).
+    #[must_use]
+    pub(super) fn handle_ack(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        from: NodeId,
+        ack: &Ack,
+        out: &mut Vec<Output>,
+    ) -> Option<StepDown> {
+        let stuck = ack.fault.is_some_and(|(fault, _)| fault == Fault::Disk);
+        if from == cx.node && stuck && !mutant!(LeadsWithStuckDisk) {
+            return Some(StepDown::Failure(Reason::DiskStalled));
         }
-        room
-    }
-
-    /// Takes the questions that were kept.
-    pub(crate) fn take_asked(&mut self) -> Vec<(NodeId, ReadIndex)> {
-        core::mem::take(&mut self.asked)
-    }
-
-    /// Whether a proposal of this origin was taken before, so that it may be in the log.
-    pub(crate) fn has_taken(&self, origin: Origin) -> bool {
-        let stream = self.streams.get(&(origin.node, origin.incarnation));
-        stream.is_some_and(|&last| origin.sequence <= last)
-    }
-
-    /// Every slot below that this ballot proposed was chosen under it, and is applied. What only
-    /// another ballot decided does not count: neither the window nor a word to others may rest on
-    /// it.
-    pub(crate) fn decided(&self) -> Slot {
-        self.in_flight.first_key_value().map_or(self.next_slot, |(&slot, _)| slot)
-    }
-
-    /// Past the last slot that was chosen, whatever stands before it: nothing that can be relied
-    /// on, and only the mutant `DecidedBeyondGap` does.
-    pub(crate) fn past_last_chosen(&self) -> Slot {
-        let last = self.in_flight.iter().rev().find(|(_, flight)| flight.chosen);
-        last.map_or_else(|| self.decided(), |(slot, _)| slot.next())
-    }
-
-    /// Takes out what is chosen and applied up to the first slot that is not.
-    pub(crate) fn settle(&mut self, applied: Slot) -> BTreeMap<Slot, InFlight> {
-        let counts = |flight: &InFlight| flight.chosen || mutant!(WindowByOthersProgress);
-        let open = |(slot, flight): (&Slot, &InFlight)| !counts(flight) || *slot >= applied;
-        let first = self.in_flight.iter().find(|&(slot, flight)| open((slot, flight)));
-        let first = first.map_or(self.next_slot, |(&slot, _)| slot);
-        let later = self.in_flight.split_off(&first);
-        core::mem::replace(&mut self.in_flight, later)
-    }
-
-    /// Whether a slot of its own may be proposed now: only less than a window beyond what this
-    /// ballot decided.
-    pub(crate) fn may_propose(&self) -> bool {
-        let wanted = !self.queue.is_empty() || self.tick_wanted;
-        wanted
-            && self.leaving.is_none()
-            && self.next_slot >= self.barrier
-            && self.next_slot.distance_from(self.decided()) < self.window()
-    }
-
-    /// Takes proposals for one batch: whatever queued, up to a bound in bytes.
-    pub(crate) fn take_batch(&mut self) -> Vec<Proposal> {
-        self.tick_wanted = false;
-        let mut bytes = 0;
-        let mut proposals = Vec::with_capacity(self.queue.len().min(64));
-        while let Some(next) = self.queue.front() {
-            if bytes > 0 && bytes + next.commands.len() > BATCH_BYTES {
-                break;
+        if self.lease.has_round(ack.round) {
+            self.replication.note_ack(from, ack);
+        }
+        let before = self.lease.end();
+        if ack.granted && self.lease.grant(ack.round, from, now, &cx.membership, &cx.timing) {
+            assert!(
+                self.lease.end() >= before,
+                "L1: a grant shortened the lease of {}",
+                self.ballot
+            );
+            if before.is_none() {
+                out.push(Output::Notify(Notice::Log(Event::LeaseHeld(self.ballot))));
+                let mastership = cx.mastership(now, Some(self));
+                cx.heartbeats.publish_mastership(mastership, out);
+                cx.send_heartbeats(now, Some(self), out);
             }
-            bytes += next.commands.len();
-            proposals.extend(self.queue.pop_front());
+            self.publish_lease(cx, out);
+            self.answer_deferred_reads(cx, now, out);
+            // Proposals may have queued before a quorum knew the log clock.
+            self.propose_queued(cx, now, out);
         }
-        self.queue_bytes -= bytes;
-        proposals
+        self.consider_change(cx, now, out);
+        None
     }
 
-    /// Empties the queue; for each stream that had something in it, the first sequence.
-    pub(crate) fn decline_queue(&mut self) -> Vec<(NodeId, u64)> {
-        let mut firsts: BTreeMap<(NodeId, Incarnation), u64> = BTreeMap::new();
-        for proposal in self.queue.drain(..) {
-            let origin = proposal.origin;
-            firsts.entry((origin.node, origin.incarnation)).or_insert(origin.sequence);
-        }
-        self.queue_bytes = 0;
-        firsts.into_iter().map(|((node, _), sequence)| (node, sequence)).collect()
+    /// Handles progress of the local replica.
+    #[must_use]
+    pub(super) fn handle_applied(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        out: &mut Vec<Output>,
+    ) -> Option<StepDown> {
+        self.begin_clock_run(cx, now, out);
+        self.publish_lease(cx, out);
+        let verdict = self.complete_slots(cx, now, out);
+        self.answer_deferred_reads(cx, now, out);
+        verdict
     }
 
-    pub(crate) fn note_held(&mut self, node: NodeId, held: Slot) -> bool {
-        let known = self.held.insert(node, held);
-        let highest = known.map_or(held, |known| known.max(held));
-        self.held.insert(node, highest);
-        known.is_none_or(|known| known < held)
-    }
-
-    /// Takes the word of a process that has just started: an operator may have had it forget what
-    /// the one before held.
-    pub(crate) fn note_held_at_start(&mut self, node: NodeId, held: Slot) {
-        self.held.insert(node, held);
-    }
-
-    pub(crate) fn held_by(&self, node: NodeId) -> Option<Slot> {
-        self.held.get(&node).copied()
-    }
-
-    /// M3: every slot up to the barrier, and so every one that phase 1 found, is held by a majority
-    /// of the voters: accepted under this ballot, or recorded as decided.
-    pub(crate) fn is_secured(&self, membership: &Membership) -> bool {
-        let holds = |node: NodeId| self.held.get(&node).is_some_and(|held| *held >= self.barrier);
-        membership.is_quorum(holds) || mutant!(ChangeBeforeHeld)
-    }
-
-    /// What is durable where, as far as it is decided: of the rest another ballot may still decide
-    /// something else.
-    pub(crate) fn held(&self) -> Vec<(NodeId, Slot)> {
-        let decided = self.decided();
-        self.held.iter().map(|(&node, &held)| (node, held.min(decided))).collect()
-    }
-
-    /// The node's own acceptor has synced the slot: how long its disk takes.
-    pub(crate) fn note_own_sync(&mut self, now: Instant, held: Slot) {
-        let newest = self.in_flight.range(..held).next_back();
-        if let Some((_, flight)) = newest {
-            self.syncs.add(now.since(flight.proposed).nanos());
+    /// Handles a read index request (L3).
+    ///
+    /// Followers learn of a new master before it serves reads, and ask at once. The request is
+    /// deferred instead of refused, because a follower repeats it only after a timeout.
+    pub(super) fn handle_read_index(
+        &mut self,
+        cx: &Context,
+        now: Instant,
+        from: NodeId,
+        ask: ReadIndex,
+        out: &mut Vec<Output>,
+    ) {
+        let vouches = self.vouches_for_reads(cx, now);
+        if vouches && cx.membership.is_member(ask.asker) {
+            assert!(self.is_recovered(cx), "L3: a read index before {} is applied", self.barrier);
+            out.push(Output::Tell(Tell::Vouched { to: from, ask, decision: self.decision(cx) }));
+        } else if vouches || self.is_leaving() {
+            out.push(cx.relay_read_index(now, Some(self), from, ask));
+        } else if self.deferred_reads.len() < READS_ASKED_MAX {
+            self.deferred_reads.push((from, ask));
+        } else {
+            out.push(cx.refuse_read_index(from, ask));
         }
     }
 
-    pub(crate) fn note_chosen(&mut self, now: Instant, slot: Slot) {
-        if let Some(flight) = self.in_flight.get_mut(&slot) {
-            flight.chosen = true;
-            self.rounds.add(now.since(flight.proposed).nanos());
+    /// Advances a membership change or a leadership transfer whose timer may have expired.
+    #[must_use]
+    pub(super) fn handle_timeout(
+        &mut self,
+        cx: &Context,
+        now: Instant,
+        out: &mut Vec<Output>,
+    ) -> Option<StepDown> {
+        self.reconfigurer.handle_timeout(cx, now, out);
+        self.consider_change(cx, now, out);
+        self.advance_transfer(cx, now, out)
+    }
+
+    /// Does the work before each periodic heartbeat: maintains the clocks and advances an idle log.
+    pub(super) fn tick(&mut self, cx: &mut Context, now: Instant, out: &mut Vec<Output>) {
+        self.begin_clock_run(cx, now, out);
+        cx.clocks.track_voters(now, self.ballot, &cx.membership, &cx.detector);
+        cx.clocks.set_date(now, &cx.membership, true, out);
+        self.consider_upgrade(cx, now);
+        if cx.clocks.needs_batch(now) {
+            self.queue.request_batch();
+        }
+        self.propose_queued(cx, now, out);
+    }
+
+    /// Adds the master's part to a heartbeat, and requests the lease unless it is leaving.
+    pub(super) fn fill_heartbeat(&mut self, cx: &Context, now: Instant, heartbeat: &mut Heartbeat) {
+        heartbeat.ballot = self.ballot;
+        heartbeat.decided = self.decision(cx).decided;
+        heartbeat.held = self.replication.held_below(self.window.decided());
+        // An unreachable node may have learned the whole log from other nodes.
+        heartbeat.held.retain(|(node, _)| cx.detector.reaches(now, *node));
+        heartbeat.lease = !self.is_leaving();
+        if heartbeat.lease {
+            self.lease.begin_round(heartbeat.round, now, heartbeat.log_time.map(LogTime::run));
         }
     }
 
-    /// Few slots in flight on a LAN, where another one only splits batches; more only when a round
-    /// to a quorum takes much longer than the own disk. Rounds that took longer than others waited
-    /// for content, and would do so the more behind a further slot.
-    pub(crate) fn window(&self) -> u64 {
-        match (self.rounds.0, self.syncs.value()) {
-            (Some(round), Some(sync)) => (round / sync.max(1)).clamp(WINDOW_MIN, WINDOW_MAX),
-            _ => WINDOW_MIN,
+    /// Decides whether the lease has run out, or the recovered slots are not being applied.
+    #[must_use]
+    pub(super) fn check_deadlines(&self, cx: &Context, now: Instant) -> Option<StepDown> {
+        let lease = cx.timing.lease();
+        let grace_end = self.adopted_at.after(lease);
+        if !self.is_retiring() && self.lease.end().unwrap_or(grace_end) <= now {
+            return Some(StepDown::Failure(Reason::LeaseLost));
+        }
+        let stalled =
+            !self.is_recovered(cx) && cx.progress.is_stalled(now, grace_end, lease.plus(lease));
+        stalled.then_some(StepDown::Failure(Reason::RecoveryStalled))
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
+        let transfer = self.transfer.map(Transfer::deadline);
+        transfer.into_iter().chain(self.reconfigurer.next_timeout()).min()
+    }
+
+    /// Whether this node holds the lease and is not leaving.
+    pub(super) fn is_master(&self, now: Instant) -> bool {
+        !self.is_leaving() && self.lease.is_held(now)
+    }
+
+    /// Whether local reads are linearizable as long as the lease lasts (L3).
+    pub(super) fn serves_reads(&self, cx: &Context) -> bool {
+        !self.is_leaving()
+            && self.quorum_knows_time(cx)
+            && (self.is_recovered(cx) || mutant!(ServeBeforeRecovered))
+    }
+
+    /// What this ballot has proposed, for a node that lost its acceptor state.
+    pub(super) fn memory(&self) -> Memory {
+        let reconfiguration = self.reconfigurer.reconfiguration();
+        Memory { ballot: self.ballot, end: self.window.next_slot(), reconfiguration }
+    }
+
+    pub(crate) const fn ballot(&self) -> Ballot {
+        self.ballot
+    }
+
+    pub(crate) const fn barrier(&self) -> Slot {
+        self.barrier
+    }
+
+    pub(crate) const fn lease_end(&self) -> Option<Instant> {
+        self.lease.end()
+    }
+
+    pub(crate) const fn window(&self) -> &Window {
+        &self.window
+    }
+
+    pub(crate) const fn reconfigurer(&self) -> &Reconfigurer {
+        &self.reconfigurer
+    }
+
+    pub(super) const fn reconfigurer_mut(&mut self) -> &mut Reconfigurer {
+        &mut self.reconfigurer
+    }
+
+    /// Begins this ballot's run of the log clock. Only the applied log shows how far it had come.
+    fn begin_clock_run(&mut self, cx: &mut Context, now: Instant, out: &mut Vec<Output>) {
+        if self.is_recovered(cx) && cx.clocks.begin_run(now, self.ballot, &cx.membership, out) {
+            cx.send_heartbeats(now, Some(self), out);
         }
     }
-}
 
-/// The lowest value of late: a higher one comes to count little by little.
-#[derive(Clone, Copy, Debug, Default, Hash)]
-struct Quickest(Option<u64>);
-
-impl Quickest {
-    fn add(&mut self, value: u64) {
-        self.0 = Some(self.0.map_or(value, |known| value.min(known + known / 64)));
-    }
-}
-
-/// An exponentially weighted mean with weight 1/8 for the newest value.
-#[derive(Clone, Copy, Debug, Default, Hash)]
-struct Smoothed(Option<u64>);
-
-impl Smoothed {
-    fn add(&mut self, value: u64) {
-        self.0 = Some(self.0.map_or(value, |mean| mean - mean / 8 + value / 8));
-    }
-
-    const fn value(self) -> Option<u64> {
-        self.0
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-
-    use super::*;
-    use crate::base::ids::View;
-
-    const BALLOT: Ballot = Ballot { view: View::new(1), round: 1, node: NodeId::new(1) };
-
-    fn lead() -> Lead {
-        let from = Slot::new(10);
-        Lead::new(BALLOT, Instant::from_nanos(0), from, from)
-    }
-
-    fn propose(node: u16, sequence: u64, previous: Option<u64>) -> Propose {
-        let incarnation = Incarnation::new(u128::from(node));
-        let origin = Origin { node: NodeId::new(node), incarnation, sequence };
-        Propose { ballot: BALLOT, origin, previous, commands: Bytes::from_static(b"x") }
-    }
-
-    fn fly(lead: &mut Lead, slot: u64) {
-        let flight =
-            InFlight { proposed: Instant::from_nanos(0), chosen: false, waiting: Vec::new() };
-        lead.in_flight.insert(Slot::new(slot), flight);
-        lead.next_slot = Slot::new(slot + 1);
-    }
-
-    fn sequences(lead: &mut Lead) -> Vec<u64> {
-        lead.take_batch().into_iter().map(|proposal| proposal.origin.sequence).collect()
-    }
-
-    #[test]
-    fn each_proposal_is_taken_once_and_in_order() {
-        let mut lead = lead();
-        lead.enqueue(propose(2, 6, Some(5)));
-        lead.enqueue(propose(2, 5, None));
-        lead.enqueue(propose(2, 5, None));
-        lead.enqueue(propose(2, 6, Some(5)));
-        lead.enqueue(propose(2, 5, None));
-        lead.enqueue(propose(2, 8, Some(7)));
-        assert_eq!(sequences(&mut lead), [5, 6]);
-        lead.enqueue(propose(2, 6, None));
-        assert_eq!(sequences(&mut lead), [0_u64; 0]);
-    }
-
-    #[test]
-    fn what_was_given_up_leaves_no_gap() {
-        let mut lead = lead();
-        lead.enqueue(propose(2, 5, None));
-        lead.enqueue(propose(2, 9, None));
-        lead.enqueue(propose(2, 7, None));
-        assert_eq!(sequences(&mut lead), [5, 9]);
-    }
-
-    #[test]
-    fn nodes_and_incarnations_have_streams_of_their_own() {
-        let mut lead = lead();
-        lead.enqueue(propose(2, 5, None));
-        lead.enqueue(propose(3, 1, None));
-        let mut other = propose(2, 1, None);
-        other.origin.incarnation = Incarnation::new(99);
-        lead.enqueue(other);
-        assert_eq!(sequences(&mut lead), [5, 1, 1]);
-    }
-
-    #[test]
-    fn declining_names_the_first_of_each_stream() {
-        let mut lead = lead();
-        lead.enqueue(propose(2, 5, None));
-        lead.enqueue(propose(3, 7, None));
-        lead.enqueue(propose(2, 6, Some(5)));
-        assert_eq!(lead.decline_queue(), [(NodeId::new(2), 5), (NodeId::new(3), 7)]);
-        assert_eq!(lead.decline_queue(), []);
-        assert!(lead.has_taken(propose(2, 6, None).origin));
-        assert!(!lead.has_taken(propose(2, 7, None).origin));
-    }
-
-    #[test]
-    fn a_batch_ends_at_its_bound_but_takes_one_larger_proposal() {
-        let mut lead = lead();
-        let large = Bytes::from(alloc::vec![0; BATCH_BYTES]);
-        for sequence in 1..=2 {
-            lead.enqueue(Propose { commands: large.clone(), ..propose(2, sequence, None) });
+    fn answer_deferred_reads(&mut self, cx: &Context, now: Instant, out: &mut Vec<Output>) {
+        if self.vouches_for_reads(cx, now) {
+            for (from, ask) in core::mem::take(&mut self.deferred_reads) {
+                self.handle_read_index(cx, now, from, ask, out);
+            }
         }
-        lead.enqueue(propose(2, 3, None));
-        assert_eq!(sequences(&mut lead), [1]);
-        assert_eq!(sequences(&mut lead), [2]);
-        assert_eq!(sequences(&mut lead), [3]);
     }
 
-    #[test]
-    fn a_full_queue_takes_nothing_more() {
-        let mut lead = lead();
-        let half = Bytes::from(alloc::vec![0; QUEUE_BYTES_MAX / 2]);
-        for sequence in 1..=2 {
-            lead.enqueue(Propose { commands: half.clone(), ..propose(2, sequence, None) });
+    fn publish_lease(&self, cx: &Context, out: &mut Vec<Output>) {
+        if self.serves_reads(cx) {
+            assert!(self.is_recovered(cx), "L3: serving before {} is applied", self.barrier);
+            out.push(Output::Notify(Notice::Serve(self.lease.end())));
         }
-        lead.enqueue(propose(2, 3, None));
-        assert!(!lead.has_taken(propose(2, 3, None).origin));
-        lead.take_batch();
-        lead.enqueue(propose(2, 3, None));
-        assert!(lead.has_taken(propose(2, 3, None).origin));
     }
 
-    #[test]
-    fn the_window_counts_from_what_this_ballot_chose() {
-        let mut lead = lead();
-        let now = Instant::from_nanos(0);
-        lead.enqueue(propose(2, 1, None));
-        assert!(lead.may_propose());
-        fly(&mut lead, 10);
-        assert!(lead.may_propose());
-        fly(&mut lead, 11);
-        assert!(!lead.may_propose());
-        // Applied, as a later ballot decided them: that opens nothing.
-        assert_eq!(lead.settle(Slot::new(12)).len(), 0);
-        assert!(!lead.may_propose());
-        lead.note_chosen(now, Slot::new(11));
-        assert_eq!(lead.settle(Slot::new(12)).len(), 0);
-        lead.note_chosen(now, Slot::new(10));
-        assert_eq!(lead.settle(Slot::new(11)).len(), 1);
-        assert_eq!(lead.decided(), Slot::new(11));
-        assert!(lead.may_propose());
-        assert_eq!(lead.settle(Slot::new(12)).len(), 1);
-        assert_eq!(lead.decided(), Slot::new(12));
+    fn release_lease(&self, cx: &Context, out: &mut Vec<Output>) {
+        let message = Message::Release(Release { ballot: self.ballot });
+        out.push(Output::Broadcast { to: cx.membership.everyone().clone(), message });
     }
 
-    #[test]
-    fn what_is_held_is_told_as_far_as_it_is_decided() {
-        let mut lead = lead();
-        fly(&mut lead, 10);
-        assert!(lead.note_held(NodeId::new(2), Slot::new(11)));
-        assert!(!lead.note_held(NodeId::new(2), Slot::new(11)));
-        assert!(!lead.note_held(NodeId::new(2), Slot::new(9)));
-        assert_eq!(lead.held(), [(NodeId::new(2), Slot::new(10))]);
-        lead.note_chosen(Instant::from_nanos(0), Slot::new(10));
-        lead.settle(Slot::new(11));
-        assert_eq!(lead.held(), [(NodeId::new(2), Slot::new(11))]);
+    fn vouches_for_reads(&self, cx: &Context, now: Instant) -> bool {
+        self.serves_reads(cx) && (self.lease.is_held(now) || mutant!(ExpiryByTimer))
     }
 
-    #[test]
-    fn the_window_grows_where_the_round_is_longer_than_the_sync() {
-        let mut lead = lead();
-        fly(&mut lead, 10);
-        assert_eq!(lead.window(), WINDOW_MIN);
-        lead.note_own_sync(Instant::from_nanos(1_000), Slot::new(11));
-        lead.note_chosen(Instant::from_nanos(5_000), Slot::new(10));
-        assert_eq!(lead.window(), 5);
-        lead.note_chosen(Instant::from_nanos(1_000_000), Slot::new(10));
-        assert_eq!(lead.window(), 5, "that one waited for something");
-        for _ in 0..50 {
-            lead.note_chosen(Instant::from_nanos(1_000_000), Slot::new(10));
-        }
-        assert_eq!(lead.window(), WINDOW_MAX, "the way has become longer");
+    /// Whether every slot below the barrier is applied.
+    fn is_recovered(&self, cx: &Context) -> bool {
+        cx.progress.applied() >= self.barrier
+    }
+
+    /// Whether a quorum has heard the log clock from this master. Until then no write or read may
+    /// use it: if this master failed, the next would restart the log clock from wall clocks.
+    fn quorum_knows_time(&self, cx: &Context) -> bool {
+        let is_known = |basis| self.lease.has_told_time(basis) || mutant!(TimeToldToNobody);
+        cx.clocks.log().basis().is_some_and(is_known)
+    }
+
+    /// The watermark to announce: only slots that are applied here (L4) and were chosen under this
+    /// ballot, because followers treat what they accepted under it as decided.
+    fn decision(&self, cx: &Context) -> Decision {
+        let decided = match mutant!(DecidedBeyondGap) {
+            false => cx.progress.applied().min(self.window.decided()),
+            true => self.window.past_last_chosen(),
+        };
+        Decision { ballot: self.ballot, decided }
     }
 }

@@ -1,0 +1,77 @@
+//! Counts the acceptor's writes until they are durable, and detects a slow or hung disk (P8).
+
+use alloc::vec::Vec;
+
+use crate::base::fault::Fault;
+use crate::base::limits::PROBE_ROUNDS;
+use crate::base::time::{Instant, Span};
+use crate::role::output::Output;
+use crate::wire::record::Record;
+
+/// The source of every [`Output::Persist`], and of the fault that this node reports.
+#[derive(Clone, Debug, Hash)]
+pub(super) struct DiskMonitor {
+    /// A sync that takes longer is a fault.
+    limit: Span,
+    outstanding: u64,
+    /// Since when no outstanding persist has become durable.
+    waiting_since: Option<Instant>,
+    /// Since when every sync has exceeded the limit.
+    slow_since: Option<Instant>,
+    host_fault: Option<(Fault, Instant)>,
+}
+
+impl DiskMonitor {
+    pub(super) const fn new(limit: Span) -> Self {
+        Self { limit, outstanding: 0, waiting_since: None, slow_since: None, host_fault: None }
+    }
+
+    /// Has the host write `record`, and carry out `then` once it is durable (P1).
+    pub(super) fn persist(
+        &mut self,
+        now: Instant,
+        record: Option<Record>,
+        then: Vec<Output>,
+        out: &mut Vec<Output>,
+    ) {
+        self.outstanding += 1;
+        self.waiting_since.get_or_insert(now);
+        out.push(Output::Persist { record, then });
+    }
+
+    /// Probes an idle disk, whose hang would otherwise go unnoticed: periodically, and in every
+    /// heartbeat `round` after it was slow.
+    pub(super) fn probe(&mut self, now: Instant, round: u64, out: &mut Vec<Output>) {
+        if self.is_idle() && (self.slow_since.is_some() || round.is_multiple_of(PROBE_ROUNDS)) {
+            self.persist(now, Some(Record::Probe), Vec::new(), out);
+        }
+    }
+
+    pub(super) fn note_synced(&mut self, now: Instant, persists: u64) {
+        self.outstanding -= persists;
+        self.slow_since = self.overdue_since(now).map(|since| self.slow_since.unwrap_or(since));
+        self.waiting_since = (!self.is_idle()).then_some(now);
+    }
+
+    pub(super) const fn note_host_fault(&mut self, fault: Option<(Fault, Instant)>) {
+        self.host_fault = fault;
+    }
+
+    pub(super) const fn outstanding(&self) -> u64 {
+        self.outstanding
+    }
+
+    pub(super) const fn is_idle(&self) -> bool {
+        self.outstanding == 0
+    }
+
+    /// This node's fault and how long it has lasted. A slow disk outranks what the host found.
+    pub(super) fn fault(&self, now: Instant) -> Option<(Fault, Span)> {
+        let slow = self.slow_since.or(self.overdue_since(now)).map(|since| (Fault::Disk, since));
+        slow.or(self.host_fault).map(|(fault, since)| (fault, now.since(since)))
+    }
+
+    fn overdue_since(&self, now: Instant) -> Option<Instant> {
+        self.waiting_since.filter(|&since| now.since(since) > self.limit)
+    }
+}

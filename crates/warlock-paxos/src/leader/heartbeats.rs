@@ -1,0 +1,161 @@
+//! Derives who the master is, and reports it: to peers in heartbeats, and to the replica and host.
+//!
+//! The functions that take a `lead` get `None` on a node that does not lead.
+
+use alloc::vec::Vec;
+
+use super::Context;
+use super::leadership::Leadership;
+use crate::base::ids::NodeId;
+use crate::base::random::SplitMix64;
+use crate::base::time::Instant;
+use crate::role::output::{Mastership, Notice, Output, Tell};
+use crate::wire::message::{Heartbeat, Message, ReadIndex, ReadIndexed, Shortage, Standing};
+
+/// The heartbeat schedule, and what this node last reported.
+#[derive(Clone, Debug, Hash)]
+pub(super) struct Heartbeats {
+    round: u64,
+    due_at: Instant,
+    /// The standing in the last heartbeat.
+    standing: Standing,
+    /// The master that the replica and the host know.
+    mastership: Option<Mastership>,
+    shortage: Option<Shortage>,
+}
+
+impl Heartbeats {
+    /// Rounds start at a random number, so that a reply to an earlier process of this node cannot
+    /// match a round of this one.
+    pub(super) fn new(random: &mut SplitMix64, now: Instant) -> Self {
+        let round = if mutant!(RoundsStartAtZero) { 0 } else { random.next_u64() >> 1 };
+        Self { round, due_at: now, standing: Standing::NoMaster, mastership: None, shortage: None }
+    }
+
+    pub(super) const fn note_shortage(&mut self, shortage: Option<Shortage>) {
+        self.shortage = shortage;
+    }
+
+    /// Notifies the replica and the host if the master, or the route to it, has changed.
+    pub(super) fn publish_mastership(
+        &mut self,
+        mastership: Option<Mastership>,
+        out: &mut Vec<Output>,
+    ) {
+        if core::mem::replace(&mut self.mastership, mastership) != mastership {
+            out.push(Output::Tell(Tell::Mastership(mastership)));
+            out.push(Output::Notify(Notice::Master(mastership.map(|master| master.ballot))));
+        }
+    }
+
+    pub(super) const fn round(&self) -> u64 {
+        self.round
+    }
+
+    pub(super) const fn due_at(&self) -> Instant {
+        self.due_at
+    }
+
+    pub(super) const fn standing(&self) -> Standing {
+        self.standing
+    }
+}
+
+impl Context {
+    /// Starts a heartbeat round. A master requests its lease with it (L1).
+    pub(super) fn send_heartbeats(
+        &mut self,
+        now: Instant,
+        lead: Option<&mut Leadership>,
+        out: &mut Vec<Output>,
+    ) {
+        self.heartbeats.due_at = now.after(self.timing.heartbeat());
+        if self.candidacy.is_retired() {
+            return;
+        }
+        self.heartbeats.round += 1;
+        self.detector.note_round(self.heartbeats.round, now);
+        self.heartbeats.standing = self.standing(now, lead.as_deref());
+        let mut heartbeat = Heartbeat {
+            round: self.heartbeats.round,
+            view: self.membership.view(),
+            ballot: self.candidacy.ballot_seen(),
+            lease: false,
+            standing: self.heartbeats.standing,
+            applied: self.progress.applied(),
+            decided: self.progress.applied(),
+            held: Vec::new(),
+            log_time: self.clocks.log().now(now),
+            wall: self.clocks.reported_wall_clock(now),
+            digest: self.health.digest(),
+            feature_version: self.upgrade.own().newest,
+            shortage: self.heartbeats.shortage,
+            is_upgrade_manual: self.upgrade.own().is_manual,
+        };
+        if let Some(lead) = lead {
+            lead.fill_heartbeat(self, now, &mut heartbeat);
+        }
+        self.health.publish(now, &heartbeat, &self.membership, out);
+        self.clocks.publish(now, out);
+        let to = self.membership.everyone().clone();
+        out.push(Output::Broadcast { to, message: Message::Heartbeat(heartbeat) });
+    }
+
+    /// Whether this node is the master, follows one, or sees none.
+    pub(super) fn standing(&self, now: Instant, lead: Option<&Leadership>) -> Standing {
+        if let Some(lead) = lead.filter(|lead| lead.is_master(now)) {
+            return Standing::Master { ballot: lead.ballot(), barrier: lead.barrier() };
+        }
+        self.detector.master(now).map_or(Standing::NoMaster, |(ballot, barrier)| {
+            let is_deaf = self.detector.is_deaf(now, ballot.node);
+            Standing::Follower { ballot, barrier: (!is_deaf).then_some(barrier) }
+        })
+    }
+
+    /// The master that can take this node's proposals, and the route to it.
+    pub(super) fn mastership(&self, now: Instant, lead: Option<&Leadership>) -> Option<Mastership> {
+        match self.standing(now, lead) {
+            Standing::Master { ballot, barrier }
+            | Standing::Follower { ballot, barrier: Some(barrier) } => {
+                Some(Mastership { ballot, barrier, via: ballot.node })
+            }
+            // A master that does not hear this node is only of use through a relay. Without one,
+            // clients must get a refusal instead of an unknown outcome.
+            Standing::Follower { barrier: None, .. } | Standing::NoMaster => {
+                self.detector.relay(now)
+            }
+        }
+    }
+
+    /// Forwards a message to the master, but only if it came straight from its `author`. So a
+    /// message passes at most one relay.
+    pub(super) fn relay(
+        &self,
+        now: Instant,
+        from: NodeId,
+        author: NodeId,
+        message: Message,
+    ) -> Option<Output> {
+        let to = self.mastership(now, None).filter(|master| master.detour().is_none())?.via;
+        let may_relay = from == author && to != self.node && self.membership.is_member(from);
+        may_relay.then_some(Output::Send { to, message })
+    }
+
+    /// Forwards a read index request that this node will not answer, or else refuses it.
+    pub(super) fn relay_read_index(
+        &self,
+        now: Instant,
+        lead: Option<&Leadership>,
+        from: NodeId,
+        ask: ReadIndex,
+    ) -> Output {
+        let relayed = self.relay(now, from, ask.asker, Message::ReadIndex(ask));
+        let is_master = lead.is_some_and(|lead| lead.is_master(now));
+        relayed.filter(|_| !is_master).unwrap_or_else(|| self.refuse_read_index(from, ask))
+    }
+
+    pub(super) const fn refuse_read_index(&self, to: NodeId, ask: ReadIndex) -> Output {
+        let answer = ReadIndexed { ask, index: None, applied: self.progress.applied() };
+        Output::Send { to, message: Message::ReadIndexed(answer) }
+    }
+}

@@ -1,0 +1,219 @@
+//! The master's write path: queues proposals, assigns slots (P3, W1) and announces decisions (L4).
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::{Leadership, StepDown};
+use crate::base::ids::{Ballot, NodeId, Slot};
+use crate::base::limits::WINDOW_MAX;
+use crate::base::time::Instant;
+use crate::leader::Context;
+use crate::role::commander::Commander;
+use crate::role::output::{Adopted, Notice, Output, Tell};
+use crate::wire::batch::{Batch, FeatureVersion, Stamp};
+use crate::wire::message::{Declined, Message, Propose};
+use crate::wire::record::PValue;
+
+impl Leadership {
+    /// Handles commands for the log.
+    pub(in crate::leader) fn handle_propose(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        propose: Propose,
+        out: &mut Vec<Output>,
+    ) {
+        if propose.ballot != self.ballot {
+            return;
+        }
+        let (origin, next) = (propose.origin, self.window.next_slot());
+        assert!(next >= self.barrier, "W1: a proposal would get {next}, below {}", self.barrier);
+        // A removed node serves no clients (M4).
+        if !self.is_leaving() && cx.membership.is_member(origin.node) {
+            self.queue.push(propose);
+            self.propose_queued(cx, now, out);
+        } else if !self.queue.has_taken(origin) || mutant!(DeclinedAfterTaken) {
+            out.push(self.declined(origin.node, origin.sequence));
+        }
+    }
+
+    /// Handles a commander's report that a quorum accepted `slot`.
+    #[must_use]
+    pub(in crate::leader) fn handle_accomplished(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        ballot: Ballot,
+        slot: Slot,
+        out: &mut Vec<Output>,
+    ) -> Option<StepDown> {
+        if ballot != self.ballot {
+            return None;
+        }
+        assert!(
+            slot < self.window.next_slot(),
+            "P3: {slot} is chosen but {ballot} never proposed it"
+        );
+        self.window.note_chosen(now, slot);
+        self.complete_slots(cx, now, out)
+    }
+
+    /// Handles a report that `node` holds every slot below `held` under this ballot.
+    pub(in crate::leader) fn handle_held(
+        &mut self,
+        cx: &Context,
+        now: Instant,
+        node: NodeId,
+        held: Slot,
+        out: &mut Vec<Output>,
+    ) {
+        if node == cx.node {
+            self.window.note_own_sync(now, held);
+        }
+        if self.replication.note_held(node, held) {
+            self.publish_held(out);
+        }
+        self.consider_change(cx, now, out);
+    }
+
+    /// Makes the next batch request `feature_version`, even if the log is idle.
+    pub(in crate::leader) fn request_feature_version(&mut self, feature_version: FeatureVersion) {
+        if feature_version > self.feature_version {
+            self.feature_version = feature_version;
+            self.queue.request_batch();
+        }
+    }
+
+    /// Requests a newer feature version if that needs no operator.
+    pub(super) fn consider_upgrade(&mut self, cx: &Context, now: Instant) {
+        // A new cluster has no earlier release to go back to.
+        let is_new = self.window.next_slot() == Slot::FIRST;
+        self.request_feature_version(match is_new || mutant!(ManualUpgradeIgnored) {
+            _ if mutant!(RulesOfMaster) => cx.upgrade.own().newest,
+            true => cx.upgrade.supported(cx.detector.supports(now)),
+            false => cx.upgrade.automatic(cx.detector.supports(now)),
+        });
+    }
+
+    /// Retires the slots that are chosen and applied, announces them, and uses the freed window.
+    pub(super) fn complete_slots(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        out: &mut Vec<Output>,
+    ) -> Option<StepDown> {
+        let mut waiting = BTreeSet::new();
+        let slots = self.window.complete(cx.progress.applied(), &mut waiting);
+        if !slots.is_empty() {
+            self.publish_held(out);
+            let is_peer = |node: &NodeId| *node != cx.node && cx.membership.is_member(*node);
+            waiting.extend(cx.listeners.iter().copied().filter(is_peer));
+            // Nodes with proposals to an earlier master wait for the barrier.
+            if slots.end == self.barrier.position() {
+                waiting.extend(cx.membership.others(cx.node).iter());
+            }
+            out.extend(slots.map(|slot| Output::RetireCommander(self.ballot, Slot::new(slot))));
+        }
+        // A `P2a` carries the watermark to every node. Without one, waiting nodes need a
+        // `Decision`.
+        if !self.propose_queued(cx, now, out) {
+            // A node that the master cannot reach learns it from any other node.
+            if waiting.iter().any(|&node| !cx.detector.reaches(now, node)) {
+                waiting.extend(cx.membership.others(cx.node).iter());
+            }
+            for to in waiting {
+                out.push(Output::Send { to, message: Message::Decision(self.decision(cx)) });
+            }
+        }
+        self.consider_change(cx, now, out);
+        self.advance_transfer(cx, now, out)
+    }
+
+    /// Proposes for each slot below the barrier the pvalue that phase 1 found, or a no-op (P3).
+    pub(super) fn propose_recovered(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        adopted: &Adopted,
+        out: &mut Vec<Output>,
+    ) {
+        let mut recovered = adopted.pvalues.iter().peekable();
+        while self.window.next_slot() < self.barrier {
+            let slot = self.window.next_slot();
+            let found = recovered.next_if(|pvalue| pvalue.slot == slot);
+            let batch = match found {
+                Some(pvalue) if !mutant!(OwnValueOverAccepted) => pvalue.batch.clone(),
+                // The applied log may yet show that the adopted clock belongs to an earlier run.
+                _ => Batch::no_op(Stamp {
+                    log_time: cx.clocks.log().applied(),
+                    ..self.stamp(cx, now)
+                }),
+            };
+            if mutant!(GapsAssumed) && found.is_none() {
+                let pvalue = PValue { ballot: self.ballot, slot, batch: batch.clone() };
+                out.push(Output::Tell(Tell::Chosen(pvalue)));
+            }
+            self.propose(cx, now, batch, out);
+        }
+        assert!(recovered.peek().is_none(), "P3: a recovered pvalue was not proposed again");
+    }
+
+    /// Proposes queued batches as far as the window allows. Returns whether it proposed any.
+    pub(super) fn propose_queued(
+        &mut self,
+        cx: &mut Context,
+        now: Instant,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        // Only the applied log shows whether the log clock has run on without this node.
+        if self.is_leaving() || !self.is_recovered(cx) || !self.quorum_knows_time(cx) {
+            return false;
+        }
+        let first = self.window.next_slot();
+        while self.queue.has_batch() && self.window.has_room() {
+            let (slot, decided) = (self.window.next_slot(), self.window.decided());
+            assert!(
+                slot.distance_from(decided) < WINDOW_MAX && slot >= self.barrier,
+                "W1: {slot} is beyond the window of {decided}"
+            );
+            let batch = Batch::new(self.stamp(cx, now), &self.queue.take_batch());
+            self.propose(cx, now, batch, out);
+        }
+        self.window.next_slot() > first
+    }
+
+    /// Returns every queued proposal to its sender, which may then send it to another master.
+    pub(super) fn decline_queue(&mut self, out: &mut Vec<Output>) {
+        for (node, sequence) in self.queue.clear() {
+            out.push(self.declined(node, sequence));
+        }
+    }
+
+    /// Starts a commander for `batch` in the next slot.
+    fn propose(&mut self, cx: &Context, now: Instant, batch: Batch, out: &mut Vec<Output>) {
+        let origins = batch.proposals().into_iter().map(|proposal| proposal.origin.node);
+        let slot = self.window.open(now, origins.filter(|&node| node != cx.node).collect());
+        let decided = self.decision(cx).decided;
+        assert!(decided <= slot, "L4: {slot} is proposed below the watermark {decided}");
+        let pvalue = PValue { ballot: self.ballot, slot, batch };
+        let commander = Commander::new(pvalue, decided, cx.membership.clone(), cx.timing.lease());
+        out.push(Output::SpawnCommander(commander));
+    }
+
+    fn stamp(&mut self, cx: &mut Context, now: Instant) -> Stamp {
+        self.consider_upgrade(cx, now);
+        let log_time = cx.clocks.log().now(now).unwrap_or(cx.clocks.log().applied());
+        Stamp { log_time, seed: cx.random.next_u64(), feature_version: self.feature_version }
+    }
+
+    fn publish_held(&self, out: &mut Vec<Output>) {
+        out.push(Output::Notify(Notice::Held(self.replication.held_below(self.window.decided()))));
+    }
+
+    const fn declined(&self, to: NodeId, from_sequence: u64) -> Output {
+        Output::Send {
+            to,
+            message: Message::Declined(Declined { ballot: self.ballot, from_sequence }),
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Tracks the slots in flight, and limits how many there may be (W1).
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::base::ids::{NodeId, Slot};
+use crate::base::limits::{WINDOW_MAX, WINDOW_MIN};
+use crate::base::time::Instant;
+
+/// The slots that one ballot has proposed and that are not yet both chosen and applied.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Window {
+    /// Consecutive slots, which end just before `next_slot`.
+    in_flight: BTreeMap<Slot, InFlight>,
+    next_slot: Slot,
+    /// The shortest recent round to a quorum. It rises by at most 1/64 per sample.
+    round_nanos: Option<u64>,
+    /// The moving average of local syncs, with weight 1/8 for the newest sample.
+    sync_nanos: Option<u64>,
+}
+
+#[derive(Clone, Debug, Hash)]
+struct InFlight {
+    proposed_at: Instant,
+    /// A quorum accepted the slot under this ballot.
+    chosen: bool,
+    /// Other nodes whose clients wait for the slot.
+    waiting: Vec<NodeId>,
+}
+
+impl Window {
+    pub(super) const fn new(next_slot: Slot) -> Self {
+        Self { in_flight: BTreeMap::new(), next_slot, round_nanos: None, sync_nanos: None }
+    }
+
+    /// Puts the next slot in flight and returns it.
+    pub(super) fn open(&mut self, now: Instant, waiting: Vec<NodeId>) -> Slot {
+        let slot = self.next_slot;
+        let before =
+            self.in_flight.insert(slot, InFlight { proposed_at: now, chosen: false, waiting });
+        assert!(before.is_none(), "P3: {slot} is proposed twice under one ballot");
+        self.next_slot = slot.next();
+        slot
+    }
+
+    pub(super) fn note_chosen(&mut self, now: Instant, slot: Slot) {
+        if let Some(flight) = self.in_flight.get_mut(&slot) {
+            flight.chosen = true;
+            let took = now.since(flight.proposed_at).nanos();
+            self.round_nanos =
+                Some(self.round_nanos.map_or(took, |least| took.min(least + least / 64)));
+        }
+    }
+
+    /// Measures the local disk: the local acceptor has synced every slot below `held`.
+    pub(super) fn note_own_sync(&mut self, now: Instant, held: Slot) {
+        if let Some((_, flight)) = self.in_flight.range(..held).next_back() {
+            let took = now.since(flight.proposed_at).nanos();
+            self.sync_nanos = Some(self.sync_nanos.map_or(took, |mean| mean - mean / 8 + took / 8));
+        }
+    }
+
+    /// Removes the leading slots that are chosen and below `applied`. Returns their positions, and
+    /// adds the nodes that wait for them to `waiting`.
+    pub(super) fn complete(&mut self, applied: Slot, waiting: &mut BTreeSet<NodeId>) -> Range<u64> {
+        let start = self.decided();
+        while let Some(first) = self.in_flight.first_entry()
+            && *first.key() < applied
+            && (first.get().chosen || mutant!(WindowByOthersProgress))
+        {
+            waiting.extend(first.remove().waiting);
+        }
+        let end = self.decided();
+        let open = self.next_slot.distance_from(end);
+        assert!(
+            open == self.in_flight.len() as u64,
+            "W1: the slots in flight from {end} have a gap"
+        );
+        start.position()..end.position()
+    }
+
+    /// Whether another slot may be put in flight.
+    pub(super) fn has_room(&self) -> bool {
+        self.next_slot.distance_from(self.decided()) < self.size()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.in_flight.is_empty()
+    }
+
+    pub(super) fn slots(&self) -> impl Iterator<Item = Slot> {
+        self.in_flight.keys().copied()
+    }
+
+    pub(crate) const fn next_slot(&self) -> Slot {
+        self.next_slot
+    }
+
+    /// Every lower slot that this ballot proposed was chosen under it, and is applied. A slot that
+    /// only another ballot decided does not count, for the window or for the watermark.
+    pub(crate) fn decided(&self) -> Slot {
+        self.in_flight.first_key_value().map_or(self.next_slot, |(&slot, _)| slot)
+    }
+
+    /// The slot after the last chosen one, ignoring gaps. Only the mutant `DecidedBeyondGap` uses
+    /// it.
+    pub(super) fn past_last_chosen(&self) -> Slot {
+        let last = self.in_flight.iter().rev().find(|(_, flight)| flight.chosen);
+        last.map_or_else(|| self.decided(), |(slot, _)| slot.next())
+    }
+
+    /// The window is small on a LAN, where a further slot only splits batches. It grows when a
+    /// round to a quorum takes much longer than a local sync. The shortest round counts, because
+    /// longer ones waited for data, and a further slot would make that worse.
+    fn size(&self) -> u64 {
+        match (self.round_nanos, self.sync_nanos) {
+            (Some(round), Some(sync)) => (round / sync.max(1)).clamp(WINDOW_MIN, WINDOW_MAX),
+            _ => WINDOW_MIN,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Instant = Instant::from_nanos(0);
+
+    fn complete(window: &mut Window, applied: u64) -> Range<u64> {
+        window.complete(Slot::new(applied), &mut BTreeSet::new())
+    }
+
+    #[test]
+    fn the_window_counts_from_what_this_ballot_chose() {
+        let mut window = Window::new(Slot::new(10));
+        window.open(NOW, Vec::new());
+        assert!(window.has_room());
+        window.open(NOW, Vec::new());
+        assert!(!window.has_room());
+        // Both slots are applied because a later ballot decided them. That frees nothing.
+        assert_eq!(complete(&mut window, 12), 10..10);
+        assert!(!window.has_room());
+        window.note_chosen(NOW, Slot::new(11));
+        assert_eq!(complete(&mut window, 12), 10..10);
+        window.note_chosen(NOW, Slot::new(10));
+        assert_eq!(complete(&mut window, 11), 10..11);
+        assert!(window.has_room());
+        assert_eq!(complete(&mut window, 12), 11..12);
+        assert_eq!(window.decided(), Slot::new(12));
+    }
+
+    #[test]
+    fn the_window_grows_where_the_round_is_longer_than_the_sync() {
+        let mut window = Window::new(Slot::new(10));
+        let slot = window.open(NOW, Vec::new());
+        assert_eq!(window.size(), WINDOW_MIN);
+        window.note_own_sync(Instant::from_nanos(1_000), slot.next());
+        window.note_chosen(Instant::from_nanos(5_000), slot);
+        assert_eq!(window.size(), 5);
+        window.note_chosen(Instant::from_nanos(1_000_000), slot);
+        assert_eq!(window.size(), 5, "one slow round changes nothing");
+        for _ in 0..50 {
+            window.note_chosen(Instant::from_nanos(1_000_000), slot);
+        }
+        assert_eq!(window.size(), WINDOW_MAX, "the network has become slower");
+    }
+}
