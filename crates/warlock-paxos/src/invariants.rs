@@ -1,7 +1,7 @@
-//! What holds of every node between two steps, as a predicate.
-//! See `docs/internals/invariants.md`.
+//! Checks the invariants that relate the roles of one node. See `docs/internals/invariants.md`.
 //!
-//! Tests ask after each step; the roles assert what they can see of it themselves.
+//! Tests and the simulator call [`check`] after each step. Each role also asserts the invariants of
+//! its own state.
 
 use alloc::format;
 use alloc::string::String;
@@ -13,7 +13,7 @@ use crate::node::Node;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{invariant}: {found}")]
 pub struct Violation {
-    /// Its number in `docs/internals/invariants.md`.
+    /// The invariant's number in `docs/internals/invariants.md`.
     pub invariant: &'static str,
     /// What was found instead.
     pub found: String,
@@ -36,8 +36,8 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     a_change_follows_what_is_secured(node)
 }
 
-/// P2: nothing is accepted above the acceptor's ballot, and nobody leads with a ballot that the own
-/// acceptor has not promised.
+/// P2: no pvalue is above the acceptor's ballot, and the leader leads only with a ballot that its
+/// own acceptor has promised.
 fn ballots_are_promised_before_use(node: &Node) -> Result<(), Violation> {
     let promised = node.acceptor.ballot();
     for (slot, ballot) in node.acceptor.accepted() {
@@ -51,7 +51,7 @@ fn ballots_are_promised_before_use(node: &Node) -> Result<(), Violation> {
     })
 }
 
-/// P5: the replica applies first, and then tells the other roles.
+/// P5: the replica applies a slot before it notifies the other roles.
 fn applied_is_ahead_of_what_was_told_of_it(node: &Node) -> Result<(), Violation> {
     let applied = node.replica.applied();
     let (acceptor, leader) = (node.acceptor.decided(), node.leader.applied());
@@ -91,7 +91,7 @@ fn helpers_work_for_the_present_ballot(node: &Node) -> Result<(), Violation> {
     Ok(())
 }
 
-/// L3: who serves local reads leads, has applied what it recovered, and is not leaving.
+/// L3: a node that serves local reads leads, has applied the recovered slots, and is not leaving.
 fn reads_are_served_only_by_a_recovered_master(node: &Node) -> Result<(), Violation> {
     if node.leader.serves_until().is_none() {
         return Ok(());
@@ -110,7 +110,7 @@ fn submissions_are_in_order(node: &Node) -> Result<(), Violation> {
     require(in_order, "Fate", || String::from("submissions were proposed out of order"))
 }
 
-/// M1: an acceptor holds at most the membership after its own, accepted under a ballot of that.
+/// M1: an acceptor accepts only the next membership, under a ballot of its own view.
 fn only_the_next_membership_is_accepted(node: &Node) -> Result<(), Violation> {
     let Some(accepted) = node.acceptor.reconfiguration() else { return Ok(()) };
     let present = node.acceptor.membership();
@@ -121,8 +121,8 @@ fn only_the_next_membership_is_accepted(node: &Node) -> Result<(), Violation> {
     })
 }
 
-/// M4: the acceptor is told of a view first; whoever leads or stands does so in the view that the
-/// leader knows, and has part in its elections.
+/// M4: the acceptor learns each view first. The leader campaigns and leads only in its own view,
+/// and only as an elector.
 fn only_electors_lead_and_in_their_view(node: &Node) -> Result<(), Violation> {
     let (leader, acceptor) = (&node.leader, &node.acceptor);
     let (known, recorded) = (leader.membership(), acceptor.membership());
@@ -136,8 +136,8 @@ fn only_electors_lead_and_in_their_view(node: &Node) -> Result<(), Violation> {
     Ok(())
 }
 
-/// M1, M3, M5: what a leader proposes follows its membership, comes after all that earlier ones
-/// left is held, and finds no lease if the leader has no part in it.
+/// M1, M3, M5: a proposed membership follows the current one, comes after the recovered slots, and
+/// excludes the leader only once it has no lease.
 fn a_change_follows_what_is_secured(node: &Node) -> Result<(), Violation> {
     let leader = &node.leader;
     let Some(lead) = leader.leadership() else { return Ok(()) };
@@ -145,7 +145,8 @@ fn a_change_follows_what_is_secured(node: &Node) -> Result<(), Violation> {
     let present = leader.membership();
     let follows = present.may_be_followed_by(next) && !lead.reconfigurer().has_inherited();
     require(follows, "M1", || format!("{next} is proposed in {present}"))?;
-    // That it was held is asserted when it is proposed; a node may be reset afterwards.
+    // That a majority holds the log is asserted only when proposing, because a node may be reset
+    // later.
     let applied = leader.applied() >= lead.barrier();
     require(applied, "M3", || format!("{next} is proposed before {} is applied", lead.barrier()))?;
     let silent = next.is_elector(node.id()) || lead.lease_end().is_none();

@@ -1,8 +1,7 @@
-//! All roles of one node on one thread, for hosts without tasks: transcripts, the simulator, a
-//! browser.
+//! All roles of one node on one thread, for hosts without tasks, such as tests and the simulator.
 //!
-//! It only routes. Inputs for roles wait in a queue, so that a host may deliver them one by one and
-//! in any order that keeps what one role says to another in order.
+//! A node only routes. Inputs wait in a queue, and the host may deliver them in any order that
+//! keeps the messages between each pair of roles in order.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -19,7 +18,7 @@ use crate::role::scout::Scout;
 use crate::wire::message::Message;
 use crate::wire::record::Record;
 
-/// In so few inputs looking back is faster than remembering.
+/// Up to this queue length, a linear search is faster than a set.
 const FEW: usize = 16;
 
 /// The roles that a node starts with.
@@ -33,21 +32,21 @@ pub struct NodeState {
     pub replica: Replica,
 }
 
-/// What the host of a [`Node`] has to do.
+/// An action that the host of a [`Node`] must carry out.
 #[derive(Clone, Debug, Hash)]
 pub enum NodeEffect {
     /// The host must send the message.
     Send {
-        /// The addressee, never this node.
+        /// The receiver, which is never this node.
         to: NodeId,
-        /// What to say.
+        /// The message.
         message: Message,
     },
     /// The host must make the record durable and then hand `then` to [`Node::persisted`].
     Persist {
-        /// What to write; without it only the order matters.
+        /// The record; `None` only waits for the earlier records.
         record: Option<Record>,
-        /// What waits for it.
+        /// The outputs that depend on the record.
         then: Vec<Output>,
     },
     /// The host must act on the notice.
@@ -71,16 +70,16 @@ pub struct Node {
     applying: Option<Applying>,
 }
 
-/// Where a host is that may apply beside the roles.
+/// The state of a host that applies batches concurrently with the roles.
 #[derive(Clone, Debug, Default, Hash)]
 struct Applying {
     is_at_work: bool,
-    /// What the replica wants done after that.
+    /// The replica's outputs that wait for the current batch.
     then: Vec<Output>,
 }
 
 impl Node {
-    /// Starts a node: has the recovered log applied.
+    /// Starts a node, and has the recovered log applied.
     #[must_use]
     pub fn new(id: NodeId, state: NodeState, now: Instant) -> Self {
         let NodeState { acceptor, leader, replica } = state;
@@ -105,8 +104,9 @@ impl Node {
         self.id
     }
 
-    /// From now on the host calls [`applied`](Self::applied) after each [`Notice::Apply`]. What the
-    /// replica wants done after a batch waits for that: all that it says rests on what is applied.
+    /// From now on the host calls [`applied`](Self::applied) after each [`Notice::Apply`]. The
+    /// replica's later outputs wait for that call, because they all assume that the batch is
+    /// applied.
     pub fn wait_for_applying(&mut self) {
         self.applying = Some(Applying::default());
     }
@@ -117,13 +117,13 @@ impl Node {
         self.applying.iter().flat_map(|it| &it.then).map(Output::unapplied_bytes).sum()
     }
 
-    /// The host has applied a batch.
+    /// Handles the host's report that it has applied a batch.
     pub fn applied(&mut self, now: Instant) {
         let applying = self.applying.as_mut().map(core::mem::take);
         self.carry_out(now, RoleName::Replica, applying.unwrap_or_default().then);
     }
 
-    /// Takes what the host has to do, after any other call.
+    /// Takes the pending effects. Call it after any other method.
     #[must_use]
     pub fn take_effects(&mut self) -> Vec<NodeEffect> {
         core::mem::take(&mut self.effects)
@@ -134,20 +134,20 @@ impl Node {
         self.put(None, from, message);
     }
 
-    /// Carries out what waited for a record that is durable now.
+    /// Carries out the outputs that waited for a record, which is now durable.
     pub fn persisted(&mut self, now: Instant, then: Vec<Output>) {
         self.acceptor.handle_synced(now, 1);
         self.carry_out(now, RoleName::Acceptor, then);
     }
 
-    /// Lets the leader do something that only a host asks for.
+    /// Calls a method of the leader on behalf of the host, and routes its outputs.
     pub fn with_leader(&mut self, now: Instant, act: impl FnOnce(&mut Leader, &mut Vec<Output>)) {
         let mut out = Vec::new();
         act(&mut self.leader, &mut out);
         self.carry_out(now, RoleName::Leader, out);
     }
 
-    /// Lets the replica do something that only a host asks for.
+    /// Calls a method of the replica on behalf of the host, and routes its outputs.
     pub fn with_replica(&mut self, act: impl FnOnce(&mut Replica, &mut Vec<Output>)) {
         let mut out = Vec::new();
         act(&mut self.replica, &mut out);
@@ -194,7 +194,7 @@ impl Node {
         true
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Instant> {
         let scouts = self.scouts.values().filter_map(Scout::next_timeout);
@@ -229,7 +229,7 @@ impl Node {
         }
     }
 
-    /// Positions in the queue that are the oldest of their pair of roles.
+    /// The queue positions of the oldest input for each pair of roles.
     fn heads(&self) -> Vec<usize> {
         let pair = |at: usize| self.mailboxes.get(at).map(|(from, to, _)| (from, to));
         if self.mailboxes.len() <= FEW {

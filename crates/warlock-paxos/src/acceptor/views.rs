@@ -1,4 +1,5 @@
-//! The acceptor's part in changes of the membership (M1, M4).
+//! The acceptor's part in membership changes (M1). Once it knows a view, it permanently refuses
+//! lower ones (M4).
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -12,8 +13,8 @@ use crate::wire::message::{InForce, Message, P2aView, P2bView, Reconfiguration};
 use crate::wire::record::Record;
 
 impl Acceptor {
-    /// Handles a request to accept a membership for the next reconfiguration slot. Of two under
-    /// one ballot the second is ignored (M1): no sound leader proposes it.
+    /// Handles a request to accept a membership for the next reconfiguration slot. A second
+    /// membership under the same ballot is ignored, because no correct leader proposes it (M1).
     pub(super) fn handle_p2a_view(
         &mut self,
         now: Instant,
@@ -50,8 +51,8 @@ impl Acceptor {
         self.disk.persist(now, record, then, out);
     }
 
-    /// Handles the word that a membership is decided: from now on lower views are refused. Of two
-    /// for one view the first stays (M1).
+    /// Handles a decided membership. Lower views are refused from now on, and a second membership
+    /// for the same view is ignored (M1).
     pub fn handle_in_force(
         &mut self,
         now: Instant,
@@ -76,7 +77,7 @@ impl Acceptor {
             self.grants.release(ballot);
         }
         let admitted = self.is_admitted();
-        // The others of this node act on it only once a restart would remember it.
+        // The other roles act on the membership only once it is durable.
         let mut then = vec![
             Output::Tell(Tell::InForce { membership: membership.clone(), admitted }),
             Output::Tell(Tell::Members { others: membership.others(self.node), admitted }),
@@ -94,7 +95,7 @@ impl Acceptor {
         &self.membership
     }
 
-    /// What was accepted for the reconfiguration slot after the view in force.
+    /// The membership accepted for the next reconfiguration slot.
     #[must_use]
     pub const fn reconfiguration(&self) -> Option<&Reconfiguration> {
         self.reconfiguration.as_ref()
@@ -105,7 +106,8 @@ impl Acceptor {
         self.membership.admits(self.node, self.incarnation)
     }
 
-    /// Tells whoever acts in a lower view which membership is in force; says whether it did (M4).
+    /// Sends the membership in force to a node that acts in a lower view (M4). Returns whether
+    /// `view` is lower.
     pub(super) fn answers_lower_view(
         &self,
         from: NodeId,
@@ -119,9 +121,9 @@ impl Acceptor {
         lower
     }
 
-    /// Tells a node that is in a lower view, or not part of this one, which membership is in force;
-    /// says whether it did. This node's own leader hears of a view a little later than the
-    /// acceptor.
+    /// Sends the membership in force to a peer that is in a lower view or is not a member, and
+    /// returns whether the peer is. The local leader is exempt, because it learns each view shortly
+    /// after the acceptor.
     pub(super) fn answers_stranger(&self, from: NodeId, view: View, out: &mut Vec<Output>) -> bool {
         let known = self.membership.view();
         let stranger = view < known || (view == known && !self.membership.is_member(from));

@@ -1,24 +1,24 @@
-//! Names of nodes, slots, ballots and proposals.
+//! Identifiers of nodes, views, slots, ballots and proposals.
 //!
-//! Every number of the protocol has a type of its own, and `Display` prints the one form that
-//! logs, transcripts and command line share: `n2`, `s17`, `v4`, `v4.b9.n2`.
+//! Each has its own type. `Display` prints the form that logs, transcripts and the command line
+//! share: `n2`, `s17`, `v4`, `v4.b9.n2`.
 
 use core::fmt;
 
 use wincode::{SchemaRead, SchemaWrite};
 
-/// Names a node of the cluster, from 1. A node id is never reused (P7).
+/// Identifies a node of the cluster, starting at 1. A node id is never reused (P7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub struct NodeId(u16);
 
 impl NodeId {
-    /// Makes the name of node `number`.
+    /// The id of node `number`.
     #[must_use]
     pub const fn new(number: u16) -> Self {
         Self(number)
     }
 
-    /// The number as it stands in settings and replies.
+    /// The plain number, for settings and replies.
     #[must_use]
     pub const fn number(self) -> u16 {
         self.0
@@ -36,7 +36,7 @@ impl fmt::Display for NodeId {
 pub struct View(u64);
 
 impl View {
-    /// Makes view `number`.
+    /// The view with this `number`.
     #[must_use]
     pub const fn new(number: u64) -> Self {
         Self(number)
@@ -70,7 +70,7 @@ impl fmt::Display for View {
     }
 }
 
-/// Position in the log of memberships, beside the data log.
+/// A position in the log of memberships, which is separate from the data log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReconfigurationSlot(u64);
 
@@ -80,9 +80,9 @@ impl fmt::Display for ReconfigurationSlot {
     }
 }
 
-/// Position in the data log, from 1.
+/// A position in the data log, starting at 1.
 ///
-/// As a watermark a slot is *exclusive*: "decided `s5`" says that slots 1 to 4 are decided.
+/// As a watermark, a slot is *exclusive*: "decided `s5`" means that slots 1 to 4 are decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub struct Slot(u64);
 
@@ -90,7 +90,7 @@ impl Slot {
     /// The first slot of every log.
     pub const FIRST: Self = Self(1);
 
-    /// Makes the slot at `position`.
+    /// The slot at `position`.
     #[must_use]
     pub const fn new(position: u64) -> Self {
         Self(position)
@@ -188,7 +188,7 @@ impl fmt::Display for Ballot {
 pub struct Incarnation(u128);
 
 impl Incarnation {
-    /// Makes an incarnation from 128 random bits; zero is not a valid one.
+    /// An incarnation from 128 random bits. Zero is not valid.
     #[must_use]
     pub const fn new(bits: u128) -> Self {
         Self(bits)
@@ -207,10 +207,10 @@ impl fmt::Display for Incarnation {
     }
 }
 
-/// Names one proposal of one node, for ever.
+/// Identifies a proposal uniquely.
 ///
-/// Sequences of one (node, incarnation) strictly increase in the order of proposing, also across
-/// restarts: the host puts a durable count of starts into the upper bits.
+/// The sequences of one (node, incarnation) strictly increase in the order of proposing, even
+/// across restarts, because the host puts a durable boot count into the upper bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub struct Origin {
     /// The node whose clients sent the commands.

@@ -1,126 +1,127 @@
-//! Every bound of this crate, with the reason for its value.
+//! The limits of this crate, with the reason for each value.
 
 use core::ops::Range;
 
 use crate::base::time::Span;
 
-/// Slots of its own that a master may have proposed beyond what is decided, exclusive.
+/// A master proposes fewer than this many slots beyond what its ballot has decided (W1).
 ///
-/// A new master decides this many slots beyond the last one that it recovered before it leads on
-/// its own; the proof that an old proposal can never be executed later rests on it
-/// (`docs/internals/proofs.md`, "Fate").
+/// A new master fills this many slots after the last recovered one before it proposes commands. The
+/// proof that an old proposal is never executed late depends on it (`docs/internals/proofs.md`,
+/// "Fate").
 pub const WINDOW_MAX: u64 = 8;
 
-/// Slots in flight where a round trip costs no more than a sync: one syncing, one on its way.
+/// Slots in flight where a round trip costs no more than a sync: one syncing and one in transit.
 pub const WINDOW_MIN: u64 = 2;
 
 /// The longest encoded message in bytes; the transport refuses longer frames.
 pub const MESSAGE_LENGTH_MAX: usize = 8 * 1024 * 1024;
 
-/// Commands in one batch, in bytes; longer commands come in parts.
+/// Bytes of commands in one batch. Longer commands are split into parts.
 ///
-/// Larger batches save hardly any syncs, but hold up what comes behind them: this one takes 200 ms
-/// on a link of 10 Mbit/s.
+/// Larger batches save few syncs but delay everything behind them. This size takes 200 ms on a link
+/// of 10 Mbit/s.
 pub const BATCH_BYTES: usize = 240 * 1024;
 
-/// Commands that wait in a leader's queue, in bytes; beyond it proposals are not taken and come
-/// again.
+/// Bytes of commands in a leader's queue. Further proposals are dropped, and their senders repeat
+/// them.
 pub const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Decided batches that a replica keeps in memory when no node that it hears from lacks them, in
-/// bytes.
+/// Bytes of decided batches that a replica keeps in memory while no connected peer is missing them.
 pub const LOG_BYTES_KEPT: usize = 4 * 1024 * 1024;
 
-/// Decided batches that a replica keeps in memory for nodes that lag, in bytes; a node that lags
-/// further is told from the log on disk, or gets a snapshot.
+/// Bytes of decided batches that a replica keeps in memory for lagging peers. A peer that lags
+/// further is served from the log on disk, or gets a snapshot.
 pub const LOG_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Batches that an acceptor accepts while it lacks earlier ones that are decided, in bytes. Beyond
-/// it the node does not vote until it has caught up, and learns from a peer's log what it left out:
-/// a gap may last for as long as a disk hangs. It is what 20 MB/s of writes come to while a
-/// snapshot of 1 GiB is sent.
+/// Bytes of batches that an acceptor accepts while it is missing earlier decided slots.
+///
+/// A gap can last as long as a disk hangs. Beyond this limit the node does not vote until it has
+/// caught up, and learns the skipped slots from a peer. The value covers 20 MB/s of writes during
+/// the transfer of a 1 GiB snapshot.
 pub const ACCEPTED_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// What acceptor and replica need to keep a pvalue, beside its batch, in bytes.
+/// Bytes that acceptor and replica need for a pvalue in addition to its batch.
 pub const PVALUE_OVERHEAD_BYTES: usize = 256;
 
-/// Decided batches in one `Learned`, in bytes; a single larger batch is sent alone.
+/// Bytes of batches in one `Learned`. A single larger batch is sent alone.
 pub const LEARNED_BYTES: usize = 256 * 1024;
 
-/// Part of a snapshot in one message, in bytes.
+/// Bytes of a snapshot in one message.
 pub const SNAPSHOT_CHUNK_BYTES: u64 = 256 * 1024;
 
-/// Parts of a snapshot that were asked for and are not written yet, in bytes: enough that neither
-/// disk nor network waits for the other, and all that a slow disk makes a node hold.
+/// Bytes of a snapshot that are requested but not yet written. This keeps both disk and network
+/// busy, and bounds the memory that a slow disk ties up.
 pub const SNAPSHOT_WINDOW_BYTES: u64 = 8 * SNAPSHOT_CHUNK_BYTES;
 
-/// Submissions that wait for their fate on one node, in bytes; beyond it new ones are refused.
+/// Bytes of submissions that wait for their outcome on one node. Further ones are refused.
 pub const SUBMISSIONS_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// Questions for a read index that a new master keeps until it serves reads; those beyond it are
-/// refused, and asked again.
+/// Read index requests that a new master defers until it serves reads. Further ones are refused,
+/// and their senders repeat them.
 pub const READS_ASKED_MAX: usize = 4096;
 
-/// Slots, views, rounds and lengths that a peer names are below this number: no cluster counts so
-/// far, and what is counted on from there does not overflow.
+/// The exclusive bound on slots, views, rounds and lengths in a message. No cluster counts this
+/// far, and counting on from here does not overflow.
 pub const NUMBERS_END: u64 = 1 << 62;
 
-/// Heartbeats from one probe of an idle disk to the next: with the usual ten in a second, a disk
-/// that hangs is noticed within ten seconds, and one that sleeps is woken no more often.
+/// Heartbeats between two probes of an idle disk. At the usual ten per second, a hung disk is
+/// detected within ten seconds, and a sleeping disk is woken no more often.
 pub const PROBE_ROUNDS: u64 = 100;
 
-/// Digests of each node that are remembered for comparison, one a second: a node that lags by more
-/// is compared once it has caught up.
+/// Digests kept per node for comparison, at one per second. A node that lags further is compared
+/// once it has caught up.
 pub const DIGESTS_KEPT: usize = 16;
 
-/// Starts of a data directory that are remembered: hundreds may pass while another member is down,
-/// and all of them fit into a handshake.
+/// Boots remembered per data directory. Hundreds can happen while another member is down, and the
+/// whole list must fit into a handshake.
 pub const STARTS_MAX: usize = 1000;
 
-/// Voters of one membership; more make every quorum slower and none safer.
+/// Voters in one membership. More would make every quorum slower and none safer.
 pub const VOTERS_MAX: usize = 7;
 
-/// Observers of one membership: the master sends every batch to each.
+/// Observers in one membership. The master sends every batch to each of them.
 pub const OBSERVERS_MAX: usize = 16;
 
-/// Ranges of node ids that a membership remembers as used, while wishes for ids are granted.
+/// Ranges of used node ids in a membership. At this limit, requests for a specific id are ignored.
 pub const ID_RANGES_MAX: usize = 16;
 
-/// Address of a member, in bytes: the longest host name with a port.
+/// Bytes in a member's address: the longest host name with a port.
 pub const ADDRESS_BYTES_MAX: usize = 255 + 6;
 
-/// Slots that an observer may lack of what is decided when it gets a vote (M6): what is in flight
-/// under load, and no more than a commander sends again soon.
+/// Decided slots that an observer may be missing when it is promoted (M6). This covers the slots in
+/// flight under load, and no more than a commander soon sends again.
 pub const PROMOTION_LAG_MAX: u64 = 2 * WINDOW_MAX;
 
 const _: () = assert!(ID_RANGES_MAX > VOTERS_MAX + 1);
 const _: () = assert!(WINDOW_MIN <= WINDOW_MAX && WINDOW_MIN > 0);
-// What an acceptor has not heard to be decided goes into one `P1b`: the slots that a master
-// recovered and proposed again, its barrier, and as many behind that.
+// The undecided pvalues of an acceptor must fit into one `P1b`: the slots that a master recovered
+// and proposed again, its barrier, and as many again after that.
 const _: () = {
     assert!(4 * WINDOW_MAX < (MESSAGE_LENGTH_MAX / BATCH_BYTES) as u64);
     assert!(LEARNED_BYTES + BATCH_BYTES < MESSAGE_LENGTH_MAX);
 };
 const _: () = assert!(LOG_BYTES_KEPT <= LOG_BYTES_MAX);
 
-/// What a wall clock can show that was ever set, in microseconds since the Unix epoch: from the
-/// beginning of 2025, before there was any release of this program, to the year 3111. Machines
-/// whose clock has lost its battery start in 1970, or when their firmware was made.
+/// The readings of a wall clock that has been set, in microseconds since the Unix epoch: from the
+/// start of 2025, before any release of this program, to the year 3111. A machine with a dead clock
+/// battery starts in 1970, or at the date of its firmware.
 pub const WALL_CLOCK_MICROS: Range<u64> = 1_735_689_600_000_000..1 << 55;
 
-/// How long a quorum of wall clocks must disagree with the date by a second or more until it steps
-/// to them. A clock is often wrong for a moment, until its own service has set it right; keys that
-/// expired meanwhile would not come back.
+/// How long a quorum of wall clocks must differ from the date by a second or more before the date
+/// steps. A clock is often wrong briefly, until its time service corrects it, and keys that expired
+/// meanwhile would not come back.
 pub const DATE_PATIENCE: Span = Span::from_millis(5000);
 
-/// An idle log moves on when the date was corrected by so many microseconds since its last batch:
-/// by no more a key that expires at a date is late. An election costs less.
+/// An idle log advances once the date has been corrected by this many microseconds since its last
+/// batch. This bounds how late a key with an absolute expiry time expires. The correction after an
+/// election is smaller.
 pub const DATE_DRIFT_MICROS: u64 = 500_000;
 
-/// How long an idle log does not move while keys are to expire, in microseconds: they may live
-/// longer by that if all nodes restart. One sync a minute costs nothing.
+/// Microseconds for which a log may stay idle while keys have a TTL. They can live this much longer
+/// if all nodes restart. One sync per minute is cheap.
 pub const IDLE_MICROS_MAX: u64 = 60_000_000;
 
-/// By how much a wall clock may be further from log time than its node wrote down, in microseconds:
-/// what is less is not written.
+/// Microseconds by which a wall clock's offset from log time may differ from the recorded offset.
+/// Smaller changes are not written.
 pub const WALL_AHEAD_ERROR_MICROS: u64 = 100_000;

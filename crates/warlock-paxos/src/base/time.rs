@@ -1,4 +1,4 @@
-//! Time as an input: the host reads clocks, the core only compares.
+//! Time as an input. The host reads the clocks, and this crate only compares readings.
 
 use core::fmt;
 
@@ -45,23 +45,23 @@ impl Instant {
     }
 }
 
-/// A length of time in nanoseconds.
+/// A duration in nanoseconds.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite,
 )]
 pub struct Span(u64);
 
 impl Span {
-    /// No time at all.
+    /// The empty duration.
     pub const ZERO: Self = Self(0);
 
-    /// `milliseconds` thousandths of a second.
+    /// A duration of `milliseconds`.
     #[must_use]
     pub const fn from_millis(milliseconds: u64) -> Self {
         Self(milliseconds.saturating_mul(1_000_000))
     }
 
-    /// `nanoseconds` thousand-millionths of a second.
+    /// A duration of `nanoseconds`.
     #[must_use]
     pub const fn from_nanos(nanoseconds: u64) -> Self {
         Self(nanoseconds)
@@ -92,37 +92,35 @@ impl Span {
     }
 }
 
-/// A stretch of the log clock that whoever was there to its end has measured with a clock of his
-/// own: each master begins one, and another when it misses a voter.
+/// A period of the log clock that every node present until its end has measured with its own clock.
+/// Each master begins a run, and another whenever it loses a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub struct Run {
     /// The ballot of the master.
     pub master: Ballot,
-    /// Counts those of one master.
+    /// Counts the runs of one master.
     pub part: u32,
 }
 
 impl Run {
-    /// That of a clock which no master has started in this cluster.
+    /// The run of a clock that no master of this cluster has started.
     pub const NONE: Self = Self::of(Ballot::ZERO);
 
-    /// The first of the master with this ballot.
+    /// The first run of the master with this ballot.
     #[must_use]
     pub const fn of(master: Ballot) -> Self {
         Self { master, part: 0 }
     }
 }
 
-/// What the clock of the replicated log shows: how far log time is, and what date that
-/// is, both in microseconds since the Unix epoch.
+/// A reading of the log clock: log time and date, both in microseconds since the Unix epoch.
 ///
-/// Log time tells how long something lasts. It never decreases along the log, and no wall clock
-/// moves it while any node runs. The date is what the wall clocks of the nodes agree on, and can be
-/// set right in both directions. The two are equal unless wall clocks were wrong.
+/// Log time measures durations. It never decreases along the log, and no wall clock moves it while
+/// any node runs. The date is the time on which the wall clocks of the nodes agree, and can be
+/// corrected in both directions. The two are equal unless wall clocks were wrong.
 ///
-/// Without a master the clock falls behind, and nobody may be able to tell for how long it stood
-/// still. So it has [runs](Run), and what was read in an earlier one says nothing of what is in the
-/// log since.
+/// Without a master the clock falls behind, possibly by an unknown amount. It is therefore divided
+/// into [runs](Run). A reading from an earlier run is not comparable with later batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub struct LogTime {
     run: Run,
@@ -137,7 +135,7 @@ impl LogTime {
     /// Bytes of the encoded form.
     pub const LENGTH: usize = 8 + 8 + 2 + 4 + 8 + 8;
 
-    /// The date goes back only by this much or more; by less it waits.
+    /// The smallest backward step of the date. For a smaller correction, the date stands still.
     pub(crate) const STEP: Span = Span::from_millis(1000);
 
     /// `microseconds` after the Unix epoch, as log time and as date, in no run of the clock.
@@ -158,13 +156,13 @@ impl LogTime {
         Self { run, ..self }
     }
 
-    /// The run in which the clock showed this.
+    /// The run in which the reading was taken.
     #[must_use]
     pub const fn run(self) -> Run {
         self.run
     }
 
-    /// What the clock shows at this date, if that is ahead of it by as much as here.
+    /// The reading at another date, with the same offset between date and log time.
     #[must_use]
     pub const fn on(self, date_micros: u64) -> Self {
         let micros = date_micros.saturating_add_signed(self.date_ahead().saturating_neg());
@@ -206,7 +204,7 @@ impl LogTime {
         self.date_micros
     }
 
-    /// The highest number in it, for bounds.
+    /// The highest number in the reading, for validation.
     pub(crate) fn highest_number(self) -> u64 {
         let Ballot { view, round, .. } = self.run.master;
         self.micros.max(self.date_micros).max(view.number()).max(round)
@@ -233,7 +231,8 @@ impl LogTime {
         }
     }
 
-    /// The lower log time and the earlier date of two readings; of different runs the later one.
+    /// The lower log time and the earlier date of two readings. If their runs differ, the reading
+    /// of the later run.
     pub(crate) fn lower(self, other: Self) -> Self {
         if self.run != other.run {
             return if self.run > other.run { self } else { other };
@@ -242,10 +241,11 @@ impl LogTime {
         Self { run: self.run, micros, date_micros: self.date_micros.min(other.date_micros) }
     }
 
-    /// What the log shows once a batch stamped `next` is applied after this reading. Log time never
-    /// goes back: a stamp of less is of a master that did not know yet how far the log had come. A
-    /// date that is corrected by little does not go back either, so that whoever asks twice is
-    /// answered in order.
+    /// The time of the log once a batch stamped `next` is applied after this reading.
+    ///
+    /// Log time never goes back: a lower stamp comes from a master that did not yet know how far
+    /// the log had come. A small correction does not move the date back either, so that successive
+    /// queries see ordered times.
     #[must_use]
     pub fn then(self, next: Self) -> Self {
         let run = self.run.max(next.run);

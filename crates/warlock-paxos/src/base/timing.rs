@@ -1,8 +1,8 @@
-//! Spans that the protocol depends on, and the relations between them that make it safe.
+//! The durations that the protocol depends on, and the relations between them that make it safe.
 
 use crate::base::time::{Instant, Span};
 
-/// The tunable spans of one cluster; every node must have the same.
+/// The tunable durations of a cluster. They must be equal on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timing {
     lease: Span,
@@ -10,16 +10,16 @@ pub struct Timing {
     clock_error_per_mille: u64,
 }
 
-/// Why spans do not fit together.
+/// Why durations are inconsistent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum TimingError {
     /// The lease must outlast several heartbeats, or one lost message ends it.
     #[error("the lease must be at least 3 heartbeats long")]
     LeaseTooShort,
-    /// A clock error of a fifth leaves nothing of the lease.
+    /// A clock error of 20 % leaves nothing of the lease.
     #[error("the clock error must be below 200 per mille")]
     ClockErrorTooLarge,
-    /// A heartbeat must take some time.
+    /// The heartbeat interval is too short.
     #[error("the heartbeat must be at least 1 ms")]
     NoHeartbeat,
 }
@@ -32,7 +32,7 @@ impl Timing {
         clock_error_per_mille: 50,
     };
 
-    /// Takes the spans if they fit together.
+    /// Validates the durations.
     ///
     /// # Errors
     /// [`TimingError`] with the relation that does not hold.
@@ -53,7 +53,7 @@ impl Timing {
         Ok(Self { lease, heartbeat, clock_error_per_mille })
     }
 
-    /// Length of the lease as it is granted.
+    /// The nominal lease duration L.
     #[must_use]
     pub const fn lease(&self) -> Span {
         self.lease
@@ -77,20 +77,19 @@ impl Timing {
         sent.after(self.lease.per_mille(1000 - self.clock_error_per_mille))
     }
 
-    /// What the clock of any other node has counted at least while that of this node counted
-    /// `span`.
+    /// The least that any other node's clock has advanced while this node's advanced by `span`.
     pub(crate) const fn least_elsewhere(&self, span: Span) -> Span {
         span.per_mille(1000 - 2 * self.clock_error_per_mille)
     }
 
-    /// How long a node that stopped answering still counts as connected, and a master that stopped
-    /// being heard as master.
+    /// The timeout of the failure detector: how long a silent node still counts as connected, or as
+    /// master.
     #[must_use]
     pub const fn patience(&self) -> Span {
         self.lease.per_mille(800)
     }
 
-    /// How long a role waits for an answer before it asks again.
+    /// How long a role waits for a reply before it repeats a request.
     #[must_use]
     pub const fn retry(&self) -> Span {
         self.heartbeat.per_mille(500)

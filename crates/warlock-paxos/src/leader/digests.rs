@@ -1,8 +1,8 @@
-//! Whose state is right. All replicas compute the same from the log, so at the same slot their
-//! digests are equal, unless the memory of one is damaged; and that may be the master's.
+//! Compares the digests of the replicas' states.
 //!
-//! What most say is right. Whoever a majority contradicts is wrong, and if there is no majority
-//! nobody is taken for right: the state of each may be the wrong one.
+//! All replicas compute the same state from the log, so their digests at a slot are equal unless a
+//! node's memory is damaged. That node may be the master. The majority's digest is correct. Without
+//! a majority, every state is unconfirmed.
 
 use alloc::collections::BTreeMap;
 
@@ -11,20 +11,21 @@ use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::DIGESTS_KEPT;
 use crate::membership::Membership;
 
-/// The digests of all nodes that were heard lately.
+/// The recent digests of all nodes.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Digests {
     said: BTreeMap<NodeId, BTreeMap<Slot, u64>>,
-    /// The newest slot that each node was judged at, and the newest at which it was right.
+    /// For each node, the newest slot at which it was judged, and the newest at which it was
+    /// correct.
     judged: BTreeMap<NodeId, (Slot, Option<Slot>)>,
 }
 
 impl Digests {
-    /// Takes note of what a node says of its state before `slot`.
+    /// Records the digest of a node's state before `slot`.
     pub(super) fn note(&mut self, node: NodeId, slot: Slot, digest: u64) {
         let said = self.said.entry(node).or_default();
         if said.last_key_value().is_some_and(|(&last, _)| slot < last) {
-            // It has started again, and computes its state anew.
+            // The node has restarted and is computing its state again.
             self.forget(node);
         }
         let said = self.said.entry(node).or_default();
@@ -34,25 +35,27 @@ impl Digests {
         }
     }
 
-    /// Nothing that was said of the state of a node is true of the one that it has now.
+    /// Forgets the digests of a node whose state was replaced.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.said.remove(&node);
         self.judged.remove(&node);
     }
 
-    /// What the node said last.
+    /// The newest digest of `node`.
     pub(super) fn newest(&self, node: NodeId) -> Option<(Slot, u64)> {
         let (&slot, &digest) = self.said.get(&node)?.last_key_value()?;
         Some((slot, digest))
     }
 
-    /// The newest slot before which the state of a node was that of a majority, since its start.
+    /// The newest slot before which the state of `node` matched the majority, since that node
+    /// started.
     pub(super) fn right(&self, node: NodeId) -> Option<Slot> {
         self.judged.get(&node).and_then(|&(_, right)| right)
     }
 
-    /// Judges whoever has said anything of its state before `slot`: what is wrong with it, if
-    /// anything is. Who stands alone is not judged, nor whoever was judged at a later slot.
+    /// Judges each node that has a digest for `slot`, and yields its fault, if any. Yields nothing
+    /// if the digests agree without being a quorum, and skips nodes that were judged at a later
+    /// slot.
     pub(super) fn judge(
         &mut self,
         slot: Slot,
@@ -99,7 +102,7 @@ mod tests {
 
     const SLOT: Slot = Slot::new(9);
 
-    /// What comes of it when nodes 1, 2 ... of so many voters say these digests.
+    /// The verdicts when nodes 1, 2 and so on report these digests.
     fn judged(voters: u16, digests: &[u64]) -> Vec<Option<Fault>> {
         let membership = Membership::new(View::new(1), (1..=voters).map(NodeId::new));
         let mut compared = Digests::default();

@@ -1,10 +1,7 @@
-//! What a node sees of the others, and whether it may stand for election (OmniPaxos' ballot leader
-//! election, carried over): heartbeat round trips say who is connected, standings say who is happy.
+//! Detects which peers are reachable and which node is the master.
 //!
-//! A node scouts only if it is connected to a quorum, sees no master that has a quorum, and nobody
-//! it hears from does. So neither a half-connected node deposes a working master, nor do the ends
-//! of a chain depose each other for ever, nor does a cluster wait for a master that lost its
-//! quorum.
+//! Only the round trip of a heartbeat proves a connection. Who is master follows from the
+//! [`Standing`] in the heartbeats that arrive.
 
 use alloc::collections::{BTreeMap, VecDeque};
 
@@ -15,19 +12,19 @@ use crate::membership::Membership;
 use crate::role::output::Mastership;
 use crate::wire::message::Standing;
 
-/// Heartbeats whose answers still say something about the present.
+/// How many heartbeat rounds can still be answered.
 const ROUNDS_REMEMBERED: usize = 32;
 
 #[derive(Clone, Debug, Default, Hash)]
 struct Peer {
     round_trip: Option<Instant>,
     heard: Option<(Instant, Standing)>,
-    /// Its acceptor promises nothing for a while, as it has just started (L2).
+    /// The peer's acceptor has just started, and promises nothing yet (L2).
     silent: bool,
     support: Support,
 }
 
-/// What one node knows of the others.
+/// What one node has recently heard from its peers.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct FailureDetector {
     node: NodeId,
@@ -46,8 +43,8 @@ impl FailureDetector {
         Self { node, patience, peers, rounds, released, view }
     }
 
-    /// Goes on with the nodes of a new membership: what is known of those that stay is kept, and
-    /// who leads in an older view is no master any more (M4).
+    /// Switches to a new membership. What is known of the remaining peers is kept, but a master of
+    /// an older view no longer counts (M4).
     pub(super) fn enter(&mut self, membership: &Membership) {
         self.peers.retain(|&node, _| membership.is_member(node));
         for &other in membership.others(self.node).iter() {
@@ -67,7 +64,7 @@ impl FailureDetector {
         self.rounds.push_back((number, sent));
     }
 
-    /// A round trip proves the connection as of when the round was sent.
+    /// Records a round trip, which proves the connection as of the time when the round was sent.
     pub(super) fn note_ack(&mut self, from: NodeId, number: u64) {
         let sent = self.rounds.iter().find(|(round, _)| *round == number).map(|&(_, sent)| sent);
         if let (Some(peer), Some(sent)) = (self.peers.get_mut(&from), sent) {
@@ -81,7 +78,7 @@ impl FailureDetector {
         }
     }
 
-    /// Whether the node said lately that it can promise a ballot.
+    /// Whether the last reply of `node` showed that it can promise a ballot.
     pub(super) fn may_promise(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| !peer.silent)
     }
@@ -98,7 +95,7 @@ impl FailureDetector {
         }
     }
 
-    /// What each other member supports; `None` for one that was not heard lately.
+    /// What each peer supports; `None` for one that has not been heard recently.
     pub(super) fn supports(&self, now: Instant) -> impl Iterator<Item = Option<Support>> {
         self.peers.values().map(move |peer| {
             let is_heard = peer.heard.is_some_and(|(at, _)| now.since(at) < self.patience);
@@ -106,12 +103,13 @@ impl FailureDetector {
         })
     }
 
-    /// A closed connection is no proof, but a reason not to wait for silence.
+    /// Treats `node` as down without waiting for the timeout, although a closed connection is no
+    /// proof.
     pub(super) fn note_down(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             *peer = Peer::default();
         }
-        // Who followed it may lose it as well.
+        // Its followers have probably lost it too, so they are no relays.
         for peer in self.peers.values_mut() {
             if let Some((_, Standing::Follower { ballot, barrier })) = &mut peer.heard {
                 *barrier = barrier.filter(|_| ballot.node != node);
@@ -119,12 +117,12 @@ impl FailureDetector {
         }
     }
 
-    /// The master of `ballot` gave up: what still calls it master is old.
+    /// Records that the master of `ballot` has given up. Heartbeats that still name it are stale.
     pub(super) fn note_released(&mut self, ballot: Ballot) {
         self.released = self.released.max(ballot);
     }
 
-    /// The master with the highest ballot that says of itself that it has a quorum.
+    /// The ballot and barrier of the highest master that claims to have a quorum.
     pub(super) fn master(&self, now: Instant) -> Option<(Ballot, Slot)> {
         self.heard(now)
             .filter_map(|(_, standing)| match standing {
@@ -135,9 +133,8 @@ impl FailureDetector {
             .max()
     }
 
-    /// The master with the highest ballot to which another node passes on what it is heard_at.
-    /// Nobody
-    /// says so who needs a detour too: so nothing goes round in circles.
+    /// The highest master that is reachable through a relay. A node that needs a relay itself does
+    /// not offer to be one, so messages cannot loop.
     pub(super) fn relay(&self, now: Instant) -> Option<Mastership> {
         let heard = self.master(now).map(|(ballot, _)| ballot);
         let relays = self.peers.iter().filter_map(|(&via, peer)| {
@@ -145,7 +142,7 @@ impl FailureDetector {
             let Standing::Follower { ballot, barrier: Some(barrier) } = standing else {
                 return None;
             };
-            // All miss a master that is gone at the same time: what they said before is void.
+            // All nodes lose a dead master at the same time, so their earlier reports are stale.
             let last = self.peers.get(&ballot.node)?.heard;
             let missed = last.map_or(heard_at, |(at, _)| at.after(self.patience));
             let is_current = heard == Some(ballot) || heard_at >= missed;
@@ -156,7 +153,7 @@ impl FailureDetector {
         relays.max_by_key(|relay| relay.ballot)
     }
 
-    /// Whether anybody that is heard is, or sees, a master with a quorum.
+    /// Whether any peer that was heard recently is a master with a quorum, or sees one.
     pub(super) fn any_sees_master(&self, now: Instant) -> bool {
         self.heard(now).any(|(_, standing)| match standing {
             Standing::Master { ballot, .. } | Standing::Follower { ballot, .. } => {
@@ -166,12 +163,12 @@ impl FailureDetector {
         })
     }
 
-    /// Whether round trips with enough nodes for an election, this one included, succeeded lately.
+    /// Whether the reachable nodes, including this one, are enough for an election.
     pub(super) fn is_quorum_connected(&self, now: Instant, membership: &Membership) -> bool {
         membership.is_election_quorum(|node| self.reaches(now, node))
     }
 
-    /// Whether a round trip with `node` succeeded lately; this node reaches itself.
+    /// Whether a round trip with `node` has succeeded recently. This node reaches itself.
     pub(super) fn reaches(&self, now: Instant, node: NodeId) -> bool {
         let peer = self.peers.get(&node).and_then(|peer| peer.round_trip);
         node == self.node || peer.is_some_and(|at| now.since(at) < self.patience)
@@ -184,16 +181,15 @@ impl FailureDetector {
         })
     }
 
-    /// Whether heartbeats to `node` have not made the round trip for as long as it takes to miss
-    /// somebody: it may be heard, but does not hear. Of a node that was not asked for so long
-    /// nothing is known.
+    /// Whether `node` has answered no heartbeat for the whole timeout. It may still be heard, but
+    /// it does not hear this node. False until this node has sent heartbeats for that long.
     pub(super) fn is_deaf(&self, now: Instant, node: NodeId) -> bool {
         let asked = self.rounds.front().is_some_and(|(_, sent)| now.since(*sent) >= self.patience);
         let answers = self.connected(now).any(|connected| connected == node);
         asked && node != self.node && !answers
     }
 
-    /// Whether a heartbeat of `node` came lately, whatever it said.
+    /// Whether any heartbeat of `node` has arrived recently.
     pub(super) fn hears(&self, now: Instant, node: NodeId) -> bool {
         self.heard(now).any(|(heard, _)| heard == node)
     }

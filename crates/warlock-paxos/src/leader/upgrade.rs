@@ -4,7 +4,7 @@ use crate::base::time::Instant;
 use crate::wire::batch::FeatureVersion;
 use crate::wire::message::Heartbeat;
 
-/// What a node says about feature versions in its heartbeats.
+/// The feature versions that a node supports, as its heartbeats report them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Support {
     /// The newest version that its program supports.
@@ -21,8 +21,8 @@ impl Support {
     }
 }
 
-/// The part of a leader that deals with feature versions. Its methods take what the other members
-/// support, with `None` for one that was not heard lately.
+/// The leader's policy for feature versions. Its methods take what the other members support, with
+/// `None` for one that has not been heard recently.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Upgrade {
     own: Support,

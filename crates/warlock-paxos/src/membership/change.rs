@@ -1,4 +1,4 @@
-//! Changes of the membership that a host may ask for, and the answers.
+//! The membership changes that a host can request, and their outcomes.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,39 +10,39 @@ use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
 use crate::membership::used_ids::UsedIds;
 use crate::membership::{Member, Membership, MembershipRecord, Seat};
 
-/// What shall become of the membership.
+/// A change of the membership.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// A new node learns and applies everything, without a vote (M6).
+    /// Adds a node that learns and applies everything, but has no vote (M6).
     AddObserver {
-        /// The id that it wishes for; it gets another one if that was ever used (P7).
+        /// The requested id. If that was ever used, the node gets another one (P7).
         wish: Option<NodeId>,
-        /// Where others reach it.
+        /// The node's address for peers.
         address: String,
-        /// Its data directory.
+        /// The node's data directory.
         incarnation: Incarnation,
     },
-    /// An observer that is caught up and running gets a vote (M6).
+    /// Gives a vote to an observer that is running and caught up (M6).
     Promote {
         /// The observer.
         node: NodeId,
     },
-    /// A node goes for ever, be it voter or observer. A master may be asked to remove itself.
+    /// Removes a voter or an observer permanently. A master can remove itself.
     Remove {
         /// The node.
         node: NodeId,
     },
-    /// The voters shall be exactly these: observers among them are promoted, voters that are not
-    /// among them go. Several at once, in one transition.
+    /// Replaces the voters in one transition: listed observers are promoted, and unlisted voters
+    /// are removed.
     SetVoters {
         /// The new voters, in any order.
         voters: Vec<NodeId>,
     },
-    /// A node is reached at another address from now on.
+    /// Changes the address of a node.
     Readdress {
         /// The node.
         node: NodeId,
-        /// Where others reach it.
+        /// The node's new address for peers.
         address: String,
     },
 }
@@ -64,24 +64,24 @@ impl fmt::Display for Change {
     }
 }
 
-/// A change with the view that the asker saw: it is refused if that is not in force (M1).
+/// A change with the view that the requester saw. It is refused unless that view is in force (M1).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChangeRequest {
-    /// The view in force, as the asker knows it.
+    /// The view that the requester takes to be in force.
     pub view: View,
-    /// What shall be.
+    /// The requested change.
     pub change: Change,
 }
 
-/// What became of a [`ChangeRequest`].
+/// The outcome of a [`ChangeRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Verdict {
-    /// It is decided, and this membership in force. If that is transitional, the master makes it
-    /// stable by itself in the view after it.
+    /// The change is decided, and this membership is in force. If it is transitional, the master
+    /// proposes the stable one by itself.
     Decided(Membership),
-    /// It was not proposed and never will be.
+    /// The change was not proposed and never will be.
     Refused(Refusal),
-    /// It was proposed, but this node stopped being master: it may or may not come into force.
+    /// The change was proposed, but the master stepped down. It may or may not come into force.
     Unknown,
 }
 
@@ -98,43 +98,43 @@ impl fmt::Display for Verdict {
 /// Why a change was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
-    /// This node is not master; ask the one named.
+    /// This node is not the master.
     NotMaster {
         /// The master, as far as this node sees one.
         master: Option<NodeId>,
     },
-    /// The master has not yet secured what earlier masters decided (M3): ask again at once.
+    /// The master has not yet secured what earlier masters decided (M3). Retry at once.
     NotSettled,
-    /// Another change is in flight (M1), or the membership is still transitional: ask again soon.
+    /// Another change is in flight (M1), or the membership is still transitional. Retry soon.
     ChangeInFlight,
-    /// The membership has changed since the asker looked at it (M1).
+    /// The membership has changed since the requester read it (M1).
     WrongView {
         /// The view in force.
         in_force: View,
     },
-    /// Of the new voters fewer answer and are well than would be a quorum.
+    /// Fewer than a quorum of the new voters are reachable and healthy.
     WouldLoseQuorum {
-        /// New voters that can be counted on now.
+        /// How many new voters count now.
         present: usize,
         /// How many a quorum needs.
         quorum: usize,
-        /// One that answers and yet does not count.
+        /// A voter that responds but does not count, and its fault.
         faulty: Option<(NodeId, Fault)>,
     },
     /// Every id was used before (P7).
     NoIdLeft,
-    /// The node is no member.
+    /// The node is not a member.
     UnknownNode {
         /// The node.
         node: NodeId,
     },
     /// Nothing would change.
     NoChange,
-    /// The node has not caught up (M6): ask again when it has.
+    /// The node has not caught up (M6). Retry once it has.
     NotCaughtUp {
         /// The node.
         node: NodeId,
-        /// Every slot below is durable there, as far as the master knows.
+        /// Every slot below is durable on the node, as far as the master knows.
         held: Slot,
         /// Every slot below is decided.
         decided: Slot,
@@ -144,18 +144,18 @@ pub enum Refusal {
         /// The node.
         node: NodeId,
     },
-    /// The node answers, but something is wrong with it.
+    /// The node responds, but has a fault.
     Faulty {
         /// The node.
         node: NodeId,
-        /// What is wrong.
+        /// The node's fault.
         fault: Fault,
     },
-    /// The node was looked for at its new address, and is not there.
+    /// The node was not found at its new address.
     NotThere {
         /// The node.
         node: NodeId,
-        /// Where it was looked for.
+        /// The address that was probed.
         address: String,
         /// What was found instead.
         found: String,
@@ -171,7 +171,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Whether the same change may be granted a little later, or to somebody who looked again.
+    /// Whether the refusal is temporary, so that a retry with the current view may succeed.
     #[must_use]
     pub const fn passes(&self) -> bool {
         match self {
@@ -237,8 +237,8 @@ impl fmt::Display for Refusal {
 }
 
 impl Membership {
-    /// The membership that would follow this one by `change`, as far as the membership alone can
-    /// tell: for a `--dry-run`, and as the first step of the master.
+    /// The membership that results from `change`. This checks only the membership itself, for a
+    /// `--dry-run` and as the master's first step.
     ///
     /// # Errors
     /// The [`Refusal`].
@@ -277,7 +277,7 @@ impl Membership {
         self.followed_by(members, used)
     }
 
-    /// Makes a transition of it if the voters differ.
+    /// Builds the next membership, which is transitional if the voters differ.
     fn followed_by(&self, mut members: Vec<Member>, used: UsedIds) -> Result<Self, Refusal> {
         let count = |seat| members.iter().filter(|member| member.seat == seat).count();
         let voters = count(Seat::Voter);
@@ -294,7 +294,7 @@ impl Membership {
         }
         let votes = |member: &Member| member.seat == Seat::Voter;
         let transitional = members.iter().any(|member| votes(member) != self.is_voter(member.node));
-        // An observer that goes has no vote that anybody would have to remember.
+        // A removed observer is dropped at once, because it had no vote.
         members.retain(|member| member.seat != Seat::Leaving || self.is_voter(member.node));
         for member in &mut members {
             member.voted = transitional && self.is_voter(member.node);

@@ -1,8 +1,8 @@
-//! Who votes, who watches, and what a quorum is (P4, M2).
+//! The members of a cluster, and its quorums (P4, M2).
 //!
-//! A membership is the content of one reconfiguration slot and never changes. In a *transitional*
-//! one the voters differ from those before, whom it names: an election needs a majority of both,
-//! everything else a majority of the new ones (M2).
+//! A membership is the immutable content of one reconfiguration slot. In a *transitional*
+//! membership the voters differ from the previous voters, which it also lists. There an election
+//! needs a majority of both, and everything else a majority of the new voters (M2).
 
 pub(crate) mod change;
 pub(crate) mod tally;
@@ -19,14 +19,14 @@ use crate::base::ids::{Incarnation, NodeId, View};
 use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
 use crate::membership::used_ids::UsedIds;
 
-/// What a node is in a membership.
+/// The function of a node in a membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub enum Seat {
-    /// It has a vote.
+    /// The node votes.
     Voter,
-    /// It learns and applies everything and never counts (M6).
+    /// The node learns and applies everything, but never counts towards a quorum (M6).
     Observer,
-    /// It had a vote in the view before and is on its way out.
+    /// The node voted in the previous view and is being removed.
     Leaving,
 }
 
@@ -43,32 +43,32 @@ impl fmt::Display for Seat {
 /// One node of a membership.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Member {
-    /// Its name, never given twice (P7).
+    /// The node's id, which is never reused (P7).
     pub node: NodeId,
-    /// What it is.
+    /// The node's function.
     pub seat: Seat,
-    /// Whether it had a vote in the view before; set in transitional memberships only (M2).
+    /// Whether the node voted in the previous view. Set only in transitional memberships (M2).
     pub voted: bool,
-    /// Where other nodes reach it, `host:port`.
+    /// The node's address for peers, as `host:port`.
     pub address: String,
-    /// Its data directory (P7).
+    /// The node's data directory (P7).
     pub incarnation: Incarnation,
 }
 
-/// The plain content of a membership, as it stands in messages and records.
+/// A membership as it is stored and sent, before validation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct MembershipRecord {
     /// Number of the view, equal to the reconfiguration slot that decides it.
     pub view: View,
-    /// The voters differ from those of the view before, which the members name (M2).
+    /// The voters differ from those of the previous view, which [`Member::voted`] marks (M2).
     pub transitional: bool,
-    /// The ids that any node ever had: a newcomer gets another one (P7).
+    /// Every id that a node has ever had. A joining node gets another one (P7).
     pub used: UsedIds,
-    /// The nodes by id.
+    /// The members, sorted by id.
     pub members: Vec<Member>,
 }
 
-/// Why a charter is no membership.
+/// Why a [`MembershipRecord`] is not a valid membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[error("malformed membership: {0}")]
 pub struct MalformedMembership(&'static str);
@@ -113,20 +113,20 @@ impl MembershipRecord {
 struct Body {
     record: MembershipRecord,
     voters: Arc<[NodeId]>,
-    /// The voters of the view before, in a transitional membership.
+    /// The voters of the previous view, in a transitional membership.
     previous: Option<Arc<[NodeId]>>,
-    /// Whose promises count: all voters, new and previous.
+    /// The nodes whose promises count: current and previous voters.
     electors: Arc<[NodeId]>,
     everyone: Arc<[NodeId]>,
 }
 
-/// The content of one view; cheap to clone.
+/// The validated membership of one view. It is cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Membership(Arc<Body>);
 
 impl Membership {
-    /// The stable membership of `view` with these voters, in any order, each of whom has the data
-    /// directory of its own number and no address: for models and tests.
+    /// A stable membership for models and tests. Each voter has no address, and its id as its
+    /// incarnation.
     ///
     /// # Panics
     /// Without a single voter.
@@ -137,8 +137,8 @@ impl Membership {
             .expect("P4: a membership without voters has no quorum")
     }
 
-    /// The stable membership of `view` with these voters, in any order, their addresses and their
-    /// data directories: what the founders of a cluster agree on.
+    /// The stable membership on which the initial members of a cluster agree. `voters` gives their
+    /// ids, addresses and data directories, in any order.
     ///
     /// # Errors
     /// [`MalformedMembership`] without a single voter, with too many, or with one named twice.
@@ -160,8 +160,8 @@ impl Membership {
         Self::from_record(MembershipRecord { view, transitional: false, used, members })
     }
 
-    /// What a node starts from that was told of no membership yet: it votes for nobody, asks
-    /// nobody, and waits until a member tells it the one in force.
+    /// The membership of a node that knows none yet. That node neither votes nor sends requests
+    /// until a member sends it the one in force.
     #[must_use]
     pub fn unknown() -> Self {
         let nobody: Arc<[NodeId]> = Arc::new([]);
@@ -180,10 +180,10 @@ impl Membership {
         }))
     }
 
-    /// Takes a charter if it holds together.
+    /// Validates `record`.
     ///
     /// # Errors
-    /// [`MalformedMembership`] if not.
+    /// [`MalformedMembership`] if it is inconsistent or exceeds a limit.
     pub fn from_record(record: MembershipRecord) -> Result<Self, MalformedMembership> {
         record.check()?;
         let voters = record.nodes(|member| member.seat == Seat::Voter);
@@ -193,12 +193,12 @@ impl Membership {
         Ok(Self(Arc::new(Body { record, voters, previous, electors, everyone })))
     }
 
-    /// What the protocol itself makes of a membership is one.
+    /// Takes a record that the protocol itself has built, and that must therefore be valid.
     pub(crate) fn checked(record: MembershipRecord) -> Self {
         Self::from_record(record).unwrap_or_else(|error| panic!("M1: {error}"))
     }
 
-    /// The plain content.
+    /// The form that is stored and sent.
     #[must_use]
     pub fn record(&self) -> &MembershipRecord {
         &self.0.record
@@ -210,50 +210,50 @@ impl Membership {
         self.0.record.view
     }
 
-    /// The voters by node id.
+    /// The voters, sorted by id.
     #[must_use]
     pub fn voters(&self) -> &Arc<[NodeId]> {
         &self.0.voters
     }
 
-    /// The voters of the view before, if this one is transitional (M2).
+    /// The voters of the previous view, if this one is transitional (M2).
     #[must_use]
     pub fn previous(&self) -> Option<&Arc<[NodeId]>> {
         self.0.previous.as_ref()
     }
 
-    /// Whether the voters differ from those of the view before, so that the next change must be the
-    /// one that makes the membership stable (M3).
+    /// Whether the voters differ from the previous ones, so that the stable membership must follow
+    /// next (M3).
     #[must_use]
     pub fn is_transitional(&self) -> bool {
         self.0.record.transitional
     }
 
-    /// Whose promises count: the voters, and those of the view before while that counts too.
+    /// The nodes whose promises count: the voters and, in a transition, the previous voters.
     #[must_use]
     pub fn electors(&self) -> &Arc<[NodeId]> {
         &self.0.electors
     }
 
-    /// Voters, observers, and those that are leaving.
+    /// All members: voters, observers and leaving nodes.
     #[must_use]
     pub fn everyone(&self) -> &Arc<[NodeId]> {
         &self.0.everyone
     }
 
-    /// Everyone but `node`.
+    /// All members except `node`.
     #[must_use]
     pub fn others(&self, node: NodeId) -> Arc<[NodeId]> {
         self.everyone().iter().copied().filter(|&other| other != node).collect()
     }
 
-    /// The nodes with all that is known of them, by id.
+    /// The entries of all members, sorted by id.
     #[must_use]
     pub fn members(&self) -> &[Member] {
         &self.0.record.members
     }
 
-    /// What is known of `node`, if it is a member.
+    /// The entry of `node`, if it is a member.
     #[must_use]
     pub fn member(&self, node: NodeId) -> Option<&Member> {
         let members = self.members();
@@ -261,7 +261,7 @@ impl Membership {
         Some(&members[index])
     }
 
-    /// Whether nobody but this node is a member, or ever was.
+    /// Whether `node` is the only member that the cluster has ever had.
     #[must_use]
     pub fn has_only_had(&self, node: NodeId) -> bool {
         *self.used_ids() == UsedIds::of([node])
@@ -286,7 +286,7 @@ impl Membership {
         self.0.voters.binary_search(&node).is_ok()
     }
 
-    /// Whether the promise of `node` counts, and so whether it may stand for election.
+    /// Whether the promise of `node` counts, and so whether it may campaign.
     #[must_use]
     pub fn is_elector(&self, node: NodeId) -> bool {
         self.0.electors.binary_search(&node).is_ok()
@@ -298,8 +298,8 @@ impl Membership {
         self.0.everyone.binary_search(&node).is_ok()
     }
 
-    /// Whether the node with this data directory is part of the view (P7): one that came back with
-    /// another directory is not the member of its name.
+    /// Whether `node` with this data directory is part of the view (P7). A node that returns with
+    /// another directory is not the same member.
     #[must_use]
     pub fn admits(&self, node: NodeId, incarnation: Incarnation) -> bool {
         self.member(node).is_some_and(|member| member.incarnation == incarnation)
@@ -311,20 +311,21 @@ impl Membership {
         majority_of(self.0.voters.len())
     }
 
-    /// Whether those of whom `belongs` is true are a majority of the voters: enough to choose (P4).
+    /// Whether the nodes that satisfy `belongs` are a majority of the voters, which is enough to
+    /// choose a value (P4).
     pub fn is_quorum(&self, belongs: impl Fn(NodeId) -> bool) -> bool {
         has_majority(&self.0.voters, belongs)
     }
 
-    /// Whether those of whom `belongs` is true are enough to promise a ballot: a majority of the
-    /// voters, and of the previous voters too while those count (M2).
+    /// Whether the nodes that satisfy `belongs` can elect a master: a majority of the voters and,
+    /// in a transition, of the previous voters (M2).
     pub fn is_election_quorum(&self, belongs: impl Fn(NodeId) -> bool) -> bool {
         let previous = self.0.previous.as_ref().filter(|_| !mutant!(NoOldMajority));
         self.is_quorum(&belongs) && previous.is_none_or(|nodes| has_majority(nodes, &belongs))
     }
 
-    /// Whether those of whom `belongs` is true could do anything without everybody else: choose in
-    /// this view, or have chosen in the one before while that counts too.
+    /// Whether the nodes that satisfy `belongs` could choose a value on their own, in this view or,
+    /// in a transition, in the previous one.
     pub fn has_any_quorum(&self, belongs: impl Fn(NodeId) -> bool) -> bool {
         let previous = self.0.previous.as_ref();
         self.is_quorum(&belongs) || previous.is_some_and(|nodes| has_majority(nodes, &belongs))
@@ -348,8 +349,8 @@ impl Membership {
         Self::checked(record)
     }
 
-    /// Whether `next` may follow this one: the view after it, no id lost from memory, and, if the
-    /// voters change, a transition that names them (M1, M2, M3, P7).
+    /// Whether `next` may follow this membership: it has the next view, forgets no used id, and
+    /// changes the voters only through a transition (M1, M2, M3, P7).
     #[must_use]
     pub fn may_be_followed_by(&self, next: &Self) -> bool {
         let named = match (self.is_transitional(), next.previous()) {

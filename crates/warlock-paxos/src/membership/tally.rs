@@ -6,14 +6,15 @@ use alloc::vec::Vec;
 use super::Membership;
 use crate::base::ids::NodeId;
 
-/// Which voters answered one question. Answers of others, and second answers, never count (P4).
+/// The nodes that have answered one request. Duplicate replies and replies of non-electors never
+/// count (P4).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Tally {
     answered: BTreeSet<NodeId>,
 }
 
 impl Tally {
-    /// Counts `node` if its answer counts and it has not answered yet; says whether it counted.
+    /// Counts `node` if it is an elector and has not answered yet. Returns whether it counted.
     pub fn add(&mut self, membership: &Membership, node: NodeId) -> bool {
         let counted = match mutant!(DuplicateAnswersCount) && self.contains(node) {
             false => node,
@@ -23,7 +24,7 @@ impl Tally {
         counts && self.answered.insert(counted)
     }
 
-    /// Whether a majority of the voters answered: enough to choose, and for the lease.
+    /// Whether a majority of the voters has answered, which chooses a value or grants the lease.
     #[must_use]
     pub fn is_quorum(&self, membership: &Membership) -> bool {
         if mutant!(ObserverCounts) {
@@ -32,8 +33,8 @@ impl Tally {
         membership.is_quorum(|node| self.contains(node))
     }
 
-    /// Whether enough answered for an election: in a transitional view also a majority of the
-    /// previous voters (M2).
+    /// Whether the replies elect a master. In a transition that needs a majority of the previous
+    /// voters too (M2).
     #[must_use]
     pub fn is_election_quorum(&self, membership: &Membership) -> bool {
         self.is_quorum(membership) && membership.is_election_quorum(|node| self.contains(node))
@@ -45,13 +46,13 @@ impl Tally {
         self.answered.contains(&node)
     }
 
-    /// Whether everybody whose promise counts answered.
+    /// Whether every elector has answered.
     #[must_use]
     pub fn is_complete(&self, membership: &Membership) -> bool {
         membership.electors().iter().all(|&elector| self.contains(elector))
     }
 
-    /// Those whose promise counts and that have not answered.
+    /// The electors that have not answered.
     #[must_use]
     pub fn missing(&self, membership: &Membership) -> Vec<NodeId> {
         membership.electors().iter().copied().filter(|&node| !self.contains(node)).collect()

@@ -1,4 +1,4 @@
-//! Which node ids were ever given (P7), in few bytes for ever.
+//! The set of all node ids that were ever assigned (P7), in bounded space.
 
 use alloc::vec::Vec;
 
@@ -7,7 +7,7 @@ use wincode::{SchemaRead, SchemaWrite};
 use crate::base::ids::NodeId;
 use crate::base::limits::ID_RANGES_MAX;
 
-/// Ranges of node ids, in order, each with a gap before it.
+/// Sorted ranges of node ids that neither overlap nor touch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct UsedIds(Vec<IdRange>);
 
@@ -45,8 +45,8 @@ impl UsedIds {
         other.0.iter().all(includes)
     }
 
-    /// The id of a newcomer: the one that it wishes for if nobody ever had that, else the lowest.
-    /// `None` if there is none left.
+    /// The id for a joining node: `wish` if it was never used, or else the lowest unused id. `None`
+    /// if all are used.
     #[must_use]
     pub fn free(&self, wish: Option<NodeId>) -> Option<NodeId> {
         let is_free = |wish: &NodeId| {
@@ -63,7 +63,7 @@ impl UsedIds {
         wish.or_else(|| lowest().map(NodeId::new))
     }
 
-    /// A node has this id from now on.
+    /// Marks the id as used.
     pub(crate) fn add(&mut self, node: NodeId) {
         let id = node.number();
         if self.contains(node) {

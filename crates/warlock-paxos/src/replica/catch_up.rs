@@ -1,5 +1,4 @@
-//! How a replica that lacks decided slots gets them: from the log of a peer, or by a snapshot when
-//! the peer's log no longer reaches back.
+//! Fetches missing decided slots from a peer's log, or as a snapshot if that log starts later.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,20 +11,20 @@ use crate::base::time::{Instant, Span};
 use crate::role::output::{Event, Notice, Output};
 use crate::wire::message::{Learn, Learned, Message, SnapshotChunk, SnapshotFetch};
 
-/// How many heartbeats an answer with content may take: a slow link needs some for it, and the same
-/// once more makes it no quicker. Who goes away is noticed by the connection.
+/// Heartbeat intervals to wait for a reply with data. A slow link needs several, and a repeated
+/// request makes it no faster. A peer that fails is noticed by its connection.
 const CONTENT_PATIENCE: u64 = 5;
-/// After so many heartbeats that did not come the log is kept in memory for a node no more.
+/// After this many missed heartbeats, the log is no longer kept in memory for a peer.
 const HEARTBEATS_MISSED: u64 = 20;
 
-/// How many times a part of a snapshot is asked for before the transfer is given up; what came is
-/// kept, should the same node offer the same snapshot again.
+/// How often a chunk is requested before the transfer is abandoned. The received part is kept, in
+/// case the same node offers the same snapshot again.
 const FETCH_ATTEMPTS_MAX: u32 = 4;
 
-/// How many of these attempts are left when the connection closed.
+/// How many of these attempts remain after the connection has closed.
 const RECONNECTION_ATTEMPTS: u32 = 1;
 
-/// How often a node is asked again that has neither the log nor a snapshot: it is taking one.
+/// How often to ask a peer again that has neither the log nor a snapshot, because it is taking one.
 const PREPARING_MAX: u32 = 300;
 
 #[derive(Clone, Copy, Debug, Hash)]
@@ -36,30 +35,30 @@ struct Learning {
     ask_again_at: Instant,
 }
 
-/// A snapshot on its way here. Several parts are asked for at a time, but no more than the disk
-/// keeps up with.
+/// A snapshot transfer in progress. Several chunks are requested at a time, but no more than the
+/// disk keeps up with.
 #[derive(Clone, Debug, Hash)]
 struct Fetching {
     node: NodeId,
-    /// Known from the first part on, or from an earlier transfer.
+    /// Known from the first chunk on, or from an earlier transfer.
     slot: Option<Slot>,
-    /// Length of the whole, known with the slot.
+    /// The length of the snapshot, known together with the slot.
     total: u64,
-    /// Everything before this position came.
+    /// Every byte below has arrived.
     received: u64,
-    /// Everything before this position came or was asked for.
+    /// Every byte below has arrived or was requested.
     requested: u64,
-    /// Everything before this position is written.
+    /// Every byte below is written.
     written: u64,
-    /// Length of the parts that the node sends.
+    /// The length of the peer's chunks.
     part: u64,
-    /// Parts that came before their turn.
+    /// Chunks that arrived out of order.
     early: BTreeMap<u64, Bytes>,
     ask_again_at: Instant,
     attempts: u32,
 }
 
-/// What came of a snapshot whose transfer broke off.
+/// The received part of a snapshot whose transfer was interrupted.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Partial {
     node: NodeId,
@@ -68,38 +67,38 @@ struct Partial {
     received: u64,
 }
 
-/// A peer is known to be ahead.
+/// The state of a replica that knows a peer to be ahead.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Behind {
-    /// This node lacks this slot.
+    /// The first missing slot.
     slot: Slot,
     ask_at: Instant,
-    /// A peer was asked in vain: asking at once again would only make a storm.
+    /// The last request brought nothing. Repeating it at once would only flood the peer.
     is_fruitless: bool,
 }
 
-/// Catching up of one replica.
+/// The catch-up state of one replica.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct CatchUp {
     retry: Span,
-    /// How long an answer with content may take.
+    /// How long to wait for a reply with data.
     patience: Span,
-    /// What each peer said to have decided.
+    /// The watermark that each peer has reported.
     decided: BTreeMap<NodeId, Slot>,
-    /// What each peer that is connected said to have applied, and when.
+    /// What each connected peer has applied, and when it reported that.
     applied: BTreeMap<NodeId, (Slot, Instant)>,
     learning: Option<Learning>,
     fetching: Option<Fetching>,
     partial: Option<Partial>,
     installing: bool,
     behind: Option<Behind>,
-    /// How many nodes were asked in vain.
+    /// How many peers were asked without success, which selects the next one.
     turn: usize,
-    /// How often the node of this turn was found preparing a snapshot.
+    /// How often the selected peer was found to be taking a snapshot.
     preparing: u32,
-    /// Who leads, as far as is known.
+    /// The master, if it is known.
     master: Option<NodeId>,
-    /// The node between this one and the master: it tells what the master does not.
+    /// The relay to the master, which reports decided slots in its place.
     detour: Option<NodeId>,
 }
 
@@ -131,26 +130,26 @@ impl CatchUp {
         *known = (*known).max(decided);
     }
 
-    /// A peer may say less than before, if it lost its data.
+    /// Records a peer's position. It may fall, if the peer has lost its data.
     pub(super) fn note_applied(&mut self, now: Instant, node: NodeId, applied: Slot) {
         self.applied.insert(node, (applied, now));
     }
 
-    /// What the connected peer that lags most has applied.
+    /// What the slowest connected peer has applied.
     ///
-    /// Its last word may come behind the news that its connection is closed.
+    /// Reports expire, because a peer's last heartbeat can arrive after its connection has closed.
     pub(super) fn lowest_applied(&self, now: Instant) -> Option<Slot> {
         let silence = self.retry.per_mille(1000 * HEARTBEATS_MISSED);
         let heard = self.applied.values().filter(|(_, at)| now.since(*at) < silence);
         heard.map(|(applied, _)| *applied).min()
     }
 
-    /// Asks a peer for the slot `applied` if one has it and it does not come by itself.
+    /// Asks a peer for the slot `applied`, if one has it and it does not arrive by itself.
     ///
-    /// `missing` says that the master has named the slot decided and this node does not hold it, so
-    /// that waiting is in vain; otherwise a peer may just have heard a moment earlier. The master
-    /// has enough to do: it is asked when the others were asked in vain. If this node does not
-    /// reach it nothing comes by itself, so the node between them tells each slot that follows.
+    /// `missing` means that the master has announced the slot as decided and this node does not
+    /// have it, so waiting is useless. Otherwise the peer may only have heard the decision a moment
+    /// earlier. The master is busy, so it is asked last. Behind a relay no slot arrives by itself,
+    /// so the relay is asked for each.
     pub(super) fn consider(
         &mut self,
         now: Instant,
@@ -192,8 +191,8 @@ impl CatchUp {
         self.ask(now, node, Learn { from: applied, wait: false }, out);
     }
 
-    /// Takes note of an answer; the replica has already taken its batches. Asks for more if there
-    /// is.
+    /// Handles a reply whose batches the replica has already taken, and asks for more if there is
+    /// more.
     pub(super) fn handle_learned(
         &mut self,
         now: Instant,
@@ -203,7 +202,7 @@ impl CatchUp {
         out: &mut Vec<Output>,
     ) {
         self.decided.insert(from, learned.decided);
-        // An answer may come twice, or late. If each led to a question, there would be ever more.
+        // A reply can be duplicated or late. If each caused a request, the requests would multiply.
         let is_due = |asked: Learning| (asked.node, asked.from) == (from, learned.from);
         if !self.learning.is_some_and(is_due) {
             return;
@@ -215,7 +214,8 @@ impl CatchUp {
         self.learning = None;
         let newer = learned.snapshot.is_some_and(|slot| slot > applied);
         let any = mutant!(OlderSnapshotInstalled) && learned.snapshot.is_some();
-        // By the next heartbeat it is known who leads, and whether anybody else could send as much.
+        // Spare the master: by the next heartbeat it is known who leads, and whether another peer
+        // can send the snapshot.
         let may_lead = self.master.is_none_or(|master| master == from);
         let is_spared = may_lead && self.turn == 0 && self.preparing == 0;
         if newer && learned.batches.is_empty() && is_spared {
@@ -243,7 +243,8 @@ impl CatchUp {
         }
     }
 
-    /// Takes a part of a snapshot, and asks for the next or has the whole installed.
+    /// Handles a chunk of a snapshot. Requests the next ones, or has the complete snapshot
+    /// installed.
     pub(super) fn handle_chunk(
         &mut self,
         now: Instant,
@@ -258,7 +259,7 @@ impl CatchUp {
         };
         assert!(!self.installing, "P5: a snapshot is fetched while another is installed");
         if fetching.node == from && bytes.is_empty() {
-            // It is gone there, or others are being served.
+            // The peer no longer has the snapshot, or is busy serving other nodes.
             (self.fetching, self.partial) = (None, None);
             self.note_fruitless(now, applied, false);
             return;
@@ -298,7 +299,7 @@ impl CatchUp {
         }
     }
 
-    /// The host has written everything of the snapshot up to `end`.
+    /// Records that the host has written the snapshot up to byte `end`.
     pub(super) fn note_written(&mut self, slot: Slot, end: u64, out: &mut Vec<Output>) {
         let ours = |fetching: &&mut Fetching| fetching.slot == Some(slot);
         if let Some(fetching) = self.fetching.as_mut().filter(ours) {
@@ -307,21 +308,20 @@ impl CatchUp {
         }
     }
 
-    /// Whether the host is about to replace the state by a snapshot: until it has, nothing may be
-    /// applied.
+    /// Whether the host is replacing the state with a snapshot. Nothing may be applied meanwhile.
     pub(super) const fn is_installing(&self) -> bool {
         self.installing
     }
 
-    /// The host could not install the snapshot: who sent it may have no better one, so that
-    /// another node is asked next.
+    /// Handles a snapshot that could not be installed. Its sender may have no better one, so
+    /// another peer is asked next.
     pub(super) fn handle_install_refused(&mut self) {
         let turn = self.turn + 1;
         self.handle_install_finished();
         self.turn = turn;
     }
 
-    /// The host has installed the snapshot.
+    /// Handles the end of the installation.
     pub(super) fn handle_install_finished(&mut self) {
         self.installing = false;
         (self.turn, self.preparing) = (0, 0);
@@ -330,7 +330,7 @@ impl CatchUp {
         self.partial = None;
     }
 
-    /// Forgets whoever is not part of the membership any more.
+    /// Forgets the nodes that are no longer members.
     pub(super) fn retain(&mut self, others: &[NodeId]) {
         let gone: Vec<NodeId> = self.decided.keys().chain(self.applied.keys()).copied().collect();
         for node in gone.into_iter().filter(|node| !others.contains(node)) {
@@ -342,7 +342,7 @@ impl CatchUp {
         self.decided.remove(&node);
         self.applied.remove(&node);
         self.learning = self.learning.filter(|learning| learning.node != node);
-        // A transfer goes on if the connection is back soon.
+        // The transfer continues if the connection returns soon.
         if let Some(fetching) = self.fetching.as_mut().filter(|fetching| fetching.node == node) {
             fetching.attempts = fetching.attempts.max(FETCH_ATTEMPTS_MAX - RECONNECTION_ATTEMPTS);
         }
@@ -377,7 +377,7 @@ impl CatchUp {
             self.turn += 1;
             return;
         }
-        // What has not come by now was lost.
+        // The chunks that have not arrived by now were lost.
         fetching.requested = fetching.received;
         self.fetch_more(out);
     }
@@ -388,7 +388,7 @@ impl CatchUp {
         out.push(Output::Send { to: node, message: Message::Learn(learn) });
     }
 
-    /// Begins to fetch the snapshot that a node offered, or goes on where it broke off.
+    /// Begins to fetch the snapshot that `node` offered, or resumes an interrupted transfer of it.
     fn begin_fetching(
         &mut self,
         now: Instant,
@@ -414,7 +414,7 @@ impl CatchUp {
         self.fetch_more(out);
     }
 
-    /// Asks for as many parts as may be on their way; for one until it is known how long they are.
+    /// Requests as many chunks as the window allows, but only one until their length is known.
     fn fetch_more(&mut self, out: &mut Vec<Output>) {
         let Some(fetching) = &mut self.fetching else { return };
         self.partial = fetching.slot.map(|slot| Partial {
@@ -514,7 +514,7 @@ mod tests {
         assert_eq!(catch_up.next_timeout(), None);
     }
 
-    /// Whom the outputs ask for which parts.
+    /// The snapshot requests among the outputs: receiver, slot and offset.
     fn fetches(out: &mut Vec<Output>) -> Vec<(NodeId, Option<Slot>, u64)> {
         let fetch = |output| {
             let Output::Send { to, message: Message::SnapshotFetch(fetch) } = output else {
@@ -530,7 +530,7 @@ mod tests {
         SnapshotChunk { slot: SNAPSHOT, offset, total, bytes }
     }
 
-    /// Catching up that was offered a snapshot.
+    /// A replica's catch-up state after it was offered a snapshot.
     fn offered(out: &mut Vec<Output>) -> CatchUp {
         let mut catch_up = CatchUp::new(RETRY);
         catch_up.note_decided(PEER, Slot::new(9));

@@ -1,8 +1,15 @@
-//! The replica: takes commands of clients, learns what is decided, and has it applied in slot order
-//! (PMMC 2.1).
+//! The replica: takes the commands of clients, learns what is decided and has it applied (PMMC
+//! 2.1).
 //!
-//! It must never apply a slot twice, or one before all earlier ones (P5), and must never take an
-//! accepted pvalue for decided on another ballot's word.
+//! Each slot is applied exactly once, in order (P5). An accepted pvalue counts as decided only if
+//! the watermark of the same ballot has passed it.
+//!
+//! | part | owns |
+//! |---|---|
+//! | [`Submissions`] | this node's commands until their outcome is known (Fate) |
+//! | [`Reads`] | reads that wait for a read index (L3) |
+//! | [`CatchUp`] | requests for missing slots and snapshots |
+//! | [`RecentLog`] | the applied batches that peers may still need |
 
 mod catch_up;
 mod log;
@@ -31,7 +38,7 @@ use crate::wire::message::{
 };
 use crate::wire::record::PValue;
 
-/// What a replica starts from.
+/// The recovered state from which a replica starts.
 #[derive(Clone, Debug, Hash)]
 pub struct ReplicaState {
     /// Identity of the data directory.
@@ -42,7 +49,7 @@ pub struct ReplicaState {
     pub snapshot: Slot,
     /// Log time of the restored snapshot.
     pub log_time: LogTime,
-    /// Decided batches from `snapshot` on, to be applied first: by slot, as some may be missing.
+    /// The recovered decided batches from `snapshot` on. Some slots may be missing.
     pub decided: BTreeMap<Slot, Batch>,
 }
 
@@ -54,25 +61,25 @@ pub struct Replica {
     log_time: LogTime,
     log: RecentLog,
     snapshot: Option<Slot>,
-    /// From here on the host can read decided slots back.
+    /// The first slot that the host can read back from its log on disk.
     log_on_disk: Slot,
     accepted: BTreeMap<Slot, (Ballot, Batch)>,
     chosen: BTreeMap<Slot, Batch>,
     watermark: (Ballot, Slot),
-    /// Everything below was decided when the master last sent content: that must be here by now.
-    /// Heartbeats overtake content.
+    /// The watermark in the master's last data message, so every batch below should have arrived.
+    /// Heartbeats do not raise it, because they overtake data.
     due: Slot,
     mastership: Option<Mastership>,
     submissions: Submissions,
     reads: Reads,
     catch_up: CatchUp,
-    /// Who waits for which slot to be decided.
+    /// The peers that wait for a slot to be decided.
     learners: BTreeMap<NodeId, Slot>,
     retired: bool,
 }
 
 impl Replica {
-    /// The replica of `node`. [`start`](Self::start) has the recovered log applied.
+    /// Creates the replica of `node`. [`start`](Self::start) then applies the recovered log.
     #[must_use]
     pub fn new(node: NodeId, timing: Timing, state: ReplicaState) -> Self {
         let ReplicaState { incarnation, first_sequence, snapshot, log_time, decided } = state;
@@ -97,8 +104,8 @@ impl Replica {
         }
     }
 
-    /// Has a part of what was recovered applied, and says whether there is more; to be called until
-    /// there is not, before anything else. What a part takes in memory is free before the next.
+    /// Applies a part of the recovered log, and returns whether there is more. Call it until it
+    /// returns `false`, before anything else. Each part's memory is freed before the next.
     pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) -> bool {
         let (mut bytes, applied) = (0, self.applied);
         let mut is_enough = |batch: &Batch| {
@@ -110,17 +117,17 @@ impl Replica {
         let mut rest = end.map_or_else(BTreeMap::new, |end| self.chosen.split_off(&end));
         self.advance(now, out);
         for output in out {
-            // It comes from the disk, and need not be written again.
+            // These batches came from the disk, and need not be written again.
             if let Output::Tell(Tell::Decided { contents, .. }) = output {
                 contents.clear();
             }
         }
         self.chosen.append(&mut rest);
-        // What is behind a slot that is missing waits for a peer.
+        // The slots after a missing one wait for a peer.
         end.is_some() && self.applied > applied
     }
 
-    /// Handles whatever is routed to the replica.
+    /// Handles an input that was routed to the replica.
     #[expect(clippy::wildcard_enum_match_arm, reason = "routing sends nothing else here")]
     pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output>) {
         match input {
@@ -156,8 +163,8 @@ impl Replica {
         }
     }
 
-    /// Takes encoded commands of clients; their fate is told with `ticket`, in the order of
-    /// tickets.
+    /// Submits the encoded commands of clients. Outcomes are reported with `ticket`, in the order
+    /// of submission.
     pub fn handle_submit(
         &mut self,
         now: Instant,
@@ -174,7 +181,7 @@ impl Replica {
         }
     }
 
-    /// Takes the wish to read linearizably; the answer is [`Notice::ReadReady`] with `ticket`.
+    /// Requests a linearizable read. Answers with [`Notice::ReadReady`] and `ticket`.
     pub fn handle_read(
         &mut self,
         now: Instant,
@@ -190,8 +197,8 @@ impl Replica {
         self.reads.ask(now, ticket, deadline, via, out);
     }
 
-    /// Handles a new membership. A node that is not part of it answers what waits at once: nobody
-    /// will tell it what became of that.
+    /// Handles a new membership. A removed node fails everything that waits, because it will never
+    /// learn the outcome.
     fn handle_members(&mut self, others: &[NodeId], admitted: bool, out: &mut Vec<Output>) {
         assert!(!others.contains(&self.node), "P7: {} is listed as its own peer", self.node);
         self.catch_up.retain(others);
@@ -202,7 +209,7 @@ impl Replica {
         }
     }
 
-    /// Handles what this node's acceptor accepted.
+    /// Handles a pvalue that the local acceptor has accepted.
     fn handle_accepted(&mut self, now: Instant, pvalue: PValue, out: &mut Vec<Output>) {
         let PValue { ballot, slot, batch } = pvalue;
         if slot < self.applied {
@@ -215,7 +222,7 @@ impl Replica {
         self.advance(now, out);
     }
 
-    /// Handles how far the master of `ballot` says, behind its content, that the log is decided.
+    /// Handles a watermark that the master of `ballot` sent after the batches below it.
     pub fn handle_watermark(
         &mut self,
         now: Instant,
@@ -263,13 +270,13 @@ impl Replica {
         assert!(relay != Some(self.node), "{} would be its own relay", self.node);
         self.mastership = mastership;
         self.catch_up.note_detour(relay);
-        // The way to the same master may be another one, and what went the old way is lost.
+        // The route to the same master may have changed, and lost what was in transit.
         self.submissions.send_again(mastership, out);
         self.submissions.flush(now, mastership, self.applied, out);
         self.reads.ask_again(now, mastership.map(|master| master.via), out);
     }
 
-    /// Handles a heartbeat: how far its sender is.
+    /// Handles a heartbeat, which carries its sender's log position.
     pub fn handle_heard(
         &mut self,
         now: Instant,
@@ -289,14 +296,14 @@ impl Replica {
         self.consider_catching_up(now, out);
     }
 
-    /// Handles the word of the master that it will not propose something.
+    /// Handles the master's refusal of proposals.
     pub fn handle_declined(&mut self, now: Instant, declined: &Declined, out: &mut Vec<Output>) {
         self.submissions.decline(declined);
         let elsewhere = self.mastership.filter(|master| master.ballot != declined.ballot);
         self.submissions.flush(now, elsewhere, self.applied, out);
     }
 
-    /// Handles a peer's wish for decided slots.
+    /// Handles a peer's request for decided slots.
     pub fn handle_learn(&mut self, from: NodeId, learn: &Learn, out: &mut Vec<Output>) {
         if learn.wait && learn.from >= self.applied {
             self.learners.insert(from, learn.from);
@@ -312,8 +319,8 @@ impl Replica {
         out.push(Output::Send { to: from, message: Message::Learned(learned) });
     }
 
-    /// Handles what the host read out of its log for a peer; nothing means that the log does not
-    /// reach back so far, so that the peer needs a snapshot.
+    /// Handles the batches that the host has read from its log for a peer. If there are none, the
+    /// log starts later and the peer needs a snapshot.
     pub fn handle_log_read(
         &self,
         to: NodeId,
@@ -321,7 +328,7 @@ impl Replica {
         batches: Vec<Batch>,
         out: &mut Vec<Output>,
     ) {
-        // From an older snapshot the log could not be followed either.
+        // A snapshot is only of use if the log continues from it.
         let reaches = |slot: Slot| slot >= self.log.start().min(self.log_on_disk);
         let snapshot = self.snapshot.filter(|&slot| {
             (batches.is_empty() && slot > from && reaches(slot)) || mutant!(OlderSnapshotInstalled)
@@ -333,7 +340,7 @@ impl Replica {
         out.push(Output::Send { to, message: Message::Learned(learned) });
     }
 
-    /// Handles decided slots that a peer told.
+    /// Handles decided slots from a peer.
     pub fn handle_learned(
         &mut self,
         now: Instant,
@@ -353,7 +360,7 @@ impl Replica {
         self.consider_catching_up(now, out);
     }
 
-    /// Handles the word of this node's leader that it holds the lease: answers a follower's read.
+    /// Answers a read index request, once the local leader has confirmed its lease.
     fn handle_vouched(
         &self,
         to: NodeId,
@@ -369,8 +376,8 @@ impl Replica {
         out.push(Output::Send { to, message: Message::ReadIndexed(answer) });
     }
 
-    /// Handles the master's answer to a question for a read index, of this node or of one that does
-    /// not reach the master: that one gets what is decided first.
+    /// Handles the master's reply to a read index request. A relay applies what is decided first,
+    /// and then forwards the reply.
     pub fn handle_read_indexed(
         &mut self,
         now: Instant,
@@ -393,7 +400,7 @@ impl Replica {
         }
     }
 
-    /// Handles a part of a snapshot.
+    /// Handles a chunk of a snapshot.
     pub fn handle_snapshot_chunk(
         &mut self,
         now: Instant,
@@ -404,7 +411,7 @@ impl Replica {
         self.catch_up.handle_chunk(now, from, chunk, self.applied, out);
     }
 
-    /// Handles the host's word that it installed a snapshot of everything below `slot`.
+    /// Handles the host's report that it has installed a snapshot of everything below `slot`.
     pub fn handle_snapshot_installed(
         &mut self,
         now: Instant,
@@ -424,34 +431,33 @@ impl Replica {
         out.push(Output::Tell(Tell::Installed(slot)));
         out.push(Output::Tell(Tell::Restored));
         out.push(Output::Tell(Tell::Applied { slot, log_time }));
-        // Nothing need follow that would have them looked at.
+        // No later input is certain to come and release these.
         self.submissions.flush(now, self.mastership, slot, out);
         self.reads.release(slot, out);
         self.advance(now, out);
     }
 
-    /// Handles the host's word that it has written a snapshot that comes up to `end`.
+    /// Handles the host's report that it has written the incoming snapshot up to byte `end`.
     pub fn handle_snapshot_written(&mut self, slot: Slot, end: u64, out: &mut Vec<Output>) {
         self.catch_up.note_written(slot, end, out);
     }
 
-    /// Handles the host's word that the snapshot it was given could not be installed.
+    /// Handles the host's report that the received snapshot could not be installed.
     pub fn handle_snapshot_refused(&mut self) {
         self.catch_up.handle_install_refused();
     }
 
-    /// Takes note of a snapshot that this node has of everything below `slot`.
+    /// Records that this node has a snapshot of everything below `slot`.
     pub fn note_snapshot(&mut self, slot: Slot) {
         self.snapshot = self.snapshot.max(Some(slot));
     }
 
-    /// Takes note that the log on disk holds every slot from `slot` on that is decided.
+    /// Records that the log on disk has every decided slot from `slot` on.
     pub const fn note_log_start(&mut self, slot: Slot) {
         self.log_on_disk = slot;
     }
 
-    /// Keeps less of the log in memory than usual, or more: so many bytes if nobody lags, and so
-    /// many at all.
+    /// Sets how many bytes of the log stay in memory: `kept` while no peer lags, and `max` at most.
     pub const fn limit_log(&mut self, kept: usize, max: usize) {
         self.log.limit(kept, max);
     }
@@ -461,7 +467,7 @@ impl Replica {
         self.catch_up.handle_peer_down(node);
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Instant> {
         let timeouts = [
@@ -472,7 +478,7 @@ impl Replica {
         timeouts.into_iter().flatten().min()
     }
 
-    /// Gives up what is overdue, and asks again for what does not come.
+    /// Fails overdue submissions and reads, and repeats unanswered requests.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
         let is_idle = || self.reads.next_timeout().is_none();
         assert!(!self.retired || is_idle(), "M4: a retired node keeps a read waiting");
@@ -504,8 +510,8 @@ impl Replica {
         self.log.get(slot)
     }
 
-    /// Takes the decided content of a slot. If another one is known already then a peer lies, and
-    /// nothing here says which: the first one stays, and digests tell whose state is wrong.
+    /// Records the decided content of a slot. A second, different content means that some peer is
+    /// wrong, but not which one. The first stays, and digests will show whose state is wrong.
     fn choose(&mut self, slot: Slot, batch: Batch, out: &mut Vec<Output>) {
         let known = self.chosen.entry(slot).or_insert_with(|| batch.clone());
         if !known.is_same(&batch) {
@@ -513,7 +519,7 @@ impl Replica {
         }
     }
 
-    /// Has every slot applied whose turn has come and whose content is known.
+    /// Applies slots in order, as far as their decided content is known.
     fn advance(&mut self, now: Instant, out: &mut Vec<Output>) {
         if self.catch_up.is_installing() {
             return;
@@ -550,7 +556,7 @@ impl Replica {
         if self.applied >= decided {
             return None;
         }
-        // Under one ballot only one content is proposed for a slot; under another it may differ.
+        // One ballot proposes only one content per slot. Another ballot's content may differ.
         let accepted = self.accepted.get(&self.applied);
         let counts = |under: Ballot| under == ballot || mutant!(AcceptedOfAnyBallotIsDecided);
         accepted.filter(|(under, _)| counts(*under)).map(|(_, batch)| batch.clone())

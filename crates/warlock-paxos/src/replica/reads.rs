@@ -1,8 +1,8 @@
-//! Linearizable reads on a node without the lease: the master names a slot, the node waits until it
-//! has applied it, and reads its own state.
+//! Linearizable reads on a node without the lease (L3). The master names a slot, and the node reads
+//! its own state once it has applied that far.
 //!
-//! An id is used for one question only, also when it is asked again, so that a late answer to an
-//! earlier question can never vouch for a read that came after it.
+//! Every request has a new id, even a retry. So a late reply can never confirm a read that began
+//! after its request.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -20,7 +20,7 @@ struct Read {
     index: Option<Slot>,
 }
 
-/// The reads of one node that wait for the master's word or for the log.
+/// The reads of one node that wait for a read index, or for the log to reach it.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Reads {
     node: NodeId,
@@ -46,7 +46,7 @@ impl Reads {
         self.request(now, read, master, out);
     }
 
-    /// Takes the master's word for the question `id`.
+    /// Records the master's reply to the request `id`.
     pub(super) fn confirm(&mut self, id: u64, slot: Slot) {
         if let Some(read) = self.reads.get_mut(&id) {
             read.index = Some(slot);
@@ -54,7 +54,7 @@ impl Reads {
         }
     }
 
-    /// Lets those reads go that have all they wait for.
+    /// Allows the reads whose index is applied.
     pub(super) fn release(&mut self, applied: Slot, out: &mut Vec<Output>) {
         if self.reads.is_empty() {
             return;
@@ -69,7 +69,7 @@ impl Reads {
         });
     }
 
-    /// Asks the new master what no master has confirmed.
+    /// Sends the unconfirmed reads to a new master.
     pub(super) fn ask_again(
         &mut self,
         now: Instant,
@@ -79,7 +79,7 @@ impl Reads {
         self.repeat(now, master, |read| read.index.is_none(), out);
     }
 
-    /// Refuses everything: this node will not hear of it any more.
+    /// Refuses all reads, because this node will get no more replies.
     pub(super) fn give_up(&mut self, out: &mut Vec<Output>) {
         for (_, Read { ticket, .. }) in core::mem::take(&mut self.reads) {
             out.push(Output::Notify(Notice::ReadReady { ticket, allowed: false }));

@@ -1,9 +1,8 @@
-//! Commands of this node's clients on their way into the log, and what is known of their fate.
+//! The commands of this node's clients, from submission until their outcome is known (Fate).
 //!
-//! Each submission is proposed to one master at a time. It is proposed again only when it is proven
-//! that the first proposal never took and never will take effect: the master declined it before it
-//! had a slot, or a later master leads alone (applied its barrier) and it was not among what it
-//! recovered.
+//! Each submission is proposed to one master at a time. It goes to another master only with proof
+//! that the first proposal can never take effect: either the master declined it before it had a
+//! slot, or this node has applied a later master's barrier without finding it.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -40,12 +39,12 @@ pub(super) struct Submissions {
     bytes: usize,
     resend_at: Option<Instant>,
     resend_after: Span,
-    /// How often everything was sent again since something was applied.
+    /// How often all proposals were resent since one was last applied.
     resends: u32,
 }
 
-/// How many times the wait before everything is sent again doubles at most: where much is on its
-/// way a slow link needs long, and the same once more makes it no quicker.
+/// How many times the resend interval doubles. A slow link needs long for a large backlog, and
+/// resending makes it no faster.
 const RESENDS_DOUBLED: u32 = 2;
 
 impl Submissions {
@@ -67,7 +66,7 @@ impl Submissions {
         }
     }
 
-    /// Takes commands; false, and nothing done, if too much waits already.
+    /// Queues commands. Returns `false`, and does nothing, if the queue is full.
     pub(super) fn submit(&mut self, ticket: u64, commands: Bytes, deadline: Instant) -> bool {
         if self.bytes > 0 && self.bytes + commands.len() > SUBMISSIONS_BYTES_MAX {
             return false;
@@ -77,8 +76,8 @@ impl Submissions {
         true
     }
 
-    /// Proposes to the master what it has not been proposed, once everything proposed to earlier
-    /// masters is known to be in the log or never to come.
+    /// Proposes the unsent submissions, once every proposal to an earlier master is known to be
+    /// applied or void.
     pub(super) fn flush(
         &mut self,
         now: Instant,
@@ -89,7 +88,7 @@ impl Submissions {
         let Some(Mastership { ballot, barrier, via }) = mastership else {
             return;
         };
-        // What is proposed stands in front, and all of it under one ballot.
+        // The proposed submissions are at the front of the queue, all under one ballot.
         let proven = match mutant!(NoReproposal) {
             false => applied >= barrier || mutant!(WriteRetried),
             true => false,
@@ -114,7 +113,7 @@ impl Submissions {
         }
     }
 
-    /// Takes note of what the master declined.
+    /// Marks the declined proposals as unsent.
     pub(super) fn decline(&mut self, declined: &Declined) {
         for waiting in &mut self.waiting {
             let refused = |sent: Sent| {
@@ -126,10 +125,11 @@ impl Submissions {
         }
     }
 
-    /// The ticket of a proposal that is being applied, unless it was given up.
+    /// Removes a proposal that is being applied, and returns its ticket unless it has timed out.
     ///
-    /// One master puts proposals of one node into the log in their order. So those before this one
-    /// that have not come will never come: a later master filled their slot with something else.
+    /// A master puts one node's proposals into the log in order. So earlier proposals that are
+    /// still waiting will never be applied: a later master has filled their slots with something
+    /// else.
     pub(super) fn applied(
         &mut self,
         now: Instant,
@@ -153,9 +153,9 @@ impl Submissions {
         self.pop().map(|submission| submission.ticket)
     }
 
-    /// Gives up all that was proposed, because slots were skipped: a snapshot stands for them, and
-    /// it does not say what of this was in them. So neither does a later slot prove that something
-    /// earlier never came, nor may it be proposed again.
+    /// Fails all proposed submissions with an unknown outcome, because a snapshot has replaced
+    /// slots that may have contained them. No later slot can prove them void, so they must not be
+    /// proposed again.
     pub(super) fn handle_skipped(&mut self, out: &mut Vec<Output>) {
         while self.proposed_to().is_some() {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
@@ -164,7 +164,7 @@ impl Submissions {
         }
     }
 
-    /// Gives up everything: this node will not hear of it any more.
+    /// Fails all submissions, because this node will never learn their outcome.
     pub(super) fn give_up(&mut self, out: &mut Vec<Output>) {
         self.handle_skipped(out);
         while let Some(Submission { ticket, sent, .. }) = self.pop() {
@@ -179,7 +179,7 @@ impl Submissions {
         deadline.into_iter().chain(self.resend_at).min()
     }
 
-    /// Gives up what is overdue, and sends again what may have got lost.
+    /// Fails overdue submissions, and resends proposals that may have been lost.
     pub(super) fn handle_timeout(
         &mut self,
         now: Instant,
@@ -201,7 +201,7 @@ impl Submissions {
         self.send_again(mastership, out);
     }
 
-    /// Sends again what the master was sent before.
+    /// Resends the proposals that are addressed to this master.
     pub(super) fn send_again(&self, mastership: Option<Mastership>, out: &mut Vec<Output>) {
         let Some(Mastership { ballot, via, .. }) = mastership else {
             return;
@@ -213,8 +213,7 @@ impl Submissions {
         }
     }
 
-    /// Those proposed come first and under one ballot, each with a higher sequence than the one
-    /// before.
+    /// Whether the proposed submissions come first, under one ballot and with rising sequences.
     pub(super) fn are_in_order(&self) -> bool {
         let sequences: Vec<u64> = self
             .waiting
@@ -227,7 +226,7 @@ impl Submissions {
         ordered && ballots.all(|ballot| Some(ballot) == front)
     }
 
-    /// The ballot whose master has the proposals that wait.
+    /// The ballot to which the waiting proposals were sent.
     fn proposed_to(&self) -> Option<Ballot> {
         Some(self.waiting.front()?.sent?.ballot)
     }
@@ -237,7 +236,8 @@ impl Submissions {
         let Some(Sent { ballot, sequence }) = *sent else {
             return;
         };
-        // What was given up or applied needs not come first, whether the master took it or not.
+        // A proposal that was applied or has timed out is no predecessor, whether or not the master
+        // took it.
         let before = index.checked_sub(1).and_then(|before| self.waiting[before].sent);
         let previous = before.filter(|sent| sent.ballot == ballot).map(|sent| sent.sequence);
         let origin = Origin { node: self.node, incarnation: self.incarnation, sequence };
@@ -285,7 +285,7 @@ mod tests {
         Origin { node: NODE, incarnation: INCARNATION, sequence }
     }
 
-    /// What was proposed: round, sequence and what must come before.
+    /// The proposals among the outputs: round, sequence and predecessor.
     fn proposed(out: &mut Vec<Output>) -> Vec<(u64, u64, Option<u64>)> {
         let mut proposed = Vec::new();
         for output in out.drain(..) {

@@ -1,7 +1,7 @@
 //! The commander: phase 2 for one slot under one ballot (PMMC 2.3).
 //!
-//! It must never count an answer to another ballot or slot, an answer twice, or the answer of a
-//! node without a vote (P4).
+//! Duplicate replies, replies for other ballots or slots, and replies of non-voters never count
+//! (P4).
 
 use alloc::vec::Vec;
 
@@ -14,7 +14,7 @@ use crate::wire::batch::Batch;
 use crate::wire::message::{Message, P2a, P2b};
 use crate::wire::record::PValue;
 
-/// How many times longer than at first a commander waits at most before it asks again.
+/// The largest factor by which the retry interval grows.
 const RETRY_GROWTH_MAX: u64 = 4;
 
 /// Phase 2 of one slot.
@@ -33,8 +33,8 @@ pub struct Commander {
 }
 
 impl Commander {
-    /// A commander that has `batch` accepted for `slot` under `ballot`, while the master has
-    /// decided and applied every slot below `decided`.
+    /// Creates a commander for `pvalue`, on a master that has decided and applied every slot below
+    /// `decided`.
     #[must_use]
     pub fn new(pvalue: PValue, decided: Slot, membership: Membership, retry: Span) -> Self {
         let PValue { ballot, slot, batch } = pvalue;
@@ -53,40 +53,41 @@ impl Commander {
         }
     }
 
-    /// The ballot that it proposes under.
+    /// The ballot of the pvalue.
     #[must_use]
     pub const fn ballot(&self) -> Ballot {
         self.ballot
     }
 
-    /// The slot that it proposes for.
+    /// The slot of the pvalue.
     #[must_use]
     pub const fn slot(&self) -> Slot {
         self.slot
     }
 
-    /// Asks every voter, and tells those that only follow; to be called once, by the host that
-    /// started the commander.
+    /// Sends `P2a` to every member, including observers. The host calls this once, when it starts
+    /// the commander.
     pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.everyone().clone();
         out.push(Output::Broadcast { to, message: self.request() });
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub const fn next_timeout(&self) -> Option<Instant> {
         self.retry_at
     }
 
-    /// Asks those again that have not accepted: the question or the answer may be lost.
+    /// Repeats `P2a` to the voters that have not accepted. The request or the reply may have been
+    /// lost.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
         if self.retry_at.is_none_or(|at| now < at) {
             return;
         }
         assert!(!self.done, "P4: the finished commander of {} retries", self.slot);
-        // Each time waits longer, so that a slow disk is not given more work than it can do; but
-        // not for long, as clients wait for what was lost.
+        // The interval grows, so that retries do not overload a slow disk. It is capped because
+        // clients are waiting.
         self.retry_at = Some(now.after(self.retry));
         self.retry = self.retry.plus(self.retry).min(self.retry_max);
         for to in self.accepts.missing_voters(&self.membership) {
@@ -94,7 +95,7 @@ impl Commander {
         }
     }
 
-    /// Handles the answer of an acceptor.
+    /// Handles an acceptor's reply.
     pub fn handle_p2b(&mut self, from: NodeId, p2b: &P2b, out: &mut Vec<Output>) {
         let other = p2b.asked != self.ballot && !mutant!(OldBallotAnswersCount);
         if other || p2b.slot != self.slot {

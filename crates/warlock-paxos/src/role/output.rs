@@ -1,8 +1,12 @@
-//! What roles want done. Roles never see each other: they return these, and the host routes them.
+//! The outputs of the roles. Roles never call each other: they return outputs, and the host routes
+//! them.
 //!
-//! The host's contract: outputs of one call are carried out in order; what one role tells another
-//! role of its node arrives in the order of telling, while different pairs may overtake each other;
-//! messages to this node's own id are delivered like any other, without encoding.
+//! The host guarantees that:
+//!
+//! - it carries out the outputs of one call in order;
+//! - messages from one local role to another arrive in order, although different pairs of roles may
+//!   overtake each other;
+//! - messages to this node's own id are delivered like any other, without encoding.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,19 +22,19 @@ use crate::wire::batch::Batch;
 use crate::wire::message::{Decision, Heartbeat, Memory, Message, ReadIndex, Remind};
 use crate::wire::record::{PValue, Record};
 
-/// A master that proposes what this node's clients want.
+/// A master that takes this node's proposals, and the route to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Mastership {
-    /// Its ballot.
+    /// The master's ballot.
     pub ballot: Ballot,
-    /// From this slot on it leads alone.
+    /// The first slot with the master's own proposals.
     pub barrier: Slot,
-    /// Whom to tell what is for it: the master, or a node that passes it on.
+    /// The node to send to: the master itself, or a relay.
     pub via: NodeId,
 }
 
 impl Mastership {
-    /// The node between this one and the master, if it takes one.
+    /// The relay between this node and the master, if there is one.
     #[must_use]
     pub fn detour(&self) -> Option<NodeId> {
         (self.via != self.ballot.node).then_some(self.via)
@@ -42,24 +46,24 @@ impl Mastership {
 pub enum Output {
     /// The host must send the message to the node, or deliver it here if `to` is this node.
     Send {
-        /// The addressee.
+        /// The receiver.
         to: NodeId,
-        /// What to say.
+        /// The message.
         message: Message,
     },
     /// The host must send the message to all of these nodes, encoding it once.
     Broadcast {
-        /// The addressees; may include this node.
+        /// The receivers, which may include this node.
         to: Arc<[NodeId]>,
-        /// What to say.
+        /// The message.
         message: Message,
     },
-    /// The host must write the record, and carry out `then` after it and everything before it is
-    /// durable, not earlier (P1). Without a record only the order matters.
+    /// The host must write the record, and carry out `then` only after this and all earlier records
+    /// are durable (P1).
     Persist {
-        /// What to write.
+        /// The record; `None` only waits for the earlier records.
         record: Option<Record>,
-        /// What waits for it.
+        /// The outputs that depend on the record.
         then: Vec<Self>,
     },
     /// The host must put this into the mailbox of a role of this node.
@@ -72,12 +76,13 @@ pub enum Output {
     RetireScout(Ballot),
     /// The host must drop the commander of this slot.
     RetireCommander(Ballot, Slot),
-    /// The host must act on this itself.
+    /// The host must act on the notice itself.
     Notify(Notice),
 }
 
 impl Output {
-    /// About how much memory it takes while it waits for a batch before it, if it is one too.
+    /// The approximate memory use of a [`Notice::Apply`] that waits for an earlier one; zero for
+    /// other outputs.
     #[must_use]
     pub fn unapplied_bytes(&self) -> usize {
         let Self::Notify(Notice::Apply { batch, .. }) = self else { return 0 };
@@ -85,121 +90,120 @@ impl Output {
     }
 }
 
-/// What one role tells another of the same node.
+/// A message between two roles of the same node.
 #[derive(Clone, Debug, Hash)]
 pub enum Tell {
-    /// Tells the acceptor that every slot below `slot` is decided, and the contents that were
-    /// applied since it was last told.
+    /// To the acceptor: every slot below `slot` is decided.
     Decided {
         /// The watermark, exclusive.
         slot: Slot,
-        /// Decided contents; what the acceptor holds otherwise, or not at all, it has to write.
+        /// The batches applied since the last report. The acceptor must write those that it has not
+        /// accepted.
         contents: Vec<(Slot, Batch)>,
     },
-    /// Tells the acceptor that a snapshot of everything below the slot was installed.
+    /// To the acceptor: a snapshot of everything below the slot was installed.
     Installed(Slot),
-    /// Tells the acceptor to answer a node that lost promises.
+    /// To the acceptor: answer a node that has lost its acceptor state.
     Remind {
-        /// Who asks.
+        /// The requesting node.
         to: NodeId,
-        /// The question.
+        /// The request.
         ask: Remind,
         /// What the leader remembers.
         own: Memory,
     },
-    /// Tells the acceptor, which lost promises, that what the others told is durable.
+    /// To the acceptor: the state that it has recovered from its peers is durable.
     Reminded(Memory),
-    /// Tells the leader that the state is now that of a peer: nothing said of the old one holds.
+    /// To the leader: a peer's snapshot has replaced the state, so old digests no longer apply.
     Restored,
-    /// Tells the leader that a membership came into force, which is durable here.
+    /// To the leader: a membership has come into force, and is durable here.
     InForce {
         /// The membership.
         membership: Membership,
         /// Whether this node is part of it, by its id and its data directory (P7).
         admitted: bool,
     },
-    /// Tells the replica who else there is, and whether this node is one of them.
+    /// To the replica: the members have changed.
     Members {
         /// The other nodes.
         others: Arc<[NodeId]>,
-        /// Whether this node is part of the membership; if not it answers no client any more (M4).
+        /// Whether this node is a member. If not, it serves no more clients (M4).
         admitted: bool,
     },
-    /// Tells the replica what the acceptor accepted.
+    /// To the replica: the acceptor has accepted this pvalue.
     Accepted(PValue),
-    /// Tells the replica how far the master says that the log is decided.
+    /// To the replica: the master has announced a watermark.
     Watermark {
         /// The master's ballot.
         ballot: Ballot,
         /// Every slot below is decided.
         decided: Slot,
     },
-    /// Tells the replica that a quorum accepted this pvalue.
+    /// To the replica: a quorum has accepted this pvalue.
     Chosen(PValue),
-    /// Tells the replica that this node is master under its lease, so that what the replica has
-    /// applied answers a follower's question for a read index. Only the replica knows how far
-    /// clients were answered.
+    /// To the replica: this node holds the lease, so answer a read index request. Only the replica
+    /// knows up to which slot clients have been answered.
     Vouched {
-        /// Whom to answer.
+        /// The node to reply to.
         to: NodeId,
-        /// The question.
+        /// The request.
         ask: ReadIndex,
         /// The master's ballot and watermark.
         decision: Decision,
     },
-    /// Tells the replica that a node has decided everything below a slot.
+    /// To the replica: a node has decided every slot below `decided`.
     Ahead {
         /// The node.
         node: NodeId,
-        /// What it has decided.
+        /// The node's watermark.
         decided: Slot,
     },
-    /// Tells the replica who leads, or `None` while it can have nothing proposed.
+    /// To the replica: the master has changed; `None` if no master can take its proposals.
     Mastership(Option<Mastership>),
-    /// Tells the leader how far this node has applied the log, and the log time there.
+    /// To the leader: the replica has applied more of the log.
     Applied {
         /// Every slot below is applied.
         slot: Slot,
         /// Log time of the newest batch applied.
         log_time: LogTime,
     },
-    /// Tells the leader that the acceptor promised or accepted under a ballot.
+    /// To the leader: the acceptor has promised a ballot, or accepted under it.
     Promised(Ballot),
-    /// Tells the leader that its scout has a quorum.
+    /// To the leader: its scout has completed phase 1.
     Adopted(Adopted),
-    /// Tells the leader that a scout or commander met a higher ballot.
+    /// To the leader: a scout or commander has met a higher ballot.
     Preempted {
         /// The ballot that lost.
         ballot: Ballot,
-        /// The ballot that it met.
+        /// The higher ballot.
         by: Ballot,
     },
-    /// Tells the leader that a quorum accepted the slot.
+    /// To the leader: a quorum has accepted a slot.
     Accomplished {
-        /// Under this ballot.
+        /// The ballot of the accepts.
         ballot: Ballot,
         /// The slot chosen.
         slot: Slot,
     },
-    /// Tells the leader how far the log is durable on a node.
+    /// To the leader: a node has reported how much of the log it holds.
     Held {
         /// The node.
         node: NodeId,
-        /// Under this ballot.
+        /// The ballot for which the report counts.
         ballot: Ballot,
-        /// Every slot below is durable there.
+        /// Every slot below is durable on the node.
         held: Slot,
     },
-    /// Tells leader and replica what a node's heartbeat said.
+    /// To the leader and the replica: a heartbeat has arrived.
     Heard {
         /// The sender.
         from: NodeId,
-        /// What it said.
+        /// The heartbeat.
         heartbeat: Arc<Heartbeat>,
     },
 }
 
-/// What a quorum of acceptors told a scout (P3).
+/// The result of phase 1 (P3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Adopted {
     /// The ballot that the quorum promised.
@@ -216,7 +220,7 @@ pub struct Adopted {
     pub reconfiguration: Option<MembershipRecord>,
 }
 
-/// What a role tells the host.
+/// A request or report from a role to the host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Notice {
     /// The host must apply the batch to the state machine. Slots come without gaps, each once (P5).
@@ -225,114 +229,114 @@ pub enum Notice {
         slot: Slot,
         /// Its content.
         batch: Batch,
-        /// For proposals of this node whose clients still wait: index in the batch, and the ticket.
+        /// This node's proposals whose clients still wait: the index in the batch, and the ticket.
         tickets: Vec<(usize, u64)>,
     },
     /// The submission with this ticket will not be applied here in time.
     Failed {
-        /// As given at submission.
+        /// The ticket of the submission.
         ticket: u64,
-        /// What is known of it.
+        /// Whether the submission may still take effect.
         fate: Fate,
     },
-    /// A read asked for with this ticket may run now on the applied state, or must be refused.
+    /// The read with this ticket may now run on the applied state, or must be refused.
     ReadReady {
-        /// As given when asking.
+        /// The ticket of the read.
         ticket: u64,
         /// Whether a master confirmed it.
         allowed: bool,
     },
     /// Local reads are linearizable until the instant; not at all with `None` (L3).
     Serve(Option<Instant>),
-    /// Who is master changed, as far as this node can see.
+    /// The master has changed, as this node sees it.
     Master(Option<Ballot>),
-    /// Nodes on which every slot below is durable, as the master knows (for `WAIT`).
+    /// For each node, the slot below which it holds the log, as the master knows it (for `WAIT`).
     Held(Vec<(NodeId, Slot)>),
-    /// What the clocks show here.
+    /// The readings of this node's clocks.
     Clocks {
         /// The log clock.
         log: LogTime,
         /// This node's wall clock, in microseconds since the Unix epoch.
         wall_micros: u64,
-        /// When they showed it.
+        /// When they were read.
         at: Instant,
     },
-    /// A node lacks slots that this one no longer has: the host should take a snapshot.
+    /// A peer is missing slots that this node no longer has. The host should take a snapshot.
     SnapshotWanted,
-    /// The host must read decided batches from `from` on out of the log on disk, as many as one
-    /// `Learned` may hold, and give them to the replica; none if the log does not reach back.
+    /// The host must read as many decided batches from its log on disk as fit into one `Learned`,
+    /// and pass them to the replica; none if the log starts later.
     ReadLog {
-        /// Who asks.
+        /// The requesting node.
         to: NodeId,
         /// The first slot wanted.
         from: Slot,
     },
-    /// The host must send a part of the newest snapshot (or of that one, if given) to the node.
+    /// The host must send a chunk of a snapshot to a node.
     ReadSnapshot {
-        /// Who asks.
+        /// The requesting node.
         to: NodeId,
-        /// Which one.
+        /// The snapshot; `None` for the newest.
         slot: Option<Slot>,
-        /// First byte wanted.
+        /// The position of the first byte.
         offset: u64,
     },
-    /// The host must write a part of a snapshot that is being received, and tell the replica when
-    /// it has; a part that begins at zero begins a new file.
+    /// The host must write a received chunk of a snapshot, and then notify the replica. A chunk at
+    /// offset zero begins a new file.
     WriteSnapshot {
         /// The snapshot covers every slot below.
         slot: Slot,
-        /// Position of the part.
+        /// The position of the chunk.
         offset: u64,
-        /// Length of the whole.
+        /// The length of the whole snapshot.
         total: u64,
-        /// The part.
+        /// The chunk.
         bytes: bytes::Bytes,
     },
-    /// The snapshot is complete: the host must verify and install it, and then tell the replica.
+    /// The snapshot is complete. The host must verify and install it, and then notify the replica.
     InstallSnapshot {
         /// The snapshot covers every slot below.
         slot: Slot,
     },
-    /// The state of this node is wrong, or may be: the host must not serve it, and get the right
-    /// one. Comes again until that is done.
+    /// This node's state is wrong or unconfirmed. The host must stop serving it and obtain the
+    /// correct one. The notice repeats until then.
     Diverged {
-        /// Whether a majority contradicts it, or nobody knows.
+        /// Whether a majority contradicts the state, or no state has a majority.
         fault: Fault,
-        /// The newest slot before which it was right, if it ever was since the start: what the
-        /// node started from is right then.
+        /// The newest slot before which the state was confirmed since startup. If there is one, the
+        /// state from which the node started is correct.
         right: Option<Slot>,
     },
-    /// Something is wrong with a node that answers, this one included, since that instant; or
-    /// nothing is any more.
+    /// The fault of a responding node, possibly this one, has changed.
     Fault {
         /// The node.
         node: NodeId,
-        /// What is wrong.
+        /// The fault and when it began; `None` if the node is healthy again.
         fault: Option<(Fault, Instant)>,
     },
-    /// The orderly hand-over is complete; a stopping host may exit.
+    /// The leadership transfer is complete. A stopping host may exit.
     HandedOver,
-    /// A change of the membership asked for with this ticket is decided, refused, or given up.
+    /// The membership change with this ticket is decided, refused or abandoned.
     ChangeAnswered {
-        /// As given when asking.
+        /// The ticket of the request.
         ticket: u64,
-        /// What became of it.
+        /// The outcome.
         verdict: Verdict,
     },
     /// This membership is in force from now on, and durable: the host must connect to its nodes at
     /// their addresses, and to no others.
     InForce(Membership),
-    /// This node is not part of the membership in force and never will be again (M4): the host must
-    /// stop serving clients. It must go on answering peers, also after a further start, which
-    /// finds out the same: it may be the only one that knows of the view, and without its vote
-    /// those that are left could elect nobody in the one before. Its machine may go when a quorum
-    /// of the members is in the view.
+    /// This node is permanently excluded from the membership (M4). The host must stop serving
+    /// clients.
+    ///
+    /// It must keep answering peers, even after a restart. It may be the only node that knows the
+    /// new view, and without its vote the others could elect no master in the previous one. Its
+    /// machine can go once a quorum of the members knows the view.
     Retired,
-    /// Worth a line in the log.
+    /// An event for the operator's log.
     Log(Event),
 }
 
-/// What is known of a submission that failed.
+/// The outcome of a failed submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
     /// It was not executed and never will be.
@@ -341,18 +345,18 @@ pub enum Fate {
     Unknown,
 }
 
-/// Facts for the log of an operator.
+/// An event for the operator's log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
     /// An election began here.
     Scouting(Ballot),
-    /// Phase 1 is done: recovered slots from the first to before the second.
+    /// Phase 1 is complete, and the slots `from..barrier` are being recovered.
     Leading {
-        /// With this ballot.
+        /// The adopted ballot.
         ballot: Ballot,
         /// First slot not known to be decided.
         from: Slot,
-        /// First slot of its own.
+        /// The first slot for new proposals.
         barrier: Slot,
     },
     /// The master lease was acquired.
@@ -361,60 +365,61 @@ pub enum Event {
     SteppedDown(Ballot, Reason),
     /// The replica is behind and learns from a node.
     CatchingUp {
-        /// From this slot.
+        /// The first missing slot.
         from: Slot,
-        /// To this one.
+        /// The peer's watermark.
         to: Slot,
-        /// Asking this node.
+        /// The peer that is asked.
         node: NodeId,
     },
     /// The master proposes a membership.
     Changing(Membership),
-    /// Peers told two contents of the slot to be decided: one of them has a damaged memory.
+    /// Peers reported two different decided contents for the slot. One of them has damaged memory.
     Contradicted(Slot),
-    /// All nodes were down, and the log clock goes on.
+    /// The log clock has restarted after all nodes were down.
     ClockStarted {
-        /// What it showed in the newest batch.
+        /// The reading in the newest batch.
         stopped: LogTime,
-        /// What it shows now.
+        /// The current reading.
         started: LogTime,
     },
     /// The wall clocks of a quorum differed from the date, which now follows them.
     DateStepped {
-        /// What the log clock showed.
+        /// The reading before the step.
         before: LogTime,
-        /// What it shows now.
+        /// The reading after the step.
         after: LogTime,
     },
-    /// Of those that promised too few can read the slot: others have to promise as well.
+    /// Too few of the nodes that promised can read the slot. More nodes must promise.
     Unreadable(Slot),
-    /// The slot is decided, every voter answered, and none can read it: nobody can lead.
+    /// The slot is decided and every elector has answered, but too few can read it. No node can
+    /// lead.
     Lost(Slot),
-    /// This node lost promises, and takes part in no vote until these have reminded it. If it waits
-    /// for nobody, then so many nodes lost promises that nobody can tell what they were.
+    /// This node has lost acceptor state, and does not vote until its peers have answered.
     StateLost {
-        /// Who has not answered yet.
+        /// The nodes that have not answered. Empty if so many nodes have lost state that it cannot
+        /// be recovered.
         waiting: Vec<NodeId>,
     },
-    /// The others told this node, which had lost promises, what matters of them: it votes again.
+    /// This node has recovered its acceptor state from its peers, and votes again.
     Reminded(Ballot),
 }
 
 /// Why a master stepped down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// It could not renew its lease for a whole lease.
+    /// No quorum renewed the lease for a whole lease period.
     LeaseLost,
-    /// Its own log has not synced for a whole lease.
+    /// The local log has not synced for a whole lease period.
     DiskStalled,
     /// A higher ballot was promised elsewhere.
     Preempted,
-    /// It could not recover the decided slots in time.
+    /// The decided slots could not be recovered in time.
     RecoveryStalled,
-    /// It was asked to.
+    /// A leadership transfer was requested.
     HandedOver,
-    /// A new membership came into force, under which it goes on with a new ballot.
+    /// A new membership came into force, which needs a new ballot.
     ViewChanged,
-    /// It is not part of the new membership.
+    /// The master is not part of the new membership.
     Retired,
 }

@@ -1,4 +1,4 @@
-//! Which role takes which input: the one place that every host routes by.
+//! Maps each input to the role that handles it. Every host routes with these functions.
 
 use alloc::sync::Arc;
 
@@ -6,7 +6,7 @@ use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::role::output::Tell;
 use crate::wire::message::{Decision, Message};
 
-/// Names a role of one node.
+/// Identifies a role of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
     /// The acceptor.
@@ -15,27 +15,27 @@ pub enum RoleName {
     Leader,
     /// The replica.
     Replica,
-    /// The scout of a ballot; what comes after it has gone is dropped.
+    /// The scout of a ballot. Inputs for a retired scout are dropped.
     Scout(Ballot),
-    /// The commander of a slot; what comes after it has gone is the leader's.
+    /// The commander of a slot. Inputs for a retired commander go to the leader.
     Commander(Ballot, Slot),
 }
 
-/// What arrives in the mailbox of a role.
+/// An input in the mailbox of a role.
 #[derive(Clone, Debug, Hash)]
 pub enum Input {
-    /// A message of a node, this one included.
+    /// A message from a node, possibly this one.
     Peer {
         /// The sender.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: Message,
     },
-    /// The word of another role of this node.
+    /// A message from another role of this node.
     Tell(Tell),
 }
 
-/// Hands a message of `from` to every role that it is for.
+/// Delivers a message to every role that handles it.
 pub fn route_message(from: NodeId, message: Message, mut deliver: impl FnMut(RoleName, Input)) {
     let role = match &message {
         Message::P1a(_)
@@ -70,13 +70,13 @@ pub fn route_message(from: NodeId, message: Message, mut deliver: impl FnMut(Rol
             deliver(RoleName::Replica, Input::Tell(heard));
             return;
         }
-        // The host has looked at it before.
+        // The host has already handled it.
         Message::Met(_) => return,
     };
     deliver(role, Input::Peer { from, message });
 }
 
-/// The role that something is told to.
+/// The role that handles `tell`.
 #[must_use]
 pub const fn addressee(tell: &Tell) -> RoleName {
     match tell {

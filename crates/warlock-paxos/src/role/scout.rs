@@ -1,8 +1,8 @@
 //! The scout: phase 1 for one ballot (PMMC 2.3).
 //!
-//! It asks every acceptor for a promise until a quorum promised, and gathers for each undecided
-//! slot the pvalue of the highest ballot (P3). An acceptor that holds a slot but cannot read it
-//! does not count for that slot (P6). It must never adopt on answers to another ballot (P4).
+//! It collects promises until they are a quorum, and finds for each undecided slot the pvalue with
+//! the highest ballot (P3). An acceptor does not count for a slot that it cannot read (P6). Replies
+//! to other ballots never count (P4).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -27,24 +27,24 @@ pub struct Scout {
     promises: Tally,
     answers: BTreeMap<NodeId, Answer>,
     done: bool,
-    /// The first slot that is lost, if the host was told of one.
+    /// The lost slot that was last reported to the host.
     lost_logged: Option<Slot>,
 }
 
-/// What of a promise matters later: its pvalues, and the slots for which it does not count.
+/// The content of one promise.
 #[derive(Clone, Debug, Hash)]
 struct Answer {
     decided: Slot,
     known: Slot,
     pvalues: Vec<PValue>,
     unknown: Vec<crate::base::ids::SlotRange>,
-    /// What the log clock of the node showed at least, and when the answer came.
+    /// The lower bound on the log clock, and when the promise arrived.
     log_clock: Option<(LogTime, Instant)>,
     reconfiguration: Option<Reconfiguration>,
 }
 
 impl Scout {
-    /// A scout for `ballot`, of a node that has decided every slot below `decided`.
+    /// Creates a scout for `ballot`, on a node that has decided every slot below `decided`.
     #[must_use]
     pub fn new(ballot: Ballot, membership: Membership, decided: Slot, retry: Span) -> Self {
         assert!(ballot.view == membership.view(), "P4: {ballot} scouts in {membership}");
@@ -61,26 +61,27 @@ impl Scout {
         }
     }
 
-    /// The ballot that it asks for.
+    /// The ballot to be promised.
     #[must_use]
     pub const fn ballot(&self) -> Ballot {
         self.ballot
     }
 
-    /// Asks everybody whose promise counts; to be called once, by the host that started the scout.
+    /// Sends `P1a` to every elector. The host calls this once, when it starts the scout.
     pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.electors().clone();
         out.push(Output::Broadcast { to, message: self.request() });
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is to be called next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub const fn next_timeout(&self) -> Option<Instant> {
         self.retry_at
     }
 
-    /// Asks those again that have not promised: the question may be lost, or a lease has run out.
+    /// Repeats `P1a` to the electors that have not promised. It may have been lost, or a grant may
+    /// have ended.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
         if self.retry_at.is_none_or(|at| now < at) {
             return;
@@ -92,7 +93,7 @@ impl Scout {
         }
     }
 
-    /// Handles the answer of an acceptor.
+    /// Handles an acceptor's reply.
     pub fn handle_p1b(&mut self, now: Instant, from: NodeId, p1b: P1b, out: &mut Vec<Output>) {
         if self.done || p1b.asked != self.ballot {
             return;
@@ -103,7 +104,7 @@ impl Scout {
             return;
         }
         if p1b.view < self.ballot.view {
-            // It can promise once it knows the view; it is asked again soon.
+            // The acceptor can promise once it knows the view.
             let record = self.membership.record().clone();
             out.push(Output::Send { to: from, message: Message::InForce(InForce { record }) });
             out.push(Output::Send { to: from, message: self.request() });
@@ -117,8 +118,8 @@ impl Scout {
         let answer = Answer { decided, known, pvalues, unknown, log_clock, reconfiguration };
         let earlier = self.answers.insert(from, answer);
         assert!(earlier.is_none(), "P4: the promise of {from} is counted twice");
-        // The own promise too: a ballot that the own disk does not know could be used by two
-        // processes of this node, one after the other.
+        // The local promise is required: two successive processes of this node could both use a
+        // ballot that is not on its disk.
         let own = self.promises.contains(self.ballot.node) || mutant!(OwnPromiseNotNeeded);
         let enough = self.promises.is_election_quorum(&self.membership);
         if own && enough && self.every_slot_is_known(out) {
@@ -142,12 +143,12 @@ impl Scout {
         self.answers.values().map(|answer| answer.decided).fold(self.decided_here, Slot::max)
     }
 
-    /// Whether each slot has a quorum that can read it (P6).
+    /// Whether each slot is readable on a quorum (P6).
     ///
-    /// Once every voter answered there is nobody left to wait for. What was never decided may then
-    /// be decided anew, be it as a copy that is left or as a no-op. But of a slot that some disk
-    /// knows to be decided a copy that is left may be one that lost: it is lost itself, and
-    /// filling it would hide that.
+    /// Once every elector has answered, waiting cannot help. A slot that was never decided may then
+    /// be decided again, as a remaining copy or as a no-op. But if some disk records the slot as
+    /// decided, a remaining copy may be one that lost. The slot is then lost, and filling it would
+    /// hide that.
     fn every_slot_is_known(&mut self, out: &mut Vec<Output>) -> bool {
         let Some(slot) = self.first_unreadable() else {
             return true;
@@ -168,7 +169,7 @@ impl Scout {
     fn first_unreadable(&self) -> Option<Slot> {
         let decided = self.decided();
         let unknown = self.answers.values().flat_map(|answer| &answer.unknown);
-        // Only where a range begins there may be fewer readers than before.
+        // The number of readers can only fall at the start of a range.
         let firsts = unknown.filter(|range| range.last >= decided);
         let firsts = firsts.map(|range| range.first.max(decided));
         let readers = |slot| self.membership.is_election_quorum(|node| self.reads(node, slot));
@@ -201,12 +202,13 @@ impl Scout {
             .iter()
             .find(|(_, answer)| answer.decided == decided)
             .map_or(self.ballot.node, |(&node, _)| node);
-        // Log time may only be too low. The date goes on while a reading waits for others; and if
-        // somebody has not heard that it was set right, the earlier one does no harm.
+        // Log time may err only on the low side, but the date advances while a reading waits for
+        // the other promises. The earliest date is harmless even if its node has missed a
+        // correction.
         let clocks = self.answers.values().filter_map(|answer| answer.log_clock);
         let readings = clocks.map(|(time, at)| time.after_each(Span::ZERO, now.since(at)));
         let log_time = readings.reduce(LogTime::lower);
-        // All were accepted in this view: those of others are for other reconfiguration slots.
+        // Memberships accepted in other views are for other reconfiguration slots.
         let accepted = self.answers.values().filter_map(|answer| answer.reconfiguration.as_ref());
         let reconfiguration = accepted
             .filter(|accepted| accepted.ballot.view == self.ballot.view)

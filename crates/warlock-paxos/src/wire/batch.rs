@@ -19,24 +19,24 @@ use wincode::{SchemaRead, SchemaWrite};
 use crate::base::ids::{Incarnation, NodeId, Origin};
 use crate::base::time::LogTime;
 
-/// A feature version: the rules by which the state machine executes a batch.
+/// The version of command behaviour under which the state machine executes a batch.
 ///
-/// A new program may add commands or change their results. So a version takes effect only when
+/// A new release may add commands or change their results. So a version takes effect only when
 /// every member supports it, and a batch is always executed under the version of its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
 pub struct FeatureVersion(u32);
 
 impl FeatureVersion {
-    /// The rules that every program knows.
+    /// The version that every release supports.
     pub const FIRST: Self = Self(1);
 
-    /// The rules with this number, from 1.
+    /// The version with this number, starting at 1.
     #[must_use]
     pub const fn new(number: u32) -> Self {
         Self(number)
     }
 
-    /// Their number.
+    /// The plain number.
     #[must_use]
     pub const fn number(self) -> u32 {
         self.0
@@ -55,7 +55,7 @@ impl fmt::Display for FeatureVersion {
     }
 }
 
-/// What the master writes into the head of every batch.
+/// The header that the master writes into every batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stamp {
     /// The log clock when the batch was proposed.
@@ -66,10 +66,10 @@ pub struct Stamp {
     pub feature_version: FeatureVersion,
 }
 
-/// Commands of one node, on their way into one slot.
+/// Commands of one node that go into the same slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Proposal {
-    /// Who proposed it, and which of its proposals it is.
+    /// The proposing node and its sequence number.
     pub origin: Origin,
     /// Encoded commands, opaque to consensus.
     pub commands: Bytes,
@@ -118,20 +118,20 @@ impl Batch {
         Self::new(stamp, &[])
     }
 
-    /// Takes `bytes` for a batch if every length in them is consistent.
+    /// Validates `bytes` as a batch.
     ///
     /// # Errors
-    /// [`MalformedBatch`] if not.
+    /// [`MalformedBatch`] if a length in them is inconsistent.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, MalformedBatch> {
         let batch = Self(bytes);
         batch.check()?;
         Ok(batch)
     }
 
-    /// Whether every length in the batch is consistent; to be called on what a peer sent.
+    /// Validates a batch that came from a peer.
     ///
     /// # Errors
-    /// [`MalformedBatch`] if not.
+    /// [`MalformedBatch`] if a length in it is inconsistent.
     pub fn check(&self) -> Result<(), MalformedBatch> {
         let mut rest: &[u8] = &self.0;
         if rest.len() < HEAD_LENGTH {
@@ -152,7 +152,7 @@ impl Batch {
         if rest.is_empty() { Ok(()) } else { Err(MalformedBatch) }
     }
 
-    /// The stamp in the head.
+    /// The stamp in the header.
     ///
     /// # Panics
     /// If the batch came from a peer and was not [checked](Self::check).

@@ -1,7 +1,7 @@
-//! The starts of data directories, and what nodes tell each other about them (P7).
+//! The boots of data directories, by which nodes detect copied or rolled-back directories (P7).
 //!
-//! Roles know nothing of it: the host looks at every message before a role sees it, and lets pass
-//! only those of a start that counts.
+//! The roles do not see boots. The host checks every message first, and delivers only those from
+//! the accepted boot of their sender.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -12,15 +12,15 @@ use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::limits::STARTS_MAX;
 use crate::wire::record::Record;
 
-/// Nobody starts so often.
+/// A bound that no real boot count reaches, so that counting cannot overflow.
 const DROPPED_MAX: u64 = u64::MAX / 2;
 
-/// One start of a data directory.
+/// One start of a node on its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Boot {
-    /// Its position among the starts of the directory, from 1.
+    /// The position among the boots of the directory, starting at 1.
     pub count: u64,
-    /// A random number that it drew, so that two starts of two copies differ.
+    /// A random number, so that the boots of two copies differ.
     pub number: u64,
 }
 
@@ -30,19 +30,19 @@ impl fmt::Display for Boot {
     }
 }
 
-/// The starts of one data directory, the newest last.
+/// The boots of one data directory, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Boots {
-    /// So many are not in the list any more.
+    /// How many older boots were dropped from the list.
     dropped: u64,
     numbers: Vec<u64>,
 }
 
 impl Boots {
-    /// Those of a directory that was never started.
+    /// The boots of a directory that was never started.
     pub const NONE: Self = Self { dropped: 0, numbers: Vec::new() };
 
-    /// The list of `numbers` behind `dropped` older ones; `None` if there can be no such list.
+    /// The list of `numbers` after `dropped` older boots; `None` if it exceeds a limit.
     #[must_use]
     pub fn new(dropped: u64, numbers: Vec<u64>) -> Option<Self> {
         Some(Self { dropped, numbers }).filter(Self::is_well_formed)
@@ -52,7 +52,7 @@ impl Boots {
         self.numbers.len() <= STARTS_MAX && self.dropped <= DROPPED_MAX
     }
 
-    /// Adds a start that drew `number`, and drops the oldest if there are too many.
+    /// Adds a boot with the random `number`, and drops the oldest if the list is full.
     pub fn push(&mut self, number: u64) {
         if self.numbers.len() >= STARTS_MAX {
             self.numbers.remove(0);
@@ -67,14 +67,14 @@ impl Boots {
         self.dropped + self.numbers.len() as u64
     }
 
-    /// The newest start.
+    /// The newest boot.
     #[must_use]
     pub fn newest(&self) -> Option<Boot> {
         self.numbers.last().map(|&number| Boot { count: self.count(), number })
     }
 
-    /// Whether `start` is one of them. One that is older than the list reaches passes for one: a
-    /// node that was merely restarted often must not be locked out.
+    /// Whether `start` is one of these boots. A boot older than the list counts as one, so that a
+    /// node is not locked out merely for restarting often.
     #[must_use]
     pub fn contains(&self, start: Boot) -> bool {
         let Some(index) = start.count.checked_sub(self.dropped + 1) else { return true };
@@ -82,7 +82,7 @@ impl Boots {
         number == Some(&start.number)
     }
 
-    /// Those that are not in the list any more.
+    /// How many older boots were dropped from the list.
     #[must_use]
     pub const fn dropped(&self) -> u64 {
         self.dropped
@@ -95,27 +95,27 @@ impl Boots {
     }
 }
 
-/// What a node has on disk, at least: neither part ever falls, unless the disk or the memory of the
-/// machine was set back.
+/// A lower bound on what a node has on disk. Neither field ever falls, unless the node's disk or
+/// memory was rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Durable {
     /// The highest ballot promised or accepted.
     pub ballot: Ballot,
-    /// The highest slot on record.
+    /// The highest recorded slot.
     pub slot: Slot,
 }
 
 impl Durable {
-    /// That of an empty directory.
+    /// The bound for an empty directory.
     pub const NONE: Self = Self { ballot: Ballot::ZERO, slot: Slot::new(0) };
 
-    /// Whether it holds all that `other` did.
+    /// Whether this disk has everything that `other` had.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         self.ballot >= other.ballot && self.slot >= other.slot
     }
 
-    /// Takes in what is written to the same disk.
+    /// Raises the bound for a record that is written to this disk.
     pub fn note(&mut self, record: &Record) {
         let (ballot, slot) = match record {
             Record::Promise { ballot } => (*ballot, self.slot),
@@ -129,22 +129,22 @@ impl Durable {
         self.raise(&Self { ballot, slot });
     }
 
-    /// Takes in that every slot below `end` is on the same disk.
+    /// Raises the bound because this disk has every slot below `end`.
     pub fn note_below(&mut self, end: Slot) {
         self.slot = self.slot.max(Slot::new(end.position().saturating_sub(1)));
     }
 
-    /// Takes in what is known to be on the same disk.
+    /// Raises the bound to another one for the same disk.
     pub fn raise(&mut self, other: &Self) {
         self.ballot = self.ballot.max(other.ballot);
         self.slot = self.slot.max(other.slot);
     }
 }
 
-/// Tells which start of each member the sender has on record.
+/// Reports the boot of each member that the sender has recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Met {
-    /// One for each member that the sender ever met.
+    /// One entry for each member that the sender has ever met.
     pub members: Vec<MetMember>,
 }
 
@@ -155,30 +155,30 @@ impl Met {
     }
 }
 
-/// Which start of a member the sender of a [`Met`] has on record.
+/// The boot of one member that the sender of a [`Met`] has recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct MetMember {
     /// The member.
     pub node: NodeId,
-    /// The start.
+    /// The recorded boot.
     pub start: Boot,
-    /// It may have counted already with the sender.
+    /// The sender may already have accepted messages from this boot.
     pub counted: bool,
-    /// What it had on disk at least, as far as the sender knows.
+    /// A lower bound on what the member had on disk.
     pub memory: Durable,
-    /// All its starts, for an addressee that has another one on record: it may be cut off from the
-    /// member.
+    /// All boots of the member, for a receiver that has recorded another boot and may be unable to
+    /// reach the member.
     pub starts: Option<Boots>,
 }
 
-/// What a node says of the life of its data directory.
+/// The history of a data directory, as its node reports it in a handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct BootReport {
-    /// Its starts; the present one is the last.
+    /// The boots of the directory. The last one is the current boot.
     pub starts: Boots,
-    /// What it had on disk when it said so.
+    /// What the node had on disk at the time of the report.
     pub memory: Durable,
-    /// It knows that it had more once, and does not vote before others have told it what.
+    /// The node knows that it has lost acceptor state, and does not vote until it has recovered.
     pub state_lost: bool,
 }
 

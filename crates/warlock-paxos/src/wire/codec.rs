@@ -1,7 +1,7 @@
-//! Bytes of peer messages: one version byte, then the message in bincode's fixed format.
+//! The encoding of peer messages: one version byte, then the message in bincode's fixed format.
 //!
-//! The frame around it (length and checksum) belongs to the transport, which also agrees with each
-//! peer on the version, so that a cluster can be upgraded one node after the other.
+//! The transport adds length and checksum. It also negotiates the version with each peer, so that a
+//! cluster can be upgraded one node at a time.
 
 mod v1;
 
@@ -28,19 +28,19 @@ pub const MESSAGE_VERSION: u8 = 2;
 /// Oldest version of the message encoding that this build speaks.
 pub const MESSAGE_VERSION_MIN: u8 = 1;
 
-/// Version of the encoding of charters.
+/// Version of the encoding of a [`MembershipRecord`].
 const MEMBERSHIP_VERSION: u8 = 1;
 
 /// Why bytes are not a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// There is not even a version byte.
+    /// The version byte is missing.
     #[error("empty message")]
     Empty,
     /// The bytes are of a version that this node does not know.
     #[error(fmt = describe_version)]
     Version(u8),
-    /// The bytes do not hold together.
+    /// The bytes are inconsistent.
     #[error("malformed message")]
     Malformed,
 }
@@ -82,10 +82,10 @@ fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
     config::deserialize_exact(body, CONFIGURATION).map_err(|_| DecodeError::Malformed)
 }
 
-/// Decodes what [`encode`] wrote, and checks every batch and every membership in it.
+/// Decodes what [`encode`] wrote, and validates every number, batch and membership in it.
 ///
 /// # Errors
-/// [`DecodeError`] for anything that they did not write.
+/// [`DecodeError`] for anything else.
 pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
     let message = match bytes.split_first().ok_or(DecodeError::Empty)? {
         (1, body) => v1::deserialize(body)?,
@@ -96,10 +96,10 @@ pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
     if sound { Ok(message) } else { Err(DecodeError::Malformed) }
 }
 
-/// The bytes of a charter, as files keep them: one version byte, then the content.
+/// Encodes a membership for a file: one version byte, then the content.
 ///
 /// # Panics
-/// Never in practice: a charter has no unencodable values.
+/// Never in practice, because every record has an encoding.
 #[must_use]
 pub fn encode_membership(record: &MembershipRecord) -> Vec<u8> {
     let mut out = Vec::new();
@@ -109,7 +109,7 @@ pub fn encode_membership(record: &MembershipRecord) -> Vec<u8> {
     out
 }
 
-/// Decodes what [`encode_membership`] wrote, if it is a membership.
+/// Decodes what [`encode_membership`] wrote, and validates it.
 ///
 /// # Errors
 /// [`DecodeError`] for anything else.
@@ -127,8 +127,8 @@ fn is_membership(record: &MembershipRecord) -> bool {
     Membership::from_record(record.clone()).is_ok()
 }
 
-/// The highest slot, view, round, length or time in a message. What could overflow is refused
-/// here, so that no role has to think of them.
+/// The highest slot, view, round, length or time in a message. Numbers that could overflow are
+/// refused during decoding, so that no role has to check them.
 pub(crate) fn highest_number(message: &Message) -> u64 {
     let of = highest_of;
     let time = |time: &Option<LogTime>| time.map_or(0, LogTime::highest_number);
@@ -177,7 +177,7 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
             let index = index.map_or(0, |index| of(&index.ballot).max(index.decided.position()));
             index.max(applied.position())
         }
-        // Their numbers are compared, and nothing is added to them.
+        // These numbers are only compared, never added to.
         Message::ReadIndex(_) | Message::Met(_) => 0,
         Message::Release(Release { ballot }) | Message::HandOver(HandOver { ballot }) => of(ballot),
         Message::Remind(Remind { view, .. }) => view.number(),
@@ -194,7 +194,7 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
     }
 }
 
-/// The highest slot that a message says to be in the log.
+/// The highest slot that a message claims to be in the log.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others say nothing of its length")]
 pub(crate) fn highest_slot(message: &Message) -> Slot {
     match message {

@@ -1,4 +1,4 @@
-//! One line for each message and notice: the form of logs and transcripts.
+//! The one-line form of each message, as transcripts and traces print it.
 
 use core::fmt;
 

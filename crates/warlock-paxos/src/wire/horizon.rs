@@ -1,9 +1,9 @@
-//! Which numbers a node believes that it may hear.
+//! Rejects messages with implausibly high numbers.
 //!
-//! Ballots, slots and views are counted, each from the one before. A member with a damaged memory
-//! can name one that is near the end of all numbers: then nobody could count on from there, and no
-//! master would ever be elected again, whoever starts anew. So a number that nobody can have come
-//! to is not taken, and how far all have come grows by little with each message.
+//! Ballots, slots and views count upwards. A member with damaged memory could send one near the
+//! maximum. No node could count on from there, so no master would ever be elected again, even after
+//! restarts. A node therefore ignores numbers beyond its horizon, which each message advances only
+//! a little.
 
 use crate::base::ids::Slot;
 use crate::base::limits::WALL_CLOCK_MICROS;
@@ -11,22 +11,22 @@ use crate::wire::boots::Durable;
 use crate::wire::codec::{highest_number, highest_slot};
 use crate::wire::message::Message;
 
-/// Below this every number is taken: it takes centuries to count so far, and wrong wall clocks may
+/// Every number below is plausible. Counting this far takes centuries, but wrong wall clocks can
 /// take log time there, in microseconds.
 const ALWAYS: u64 = 1 << 58;
 const _: () = assert!(WALL_CLOCK_MICROS.end <= ALWAYS / 8);
 
-/// By so much a number may be ahead of the highest before it: more than all elections of a cluster
-/// that fails to elect anybody for weeks. At a million messages a second it takes days to come to
-/// the end of all numbers.
+/// How far a number may exceed the highest before it. This is more than all elections of a cluster
+/// that fails to elect for weeks. At a million messages per second, reaching the maximum takes
+/// days.
 const LEAP: u64 = 1 << 24;
 
-/// By so many slots the log may be longer than it was a message ago, at first: whoever was away
-/// does not believe at once how long it is, and each time takes twice as much for possible. One
-/// message with a wrong slot is never believed: a master would fill all slots before it.
+/// The initial number of slots by which the log may grow between two messages. It doubles with each
+/// refusal, so that a node that was away soon accepts the real length. A single message with a
+/// wrong slot is never accepted, because a master would fill every slot before it.
 const SLOTS_LEAP: u64 = 1 << 16;
 
-/// The end of what one node believes.
+/// The highest numbers that one node considers plausible.
 #[derive(Clone, Copy, Debug)]
 pub struct Horizon {
     numbers: u64,
@@ -35,7 +35,7 @@ pub struct Horizon {
 }
 
 impl Horizon {
-    /// That of a node which has this on disk.
+    /// The horizon of a node that has `memory` on disk.
     #[must_use]
     pub fn of(memory: &Durable) -> Self {
         let Durable { ballot, slot } = memory;
@@ -47,7 +47,7 @@ impl Horizon {
         }
     }
 
-    /// Whether all numbers of a message can be true. If not, they are a little later.
+    /// Whether all numbers in `message` are plausible. A refusal advances the horizon a little.
     pub fn admits(&mut self, message: &Message) -> bool {
         let highest = highest_number(message);
         let is_in_sight = highest < self.numbers || mutant!(AnyNumberCounts);
@@ -57,17 +57,18 @@ impl Horizon {
         is_in_sight
     }
 
-    /// Whether the log can be as long as a message says. If not, it can a little later.
+    /// Whether the log length that `message` claims is plausible. A refusal advances the horizon.
     pub fn reaches(&mut self, message: &Message) -> bool {
         let highest = highest_slot(message);
         if highest == Slot::FIRST {
-            // It says nothing of that.
+            // The message makes no claim about the log.
             return true;
         }
         let highest = highest.position();
         if highest < self.slots {
             self.slots = self.slots.max(highest.saturating_add(SLOTS_LEAP));
-            // Not at once as at first: others who were away may speak between those who were not.
+            // The leap shrinks gradually, because messages of lagging and current nodes can
+            // alternate.
             self.slots_leap = (self.slots_leap / 2).max(SLOTS_LEAP);
             return true;
         }

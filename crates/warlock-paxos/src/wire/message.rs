@@ -13,59 +13,60 @@ use crate::wire::batch::{Batch, FeatureVersion};
 use crate::wire::boots::Met;
 use crate::wire::record::PValue;
 
-/// Everything that one node says to another.
+/// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub enum Message {
     /// Asks an acceptor to promise a ballot (PMMC 2, phase 1).
     P1a(P1a),
-    /// Tells a scout what the acceptor promised and holds.
+    /// Reports what the acceptor has promised and accepted.
     P1b(P1b),
     /// Asks an acceptor to accept a pvalue (PMMC 2, phase 2).
     P2a(P2a),
-    /// Tells a commander that the pvalue is durable, or which higher ballot forbids it.
+    /// Confirms that the pvalue is durable, or names the higher ballot that forbids it.
     P2b(P2b),
     /// Asks an acceptor to accept a membership for the next reconfiguration slot.
     P2aView(P2aView),
-    /// Tells a leader that the membership is durable, or which higher ballot forbids it.
+    /// Confirms that the membership is durable, or names the higher ballot that forbids it.
     P2bView(P2bView),
-    /// Tells a node which membership is in force (M4).
+    /// Announces the membership in force (M4).
     InForce(InForce),
-    /// Tells a replica how far the log is decided.
+    /// Announces how far the log is decided.
     Decision(Decision),
     /// Asks the master to put commands into the log.
     Propose(Propose),
-    /// Tells a replica which of its proposals the leader will never put into the log.
+    /// Lists proposals that the leader will never put into the log.
     Declined(Declined),
-    /// Tells every node that the sender lives and what it sees; asks for an answer.
+    /// Reports that the sender is alive, and how it sees the cluster.
     Heartbeat(Heartbeat),
-    /// Tells the sender of a heartbeat that it was heard, and grants it the lease if it asked.
+    /// Answers a heartbeat, and may grant the lease.
     Ack(Ack),
     /// Asks a replica for decided slots.
     Learn(Learn),
-    /// Tells decided slots to a replica that lacks them.
+    /// Carries decided slots to a replica that is missing them.
     Learned(Learned),
     /// Asks the master, under its lease, for a slot at which a read is linearizable.
     ReadIndex(ReadIndex),
-    /// Tells that slot.
+    /// Answers a read index request.
     ReadIndexed(ReadIndexed),
-    /// Tells an acceptor that the master gave its lease up (L5).
+    /// Announces that the master has given up its lease (L5).
     Release(Release),
     /// Asks a node to start an election at once, because the master is leaving (L5).
     HandOver(HandOver),
-    /// Asks what the others remember, as this node lost promises.
+    /// Asks for help in recovering the sender's lost acceptor state.
     Remind(Remind),
-    /// Tells a node that lost promises what may matter of them.
+    /// Reports what the sender knows of the receiver's lost votes.
     Reminded(Reminded),
-    /// Asks for a part of the newest snapshot.
+    /// Asks for a chunk of a snapshot.
     SnapshotFetch(SnapshotFetch),
-    /// Tells a part of a snapshot.
+    /// Carries a chunk of a snapshot.
     SnapshotChunk(SnapshotChunk),
-    /// Tells the host of a node which start of each member the sender has on record (P7).
+    /// Reports to the receiver's host the boot of each member that the sender has recorded (P7).
     Met(Met),
 }
 
 impl Message {
-    /// The newest rules that anybody needs who records or executes what is in it.
+    /// The feature version that a node must support to record or execute the batches in the
+    /// message.
     #[must_use]
     pub fn feature_version(&self) -> FeatureVersion {
         let feature_version = |batch: &Batch| batch.stamp().feature_version;
@@ -81,11 +82,11 @@ impl Message {
         newest.unwrap_or_default()
     }
 
-    /// Whether the message is or may be large, or follows from such a one. Nothing else may ever
-    /// wait behind these: signs of life, votes and answers are useless when they are late.
+    /// Whether the message may be large, or must stay ordered behind one that may. No other message
+    /// may queue behind these, because late heartbeats, votes and replies are useless.
     ///
-    /// A node that hears that a slot is decided before it has the batch, which is on its way, would
-    /// ask for it once more. And the proposals of a node have to keep their order.
+    /// A node that heard of a decision before the batch arrived would request the batch again. The
+    /// proposals of one node must keep their order too.
     #[must_use]
     pub fn is_content(&self) -> bool {
         match self {
@@ -121,7 +122,7 @@ impl Message {
 pub struct P1a {
     /// The ballot to promise.
     pub ballot: Ballot,
-    /// The asking node has decided every slot below this one.
+    /// The candidate has decided every slot below.
     pub decided: Slot,
 }
 
@@ -133,32 +134,32 @@ pub struct P1b {
     /// The acceptor's ballot. Equal to `asked`: promised. Higher: preempted. Lower: refused because
     /// of a lease granted to another master (L1) or of the silence after a restart (L2).
     pub promised: Ballot,
-    /// The acceptor's node knows every slot below this one to be decided; no pvalues are sent for
-    /// those, the replica fetches them.
+    /// The acceptor knows every slot below to be decided. The candidate's replica must fetch those,
+    /// as no pvalues are sent for them.
     pub decided: Slot,
     /// Accepted pvalues at or above both watermarks, in slot order.
     pub pvalues: Vec<PValue>,
     /// Slots that this acceptor held but cannot read: it abstains for them (P6).
     pub unknown: Vec<SlotRange>,
-    /// The log time by this node's running clock; `None` while it has heard of none since its
-    /// start.
+    /// A lower bound on the log clock; `None` if the acceptor has heard no reading since it
+    /// started.
     pub log_time: Option<LogTime>,
-    /// The view in force on the acceptor's node. Lower than that of `asked`: it must be told the
-    /// newer membership before it can promise.
+    /// The acceptor's view. If it is lower than that of `asked`, the acceptor needs the newer
+    /// membership before it can promise.
     pub view: View,
-    /// Every slot below is decided, though maybe not readable here: such a slot is never filled
-    /// with a no-op, whoever cannot read it (P6).
+    /// Every slot below is decided, though perhaps unreadable here. Such a slot is never filled
+    /// with a no-op, even if no node can read it (P6).
     pub known: Slot,
-    /// What it accepted for the reconfiguration slot after that view.
+    /// The membership accepted for the reconfiguration slot after `view`.
     pub reconfiguration: Option<Reconfiguration>,
 }
 
 /// A membership accepted for its reconfiguration slot under a ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Reconfiguration {
-    /// The ballot that it was accepted under, of the view before.
+    /// The ballot under which it was accepted, which belongs to the previous view.
     pub ballot: Ballot,
-    /// The content.
+    /// The accepted membership.
     pub record: MembershipRecord,
 }
 
@@ -178,12 +179,11 @@ pub struct P2bView {
     pub asked: Ballot,
     /// The acceptor's ballot; higher than `asked` if it refused.
     pub promised: Ballot,
-    /// The view that the membership would be of.
+    /// The view of the proposed membership.
     pub view: View,
 }
 
-/// Tells which membership is in force: the newest one decided, whole, never one that is merely
-/// accepted.
+/// Announces the complete newest decided membership, never one that is merely accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct InForce {
     /// The membership.
@@ -216,11 +216,11 @@ pub struct P2b {
     pub held: Slot,
 }
 
-/// Tells how far the log is decided.
+/// Announces how far the log is decided.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Decision {
-    /// The ballot of the master that says so. A pvalue that a node accepted under this very ballot
-    /// for a slot below `decided` is the decided one.
+    /// The master's ballot. A pvalue accepted under exactly this ballot for a slot below `decided`
+    /// is the decided one.
     pub ballot: Ballot,
     /// Every slot below this one is decided and applied on the master (L4).
     pub decided: Slot,
@@ -229,54 +229,53 @@ pub struct Decision {
 /// Asks the master to put commands into the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Propose {
-    /// The ballot of the master addressed; another master, or the same in a later ballot, ignores
-    /// it.
+    /// The ballot of the addressed master. A leader with any other ballot ignores the proposal.
     pub ballot: Ballot,
-    /// Names the proposal.
+    /// Identifies the proposal.
     pub origin: Origin,
-    /// Sequence of the sender's proposal that must come right before this one, or `None` if nothing
-    /// before it waits any more. The master takes each sequence once and in order.
+    /// The sequence of the proposal that must directly precede this one; `None` if no earlier one
+    /// is outstanding. The master takes each sequence once and in order.
     pub previous: Option<u64>,
     /// Encoded commands.
     pub commands: Bytes,
 }
 
-/// Tells which proposals were never proposed and never will be, so that they may go to another
-/// master.
+/// Lists proposals that never got a slot and never will, so that they may go to another master.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Declined {
     /// The ballot that they were addressed to.
     pub ballot: Ballot,
-    /// Proposals of the addressee under that ballot with this sequence or a higher one.
+    /// The receiver's proposals under that ballot are declined from this sequence on.
     pub from_sequence: u64,
 }
 
-/// What a node says of the mastership.
+/// Whether a node is the master, follows one, or sees none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub enum Standing {
-    /// I am the master under this ballot and hold a lease of a quorum. Slots at or above `barrier`
-    /// were never proposed under a lower ballot.
+    /// The sender is the master, and holds the lease of a quorum.
     Master {
-        /// My ballot.
+        /// The sender's ballot.
         ballot: Ballot,
-        /// The first slot that this ballot proposed on its own.
+        /// The first slot with this ballot's own proposals. No lower ballot proposed this slot or a
+        /// later one.
         barrier: Slot,
     },
-    /// I hear from this master, and it has a quorum.
+    /// The sender hears a master that has a quorum.
     Follower {
-        /// Its ballot.
+        /// The master's ballot.
         ballot: Ballot,
-        /// Its barrier, if it hears me too: then I pass on what others have to say to it.
+        /// The master's barrier, if the master hears the sender too. The sender then acts as a
+        /// relay.
         barrier: Option<Slot>,
     },
-    /// I see no master that has a quorum.
+    /// The sender sees no master that has a quorum.
     NoMaster,
 }
 
-/// Tells that the sender lives and what it sees.
+/// Reports that the sender is alive, and how it sees the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Heartbeat {
-    /// Counts the sender's heartbeats; the answer repeats it, so that only round trips count.
+    /// Counts the sender's heartbeats. The reply repeats it, so that only round trips count.
     pub round: u64,
     /// The view in force on the sender.
     pub view: View,
@@ -284,40 +283,40 @@ pub struct Heartbeat {
     pub ballot: Ballot,
     /// Set if the sender leads with `ballot` and asks for its lease to be granted or renewed.
     pub lease: bool,
-    /// What the sender says of the mastership.
+    /// The sender's relation to the master.
     pub standing: Standing,
     /// The sender has applied every slot below this one.
     pub applied: Slot,
-    /// The master's watermark, as in [`Decision`]; for others what they know.
+    /// The master's watermark, as in [`Decision`]. Other nodes send what they have applied.
     pub decided: Slot,
-    /// Slots from which on each node holds no durable record; known to the master only.
+    /// For each node, the slot below which it holds the log. Only a master fills this.
     pub held: Vec<(NodeId, Slot)>,
-    /// What the sender's log clock shows; `None` while it has heard of no running one.
+    /// The sender's log clock; `None` if it has heard of no running one.
     pub log_time: Option<LogTime>,
-    /// The date that the sender's wall clock shows, and what the log time is by that; `None` before
-    /// it was looked at, and while its disk does not take what it shows.
+    /// The sender's wall clock, with the log time that it implies; `None` before the first reading,
+    /// and while the sender's disk does not record its clocks.
     pub wall: Option<LogTime>,
-    /// Digest of the state before a slot, for comparison (state digests equal on all replicas).
+    /// The digest of the sender's state before a slot, which is equal on all correct replicas.
     pub digest: Option<(Slot, u64)>,
     /// The newest feature version that the sender supports.
     pub feature_version: FeatureVersion,
-    /// What the sender's node has too little of for more data.
+    /// The resource that keeps the sender from taking more data.
     pub shortage: Option<Shortage>,
     /// The feature version must not rise until an operator says so. Since message version 2.
     pub is_upgrade_manual: bool,
 }
 
-/// What a node has too little of for more data.
+/// A resource that keeps a node from taking more data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub enum Shortage {
     /// The disk is nearly full.
     Disk,
-    /// The data takes as much memory as it may.
+    /// The data has reached its memory limit.
     Memory,
 }
 
 impl Heartbeat {
-    /// That of a node which has just started in this view, and knows of nothing else.
+    /// The heartbeat of a node that has just started in `view` and knows nothing else.
     #[must_use]
     pub const fn first(view: View) -> Self {
         Self {
@@ -348,14 +347,15 @@ pub struct Ack {
     pub view: View,
     /// The acceptor's ballot.
     pub promised: Ballot,
-    /// Every slot below is durable on the acceptor's node: known there to be decided, or accepted
-    /// under the ballot of the heartbeat.
+    /// Every slot below is durable on the acceptor: recorded as decided, or accepted under the
+    /// heartbeat's ballot.
     pub held: Slot,
-    /// Every slot below is on record there as decided: a restart remembers its content as such.
+    /// Every slot below is recorded as decided on the acceptor, so that a restart remembers it as
+    /// such.
     pub recorded: Slot,
     /// The lease asked for in this round is granted (L1).
     pub granted: bool,
-    /// What is wrong with the acceptor's node, and for how long.
+    /// The fault of the acceptor's node, and how long it has lasted.
     pub fault: Option<(Fault, Span)>,
     /// The acceptor has just started and promises no new ballot yet (L2).
     pub silent: bool,
@@ -366,37 +366,37 @@ pub struct Ack {
 pub struct Learn {
     /// The first slot wanted.
     pub from: Slot,
-    /// Answer when there is something to tell: the sender hears of it from nobody else.
+    /// Delay the reply until `from` is decided. A node behind a relay has no other source for it.
     pub wait: bool,
 }
 
 /// Answers a [`Learn`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Learned {
-    /// The first slot told.
+    /// The slot of the first batch.
     pub from: Slot,
     /// Decided batches of consecutive slots from `from` on, bounded in bytes; may be empty.
     pub batches: Vec<Batch>,
     /// The answering node knows every slot below this one to be decided.
     pub decided: Slot,
-    /// The wanted slot is gone from the log; a snapshot that covers all slots below this one
-    /// exists.
+    /// Set if the requested slot is no longer in the log: a snapshot covers every slot below this
+    /// one.
     pub snapshot: Option<Slot>,
 }
 
 /// Asks the master for a slot at which a read is linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct ReadIndex {
-    /// Whose read it is; another node may pass the question on.
+    /// The node that wants to read. A relay may forward the request.
     pub asker: NodeId,
-    /// Never used twice, also not for a retry.
+    /// A unique id. Even a retry has a new one.
     pub id: u64,
 }
 
 /// Answers a [`ReadIndex`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct ReadIndexed {
-    /// The question; whoever passed it on passes the answer on.
+    /// The request. The reply returns through the relay that forwarded it, if any.
     pub ask: ReadIndex,
     /// The ballot and watermark of a master under its lease; `None` from a node that has none.
     pub index: Option<Decision>,
@@ -405,7 +405,7 @@ pub struct ReadIndexed {
     pub applied: Slot,
 }
 
-/// Tells that a master gave its lease up.
+/// Announces that a master has given up its lease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Release {
     /// The ballot whose grants end.
@@ -419,36 +419,36 @@ pub struct HandOver {
     pub ballot: Ballot,
 }
 
-/// Asks what the others remember.
+/// Asks for help in recovering the sender's lost acceptor state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Remind {
-    /// The view in force on the asking node; nobody answers in another one.
+    /// The sender's view. Nodes in another view do not answer.
     pub view: View,
-    /// Names the question. No process of a node ever repeats one of an earlier process.
+    /// Identifies the question. No process of a node repeats a question of an earlier process.
     pub question: u64,
 }
 
 /// Answers a [`Remind`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Reminded {
-    /// The view asked in.
+    /// The view of the question.
     pub view: View,
     /// The question answered.
     pub question: u64,
-    /// What acceptor and leader of the node remember.
+    /// What the sender's acceptor and leader remember.
     pub memory: Memory,
-    /// The node lost promises itself.
+    /// The sender has lost acceptor state too.
     pub state_lost: bool,
 }
 
-/// What a node knows of votes that it and others may have given.
+/// What a node knows of the votes that it and other nodes may have cast.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct Memory {
-    /// The highest ballot that it promised, stands for or leads with.
+    /// The highest ballot that the node has promised, campaigns with or leads with.
     pub ballot: Ballot,
-    /// It neither accepted nor proposed anything for this slot or a later one.
+    /// The node has neither accepted nor proposed this slot or a later one.
     pub end: Slot,
-    /// The membership of the highest ballot that it accepted or proposed for the next
+    /// The membership with the highest ballot that the node has accepted or proposed for the next
     /// reconfiguration slot.
     pub reconfiguration: Option<Reconfiguration>,
 }
@@ -471,16 +471,16 @@ impl Memory {
     }
 }
 
-/// Asks for a part of a snapshot.
+/// Asks for a chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct SnapshotFetch {
-    /// The snapshot that a transfer goes on with; `None` asks for the newest.
+    /// The snapshot whose transfer continues; `None` asks for the newest.
     pub slot: Option<Slot>,
     /// Position of the first byte wanted.
     pub offset: u64,
 }
 
-/// Tells a part of a snapshot.
+/// Carries a chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
 pub struct SnapshotChunk {
     /// The snapshot covers every slot below this one.

@@ -1,4 +1,4 @@
-//! What the acceptor and the replica of a node ask to be made durable.
+//! The records that an acceptor asks its host to make durable.
 
 use core::fmt;
 
@@ -30,9 +30,9 @@ pub enum Record {
     },
     /// The acceptor accepted a pvalue; implies the promise of its ballot.
     Accept(PValue),
-    /// The replica learned the decided content of a slot that its acceptor does not hold under the
-    /// deciding ballot. Says nothing about promises, nor what was accepted: a slot whose accepted
-    /// pvalue cannot be read stays unknown (P6) until it is below a watermark on record.
+    /// The decided content of a slot that the acceptor has not accepted under the deciding ballot.
+    /// It implies no promise and no accept: a slot whose accepted pvalue is unreadable stays
+    /// unknown (P6) until it is below a recorded watermark.
     Learn {
         /// The decided slot.
         slot: Slot,
@@ -48,12 +48,12 @@ pub enum Record {
     /// The acceptor accepted a membership for the reconfiguration slot after the one in force;
     /// implies the promise of its ballot, and replaces what was accepted before.
     AcceptView(Reconfiguration),
-    /// This membership is decided and in force; what was accepted for its slot counts no more.
+    /// This membership is decided and in force. It supersedes what was accepted for its slot.
     InForce(MembershipRecord),
-    /// Nothing, which leaves no trace: only whether the disk still confirms writes.
+    /// A write without content, which only tests whether the disk still confirms writes.
     Probe,
-    /// The other nodes told this one, which had lost promises, what may matter of them. Whatever it
-    /// accepted for slots that are not on record as decided, and before the end told, is unknown.
+    /// The state that this node has recovered from its peers. Every slot below its `end` that is
+    /// not recorded as decided is unknown.
     Reminded(Memory),
 }
 

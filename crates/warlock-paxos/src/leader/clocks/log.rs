@@ -1,61 +1,60 @@
-//! The clock of the replicated log: it advances with CLOCK_BOOTTIME from what was last
-//! heard of it. The date that it shows follows the wall clocks on which a quorum agrees.
+//! The clock of the replicated log. It advances with CLOCK_BOOTTIME from the last reading heard,
+//! and its date follows the wall clocks of a quorum.
 //!
-//! Log time must never run ahead: a key whose time to live began by the clock of a slow master
-//! would vanish early under a fast one. So every node follows the master, even backwards, and a new
-//! master goes on from the lowest reading of its quorum, in which the time without a master counts
-//! as short as it can have been.
+//! Log time must never run ahead, or a TTL that began under a slow master would end early under a
+//! fast one. So every node follows the master, even backwards. A new master continues from the
+//! lowest reading of its quorum, which counts the time without a master as short as it can have
+//! been.
 
 use crate::base::limits::{DATE_DRIFT_MICROS, DATE_PATIENCE, WALL_AHEAD_ERROR_MICROS};
 use crate::base::time::{Instant, LogTime, Run};
 
-/// The log clock as one node reckons it.
+/// One node's estimate of the log clock.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct LogClock {
     anchor: Option<(LogTime, Instant)>,
-    /// The run in which the clock was heard from which this one goes on.
+    /// The run of the reading from which this clock continues.
     basis: Run,
-    /// The highest reading heard of a master: what is lower was long on its way.
+    /// The highest reading heard from a master. A lower one was delayed in transit.
     heard: LogTime,
-    /// What the log has reached.
+    /// The time of the newest applied batch.
     applied: LogTime,
     /// Since when a quorum of wall clocks has been a second or more from the date.
     apart_since: Option<Instant>,
 }
 
 impl LogClock {
-    /// A clock that has heard of no running log clock yet; the log has reached `applied`.
+    /// A clock without a reading, on a node whose log has reached `applied`.
     pub(super) const fn new(applied: LogTime) -> Self {
         Self { anchor: None, basis: Run::NONE, heard: LogTime::ZERO, applied, apart_since: None }
     }
 
-    /// What the clock shows at `now`; `None` while this node has heard of no running log clock, or
-    /// of none that ran as late as the log was written.
+    /// The reading at `now`; `None` if this node has heard of no run as recent as its log.
     pub(crate) fn now(&self, now: Instant) -> Option<LogTime> {
         self.run()?;
         let (time, at) = self.anchor?;
         Some(self.not_below_log(time.after(now.since(at))))
     }
 
-    /// The run of the log clock that this node knows, if there is one that it knows.
+    /// The current run, unless it is unknown or older than the log.
     pub(crate) fn run(&self) -> Option<Run> {
         let run = self.anchor?.0.run();
         (run >= self.applied.run() || mutant!(AnyRunGoesOn)).then_some(run)
     }
 
-    /// The run in which others have to have heard this clock, so that one of them can go on.
+    /// The run that a quorum must have heard, so that the next master can continue this clock.
     pub(crate) fn basis(&self) -> Option<Run> {
         self.run().map(|_| self.basis)
     }
 
-    /// Begins another run of a clock that goes on.
+    /// Begins another run without changing the reading.
     pub(super) fn begin_run(&mut self, run: Run) {
         if let Some((time, _)) = &mut self.anchor {
             *time = time.in_run(run);
         }
     }
 
-    /// What the log has reached here.
+    /// The time of the newest applied batch.
     pub(crate) const fn applied(&self) -> LogTime {
         self.applied
     }
@@ -74,8 +73,8 @@ impl LogClock {
         self.basis = time.run();
     }
 
-    /// Records the stamp of a batch of the log, which may be old. A clock that is behind goes on
-    /// from it.
+    /// Records the stamp of an applied batch, which may be old. A clock that is behind it jumps
+    /// forward.
     pub(super) fn note_applied(&mut self, now: Instant, time: LogTime) {
         let reading = self.now(now);
         self.applied = self.applied.then(time);
@@ -84,8 +83,8 @@ impl LogClock {
         }
     }
 
-    /// Starts the clock after all nodes were down, from what log time is by their wall clocks if
-    /// that is known, and never below the log. That of a new cluster begins with the date.
+    /// Restarts the clock after all nodes were down: at the `log_time` that their wall clocks imply
+    /// if that is known, and never below the log. The clock of a new cluster starts at the date.
     pub(super) fn start(
         &mut self,
         now: Instant,
@@ -96,15 +95,15 @@ impl LogClock {
         let least = log_time.map_or(0, |at| at.saturating_sub(WALL_AHEAD_ERROR_MICROS));
         let is_new = self.applied == LogTime::ZERO;
         let micros = if is_new { date } else { least.max(self.applied.micros()) };
-        // No ballot is lower than those in the log, unless a member has lied.
+        // The log has a higher ballot only if a member sent wrong data.
         let run = run.max(self.applied.run());
         let time = LogTime::from_micros(micros).dated(date).in_run(run);
         (self.anchor, self.basis) = (Some((time, now)), run);
         time
     }
 
-    /// Sets the date of a running clock, if it is the master's, to what the wall clocks agree on,
-    /// and says if it stepped. A step waits until they have agreed for a while.
+    /// On the master, sets the date to the one on which the wall clocks agree, and returns whether
+    /// it stepped. A step waits until they have agreed for a while.
     pub(super) fn set_date(&mut self, now: Instant, date: u64, is_master: bool) -> bool {
         let Some(reading) = self.now(now) else {
             return false;
@@ -120,7 +119,7 @@ impl LogClock {
         steps
     }
 
-    /// Whether the date was corrected by so much that an idle log must hear of it.
+    /// Whether the date has been corrected by so much that an idle log needs a batch.
     pub(super) fn has_corrected_date(&self, now: Instant) -> bool {
         let known = self.applied.date_ahead();
         self.now(now).is_some_and(|it| it.date_ahead().abs_diff(known) >= DATE_DRIFT_MICROS)

@@ -1,8 +1,8 @@
-//! The wall clocks of the nodes, and the date that they agree on.
+//! The wall clocks of the nodes, and the date on which they agree.
 //!
-//! Any wall clock may be wrong by years, and nobody can tell which one it is. So a minority never
-//! moves the date: it goes ahead only to what a quorum of clocks has reached, and back only to what
-//! a quorum has not passed. Where no quorum agrees that it is wrong it simply goes on.
+//! Any wall clock may be wrong by years, and no node can tell which one. So a minority never moves
+//! the date. It moves forward only to a time that a quorum of clocks has reached, and back only to
+//! a time that a quorum has not passed. Otherwise it keeps running.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,60 +12,62 @@ use crate::base::limits::WALL_CLOCK_MICROS;
 use crate::base::time::{Instant, LogTime, Run};
 use crate::membership::Membership;
 
-/// What this node last heard of each wall clock.
+/// The last reading of each node's wall clock.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct WallClocks {
-    /// Each as it was at a time of this node; `None` for a clock that was never set.
+    /// Each reading with the instant when it arrived; `None` for a clock that was never set.
     shown: BTreeMap<NodeId, Option<(LogTime, Instant)>>,
 }
 
 impl WallClocks {
-    /// Records the date that the wall clock of `node` shows, and what the log time is by that.
+    /// Records the wall clock of `node`, with the log time that it implies.
     pub(super) fn note(&mut self, now: Instant, node: NodeId, shown: LogTime) {
         let is_set = WALL_CLOCK_MICROS.contains(&shown.date_micros());
         self.shown.insert(node, is_set.then_some((shown, now)));
     }
 
-    /// Whether `node` tells what its wall clock shows.
+    /// Whether `node` reports its wall clock.
     pub(super) fn is_known(&self, node: NodeId) -> bool {
         self.shown.contains_key(&node)
     }
 
-    /// Forgets a node that is gone: its clock may be set meanwhile.
+    /// Forgets a node that is down, because its clock may be set meanwhile.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.shown.remove(&node);
     }
 
-    /// What the wall clock of `node` shows, if that is known: 1970 if it was never set.
+    /// The wall clock of `node`, if it is known. A clock that was never set reads 1970.
     pub(super) fn reading(&self, now: Instant, node: NodeId) -> Option<LogTime> {
         let shown = self.shown.get(&node)?;
         Some(shown.map_or(LogTime::ZERO, |(shown, at)| shown.after(now.since(at))))
     }
 
-    /// Whether a quorum has told what its clocks show.
+    /// Whether a quorum has reported its wall clocks.
     pub(super) fn are_known(&self, membership: &Membership) -> bool {
         let voters = membership.voters().iter();
         voters.filter(|node| self.shown.contains_key(node)).count() >= membership.quorum()
     }
 
-    /// The date, in microseconds since the Unix epoch, if it was thought to be `date`.
+    /// Corrects `date`, in microseconds since the Unix epoch, as far as a quorum of clocks agrees.
     pub(super) fn agreed(&self, now: Instant, membership: &Membership, date: u64) -> u64 {
         let mut readings: Vec<u64> =
             self.readings(now, membership).map(LogTime::date_micros).collect();
         readings.sort_unstable();
         let quorum = membership.quorum();
         let agree = |clocks: usize| clocks >= quorum || mutant!(AnyClockSetsDate);
-        // As many clocks as make a quorum show this or less, and as many this or more.
+        // A quorum of clocks is at or below `not_passed`, and a quorum is at or above `reached`.
         let not_passed = readings.iter().enumerate().find(|(before, _)| agree(before + 1));
         let reached = readings.iter().rev().enumerate().find(|(after, _)| agree(after + 1));
         let date = not_passed.map_or(date, |(_, at)| date.min(*at));
         reached.map_or(date, |(_, at)| date.max(*at))
     }
 
-    /// The lowest log time by the clock of any voter, if that is known of all, where the log was
-    /// last written in this `run` of the log clock. Each wall clock counts from what it showed
-    /// itself in the last run, as it may have been wrong, and set right since. Whoever has not seen
-    /// that run would count an outage before it against what was written after that.
+    /// The lowest log time that any voter's wall clock implies, if it is known for all voters.
+    /// `run` is that of the newest batch.
+    ///
+    /// Each wall clock counts from its own reading in the last run, because it may have been wrong
+    /// and corrected since. A voter that missed that run does not count: it would charge an earlier
+    /// outage to keys that were written after it.
     pub(super) fn log_time(&self, now: Instant, membership: &Membership, run: Run) -> Option<u64> {
         let last = self.readings(now, membership).map(LogTime::run).fold(run, Run::max);
         let has_seen = |shown: &LogTime| shown.run() == last || mutant!(OutagesCountTwice);
@@ -76,7 +78,7 @@ impl WallClocks {
         log_times.iter().copied().min().filter(|_| log_times.len() >= enough)
     }
 
-    /// What those clocks of voters show that were ever set.
+    /// The readings of the voters whose clocks have been set.
     fn readings(&self, now: Instant, membership: &Membership) -> impl Iterator<Item = LogTime> {
         let voters = membership.voters().iter();
         let set = voters.filter(|node| self.shown.get(node).is_some_and(Option::is_some));
@@ -93,7 +95,7 @@ mod tests {
     const TRUTH: u64 = 1_800_000_000_000_000;
     const YEAR: u64 = 366 * 86_400 * 1_000_000;
 
-    /// What the clocks of so many voters agree on, of which these are known.
+    /// The agreed date in a cluster of `voters` nodes, of which the `known` clocks are reported.
     fn agreed(voters: u16, known: &[u64], date: u64) -> u64 {
         let mut clocks = WallClocks::default();
         for (number, &wall) in (1..).zip(known) {
@@ -128,10 +130,11 @@ mod tests {
             clocks.note(NOW, NodeId::new(node), LogTime::from_micros(log).dated(TRUTH));
             assert_eq!(clocks.log_time(NOW, &membership, Run::NONE), None);
         }
-        // The others were behind while the log clock ran, and have been set right since.
+        // The other clocks were behind while the log clock ran, and have been corrected since.
         clocks.note(NOW, NodeId::new(3), LogTime::from_micros(10).dated(TRUTH + YEAR));
         assert_eq!(clocks.log_time(NOW, &membership, Run::NONE), Some(10));
-        // One of them has missed an outage that did not count, and knows only both together.
+        // One voter has missed an outage that did not count, and knows only the sum of both
+        // outages.
         let run = Run { part: 1, ..Run::NONE };
         for (node, run) in [(1, run), (2, run), (3, Run::NONE)] {
             let shown = LogTime::from_micros(10).dated(TRUTH).in_run(run);

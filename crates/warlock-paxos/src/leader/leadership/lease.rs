@@ -1,4 +1,4 @@
-//! The master's side of the lease (L1): which rounds of heartbeats a quorum granted.
+//! The master's side of the lease: tracks which heartbeat rounds a quorum has granted (L1).
 
 use alloc::collections::VecDeque;
 
@@ -8,14 +8,14 @@ use crate::base::timing::Timing;
 use crate::membership::Membership;
 use crate::membership::tally::Tally;
 
-/// Rounds that may still be answered; older ones are worth nothing, their lease would be over.
+/// How many rounds can still be granted. The lease of an older one would have ended.
 const ROUNDS_REMEMBERED: usize = 16;
 
 #[derive(Clone, Debug, Hash)]
 struct Round {
     number: u64,
     sent: Instant,
-    /// The run of the log clock of which it says what that shows.
+    /// The run of the log clock reading in this round's heartbeat.
     run: Option<Run>,
     grants: Tally,
 }
@@ -25,13 +25,13 @@ struct Round {
 pub(super) struct MasterLease {
     rounds: VecDeque<Round>,
     end: Option<Instant>,
-    /// The run of which a quorum has heard.
+    /// The newest run that a quorum has heard.
     told: Option<Run>,
 }
 
 impl MasterLease {
-    /// Notes that round `number` asks for the lease at `sent`, before anything is sent, and says
-    /// what the log clock shows in this `run`, if there is one.
+    /// Records that round `number` requests the lease, before it is sent. `run` is that of its log
+    /// clock reading.
     pub(super) fn begin_round(&mut self, number: u64, sent: Instant, run: Option<Run>) {
         if self.rounds.len() == ROUNDS_REMEMBERED {
             self.rounds.pop_front();
@@ -39,9 +39,11 @@ impl MasterLease {
         self.rounds.push_back(Round { number, sent, run, grants: Tally::default() });
     }
 
-    /// Counts a grant for round `number`; says whether the master may do more by it.
+    /// Counts a grant for round `number`. Returns whether it extended the lease or made a new run
+    /// known to a quorum.
     ///
-    /// Only grants of the same round are summed, and the lease runs from when that round was sent.
+    /// Only grants of the same round are summed, and the lease counts from when that round was
+    /// sent.
     pub(super) fn grant(
         &mut self,
         number: u64,
@@ -75,17 +77,17 @@ impl MasterLease {
         longer || told
     }
 
-    /// Whether round `number` is one of this ballot that may still be answered.
+    /// Whether round `number` belongs to this ballot and can still be granted.
     pub(super) fn has_round(&self, number: u64) -> bool {
         self.rounds.iter().any(|round| round.number == number)
     }
 
-    /// Gives the lease up: no round that was sent counts any more (L5, M5).
+    /// Gives up the lease. Grants for rounds already sent no longer count (L5, M5).
     pub(super) fn give_up(&mut self) {
         *self = Self::default();
     }
 
-    /// Whether a quorum has heard of this ballot what the log clock shows, in this `run` or later.
+    /// Whether a quorum has heard this ballot's log clock, in `run` or a later one.
     pub(super) fn has_told_time(&self, run: Run) -> bool {
         self.told >= Some(run)
     }
@@ -95,7 +97,7 @@ impl MasterLease {
         self.end
     }
 
-    /// Whether the lease runs at `now`.
+    /// Whether the lease is valid at `now`.
     pub(super) fn is_held(&self, now: Instant) -> bool {
         self.end.is_some_and(|end| now < end)
     }
@@ -107,7 +109,7 @@ mod tests {
     use crate::base::ids::View;
     use crate::base::time::Span;
 
-    /// When answers come in the tests.
+    /// When the replies arrive.
     const LATER: Instant = Instant::from_nanos(9_000_000);
 
     fn three() -> Membership {
