@@ -3,11 +3,23 @@
 //! Multi-Paxos as pure state machines: the roles of *Paxos Made Moderately Complex* (PMMC), one
 //! batch of commands per slot, a master lease, and the codec of the messages between nodes.
 //!
-//! The crate has no clock, socket, file, thread or source of randomness, and does not link `std`:
-//! every entry point is a function of state, `now` and input.
+//! The crate has no clock, socket, file, thread or source of randomness, and does not link `std`.
+//! Every entry point is a function of state, `now` and an input, and appends [`Output`]s.
 //!
-//! `docs/internals/protocol.md` describes the protocol, and `docs/internals/invariants.md` lists
-//! the numbered invariants.
+//! Each module imports only those in later rows:
+//!
+//! | module | content |
+//! |---|---|
+//! | `invariants` | checks across the roles of a node |
+//! | `node` | [`Node`]: all roles on one thread |
+//! | `acceptor`, `leader`, `replica` | [`Acceptor`], [`Leader`] and [`Replica`], with their parts |
+//! | `role` | inputs, outputs and routing; [`Scout`] and [`Commander`] |
+//! | `wire` | messages, records, batches and their encoding |
+//! | `membership` | members, quorums and membership changes |
+//! | `base` | identifiers, time, limits and randomness |
+//!
+//! `docs/internals/protocol.md` describes the protocol. Comments and assertions cite the numbered
+//! invariants of `docs/internals/invariants.md`.
 #![no_std]
 
 extern crate alloc;
@@ -29,36 +41,27 @@ mod role;
 mod wire;
 
 pub use acceptor::{Acceptor, AcceptorState};
-pub use base::fault::Fault;
-pub use base::ids::{
-    Ballot, Incarnation, NodeId, Origin, ReconfigurationSlot, Slot, SlotRange, View,
-};
 pub use base::limits::{self, MESSAGE_LENGTH_MAX};
-pub use base::random::SplitMix64;
-pub use base::time::{Instant, LogTime, Run, Span};
-pub use base::timing::{Timing, TimingError};
-pub use leader::upgrade::Support;
-pub use leader::{Leader, LeaderState};
-pub use membership::change::{Change, ChangeRequest, Refusal, Verdict};
-pub use membership::tally::Tally;
-pub use membership::used_ids::UsedIds;
-pub use membership::{MalformedMembership, Member, Membership, MembershipRecord, Seat};
+pub use base::{
+    Ballot, Fault, Incarnation, Instant, LogTime, NodeId, Origin, ReconfigurationSlot, Run, Slot,
+    SlotRange, Span, SplitMix64, Timing, TimingError, View,
+};
+pub use leader::{Leader, LeaderState, Support};
+pub use membership::{
+    Change, ChangeRequest, MalformedMembership, Member, Membership, MembershipRecord, Refusal,
+    Seat, Tally, UsedIds, Verdict,
+};
 pub use node::{Node, NodeEffect, NodeState};
 pub use replica::{Replica, ReplicaState};
-pub use role::commander::Commander;
-pub use role::output::{Adopted, Event, Fate, Mastership, Notice, Output, Reason, Tell};
-pub use role::route::{Input, RoleName, addressee, route_message};
-pub use role::scout::Scout;
-pub use wire::batch::{Batch, FeatureVersion, MalformedBatch, Proposal, Stamp};
-pub use wire::boots::{Boot, BootReport, Boots, Durable, Met, MetMember};
-pub use wire::codec::{
-    DecodeError, MESSAGE_VERSION, MESSAGE_VERSION_MIN, decode, decode_membership, encode,
+pub use role::{
+    Adopted, Commander, Event, Fate, Input, Mastership, Notice, Output, Reason, RoleName, Scout,
+    Tell, addressee, route_message,
+};
+pub use wire::{
+    Ack, Batch, Boot, BootReport, Boots, Decision, Declined, DecodeError, Durable, FeatureVersion,
+    HandOver, Heartbeat, Horizon, InForce, Learn, Learned, MESSAGE_VERSION, MESSAGE_VERSION_MIN,
+    MalformedBatch, Memory, Message, Met, MetMember, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue,
+    Proposal, Propose, ReadIndex, ReadIndexed, Reconfiguration, Record, Release, Remind, Reminded,
+    Shortage, SnapshotChunk, SnapshotFetch, Stamp, Standing, decode, decode_membership, encode,
     encode_membership,
 };
-pub use wire::horizon::Horizon;
-pub use wire::message::{
-    Ack, Decision, Declined, HandOver, Heartbeat, InForce, Learn, Learned, Memory, Message, P1a,
-    P1b, P2a, P2aView, P2b, P2bView, Propose, ReadIndex, ReadIndexed, Reconfiguration, Release,
-    Remind, Reminded, Shortage, SnapshotChunk, SnapshotFetch, Standing,
-};
-pub use wire::record::{PValue, Record};

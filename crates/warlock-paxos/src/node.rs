@@ -7,16 +7,13 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::acceptor::Acceptor;
-use crate::base::ids::{Ballot, NodeId, Slot};
-use crate::base::time::{Instant, LogTime};
+use crate::base::{Ballot, Instant, LogTime, NodeId, Slot};
 use crate::leader::Leader;
 use crate::replica::Replica;
-use crate::role::commander::Commander;
-use crate::role::output::{Notice, Output};
-use crate::role::route::{Input, RoleName, addressee, route_message};
-use crate::role::scout::Scout;
-use crate::wire::message::Message;
-use crate::wire::record::Record;
+use crate::role::{
+    Commander, Input, Notice, Output, Outputs, RoleName, Scout, addressee, route_message,
+};
+use crate::wire::{Message, Record};
 
 /// Up to this queue length, a linear search is faster than a set.
 const FEW: usize = 16;
@@ -141,14 +138,14 @@ impl Node {
     }
 
     /// Calls a method of the leader on behalf of the host, and routes its outputs.
-    pub fn with_leader(&mut self, now: Instant, act: impl FnOnce(&mut Leader, &mut Vec<Output>)) {
+    pub fn with_leader(&mut self, now: Instant, act: impl FnOnce(&mut Leader, &mut Outputs)) {
         let mut out = Vec::new();
         act(&mut self.leader, &mut out);
         self.carry_out(now, RoleName::Leader, out);
     }
 
     /// Calls a method of the replica on behalf of the host, and routes its outputs.
-    pub fn with_replica(&mut self, act: impl FnOnce(&mut Replica, &mut Vec<Output>)) {
+    pub fn with_replica(&mut self, act: impl FnOnce(&mut Replica, &mut Outputs)) {
         let mut out = Vec::new();
         act(&mut self.replica, &mut out);
         self.carry_out(Instant::from_nanos(0), RoleName::Replica, out);
@@ -241,13 +238,7 @@ impl Node {
         pairs.filter(|(_, (from, to, _))| seen.insert((*from, *to))).map(|(at, _)| at).collect()
     }
 
-    fn deliver_to_scout(
-        &mut self,
-        now: Instant,
-        ballot: Ballot,
-        input: Input,
-        out: &mut Vec<Output>,
-    ) {
+    fn deliver_to_scout(&mut self, now: Instant, ballot: Ballot, input: Input, out: &mut Outputs) {
         if let (Some(scout), Input::Peer { from, message: Message::P1b(p1b) }) =
             (self.scouts.get_mut(&ballot), input)
         {
@@ -260,7 +251,7 @@ impl Node {
         now: Instant,
         name: (Ballot, Slot),
         input: Input,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let name = match mutant!(OldBallotAnswersCount) {
             false => name,

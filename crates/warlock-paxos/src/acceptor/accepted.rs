@@ -3,10 +3,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::ids::{Ballot, Slot, SlotRange};
 use crate::base::limits::{ACCEPTED_BYTES_MAX, MESSAGE_LENGTH_MAX, PVALUE_OVERHEAD_BYTES};
-use crate::wire::batch::Batch;
-use crate::wire::record::PValue;
+use crate::base::{Ballot, Slot, SlotRange};
+use crate::wire::{Batch, PValue};
 
 /// The undecided end of the log. An unreadable slot is *unknown*, never empty (P6).
 #[derive(Clone, Debug, Hash)]

@@ -1,8 +1,6 @@
 //! The acceptor's copy of the log clock, which its promises pass on to the next master.
 
-use crate::base::ids::Ballot;
-use crate::base::time::{Instant, LogTime};
-use crate::base::timing::Timing;
+use crate::base::{Ballot, Instant, LogTime, Timing};
 
 /// The last reading of the log clock: the master's ballot, the reading, and when it arrived.
 #[derive(Clone, Debug, Default, Hash)]

@@ -2,11 +2,10 @@
 
 use alloc::vec::Vec;
 
-use crate::base::fault::Fault;
 use crate::base::limits::PROBE_ROUNDS;
-use crate::base::time::{Instant, Span};
-use crate::role::output::Output;
-use crate::wire::record::Record;
+use crate::base::{Fault, Instant, Span};
+use crate::role::{Output, Outputs};
+use crate::wire::Record;
 
 /// The source of every [`Output::Persist`], and of the fault that this node reports.
 #[derive(Clone, Debug, Hash)]
@@ -32,7 +31,7 @@ impl DiskMonitor {
         now: Instant,
         record: Option<Record>,
         then: Vec<Output>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         self.outstanding += 1;
         self.waiting_since.get_or_insert(now);
@@ -41,7 +40,7 @@ impl DiskMonitor {
 
     /// Probes an idle disk, whose hang would otherwise go unnoticed: periodically, and in every
     /// heartbeat `round` after it was slow.
-    pub(super) fn probe(&mut self, now: Instant, round: u64, out: &mut Vec<Output>) {
+    pub(super) fn probe(&mut self, now: Instant, round: u64, out: &mut Outputs) {
         if self.is_idle() && (self.slow_since.is_some() || round.is_multiple_of(PROBE_ROUNDS)) {
             self.persist(now, Some(Record::Probe), Vec::new(), out);
         }

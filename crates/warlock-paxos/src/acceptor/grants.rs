@@ -4,9 +4,7 @@
 //! durable, so after a restart it is *silent*: it promises no new ballot for as long as a grant
 //! could last (L2).
 
-use crate::base::ids::{Ballot, NodeId};
-use crate::base::time::{Instant, Span};
-use crate::base::timing::Timing;
+use crate::base::{Ballot, Instant, NodeId, Span, Timing};
 
 /// The reasons for which an acceptor refuses a higher ballot.
 #[derive(Clone, Debug, Hash)]

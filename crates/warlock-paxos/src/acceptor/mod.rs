@@ -29,16 +29,12 @@ use self::disk::DiskMonitor;
 use self::grants::Grants;
 use self::recovery::Recovery;
 use self::watermarks::Watermarks;
-use crate::base::fault::Fault;
-use crate::base::ids::{Ballot, Incarnation, NodeId, Slot, SlotRange};
-use crate::base::time::{Instant, Span};
-use crate::base::timing::Timing;
+use crate::base::{Ballot, Fault, Incarnation, Instant, NodeId, Slot, SlotRange, Span, Timing};
 use crate::membership::Membership;
-use crate::role::output::{Output, Tell};
-use crate::role::route::Input;
-use crate::wire::batch::Batch;
-use crate::wire::message::{Ack, Heartbeat, Message, P1a, P1b, P2a, P2b, Reconfiguration, Release};
-use crate::wire::record::{PValue, Record};
+use crate::role::{Emit, Input, Output, Outputs, Tell};
+use crate::wire::{
+    Ack, Batch, Heartbeat, Message, P1a, P1b, P2a, P2b, PValue, Reconfiguration, Record, Release,
+};
 
 /// The acceptor role of one node.
 #[derive(Clone, Debug, Hash)]
@@ -123,7 +119,7 @@ impl Acceptor {
 
     /// Handles an input that was routed to the acceptor.
     #[expect(clippy::wildcard_enum_match_arm, reason = "routing sends nothing else here")]
-    pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output>) {
+    pub fn handle(&mut self, now: Instant, input: Input, out: &mut Outputs) {
         match input {
             Input::Peer { from, message } => match message {
                 Message::P1a(p1a) => self.handle_p1a(now, from, &p1a, out),
@@ -146,7 +142,7 @@ impl Acceptor {
     }
 
     /// Handles a request to promise a ballot (phase 1).
-    pub fn handle_p1a(&mut self, now: Instant, from: NodeId, p1a: &P1a, out: &mut Vec<Output>) {
+    pub fn handle_p1a(&mut self, now: Instant, from: NodeId, p1a: &P1a, out: &mut Outputs) {
         if p1a.ballot.node != from || self.answers_lower_view(from, p1a.ballot.view, out) {
             return;
         }
@@ -156,7 +152,7 @@ impl Acceptor {
             return;
         }
         if self.refuses_promise(now, p1a.ballot) {
-            out.push(Output::Send { to: from, message: Message::P1b(self.p1b(now, p1a)) });
+            out.send(from, Message::P1b(self.p1b(now, p1a)));
             return;
         }
         if from != self.node && self.accepted.exceeds_a_message(p1a.decided) {
@@ -175,7 +171,7 @@ impl Acceptor {
     }
 
     /// Handles a request to accept a batch (phase 2).
-    pub fn handle_p2a(&mut self, now: Instant, from: NodeId, p2a: P2a, out: &mut Vec<Output>) {
+    pub fn handle_p2a(&mut self, now: Instant, from: NodeId, p2a: P2a, out: &mut Outputs) {
         let P2a { ballot, slot, batch, decided } = p2a;
         if ballot.node != from || self.answers_lower_view(from, ballot.view, out) {
             return;
@@ -204,7 +200,7 @@ impl Acceptor {
             true => raised.then_some(Record::Promise { ballot }),
         };
         assert!(self.ballot == ballot, "P2: accepted {slot} under {ballot} at {}", self.ballot);
-        out.push(Output::Tell(Tell::Watermark { ballot, decided }));
+        out.tell(Tell::Watermark { ballot, decided });
         let mut then = vec![self.p2b(ballot, slot)];
         if mutant!(AcceptBeforeSync) {
             out.append(&mut then);
@@ -218,7 +214,7 @@ impl Acceptor {
         now: Instant,
         from: NodeId,
         heartbeat: &Heartbeat,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         if self.answers_stranger(from, heartbeat.view, out) {
             return;
@@ -254,7 +250,7 @@ impl Acceptor {
             fault: self.disk.fault(now),
             silent: self.grants.is_silent(now) || self.has_lost_state(),
         };
-        out.push(Output::Send { to: from, message: Message::Ack(ack) });
+        out.send(from, Message::Ack(ack));
         if from == self.node {
             self.disk.probe(now, heartbeat.round, out);
             self.request_recovery(heartbeat.round, out);
@@ -277,7 +273,7 @@ impl Acceptor {
         now: Instant,
         slot: Slot,
         contents: Vec<(Slot, Batch)>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let mut learned = false;
         for (slot, batch) in contents {
@@ -402,12 +398,12 @@ impl Acceptor {
     }
 
     /// Raises the ballot if `ballot` is higher, and returns whether it did. The caller records it.
-    fn promise(&mut self, now: Instant, ballot: Ballot, out: &mut Vec<Output>) -> bool {
+    fn promise(&mut self, now: Instant, ballot: Ballot, out: &mut Outputs) -> bool {
         let rises = ballot > self.ballot;
         if rises {
             self.persist_decided(now, out);
             self.raise_ballot(ballot);
-            out.push(Output::Tell(Tell::Promised(ballot)));
+            out.tell(Tell::Promised(ballot));
         }
         rises
     }
@@ -418,11 +414,11 @@ impl Acceptor {
         self.watermarks.note_new_ballot();
     }
 
-    fn accept(&mut self, pvalue: PValue, out: &mut Vec<Output>) -> Record {
+    fn accept(&mut self, pvalue: PValue, out: &mut Outputs) -> Record {
         assert!(pvalue.slot >= self.decided(), "P5: the decided {} is accepted again", pvalue.slot);
         self.accepted.insert(pvalue.clone());
         self.extend_held();
-        out.push(Output::Tell(Tell::Accepted(pvalue.clone())));
+        out.tell(Tell::Accepted(pvalue.clone()));
         Record::Accept(pvalue)
     }
 
@@ -432,7 +428,7 @@ impl Acceptor {
 
     /// Reports learned slots to the master once they are durable. They will never be accepted, so
     /// no other reply would report them.
-    fn report_learned(&mut self, now: Instant, decided: Slot, out: &mut Vec<Output>) {
+    fn report_learned(&mut self, now: Instant, decided: Slot, out: &mut Outputs) {
         // A superseded view has no master, and a retired node takes part in no view (M4).
         if self.ballot != Ballot::ZERO
             && self.ballot.view >= self.membership.view()
@@ -444,7 +440,7 @@ impl Acceptor {
     }
 
     /// Writes the decided watermark if it has risen.
-    fn persist_decided(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn persist_decided(&mut self, now: Instant, out: &mut Outputs) {
         if let Some(slot) = self.watermarks.take_unwritten() {
             self.disk.persist(now, Some(Record::Decided { slot }), Vec::new(), out);
         }

@@ -8,12 +8,10 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::Acceptor;
-use crate::base::ids::{NodeId, Slot, SlotRange};
-use crate::base::time::Instant;
+use crate::base::{Instant, NodeId, Slot, SlotRange};
 use crate::membership::Membership;
-use crate::role::output::{Event, Notice, Output, Tell};
-use crate::wire::message::{Memory, Message, Remind, Reminded};
-use crate::wire::record::Record;
+use crate::role::{Emit, Event, Output, Outputs, Tell};
+use crate::wire::{Memory, Message, Record, Remind, Reminded};
 
 /// The answers that an acceptor with lost state has collected.
 #[derive(Clone, Debug, Default, Hash)]
@@ -44,14 +42,14 @@ enum Outcome {
 
 impl Recovery {
     /// Asks every other elector, which also tells it why this node does not vote.
-    fn ask(&mut self, node: NodeId, membership: &Membership, round: u64, out: &mut Vec<Output>) {
+    fn ask(&mut self, node: NodeId, membership: &Membership, round: u64, out: &mut Outputs) {
         if self.is_complete {
             return;
         }
         let question = *self.question.get_or_insert(round);
         let remind = Remind { view: membership.view(), question };
         for &to in membership.electors().iter().filter(|other| **other != node) {
-            out.push(Output::Send { to, message: Message::Remind(remind) });
+            out.send(to, Message::Remind(remind));
         }
         // Usually all nodes answer before the next heartbeat, so the event waits. It never replaces
         // the event for a hopeless recovery.
@@ -60,7 +58,7 @@ impl Recovery {
         if is_late && self.logged_missing != missing {
             let waiting = missing.iter().copied().collect();
             self.logged_missing = missing;
-            out.push(Output::Notify(Notice::Log(Event::StateLost { waiting })));
+            out.log(Event::StateLost { waiting });
         }
     }
 
@@ -118,7 +116,7 @@ impl Acceptor {
     }
 
     /// Asks the other electors for the lost state. Called for each heartbeat of this node.
-    pub(super) fn request_recovery(&mut self, round: u64, out: &mut Vec<Output>) {
+    pub(super) fn request_recovery(&mut self, round: u64, out: &mut Outputs) {
         let is_admitted = self.is_admitted();
         if let Some(recovery) = self.recovery.as_mut().filter(|_| is_admitted) {
             recovery.ask(self.node, &self.membership, round, out);
@@ -126,13 +124,7 @@ impl Acceptor {
     }
 
     /// Answers a node that has lost state. `own` is what the local leader remembers.
-    pub(super) fn handle_remind(
-        &self,
-        to: NodeId,
-        ask: Remind,
-        own: Memory,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn handle_remind(&self, to: NodeId, ask: Remind, own: Memory, out: &mut Outputs) {
         if self.answers_stranger(to, ask.view, out) || ask.view != self.membership.view() {
             return;
         }
@@ -149,7 +141,7 @@ impl Acceptor {
         memory.merge(own);
         assert!(memory.ballot >= self.ballot, "P2: the answer omits the promise {}", self.ballot);
         let answer = Reminded { view: ask.view, question: ask.question, memory, state_lost };
-        out.push(Output::Send { to, message: Message::Reminded(answer) });
+        out.send(to, Message::Reminded(answer));
     }
 
     /// Handles another elector's answer, and records the result once it is complete.
@@ -158,7 +150,7 @@ impl Acceptor {
         now: Instant,
         from: NodeId,
         answer: Reminded,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let Some(recovery) = &mut self.recovery else { return };
         let question = answer.question;
@@ -166,7 +158,7 @@ impl Acceptor {
             Outcome::Wait => {}
             Outcome::AskAgain => self.request_recovery(question, out),
             Outcome::Hopeless => {
-                out.push(Output::Notify(Notice::Log(Event::StateLost { waiting: Vec::new() })));
+                out.log(Event::StateLost { waiting: Vec::new() });
             }
             Outcome::Recovered(mut memory) => {
                 let next = self.membership.view().next();
@@ -182,7 +174,7 @@ impl Acceptor {
     }
 
     /// Resumes voting, now that the recovered state is durable.
-    pub(super) fn handle_recovered(&mut self, memory: Memory, out: &mut Vec<Output>) {
+    pub(super) fn handle_recovered(&mut self, memory: Memory, out: &mut Outputs) {
         let Some(recovery) = self.recovery.take() else { return };
         assert!(recovery.is_complete, "P2: voting resumes before every elector has answered");
         let Memory { ballot, end, reconfiguration } = memory;
@@ -194,7 +186,7 @@ impl Acceptor {
         // Accepts below `end` may be lost. Nothing was ever proposed beyond it.
         let last = Slot::new(end.position().saturating_sub(1));
         self.accepted.narrow_unknown(SlotRange { first: self.decided(), last });
-        out.push(Output::Tell(Tell::Promised(ballot)));
-        out.push(Output::Notify(Notice::Log(Event::Reminded(ballot))));
+        out.tell(Tell::Promised(ballot));
+        out.log(Event::Reminded(ballot));
     }
 }

@@ -2,15 +2,12 @@
 //! lower ones (M4).
 
 use alloc::vec;
-use alloc::vec::Vec;
 
 use super::Acceptor;
-use crate::base::ids::{NodeId, View};
-use crate::base::time::Instant;
+use crate::base::{Instant, NodeId, View};
 use crate::membership::{Membership, MembershipRecord};
-use crate::role::output::{Notice, Output, Tell};
-use crate::wire::message::{InForce, Message, P2aView, P2bView, Reconfiguration};
-use crate::wire::record::Record;
+use crate::role::{Emit, Notice, Output, Outputs, Tell};
+use crate::wire::{InForce, Message, P2aView, P2bView, Reconfiguration, Record};
 
 impl Acceptor {
     /// Handles a request to accept a membership for the next reconfiguration slot. A second
@@ -20,7 +17,7 @@ impl Acceptor {
         now: Instant,
         from: NodeId,
         p2a: P2aView,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let P2aView { ballot, record } = p2a;
         if ballot.node != from || self.answers_lower_view(from, ballot.view, out) {
@@ -38,7 +35,7 @@ impl Acceptor {
         let (view, again) = (record.view, known.is_some());
         if ballot < self.ballot {
             let p2b = P2bView { asked: ballot, promised: self.ballot, view };
-            out.push(Output::Send { to: from, message: Message::P2bView(p2b) });
+            out.send(from, Message::P2bView(p2b));
             return;
         }
         self.promise(now, ballot, out);
@@ -53,12 +50,7 @@ impl Acceptor {
 
     /// Handles a decided membership. Lower views are refused from now on, and a second membership
     /// for the same view is ignored (M1).
-    pub fn handle_in_force(
-        &mut self,
-        now: Instant,
-        record: MembershipRecord,
-        out: &mut Vec<Output>,
-    ) {
+    pub fn handle_in_force(&mut self, now: Instant, record: MembershipRecord, out: &mut Outputs) {
         if record.view <= self.membership.view() {
             return;
         }
@@ -108,12 +100,7 @@ impl Acceptor {
 
     /// Sends the membership in force to a node that acts in a lower view (M4). Returns whether
     /// `view` is lower.
-    pub(super) fn answers_lower_view(
-        &self,
-        from: NodeId,
-        view: View,
-        out: &mut Vec<Output>,
-    ) -> bool {
+    pub(super) fn answers_lower_view(&self, from: NodeId, view: View, out: &mut Outputs) -> bool {
         let lower = view < self.membership.view() && !mutant!(LowerViewAccepted);
         if lower {
             self.send_in_force(from, out);
@@ -124,7 +111,7 @@ impl Acceptor {
     /// Sends the membership in force to a peer that is in a lower view or is not a member, and
     /// returns whether the peer is. The local leader is exempt, because it learns each view shortly
     /// after the acceptor.
-    pub(super) fn answers_stranger(&self, from: NodeId, view: View, out: &mut Vec<Output>) -> bool {
+    pub(super) fn answers_stranger(&self, from: NodeId, view: View, out: &mut Outputs) -> bool {
         let known = self.membership.view();
         let stranger = view < known || (view == known && !self.membership.is_member(from));
         if from == self.node || !stranger {
@@ -134,11 +121,11 @@ impl Acceptor {
         true
     }
 
-    fn send_in_force(&self, to: NodeId, out: &mut Vec<Output>) {
+    fn send_in_force(&self, to: NodeId, out: &mut Outputs) {
         if to == self.node || self.membership.members().is_empty() {
             return;
         }
         let record = self.membership.record().clone();
-        out.push(Output::Send { to, message: Message::InForce(InForce { record }) });
+        out.send(to, Message::InForce(InForce { record }));
     }
 }

@@ -1,6 +1,6 @@
 //! The acceptor's positions in the log. Each is exclusive: it describes every slot below it.
 
-use crate::base::ids::Slot;
+use crate::base::Slot;
 
 /// How far the log is decided, recorded as decided, and held.
 ///

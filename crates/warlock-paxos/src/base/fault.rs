@@ -33,9 +33,9 @@ impl fmt::Display for Fault {
         f.write_str(match self {
             Self::Disk => "its disk does not confirm writes in time",
             Self::Reads => "its disk does not answer reads",
-            Self::Behind => "it lacks much of what is decided, and gets no further",
-            Self::Contradicted => "its state is not that of most others",
-            Self::InDoubt => "its state differs, and no majority tells which is right",
+            Self::Behind => "it lags far behind and is not catching up",
+            Self::Contradicted => "its state differs from the majority's",
+            Self::InDoubt => "its state differs from other nodes, and no state has a majority",
         })
     }
 }

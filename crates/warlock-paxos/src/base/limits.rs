@@ -2,7 +2,7 @@
 
 use core::ops::Range;
 
-use crate::base::time::Span;
+use crate::base::Span;
 
 /// A master proposes fewer than this many slots beyond what its ballot has decided (W1).
 ///

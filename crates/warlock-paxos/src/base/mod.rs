@@ -1,8 +1,14 @@
 //! Identifiers, time, limits and randomness: the vocabulary of all other modules.
 
-pub(crate) mod fault;
-pub(crate) mod ids;
+mod fault;
+mod ids;
 pub mod limits;
-pub(crate) mod random;
-pub(crate) mod time;
-pub(crate) mod timing;
+mod random;
+mod time;
+mod timing;
+
+pub use fault::Fault;
+pub use ids::*;
+pub use random::SplitMix64;
+pub use time::*;
+pub use timing::*;

@@ -1,6 +1,6 @@
 //! The seeded random number generator of the project: for jitter, batch seeds and tests.
 
-use crate::base::time::Span;
+use crate::base::Span;
 
 /// S. Vigna's SplitMix64: a seed gives the same sequence everywhere. Not suitable for secrets.
 #[derive(Clone, Debug, Hash)]

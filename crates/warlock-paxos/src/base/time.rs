@@ -5,7 +5,7 @@ use core::fmt;
 use bytes::{Buf, BufMut};
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::ids::{Ballot, NodeId, View};
+use crate::base::{Ballot, NodeId, View};
 
 /// A reading of CLOCK_BOOTTIME in nanoseconds (L1): it counts suspend and never goes back.
 ///

@@ -1,6 +1,6 @@
 //! The durations that the protocol depends on, and the relations between them that make it safe.
 
-use crate::base::time::{Instant, Span};
+use crate::base::{Instant, Span};
 
 /// The tunable durations of a cluster. They must be equal on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

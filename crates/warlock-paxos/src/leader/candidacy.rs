@@ -1,10 +1,8 @@
 //! Decides whether this node may campaign, when, and with which ballot (P2, M4).
 
 use super::LeaderState;
-use crate::base::ids::{Ballot, NodeId};
-use crate::base::random::SplitMix64;
-use crate::base::time::{Instant, Span};
-use crate::base::timing::Timing;
+use crate::base::SplitMix64;
+use crate::base::{Ballot, Instant, NodeId, Span, Timing};
 use crate::membership::Membership;
 
 /// This node as a candidate in elections.

@@ -6,9 +6,8 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::base::fault::Fault;
-use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::DIGESTS_KEPT;
+use crate::base::{Fault, NodeId, Slot};
 use crate::membership::Membership;
 
 /// The recent digests of all nodes.
@@ -98,7 +97,7 @@ mod tests {
     use std::vec::Vec;
 
     use super::*;
-    use crate::base::ids::View;
+    use crate::base::View;
 
     const SLOT: Slot = Slot::new(9);
 

@@ -6,21 +6,17 @@
 //! forever, and a cluster does not wait for a master that has lost its quorum.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
 use super::leadership::Leadership;
 use super::{Leader, Phase};
-use crate::base::fault::Fault;
-use crate::base::ids::{Ballot, NodeId, Slot};
-use crate::base::time::Instant;
+use crate::base::{Ballot, Fault, Instant, NodeId, Slot};
 use crate::membership::Membership;
-use crate::role::output::{Adopted, Event, Notice, Output, Reason};
-use crate::role::scout::Scout;
-use crate::wire::message::{HandOver, Message, Release, Standing};
+use crate::role::{Adopted, Emit, Event, Notice, Output, Outputs, Reason, Scout};
+use crate::wire::{HandOver, Message, Release, Standing};
 
 impl Leader {
     /// Handles a closed connection, which is a hint that `node` is down.
-    pub fn handle_peer_down(&mut self, now: Instant, node: NodeId, out: &mut Vec<Output>) {
+    pub fn handle_peer_down(&mut self, now: Instant, node: NodeId, out: &mut Outputs) {
         let master = self.master(now).filter(|it| it.node == node && mutant!(ClosedIsDead));
         master.into_iter().for_each(|ballot| self.handle_death(now, ballot, out));
         self.note_down(node);
@@ -31,7 +27,7 @@ impl Leader {
 
     /// Handles the proof that the process which led with `ballot` has exited. It named no
     /// successor, so the fit voter with the lowest id campaigns (L6).
-    pub fn handle_death(&mut self, now: Instant, ballot: Ballot, out: &mut Vec<Output>) {
+    pub fn handle_death(&mut self, now: Instant, ballot: Ballot, out: &mut Outputs) {
         self.note_down(ballot.node);
         self.context.detector.note_released(ballot);
         let cx = &self.context;
@@ -42,7 +38,7 @@ impl Leader {
         if is_successor && cx.detector.is_quorum_connected(now, &cx.membership) {
             self.handle_hand_over(now, &HandOver { ballot }, out);
         } else {
-            out.push(Output::Send { to: cx.node, message: Message::Release(Release { ballot }) });
+            out.send(cx.node, Message::Release(Release { ballot }));
             self.reconsider_master(now, out);
         }
         let followed = self.context.detector.master(now).map(|(master, _)| master);
@@ -50,13 +46,13 @@ impl Leader {
     }
 
     /// Handles a leaving master's request that this node lead next (L5).
-    pub fn handle_hand_over(&mut self, now: Instant, ask: &HandOver, out: &mut Vec<Output>) {
+    pub fn handle_hand_over(&mut self, now: Instant, ask: &HandOver, out: &mut Outputs) {
         let cx = &mut self.context;
         cx.detector.note_released(ask.ballot);
         cx.candidacy.note_ballot(ask.ballot, &cx.membership);
         // The release precedes the `P1a` on each connection, so that no grant refuses the latter.
         let message = Message::Release(Release { ballot: ask.ballot });
-        out.push(Output::Broadcast { to: cx.membership.electors().clone(), message });
+        out.broadcast(cx.membership.electors().clone(), message);
         self.publish_mastership(now, out);
         if self.can_campaign(now) && !self.context.detector.any_sees_master(now) {
             self.scout(now, out);
@@ -69,19 +65,19 @@ impl Leader {
     /// A master stops serving, waits for its slots in flight, releases the lease and asks a
     /// successor to lead: `to`, or else the voter that holds the most log. Answers with
     /// [`Notice::HandedOver`] once the successor leads, or after one lease period.
-    pub fn handle_leave(&mut self, now: Instant, to: Option<NodeId>, out: &mut Vec<Output>) {
+    pub fn handle_leave(&mut self, now: Instant, to: Option<NodeId>, out: &mut Outputs) {
         self.context.candidacy.pause(now, &self.context.timing);
         if self.leadership().is_some() {
             self.lead(now, out, |lead, cx, out| lead.leave(cx, now, to, out));
         } else {
             self.stop_scouting(out);
-            out.push(Output::Notify(Notice::HandedOver));
+            out.notify(Notice::HandedOver);
         }
         assert!(self.serves_until().is_none(), "L5: a leaving node still serves reads");
     }
 
     /// Handles the local acceptor's report that it promised `ballot` or accepted under it.
-    pub(super) fn handle_promised(&mut self, now: Instant, ballot: Ballot, out: &mut Vec<Output>) {
+    pub(super) fn handle_promised(&mut self, now: Instant, ballot: Ballot, out: &mut Outputs) {
         let cx = &mut self.context;
         cx.candidacy.note_promised(ballot, &cx.membership);
         if ballot.node == cx.node {
@@ -96,12 +92,7 @@ impl Leader {
     }
 
     /// Handles the completion of phase 1.
-    pub(super) fn handle_adopted(
-        &mut self,
-        now: Instant,
-        adopted: &Adopted,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn handle_adopted(&mut self, now: Instant, adopted: &Adopted, out: &mut Outputs) {
         let ballot = adopted.ballot;
         if self.scouts_with() != Some(ballot) {
             return;
@@ -120,7 +111,7 @@ impl Leader {
         now: Instant,
         ballot: Ballot,
         by: Ballot,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         assert!(by > ballot, "P2: {ballot} preempted by the lower {by}");
         self.context.candidacy.note_ballot(by, &self.context.membership);
@@ -142,7 +133,7 @@ impl Leader {
         now: Instant,
         membership: Membership,
         admitted: bool,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let cx = &mut self.context;
         let known = cx.membership.view();
@@ -181,7 +172,7 @@ impl Leader {
     }
 
     /// Ends an election that takes too long, or a leadership that makes no progress.
-    pub(super) fn check_deadlines(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn check_deadlines(&mut self, now: Instant, out: &mut Outputs) {
         if matches!(self.phase, Phase::Scouting { give_up, .. } if now >= give_up) {
             self.stop_scouting(out);
             self.back_off(now);
@@ -190,7 +181,7 @@ impl Leader {
     }
 
     /// Starts an election once the conditions for it have held for a random time.
-    pub(super) fn consider_scouting(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn consider_scouting(&mut self, now: Instant, out: &mut Outputs) {
         let cx = &self.context;
         let is_new = cx.progress.applied() == Slot::FIRST;
         let may = self.can_campaign(now)
@@ -208,7 +199,7 @@ impl Leader {
     }
 
     /// Ends phase 1 if it is running, and returns whether it was.
-    pub(super) fn stop_scouting(&mut self, out: &mut Vec<Output>) -> bool {
+    pub(super) fn stop_scouting(&mut self, out: &mut Outputs) -> bool {
         let Some(ballot) = self.scouts_with() else { return false };
         out.push(Output::RetireScout(ballot));
         self.phase = Phase::Following;
@@ -220,7 +211,7 @@ impl Leader {
     }
 
     /// Ends the leadership and announces it.
-    pub(super) fn step_down(&mut self, now: Instant, reason: Reason, out: &mut Vec<Output>) {
+    pub(super) fn step_down(&mut self, now: Instant, reason: Reason, out: &mut Outputs) {
         let Phase::Leading(lead) = core::mem::replace(&mut self.phase, Phase::Following) else {
             panic!("L5: a node that does not lead steps down: {reason}");
         };
@@ -233,7 +224,7 @@ impl Leader {
         self.publish_mastership(now, out);
         self.send_heartbeats(now, out);
         if host_waits && reason != Reason::HandedOver {
-            out.push(Output::Notify(Notice::HandedOver));
+            out.notify(Notice::HandedOver);
         }
     }
 
@@ -243,27 +234,27 @@ impl Leader {
         now: Instant,
         successor: Option<NodeId>,
         is_requested: bool,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let ballot = self.leads().expect("L5: only a master hands over");
         self.step_down(now, Reason::HandedOver, out);
         if let Some(to) = successor {
-            out.push(Output::Send { to, message: Message::HandOver(HandOver { ballot }) });
+            out.send(to, Message::HandOver(HandOver { ballot }));
             self.handed_over =
                 is_requested.then(|| (ballot, now.after(self.context.timing.lease())));
         } else if is_requested {
-            out.push(Output::Notify(Notice::HandedOver));
+            out.notify(Notice::HandedOver);
         }
     }
 
     /// Lets the host exit once a successor leads, or after a deadline. Until then the successor may
     /// need this node's promise, because another node may be silent after a restart (L2).
-    pub(super) fn await_successor(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn await_successor(&mut self, now: Instant, out: &mut Outputs) {
         let Some((ballot, deadline)) = self.handed_over else { return };
         let succeeded = self.context.detector.master(now).is_some_and(|(known, _)| known > ballot);
         if succeeded || now >= deadline {
             self.handed_over = None;
-            out.push(Output::Notify(Notice::HandedOver));
+            out.notify(Notice::HandedOver);
         }
     }
 
@@ -276,13 +267,13 @@ impl Leader {
     }
 
     /// Starts phase 1 with a new ballot.
-    fn scout(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn scout(&mut self, now: Instant, out: &mut Outputs) {
         assert!(self.ballot().is_none(), "P4: a leader would have two ballots at once");
         let cx = &mut self.context;
         let (ballot, lease) = (cx.candidacy.next_ballot(&cx.membership), cx.timing.lease());
         let give_up = now.after(lease).after(lease).after(cx.random.span_below(lease));
         self.phase = Phase::Scouting { ballot, give_up };
-        out.push(Output::Notify(Notice::Log(Event::Scouting(ballot))));
+        out.log(Event::Scouting(ballot));
         let scout =
             Scout::new(ballot, cx.membership.clone(), cx.progress.applied(), cx.timing.retry());
         out.push(Output::SpawnScout(scout));
@@ -290,7 +281,7 @@ impl Leader {
 
     /// Steps down for a higher ballot. A master with a valid lease then raises its own ballot,
     /// because its lease keeps every other candidate from leading.
-    fn yield_to(&mut self, now: Instant, by: Ballot, out: &mut Vec<Output>) {
+    fn yield_to(&mut self, now: Instant, by: Ballot, out: &mut Outputs) {
         let protected = self
             .leadership()
             .is_some_and(|lead| lead.is_master(now) && by.view == lead.ballot().view);
@@ -309,7 +300,7 @@ impl Leader {
 
     /// Reacts to the loss of a peer. A changed standing is announced at once, because the other
     /// nodes wait for it before they campaign.
-    fn reconsider_master(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn reconsider_master(&mut self, now: Instant, out: &mut Outputs) {
         self.publish_mastership(now, out);
         if self.context.standing(now, self.leadership()) != self.context.heartbeats.standing() {
             self.send_heartbeats(now, out);

@@ -5,12 +5,11 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 
-use crate::base::ids::{Ballot, NodeId, Slot, View};
-use crate::base::time::{Instant, Span};
+use crate::base::{Ballot, Instant, NodeId, Slot, Span, View};
 use crate::leader::upgrade::Support;
 use crate::membership::Membership;
-use crate::role::output::Mastership;
-use crate::wire::message::Standing;
+use crate::role::Mastership;
+use crate::wire::Standing;
 
 /// How many heartbeat rounds can still be answered.
 const ROUNDS_REMEMBERED: usize = 32;

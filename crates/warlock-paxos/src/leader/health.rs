@@ -7,13 +7,11 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::digests::Digests;
-use crate::base::fault::Fault;
-use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::PROMOTION_LAG_MAX;
-use crate::base::time::{Instant, Span};
+use crate::base::{Fault, Instant, NodeId, Slot, Span};
 use crate::membership::Membership;
-use crate::role::output::{Notice, Output};
-use crate::wire::message::{Heartbeat, Standing};
+use crate::role::{Emit, Notice, Output, Outputs};
+use crate::wire::{Heartbeat, Standing};
 
 /// A lagging node is faulty after this many failure detector timeouts without progress.
 const STANDSTILL: u64 = 5;
@@ -140,7 +138,7 @@ impl Health {
         now: Instant,
         own: &Heartbeat,
         membership: &Membership,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let applied = (self.node, Progress::Applied);
         if !own.held.is_empty() {
@@ -153,10 +151,7 @@ impl Health {
         let changes = self.changes(now, membership.everyone().iter().copied()).into_iter();
         out.extend(changes.map(|(node, fault)| Output::Notify(Notice::Fault { node, fault })));
         if let Some((fault, _)) = self.state_fault(now, self.node) {
-            out.push(Output::Notify(Notice::Diverged {
-                fault,
-                right: self.digests.right(self.node),
-            }));
+            out.notify(Notice::Diverged { fault, right: self.digests.right(self.node) });
         }
     }
 

@@ -6,11 +6,10 @@ use alloc::vec::Vec;
 
 use super::Context;
 use super::leadership::Leadership;
-use crate::base::ids::NodeId;
-use crate::base::random::SplitMix64;
-use crate::base::time::Instant;
-use crate::role::output::{Mastership, Notice, Output, Tell};
-use crate::wire::message::{Heartbeat, Message, ReadIndex, ReadIndexed, Shortage, Standing};
+use crate::base::SplitMix64;
+use crate::base::{Instant, NodeId};
+use crate::role::{Emit, Mastership, Notice, Output, Outputs, Tell};
+use crate::wire::{Heartbeat, Message, ReadIndex, ReadIndexed, Shortage, Standing};
 
 /// The heartbeat schedule, and what this node last reported.
 #[derive(Clone, Debug, Hash)]
@@ -37,14 +36,10 @@ impl Heartbeats {
     }
 
     /// Notifies the replica and the host if the master, or the route to it, has changed.
-    pub(super) fn publish_mastership(
-        &mut self,
-        mastership: Option<Mastership>,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn publish_mastership(&mut self, mastership: Option<Mastership>, out: &mut Outputs) {
         if core::mem::replace(&mut self.mastership, mastership) != mastership {
-            out.push(Output::Tell(Tell::Mastership(mastership)));
-            out.push(Output::Notify(Notice::Master(mastership.map(|master| master.ballot))));
+            out.tell(Tell::Mastership(mastership));
+            out.notify(Notice::Master(mastership.map(|master| master.ballot)));
         }
     }
 
@@ -67,7 +62,7 @@ impl Context {
         &mut self,
         now: Instant,
         lead: Option<&mut Leadership>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         self.heartbeats.due_at = now.after(self.timing.heartbeat());
         if self.candidacy.is_retired() {
@@ -98,7 +93,7 @@ impl Context {
         self.health.publish(now, &heartbeat, &self.membership, out);
         self.clocks.publish(now, out);
         let to = self.membership.everyone().clone();
-        out.push(Output::Broadcast { to, message: Message::Heartbeat(heartbeat) });
+        out.broadcast(to, Message::Heartbeat(heartbeat));
     }
 
     /// Whether this node is the master, follows one, or sees none.

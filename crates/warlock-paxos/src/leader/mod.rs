@@ -21,7 +21,7 @@ mod health;
 mod heartbeats;
 mod leadership;
 mod progress;
-pub(crate) mod upgrade;
+mod upgrade;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -33,19 +33,15 @@ use self::health::Health;
 use self::heartbeats::Heartbeats;
 use self::leadership::{Leadership, StepDown};
 use self::progress::ApplyProgress;
-use self::upgrade::{Support, Upgrade};
-use crate::base::ids::{Ballot, NodeId, Slot};
-use crate::base::random::SplitMix64;
-use crate::base::time::{Instant, LogTime};
-use crate::base::timing::Timing;
-use crate::membership::Membership;
-use crate::membership::change::{ChangeRequest, Refusal, Verdict};
-use crate::role::output::{Notice, Output, Reason, Tell};
-use crate::role::route::Input;
-use crate::wire::batch::FeatureVersion;
-use crate::wire::message::{
-    Ack, Heartbeat, InForce, Memory, Message, P2b, P2bView, Propose, ReadIndex, Remind, Shortage,
-    Standing,
+pub use self::upgrade::Support;
+use self::upgrade::Upgrade;
+use crate::base::SplitMix64;
+use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, Timing};
+use crate::membership::{ChangeRequest, Membership, Refusal, Verdict};
+use crate::role::{Emit, Input, Notice, Outputs, Reason, Tell};
+use crate::wire::{
+    Ack, FeatureVersion, Heartbeat, InForce, Memory, Message, P2b, P2bView, Propose, ReadIndex,
+    Remind, Shortage, Standing,
 };
 
 /// The leader role of one node.
@@ -132,7 +128,7 @@ impl Leader {
 
     /// Handles an input that was routed to the leader.
     #[expect(clippy::wildcard_enum_match_arm, reason = "routing sends nothing else here")]
-    pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output>) {
+    pub fn handle(&mut self, now: Instant, input: Input, out: &mut Outputs) {
         match input {
             Input::Peer { from, message } => match message {
                 Message::Propose(propose) => self.handle_propose(now, from, propose, out),
@@ -173,7 +169,7 @@ impl Leader {
     /// Does what is due: heartbeats, retries, elections and stepping down.
     ///
     /// `wall` is the reading of this node's wall clock.
-    pub fn handle_timeout(&mut self, now: Instant, wall: LogTime, out: &mut Vec<Output>) {
+    pub fn handle_timeout(&mut self, now: Instant, wall: LogTime, out: &mut Outputs) {
         if now >= self.context.heartbeats.due_at() {
             self.context.clocks.read_wall_clock(now, wall, &self.context.timing);
             self.publish_mastership(now, out);
@@ -197,7 +193,7 @@ impl Leader {
         now: Instant,
         ticket: u64,
         request: &ChangeRequest,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         match self.judge(now, request) {
             Ok(next) => {
@@ -206,7 +202,7 @@ impl Leader {
             }
             Err(refusal) => {
                 let verdict = Verdict::Refused(refusal);
-                out.push(Output::Notify(Notice::ChangeAnswered { ticket, verdict }));
+                out.notify(Notice::ChangeAnswered { ticket, verdict });
             }
         }
     }
@@ -330,13 +326,7 @@ impl Leader {
     }
 
     /// Handles commands for the log. A follower relays them to the master.
-    fn handle_propose(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        propose: Propose,
-        out: &mut Vec<Output>,
-    ) {
+    fn handle_propose(&mut self, now: Instant, from: NodeId, propose: Propose, out: &mut Outputs) {
         let cx = &mut self.context;
         match self.phase.leadership_mut() {
             Some(lead) => lead.handle_propose(cx, now, propose, out),
@@ -345,13 +335,7 @@ impl Leader {
     }
 
     /// Handles a request for the slot at which a follower's reads are linearizable (L3).
-    fn handle_read_index(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        ask: ReadIndex,
-        out: &mut Vec<Output>,
-    ) {
+    fn handle_read_index(&mut self, now: Instant, from: NodeId, ask: ReadIndex, out: &mut Outputs) {
         match self.phase.leadership_mut() {
             Some(lead) => lead.handle_read_index(&self.context, now, from, ask, out),
             None => out.push(self.context.relay_read_index(now, None, from, ask)),
@@ -359,7 +343,7 @@ impl Leader {
     }
 
     /// Handles the reply to a heartbeat, from a peer or from this node's acceptor.
-    fn handle_ack(&mut self, now: Instant, from: NodeId, ack: &Ack, out: &mut Vec<Output>) {
+    fn handle_ack(&mut self, now: Instant, from: NodeId, ack: &Ack, out: &mut Outputs) {
         let cx = &mut self.context;
         cx.candidacy.note_ballot(ack.promised, &cx.membership);
         cx.detector.note_ack(from, ack.round);
@@ -367,7 +351,7 @@ impl Leader {
         cx.health.note_reported(now, from, ack.fault);
         if ack.view < cx.membership.view() && from != cx.node {
             let record = cx.membership.record().clone();
-            out.push(Output::Send { to: from, message: Message::InForce(InForce { record }) });
+            out.send(from, Message::InForce(InForce { record }));
         }
         if self.leadership().is_some() {
             self.lead(now, out, |lead, cx, out| lead.handle_ack(cx, now, from, ack, out));
@@ -383,7 +367,7 @@ impl Leader {
         now: Instant,
         from: NodeId,
         heartbeat: &Heartbeat,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let (leads, cx) = (self.leadership().is_some(), &mut self.context);
         cx.health.compare_states(now, from, heartbeat, &cx.membership);
@@ -422,13 +406,7 @@ impl Leader {
     }
 
     /// Handles the replica's report that every slot below `slot` is applied.
-    fn handle_applied(
-        &mut self,
-        now: Instant,
-        slot: Slot,
-        log_time: LogTime,
-        out: &mut Vec<Output>,
-    ) {
+    fn handle_applied(&mut self, now: Instant, slot: Slot, log_time: LogTime, out: &mut Outputs) {
         assert!(slot >= self.applied(), "P5: applied falls from {} to {slot}", self.applied());
         self.context.progress.note_applied(now, slot);
         self.context.clocks.note_applied(now, log_time);
@@ -436,7 +414,7 @@ impl Leader {
     }
 
     /// Handles a `P2b` that arrived after its commander was retired.
-    fn handle_late_p2b(&mut self, now: Instant, from: NodeId, p2b: &P2b, out: &mut Vec<Output>) {
+    fn handle_late_p2b(&mut self, now: Instant, from: NodeId, p2b: &P2b, out: &mut Outputs) {
         if p2b.promised > p2b.asked {
             // The quorum did not need this acceptor, but it will refuse all later slots too.
             self.handle_preempted(now, p2b.asked, p2b.promised, out);
@@ -448,13 +426,7 @@ impl Leader {
     }
 
     /// Handles an acceptor's reply to a proposed membership (M1).
-    fn handle_p2b_view(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        p2b: &P2bView,
-        out: &mut Vec<Output>,
-    ) {
+    fn handle_p2b_view(&mut self, now: Instant, from: NodeId, p2b: &P2bView, out: &mut Outputs) {
         if p2b.promised > p2b.asked {
             self.handle_preempted(now, p2b.asked, p2b.promised, out);
         } else if p2b.promised == p2b.asked
@@ -466,21 +438,21 @@ impl Leader {
 
     /// Handles the request of a node that lost its acceptor state. The local acceptor replies, but
     /// it cannot know yet what this leader has just sent to other nodes.
-    fn handle_remind(&self, to: NodeId, ask: Remind, out: &mut Vec<Output>) {
+    fn handle_remind(&self, to: NodeId, ask: Remind, out: &mut Outputs) {
         let own = match &self.phase {
             Phase::Following => Memory::default(),
             Phase::Scouting { ballot, .. } => Memory { ballot: *ballot, ..Memory::default() },
             Phase::Leading(lead) => lead.memory(),
         };
-        out.push(Output::Tell(Tell::Remind { to, ask, own }));
+        out.tell(Tell::Remind { to, ask, own });
     }
 
     /// Runs `act` if this node leads, and carries out its verdict.
     fn lead(
         &mut self,
         now: Instant,
-        out: &mut Vec<Output>,
-        act: impl FnOnce(&mut Leadership, &mut Context, &mut Vec<Output>) -> Option<StepDown>,
+        out: &mut Outputs,
+        act: impl FnOnce(&mut Leadership, &mut Context, &mut Outputs) -> Option<StepDown>,
     ) {
         match self.phase.leadership_mut().and_then(|lead| act(lead, &mut self.context, out)) {
             None => {}
@@ -491,11 +463,11 @@ impl Leader {
         }
     }
 
-    fn send_heartbeats(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn send_heartbeats(&mut self, now: Instant, out: &mut Outputs) {
         self.context.send_heartbeats(now, self.phase.leadership_mut(), out);
     }
 
-    fn publish_mastership(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn publish_mastership(&mut self, now: Instant, out: &mut Outputs) {
         let mastership = self.context.mastership(now, self.leadership());
         self.context.heartbeats.publish_mastership(mastership, out);
     }
@@ -542,7 +514,8 @@ impl Context {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::View;
+    use crate::base::View;
+    use crate::role::Output;
 
     const NOW: Instant = Instant::from_nanos(0);
 

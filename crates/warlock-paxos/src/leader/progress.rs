@@ -1,7 +1,6 @@
 //! Tracks how far the local replica has applied the log, and whether it still advances.
 
-use crate::base::ids::Slot;
-use crate::base::time::{Instant, Span};
+use crate::base::{Instant, Slot, Span};
 
 /// The progress of the local replica, as it was reported to the leader.
 #[derive(Clone, Debug, Hash)]

@@ -1,8 +1,7 @@
 //! Decides which feature version a master asks for.
 
-use crate::base::time::Instant;
-use crate::wire::batch::FeatureVersion;
-use crate::wire::message::Heartbeat;
+use crate::base::Instant;
+use crate::wire::{FeatureVersion, Heartbeat};
 
 /// The feature versions that a node supports, as its heartbeats report them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

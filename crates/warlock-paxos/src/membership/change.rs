@@ -4,11 +4,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::base::fault::Fault;
-use crate::base::ids::{Incarnation, NodeId, Slot, View};
 use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
-use crate::membership::used_ids::UsedIds;
-use crate::membership::{Member, Membership, MembershipRecord, Seat};
+use crate::base::{Fault, Incarnation, NodeId, Slot, View};
+use crate::membership::{Member, Membership, MembershipRecord, Seat, UsedIds};
 
 /// A change of the membership.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

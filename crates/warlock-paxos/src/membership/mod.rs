@@ -4,9 +4,9 @@
 //! membership the voters differ from the previous voters, which it also lists. There an election
 //! needs a majority of both, and everything else a majority of the new voters (M2).
 
-pub(crate) mod change;
-pub(crate) mod tally;
-pub(crate) mod used_ids;
+mod change;
+mod tally;
+mod used_ids;
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -15,9 +15,11 @@ use core::fmt;
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::ids::{Incarnation, NodeId, View};
+pub use self::change::*;
+pub use self::tally::Tally;
+pub use self::used_ids::UsedIds;
 use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
-use crate::membership::used_ids::UsedIds;
+use crate::base::{Incarnation, NodeId, View};
 
 /// The function of a node in a membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]

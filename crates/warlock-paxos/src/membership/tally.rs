@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::Membership;
-use crate::base::ids::NodeId;
+use crate::base::NodeId;
 
 /// The nodes that have answered one request. Duplicate replies and replies of non-electors never
 /// count (P4).

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::ids::NodeId;
+use crate::base::NodeId;
 use crate::base::limits::ID_RANGES_MAX;
 
 /// Sorted ranges of node ids that neither overlap nor touch.

@@ -5,11 +5,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::SNAPSHOT_WINDOW_BYTES;
-use crate::base::time::{Instant, Span};
-use crate::role::output::{Event, Notice, Output};
-use crate::wire::message::{Learn, Learned, Message, SnapshotChunk, SnapshotFetch};
+use crate::base::{Instant, NodeId, Slot, Span};
+use crate::role::{Emit, Event, Notice, Outputs};
+use crate::wire::{Learn, Learned, Message, SnapshotChunk, SnapshotFetch};
 
 /// Heartbeat intervals to wait for a reply with data. A slow link needs several, and a repeated
 /// request makes it no faster. A peer that fails is noticed by its connection.
@@ -156,7 +155,7 @@ impl CatchUp {
         applied: Slot,
         missing: bool,
         master: Option<NodeId>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         self.master = master;
         if self.learning.is_some() || self.fetching.is_some() || self.installing {
@@ -187,7 +186,7 @@ impl CatchUp {
         }
         let (node, decided) = ahead[self.turn % ahead.len()];
         let event = Event::CatchingUp { from: applied, to: decided, node };
-        out.push(Output::Notify(Notice::Log(event)));
+        out.log(event);
         self.ask(now, node, Learn { from: applied, wait: false }, out);
     }
 
@@ -199,7 +198,7 @@ impl CatchUp {
         from: NodeId,
         learned: &Learned,
         applied: Slot,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         self.decided.insert(from, learned.decided);
         // A reply can be duplicated or late. If each caused a request, the requests would multiply.
@@ -251,7 +250,7 @@ impl CatchUp {
         from: NodeId,
         chunk: SnapshotChunk,
         applied: Slot,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let SnapshotChunk { slot, offset, total, bytes } = chunk;
         let Some(fetching) = &mut self.fetching else {
@@ -288,19 +287,19 @@ impl CatchUp {
         while let Some(bytes) = fetching.early.remove(&fetching.received) {
             let offset = fetching.received;
             fetching.received += bytes.len() as u64;
-            out.push(Output::Notify(Notice::WriteSnapshot { slot, offset, total, bytes }));
+            out.notify(Notice::WriteSnapshot { slot, offset, total, bytes });
         }
         if fetching.received < total {
             self.fetch_more(out);
         } else {
             (self.fetching, self.partial) = (None, None);
             self.installing = true;
-            out.push(Output::Notify(Notice::InstallSnapshot { slot }));
+            out.notify(Notice::InstallSnapshot { slot });
         }
     }
 
     /// Records that the host has written the snapshot up to byte `end`.
-    pub(super) fn note_written(&mut self, slot: Slot, end: u64, out: &mut Vec<Output>) {
+    pub(super) fn note_written(&mut self, slot: Slot, end: u64, out: &mut Outputs) {
         let ours = |fetching: &&mut Fetching| fetching.slot == Some(slot);
         if let Some(fetching) = self.fetching.as_mut().filter(ours) {
             fetching.written = fetching.written.max(end);
@@ -358,7 +357,7 @@ impl CatchUp {
         [behind.filter(|_| !self.installing), learning, fetching].into_iter().flatten().min()
     }
 
-    pub(super) fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn handle_timeout(&mut self, now: Instant, out: &mut Outputs) {
         if self.learning.is_some_and(|learning| learning.ask_again_at <= now) {
             self.learning = None;
             self.turn += 1;
@@ -382,10 +381,10 @@ impl CatchUp {
         self.fetch_more(out);
     }
 
-    fn ask(&mut self, now: Instant, node: NodeId, learn: Learn, out: &mut Vec<Output>) {
+    fn ask(&mut self, now: Instant, node: NodeId, learn: Learn, out: &mut Outputs) {
         let ask_again_at = now.after(self.patience);
         self.learning = Some(Learning { node, from: learn.from, ask_again_at });
-        out.push(Output::Send { to: node, message: Message::Learn(learn) });
+        out.send(node, Message::Learn(learn));
     }
 
     /// Begins to fetch the snapshot that `node` offered, or resumes an interrupted transfer of it.
@@ -394,7 +393,7 @@ impl CatchUp {
         now: Instant,
         node: NodeId,
         offered: Option<Slot>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let same = |partial: &Partial| partial.node == node && offered == Some(partial.slot);
         let partial = self.partial.filter(same);
@@ -415,7 +414,7 @@ impl CatchUp {
     }
 
     /// Requests as many chunks as the window allows, but only one until their length is known.
-    fn fetch_more(&mut self, out: &mut Vec<Output>) {
+    fn fetch_more(&mut self, out: &mut Outputs) {
         let Some(fetching) = &mut self.fetching else { return };
         self.partial = fetching.slot.map(|slot| Partial {
             node: fetching.node,
@@ -437,7 +436,7 @@ impl CatchUp {
                 continue;
             }
             let message = Message::SnapshotFetch(SnapshotFetch { slot, offset });
-            out.push(Output::Send { to, message });
+            out.send(to, message);
         }
     }
 }
@@ -445,6 +444,7 @@ impl CatchUp {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::role::Output;
 
     const PEER: NodeId = NodeId::new(2);
     const MASTER: Option<NodeId> = Some(NodeId::new(1));

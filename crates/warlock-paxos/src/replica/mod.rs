@@ -9,7 +9,7 @@
 //! | [`Submissions`] | this node's commands until their outcome is known (Fate) |
 //! | [`Reads`] | reads that wait for a read index (L3) |
 //! | [`CatchUp`] | requests for missing slots and snapshots |
-//! | [`RecentLog`] | the applied batches that peers may still need |
+//! | [`LogServer`] | the applied batches and the snapshot that lagging peers can get |
 
 mod catch_up;
 mod log;
@@ -21,22 +21,17 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::base::ids::{Ballot, Incarnation, NodeId, Slot};
 use crate::base::limits::LEARNED_BYTES;
-use crate::base::time::{Instant, LogTime};
-use crate::base::timing::Timing;
+use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, Slot, Timing};
 use crate::replica::catch_up::CatchUp;
-use crate::replica::log::RecentLog;
+use crate::replica::log::LogServer;
 use crate::replica::reads::Reads;
 use crate::replica::submissions::Submissions;
-use crate::role::output::{Event, Fate, Mastership, Notice, Output, Tell};
-use crate::role::route::Input;
-use crate::wire::batch::Batch;
-use crate::wire::message::{
-    Decision, Declined, Heartbeat, Learn, Learned, Message, ReadIndex, ReadIndexed, SnapshotChunk,
-    SnapshotFetch, Standing,
+use crate::role::{Emit, Event, Fate, Input, Mastership, Notice, Output, Outputs, Tell};
+use crate::wire::{
+    Batch, Decision, Declined, Heartbeat, Learn, Learned, Message, PValue, ReadIndex, ReadIndexed,
+    SnapshotChunk, SnapshotFetch, Standing,
 };
-use crate::wire::record::PValue;
 
 /// The recovered state from which a replica starts.
 #[derive(Clone, Debug, Hash)]
@@ -59,10 +54,7 @@ pub struct Replica {
     node: NodeId,
     applied: Slot,
     log_time: LogTime,
-    log: RecentLog,
-    snapshot: Option<Slot>,
-    /// The first slot that the host can read back from its log on disk.
-    log_on_disk: Slot,
+    log: LogServer,
     accepted: BTreeMap<Slot, (Ballot, Batch)>,
     chosen: BTreeMap<Slot, Batch>,
     watermark: (Ballot, Slot),
@@ -73,8 +65,6 @@ pub struct Replica {
     submissions: Submissions,
     reads: Reads,
     catch_up: CatchUp,
-    /// The peers that wait for a slot to be decided.
-    learners: BTreeMap<NodeId, Slot>,
     retired: bool,
 }
 
@@ -88,9 +78,7 @@ impl Replica {
             node,
             applied: snapshot,
             log_time,
-            log: RecentLog::new(snapshot),
-            snapshot: (snapshot > Slot::FIRST).then_some(snapshot),
-            log_on_disk: Slot::new(u64::MAX),
+            log: LogServer::new(snapshot),
             accepted: BTreeMap::new(),
             chosen: decided,
             watermark: (Ballot::ZERO, Slot::FIRST),
@@ -99,14 +87,13 @@ impl Replica {
             submissions: Submissions::new(node, incarnation, first_sequence, timing.lease()),
             reads: Reads::new(node, first_sequence, timing.heartbeat()),
             catch_up: CatchUp::new(timing.heartbeat()),
-            learners: BTreeMap::new(),
             retired: false,
         }
     }
 
     /// Applies a part of the recovered log, and returns whether there is more. Call it until it
     /// returns `false`, before anything else. Each part's memory is freed before the next.
-    pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) -> bool {
+    pub fn start(&mut self, now: Instant, out: &mut Outputs) -> bool {
         let (mut bytes, applied) = (0, self.applied);
         let mut is_enough = |batch: &Batch| {
             let before = bytes;
@@ -129,7 +116,7 @@ impl Replica {
 
     /// Handles an input that was routed to the replica.
     #[expect(clippy::wildcard_enum_match_arm, reason = "routing sends nothing else here")]
-    pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output>) {
+    pub fn handle(&mut self, now: Instant, input: Input, out: &mut Outputs) {
         match input {
             Input::Peer { from, message } => match message {
                 Message::Learn(learn) => self.handle_learn(from, &learn, out),
@@ -137,7 +124,7 @@ impl Replica {
                 Message::ReadIndexed(answer) => self.handle_read_indexed(now, answer, out),
                 Message::Declined(declined) => self.handle_declined(now, &declined, out),
                 Message::SnapshotFetch(SnapshotFetch { slot, offset }) => {
-                    out.push(Output::Notify(Notice::ReadSnapshot { to: from, slot, offset }));
+                    out.notify(Notice::ReadSnapshot { to: from, slot, offset });
                 }
                 Message::SnapshotChunk(chunk) => self.handle_snapshot_chunk(now, from, chunk, out),
                 other => panic!("routing brought {other:?} to the replica"),
@@ -171,26 +158,20 @@ impl Replica {
         ticket: u64,
         commands: Bytes,
         deadline: Instant,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         if !self.retired && self.submissions.submit(ticket, commands, deadline) {
             self.submissions.flush(now, self.mastership, self.applied, out);
         } else {
             let fate = Fate::NotExecuted;
-            out.push(Output::Notify(Notice::Failed { ticket, fate }));
+            out.notify(Notice::Failed { ticket, fate });
         }
     }
 
     /// Requests a linearizable read. Answers with [`Notice::ReadReady`] and `ticket`.
-    pub fn handle_read(
-        &mut self,
-        now: Instant,
-        ticket: u64,
-        deadline: Instant,
-        out: &mut Vec<Output>,
-    ) {
+    pub fn handle_read(&mut self, now: Instant, ticket: u64, deadline: Instant, out: &mut Outputs) {
         if self.retired {
-            out.push(Output::Notify(Notice::ReadReady { ticket, allowed: false }));
+            out.notify(Notice::ReadReady { ticket, allowed: false });
             return;
         }
         let via = self.mastership.map(|master| master.via);
@@ -199,7 +180,7 @@ impl Replica {
 
     /// Handles a new membership. A removed node fails everything that waits, because it will never
     /// learn the outcome.
-    fn handle_members(&mut self, others: &[NodeId], admitted: bool, out: &mut Vec<Output>) {
+    fn handle_members(&mut self, others: &[NodeId], admitted: bool, out: &mut Outputs) {
         assert!(!others.contains(&self.node), "P7: {} is listed as its own peer", self.node);
         self.catch_up.retain(others);
         self.retired = !admitted;
@@ -210,7 +191,7 @@ impl Replica {
     }
 
     /// Handles a pvalue that the local acceptor has accepted.
-    fn handle_accepted(&mut self, now: Instant, pvalue: PValue, out: &mut Vec<Output>) {
+    fn handle_accepted(&mut self, now: Instant, pvalue: PValue, out: &mut Outputs) {
         let PValue { ballot, slot, batch } = pvalue;
         if slot < self.applied {
             return;
@@ -228,19 +209,13 @@ impl Replica {
         now: Instant,
         ballot: Ballot,
         decided: Slot,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         self.due = self.due.max(decided);
         self.raise_watermark(now, ballot, decided, out);
     }
 
-    fn raise_watermark(
-        &mut self,
-        now: Instant,
-        ballot: Ballot,
-        decided: Slot,
-        out: &mut Vec<Output>,
-    ) {
+    fn raise_watermark(&mut self, now: Instant, ballot: Ballot, decided: Slot, out: &mut Outputs) {
         if (ballot, decided) <= self.watermark {
             return;
         }
@@ -252,7 +227,7 @@ impl Replica {
     }
 
     /// Handles a pvalue that a quorum accepted.
-    pub fn handle_chosen(&mut self, now: Instant, pvalue: PValue, out: &mut Vec<Output>) {
+    pub fn handle_chosen(&mut self, now: Instant, pvalue: PValue, out: &mut Outputs) {
         if pvalue.slot >= self.applied {
             self.choose(pvalue.slot, pvalue.batch, out);
             self.advance(now, out);
@@ -264,7 +239,7 @@ impl Replica {
         &mut self,
         now: Instant,
         mastership: Option<Mastership>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let relay = mastership.and_then(|master| master.detour());
         assert!(relay != Some(self.node), "{} would be its own relay", self.node);
@@ -282,7 +257,7 @@ impl Replica {
         now: Instant,
         from: NodeId,
         heartbeat: &Heartbeat,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         if from == self.node {
             return;
@@ -290,54 +265,30 @@ impl Replica {
         self.catch_up.note_decided(from, heartbeat.decided);
         self.catch_up.note_applied(now, from, heartbeat.applied);
         if let Standing::Master { ballot, .. } = heartbeat.standing {
-            out.push(Output::Notify(Notice::Held(heartbeat.held.clone())));
+            out.notify(Notice::Held(heartbeat.held.clone()));
             self.raise_watermark(now, ballot, heartbeat.decided, out);
         }
         self.consider_catching_up(now, out);
     }
 
     /// Handles the master's refusal of proposals.
-    pub fn handle_declined(&mut self, now: Instant, declined: &Declined, out: &mut Vec<Output>) {
+    pub fn handle_declined(&mut self, now: Instant, declined: &Declined, out: &mut Outputs) {
         self.submissions.decline(declined);
         let elsewhere = self.mastership.filter(|master| master.ballot != declined.ballot);
         self.submissions.flush(now, elsewhere, self.applied, out);
     }
 
     /// Handles a peer's request for decided slots.
-    pub fn handle_learn(&mut self, from: NodeId, learn: &Learn, out: &mut Vec<Output>) {
-        if learn.wait && learn.from >= self.applied {
-            self.learners.insert(from, learn.from);
-            return;
-        }
+    pub fn handle_learn(&mut self, from: NodeId, learn: &Learn, out: &mut Outputs) {
         assert!(self.log.end() == self.applied, "P5: the log would be served with a wrong offset");
-        let Some(batches) = self.log.read(learn.from) else {
-            out.push(Output::Notify(Notice::ReadLog { to: from, from: learn.from }));
-            return;
-        };
-        let snapshot = self.snapshot.filter(|_| mutant!(OlderSnapshotInstalled));
-        let learned = Learned { from: learn.from, batches, decided: self.applied, snapshot };
-        out.push(Output::Send { to: from, message: Message::Learned(learned) });
+        self.log.serve(from, learn, out);
     }
 
     /// Handles the batches that the host has read from its log for a peer. If there are none, the
     /// log starts later and the peer needs a snapshot.
-    pub fn handle_log_read(
-        &self,
-        to: NodeId,
-        from: Slot,
-        batches: Vec<Batch>,
-        out: &mut Vec<Output>,
-    ) {
-        // A snapshot is only of use if the log continues from it.
-        let reaches = |slot: Slot| slot >= self.log.start().min(self.log_on_disk);
-        let snapshot = self.snapshot.filter(|&slot| {
-            (batches.is_empty() && slot > from && reaches(slot)) || mutant!(OlderSnapshotInstalled)
-        });
-        if batches.is_empty() && snapshot.is_none() {
-            out.push(Output::Notify(Notice::SnapshotWanted));
-        }
-        let learned = Learned { from, batches, decided: self.applied, snapshot };
-        out.push(Output::Send { to, message: Message::Learned(learned) });
+    pub fn handle_log_read(&self, to: NodeId, from: Slot, batches: Vec<Batch>, out: &mut Outputs) {
+        assert!(self.log.end() == self.applied, "P5: the reply would have a wrong watermark");
+        self.log.serve_from_disk(to, from, batches, out);
     }
 
     /// Handles decided slots from a peer.
@@ -346,7 +297,7 @@ impl Replica {
         now: Instant,
         from: NodeId,
         learned: Learned,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let mut slot = learned.from;
         for batch in &learned.batches {
@@ -361,29 +312,18 @@ impl Replica {
     }
 
     /// Answers a read index request, once the local leader has confirmed its lease.
-    fn handle_vouched(
-        &self,
-        to: NodeId,
-        ask: ReadIndex,
-        decision: Decision,
-        out: &mut Vec<Output>,
-    ) {
+    fn handle_vouched(&self, to: NodeId, ask: ReadIndex, decision: Decision, out: &mut Outputs) {
         assert!(
             decision.ballot.node == self.node,
             "L3: a read index for the lease of another node"
         );
         let answer = ReadIndexed { ask, index: Some(decision), applied: self.applied };
-        out.push(Output::Send { to, message: Message::ReadIndexed(answer) });
+        out.send(to, Message::ReadIndexed(answer));
     }
 
     /// Handles the master's reply to a read index request. A relay applies what is decided first,
     /// and then forwards the reply.
-    pub fn handle_read_indexed(
-        &mut self,
-        now: Instant,
-        answer: ReadIndexed,
-        out: &mut Vec<Output>,
-    ) {
+    pub fn handle_read_indexed(&mut self, now: Instant, answer: ReadIndexed, out: &mut Outputs) {
         let Some(Decision { ballot, decided }) = answer.index else {
             return;
         };
@@ -396,7 +336,7 @@ impl Replica {
         self.handle_watermark(now, ballot, decided, out);
         self.reads.release(self.applied, out);
         if answer.ask.asker != self.node {
-            out.push(Output::Send { to: answer.ask.asker, message: Message::ReadIndexed(answer) });
+            out.send(answer.ask.asker, Message::ReadIndexed(answer));
         }
     }
 
@@ -406,7 +346,7 @@ impl Replica {
         now: Instant,
         from: NodeId,
         chunk: SnapshotChunk,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         self.catch_up.handle_chunk(now, from, chunk, self.applied, out);
     }
@@ -417,20 +357,19 @@ impl Replica {
         now: Instant,
         slot: Slot,
         log_time: LogTime,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         assert!(slot > self.applied, "P5: snapshot {slot} is older than {}", self.applied);
         self.catch_up.handle_install_finished();
         self.applied = slot;
         self.log_time = log_time;
         self.log.restart_at(slot);
-        self.snapshot = Some(slot);
         self.accepted = self.accepted.split_off(&slot);
         self.chosen = self.chosen.split_off(&slot);
         self.submissions.handle_skipped(out);
-        out.push(Output::Tell(Tell::Installed(slot)));
-        out.push(Output::Tell(Tell::Restored));
-        out.push(Output::Tell(Tell::Applied { slot, log_time }));
+        out.tell(Tell::Installed(slot));
+        out.tell(Tell::Restored);
+        out.tell(Tell::Applied { slot, log_time });
         // No later input is certain to come and release these.
         self.submissions.flush(now, self.mastership, slot, out);
         self.reads.release(slot, out);
@@ -438,7 +377,7 @@ impl Replica {
     }
 
     /// Handles the host's report that it has written the incoming snapshot up to byte `end`.
-    pub fn handle_snapshot_written(&mut self, slot: Slot, end: u64, out: &mut Vec<Output>) {
+    pub fn handle_snapshot_written(&mut self, slot: Slot, end: u64, out: &mut Outputs) {
         self.catch_up.note_written(slot, end, out);
     }
 
@@ -449,12 +388,12 @@ impl Replica {
 
     /// Records that this node has a snapshot of everything below `slot`.
     pub fn note_snapshot(&mut self, slot: Slot) {
-        self.snapshot = self.snapshot.max(Some(slot));
+        self.log.note_snapshot(slot);
     }
 
     /// Records that the log on disk has every decided slot from `slot` on.
     pub const fn note_log_start(&mut self, slot: Slot) {
-        self.log_on_disk = slot;
+        self.log.note_disk_start(slot);
     }
 
     /// Sets how many bytes of the log stay in memory: `kept` while no peer lags, and `max` at most.
@@ -479,7 +418,7 @@ impl Replica {
     }
 
     /// Fails overdue submissions and reads, and repeats unanswered requests.
-    pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub fn handle_timeout(&mut self, now: Instant, out: &mut Outputs) {
         let is_idle = || self.reads.next_timeout().is_none();
         assert!(!self.retired || is_idle(), "M4: a retired node keeps a read waiting");
         self.submissions.handle_timeout(now, self.mastership, out);
@@ -512,15 +451,15 @@ impl Replica {
 
     /// Records the decided content of a slot. A second, different content means that some peer is
     /// wrong, but not which one. The first stays, and digests will show whose state is wrong.
-    fn choose(&mut self, slot: Slot, batch: Batch, out: &mut Vec<Output>) {
+    fn choose(&mut self, slot: Slot, batch: Batch, out: &mut Outputs) {
         let known = self.chosen.entry(slot).or_insert_with(|| batch.clone());
         if !known.is_same(&batch) {
-            out.push(Output::Notify(Notice::Log(Event::Contradicted(slot))));
+            out.log(Event::Contradicted(slot));
         }
     }
 
     /// Applies slots in order, as far as their decided content is known.
-    fn advance(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn advance(&mut self, now: Instant, out: &mut Outputs) {
         if self.catch_up.is_installing() {
             return;
         }
@@ -536,11 +475,9 @@ impl Replica {
         assert!(self.log.end() == self.applied, "P5: the log does not end at {}", self.applied);
         if self.applied > before {
             let (slot, log_time) = (self.applied, self.log_time);
-            out.push(Output::Tell(Tell::Decided { slot, contents }));
-            out.push(Output::Tell(Tell::Applied { slot, log_time }));
-            for (node, from) in core::mem::take(&mut self.learners) {
-                self.handle_learn(node, &Learn { from, wait: true }, out);
-            }
+            out.tell(Tell::Decided { slot, contents });
+            out.tell(Tell::Applied { slot, log_time });
+            self.log.serve_waiting(out);
             self.log.trim(self.catch_up.lowest_applied(now));
             self.submissions.flush(now, self.mastership, self.applied, out);
             self.reads.release(self.applied, out);
@@ -562,7 +499,7 @@ impl Replica {
         accepted.filter(|(under, _)| counts(*under)).map(|(_, batch)| batch.clone())
     }
 
-    fn apply(&mut self, now: Instant, slot: Slot, batch: Batch, out: &mut Vec<Output>) {
+    fn apply(&mut self, now: Instant, slot: Slot, batch: Batch, out: &mut Outputs) {
         assert!(slot == self.applied, "P5: {slot} applied at {}", self.applied);
         let mut tickets = Vec::new();
         for (index, proposal) in batch.proposals().iter().enumerate() {
@@ -573,10 +510,10 @@ impl Replica {
         self.log_time = self.log_time.then(batch.stamp().log_time);
         self.log.push(batch.clone());
         self.applied = slot.next();
-        out.push(Output::Notify(Notice::Apply { slot, batch, tickets }));
+        out.notify(Notice::Apply { slot, batch, tickets });
     }
 
-    fn consider_catching_up(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn consider_catching_up(&mut self, now: Instant, out: &mut Outputs) {
         let missing = self.applied < self.watermark.1.min(self.due);
         let master = self.mastership.map(|master| master.ballot.node);
         self.catch_up.consider(now, self.applied, missing, master, out);
@@ -586,9 +523,8 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::{Origin, View};
-    use crate::base::time::Span;
-    use crate::wire::batch::{FeatureVersion, Stamp};
+    use crate::base::{Origin, Span, View};
+    use crate::wire::{FeatureVersion, Stamp};
 
     const PEER: NodeId = NodeId::new(2);
 
@@ -668,7 +604,7 @@ mod tests {
             let mut pvalue = pvalue(1, slot);
             let stamp = pvalue.batch.stamp();
             let commands = alloc::vec![0; 200_000].into();
-            let proposal = crate::wire::batch::Proposal {
+            let proposal = crate::wire::Proposal {
                 origin: Origin { node: PEER, incarnation: Incarnation::new(1), sequence: 1 },
                 commands,
             };

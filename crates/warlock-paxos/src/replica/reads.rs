@@ -7,10 +7,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::ids::{NodeId, Slot};
-use crate::base::time::{Instant, Span};
-use crate::role::output::{Notice, Output};
-use crate::wire::message::{Message, ReadIndex};
+use crate::base::{Instant, NodeId, Slot, Span};
+use crate::role::{Emit, Notice, Outputs};
+use crate::wire::{Message, ReadIndex};
 
 #[derive(Clone, Copy, Debug, Hash)]
 struct Read {
@@ -40,7 +39,7 @@ impl Reads {
         ticket: u64,
         deadline: Instant,
         master: Option<NodeId>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let read = Read { ticket, deadline, ask_again_at: None, index: None };
         self.request(now, read, master, out);
@@ -55,7 +54,7 @@ impl Reads {
     }
 
     /// Allows the reads whose index is applied.
-    pub(super) fn release(&mut self, applied: Slot, out: &mut Vec<Output>) {
+    pub(super) fn release(&mut self, applied: Slot, out: &mut Outputs) {
         if self.reads.is_empty() {
             return;
         }
@@ -63,26 +62,21 @@ impl Reads {
             let ready = read.index.is_some_and(|index| index <= applied);
             if ready {
                 let ticket = read.ticket;
-                out.push(Output::Notify(Notice::ReadReady { ticket, allowed: true }));
+                out.notify(Notice::ReadReady { ticket, allowed: true });
             }
             !ready
         });
     }
 
     /// Sends the unconfirmed reads to a new master.
-    pub(super) fn ask_again(
-        &mut self,
-        now: Instant,
-        master: Option<NodeId>,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn ask_again(&mut self, now: Instant, master: Option<NodeId>, out: &mut Outputs) {
         self.repeat(now, master, |read| read.index.is_none(), out);
     }
 
     /// Refuses all reads, because this node will get no more replies.
-    pub(super) fn give_up(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn give_up(&mut self, out: &mut Outputs) {
         for (_, Read { ticket, .. }) in core::mem::take(&mut self.reads) {
-            out.push(Output::Notify(Notice::ReadReady { ticket, allowed: false }));
+            out.notify(Notice::ReadReady { ticket, allowed: false });
         }
     }
 
@@ -95,13 +89,13 @@ impl Reads {
         &mut self,
         now: Instant,
         master: Option<NodeId>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         self.reads.retain(|_, read| {
             let overdue = read.deadline <= now;
             if overdue {
                 let ticket = read.ticket;
-                out.push(Output::Notify(Notice::ReadReady { ticket, allowed: false }));
+                out.notify(Notice::ReadReady { ticket, allowed: false });
             }
             !overdue
         });
@@ -115,7 +109,7 @@ impl Reads {
         now: Instant,
         master: Option<NodeId>,
         due: impl Fn(&Read) -> bool,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let ids: Vec<u64> =
             self.reads.iter().filter(|(_, read)| due(read)).map(|(&id, _)| id).collect();
@@ -126,13 +120,7 @@ impl Reads {
         }
     }
 
-    fn request(
-        &mut self,
-        now: Instant,
-        mut read: Read,
-        master: Option<NodeId>,
-        out: &mut Vec<Output>,
-    ) {
+    fn request(&mut self, now: Instant, mut read: Read, master: Option<NodeId>, out: &mut Outputs) {
         let id = match mutant!(ReadIdReused) && self.reads.is_empty() {
             false => self.next_id,
             true => 1,
@@ -143,7 +131,7 @@ impl Reads {
         assert!(earlier.is_none(), "L3: the read index request #{id} is used twice");
         if let Some(to) = master {
             let message = Message::ReadIndex(ReadIndex { asker: self.node, id });
-            out.push(Output::Send { to, message });
+            out.send(to, message);
         }
     }
 }

@@ -9,11 +9,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::base::ids::{Ballot, Incarnation, NodeId, Origin, Slot};
 use crate::base::limits::SUBMISSIONS_BYTES_MAX;
-use crate::base::time::{Instant, Span};
-use crate::role::output::{Fate, Mastership, Notice, Output};
-use crate::wire::message::{Declined, Message, Propose};
+use crate::base::{Ballot, Incarnation, Instant, NodeId, Origin, Slot, Span};
+use crate::role::{Emit, Fate, Mastership, Notice, Outputs};
+use crate::wire::{Declined, Message, Propose};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Sent {
@@ -83,7 +82,7 @@ impl Submissions {
         now: Instant,
         mastership: Option<Mastership>,
         applied: Slot,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let Some(Mastership { ballot, barrier, via }) = mastership else {
             return;
@@ -134,7 +133,7 @@ impl Submissions {
         &mut self,
         now: Instant,
         origin: Origin,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<u64> {
         if (origin.node, origin.incarnation) != (self.node, self.incarnation) {
             return None;
@@ -143,7 +142,7 @@ impl Submissions {
         while next(&self.waiting).is_some_and(|sequence| sequence < origin.sequence) {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
             let fate = Fate::NotExecuted;
-            out.push(Output::Notify(Notice::Failed { ticket, fate }));
+            out.notify(Notice::Failed { ticket, fate });
         }
         if next(&self.waiting)? > origin.sequence {
             return None;
@@ -156,21 +155,21 @@ impl Submissions {
     /// Fails all proposed submissions with an unknown outcome, because a snapshot has replaced
     /// slots that may have contained them. No later slot can prove them void, so they must not be
     /// proposed again.
-    pub(super) fn handle_skipped(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn handle_skipped(&mut self, out: &mut Outputs) {
         while self.proposed_to().is_some() {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
             let fate = Fate::Unknown;
-            out.push(Output::Notify(Notice::Failed { ticket, fate }));
+            out.notify(Notice::Failed { ticket, fate });
         }
     }
 
     /// Fails all submissions, because this node will never learn their outcome.
-    pub(super) fn give_up(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn give_up(&mut self, out: &mut Outputs) {
         self.handle_skipped(out);
         while let Some(Submission { ticket, sent, .. }) = self.pop() {
             assert!(sent.is_none(), "Fate: a proposed submission is reported as not executed");
             let fate = Fate::NotExecuted;
-            out.push(Output::Notify(Notice::Failed { ticket, fate }));
+            out.notify(Notice::Failed { ticket, fate });
         }
     }
 
@@ -184,13 +183,13 @@ impl Submissions {
         &mut self,
         now: Instant,
         mastership: Option<Mastership>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         while self.waiting.front().is_some_and(|front| front.deadline <= now) {
             let Some(overdue) = self.pop() else { break };
             let open = overdue.sent.is_some() && !mutant!(NotExecutedForUnknown);
             let fate = if open { Fate::Unknown } else { Fate::NotExecuted };
-            out.push(Output::Notify(Notice::Failed { ticket: overdue.ticket, fate }));
+            out.notify(Notice::Failed { ticket: overdue.ticket, fate });
         }
         if self.resend_at.is_none_or(|at| now < at) {
             return;
@@ -202,7 +201,7 @@ impl Submissions {
     }
 
     /// Resends the proposals that are addressed to this master.
-    pub(super) fn send_again(&self, mastership: Option<Mastership>, out: &mut Vec<Output>) {
+    pub(super) fn send_again(&self, mastership: Option<Mastership>, out: &mut Outputs) {
         let Some(Mastership { ballot, via, .. }) = mastership else {
             return;
         };
@@ -231,7 +230,7 @@ impl Submissions {
         Some(self.waiting.front()?.sent?.ballot)
     }
 
-    fn send(&self, index: usize, via: NodeId, out: &mut Vec<Output>) {
+    fn send(&self, index: usize, via: NodeId, out: &mut Outputs) {
         let Submission { commands, sent, .. } = &self.waiting[index];
         let Some(Sent { ballot, sequence }) = *sent else {
             return;
@@ -242,7 +241,7 @@ impl Submissions {
         let previous = before.filter(|sent| sent.ballot == ballot).map(|sent| sent.sequence);
         let origin = Origin { node: self.node, incarnation: self.incarnation, sequence };
         let propose = Propose { ballot, origin, previous, commands: commands.clone() };
-        out.push(Output::Send { to: via, message: Message::Propose(propose) });
+        out.send(via, Message::Propose(propose));
     }
 
     fn pop(&mut self) -> Option<Submission> {
@@ -256,7 +255,8 @@ impl Submissions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::View;
+    use crate::base::View;
+    use crate::role::Output;
 
     const NODE: NodeId = NodeId::new(2);
     const INCARNATION: Incarnation = Incarnation::new(7);

@@ -3,16 +3,10 @@
 //! Duplicate replies, replies for other ballots or slots, and replies of non-voters never count
 //! (P4).
 
-use alloc::vec::Vec;
-
-use crate::base::ids::{Ballot, NodeId, Slot};
-use crate::base::time::{Instant, Span};
-use crate::membership::Membership;
-use crate::membership::tally::Tally;
-use crate::role::output::{Output, Tell};
-use crate::wire::batch::Batch;
-use crate::wire::message::{Message, P2a, P2b};
-use crate::wire::record::PValue;
+use crate::base::{Ballot, Instant, NodeId, Slot, Span};
+use crate::membership::{Membership, Tally};
+use crate::role::{Emit, Outputs, Tell};
+use crate::wire::{Batch, Message, P2a, P2b, PValue};
 
 /// The largest factor by which the retry interval grows.
 const RETRY_GROWTH_MAX: u64 = 4;
@@ -67,10 +61,10 @@ impl Commander {
 
     /// Sends `P2a` to every member, including observers. The host calls this once, when it starts
     /// the commander.
-    pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.everyone().clone();
-        out.push(Output::Broadcast { to, message: self.request() });
+        out.broadcast(to, self.request());
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
@@ -81,7 +75,7 @@ impl Commander {
 
     /// Repeats `P2a` to the voters that have not accepted. The request or the reply may have been
     /// lost.
-    pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub fn handle_timeout(&mut self, now: Instant, out: &mut Outputs) {
         if self.retry_at.is_none_or(|at| now < at) {
             return;
         }
@@ -91,12 +85,12 @@ impl Commander {
         self.retry_at = Some(now.after(self.retry));
         self.retry = self.retry.plus(self.retry).min(self.retry_max);
         for to in self.accepts.missing_voters(&self.membership) {
-            out.push(Output::Send { to, message: self.request() });
+            out.send(to, self.request());
         }
     }
 
     /// Handles an acceptor's reply.
-    pub fn handle_p2b(&mut self, from: NodeId, p2b: &P2b, out: &mut Vec<Output>) {
+    pub fn handle_p2b(&mut self, from: NodeId, p2b: &P2b, out: &mut Outputs) {
         let other = p2b.asked != self.ballot && !mutant!(OldBallotAnswersCount);
         if other || p2b.slot != self.slot {
             return;
@@ -104,7 +98,7 @@ impl Commander {
         if p2b.promised > self.ballot && !mutant!(OldBallotAnswersCount) {
             if !self.done {
                 self.finish();
-                out.push(Output::Tell(Tell::Preempted { ballot: self.ballot, by: p2b.promised }));
+                out.tell(Tell::Preempted { ballot: self.ballot, by: p2b.promised });
             }
             return;
         }
@@ -116,13 +110,13 @@ impl Commander {
         if !counted && self.membership.is_elector(from) {
             return;
         }
-        out.push(Output::Tell(Tell::Held { node: from, ballot: self.ballot, held: p2b.held }));
+        out.tell(Tell::Held { node: from, ballot: self.ballot, held: p2b.held });
         if !self.done && self.accepts.is_quorum(&self.membership) {
             self.finish();
             let Self { ballot, slot, .. } = *self;
             let batch = self.batch.clone();
-            out.push(Output::Tell(Tell::Chosen(PValue { ballot, slot, batch })));
-            out.push(Output::Tell(Tell::Accomplished { ballot, slot }));
+            out.tell(Tell::Chosen(PValue { ballot, slot, batch }));
+            out.tell(Tell::Accomplished { ballot, slot });
         }
     }
 

@@ -2,8 +2,13 @@
 //!
 //! The two short-lived roles, scout and commander, are here because outputs carry them by value.
 
-pub(crate) mod commander;
+mod commander;
 mod display;
-pub(crate) mod output;
-pub(crate) mod route;
-pub(crate) mod scout;
+mod output;
+mod route;
+mod scout;
+
+pub use commander::Commander;
+pub use output::*;
+pub use route::*;
+pub use scout::Scout;

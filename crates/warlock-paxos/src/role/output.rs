@@ -11,16 +11,10 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::fault::Fault;
-use crate::base::ids::{Ballot, NodeId, Slot};
-use crate::base::time::{Instant, LogTime};
-use crate::membership::change::Verdict;
-use crate::membership::{Membership, MembershipRecord};
-use crate::role::commander::Commander;
-use crate::role::scout::Scout;
-use crate::wire::batch::Batch;
-use crate::wire::message::{Decision, Heartbeat, Memory, Message, ReadIndex, Remind};
-use crate::wire::record::{PValue, Record};
+use crate::base::{Ballot, Fault, Instant, LogTime, NodeId, Slot};
+use crate::membership::{Membership, MembershipRecord, Verdict};
+use crate::role::{Commander, Scout};
+use crate::wire::{Batch, Decision, Heartbeat, Memory, Message, PValue, ReadIndex, Record, Remind};
 
 /// A master that takes this node's proposals, and the route to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -87,6 +81,40 @@ impl Output {
     pub fn unapplied_bytes(&self) -> usize {
         let Self::Notify(Notice::Apply { batch, .. }) = self else { return 0 };
         size_of::<Self>() + batch.as_bytes().len()
+    }
+}
+
+/// The outputs of one call, in the order in which the host must carry them out.
+pub(crate) type Outputs = Vec<Output>;
+
+/// Shorthands that append the common kinds of [`Output`].
+pub(crate) trait Emit {
+    fn send(&mut self, to: NodeId, message: Message);
+    fn broadcast(&mut self, to: Arc<[NodeId]>, message: Message);
+    fn tell(&mut self, tell: Tell);
+    fn notify(&mut self, notice: Notice);
+    fn log(&mut self, event: Event);
+}
+
+impl Emit for Outputs {
+    fn send(&mut self, to: NodeId, message: Message) {
+        self.push(Output::Send { to, message });
+    }
+
+    fn broadcast(&mut self, to: Arc<[NodeId]>, message: Message) {
+        self.push(Output::Broadcast { to, message });
+    }
+
+    fn tell(&mut self, tell: Tell) {
+        self.push(Output::Tell(tell));
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        self.push(Output::Notify(notice));
+    }
+
+    fn log(&mut self, event: Event) {
+        self.push(Output::Notify(Notice::Log(event)));
     }
 }
 

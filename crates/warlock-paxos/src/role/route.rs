@@ -2,9 +2,9 @@
 
 use alloc::sync::Arc;
 
-use crate::base::ids::{Ballot, NodeId, Slot};
-use crate::role::output::Tell;
-use crate::wire::message::{Decision, Message};
+use crate::base::{Ballot, NodeId, Slot};
+use crate::role::Tell;
+use crate::wire::{Decision, Message};
 
 /// Identifies a role of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

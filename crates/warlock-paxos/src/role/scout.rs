@@ -7,14 +7,10 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::ids::{Ballot, NodeId, Slot};
-use crate::base::time::{Instant, LogTime, Span};
-use crate::membership::Membership;
-use crate::membership::tally::Tally;
-use crate::role::output::{Adopted, Event, Notice, Output, Tell};
-use crate::wire::batch::Batch;
-use crate::wire::message::{InForce, Message, P1a, P1b, Reconfiguration};
-use crate::wire::record::PValue;
+use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, Span};
+use crate::membership::{Membership, Tally};
+use crate::role::{Adopted, Emit, Event, Outputs, Tell};
+use crate::wire::{Batch, InForce, Message, P1a, P1b, PValue, Reconfiguration};
 
 /// Phase 1 of one ballot.
 #[derive(Clone, Debug, Hash)]
@@ -37,7 +33,7 @@ struct Answer {
     decided: Slot,
     known: Slot,
     pvalues: Vec<PValue>,
-    unknown: Vec<crate::base::ids::SlotRange>,
+    unknown: Vec<crate::base::SlotRange>,
     /// The lower bound on the log clock, and when the promise arrived.
     log_clock: Option<(LogTime, Instant)>,
     reconfiguration: Option<Reconfiguration>,
@@ -68,10 +64,10 @@ impl Scout {
     }
 
     /// Sends `P1a` to every elector. The host calls this once, when it starts the scout.
-    pub fn start(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.electors().clone();
-        out.push(Output::Broadcast { to, message: self.request() });
+        out.broadcast(to, self.request());
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
@@ -82,32 +78,32 @@ impl Scout {
 
     /// Repeats `P1a` to the electors that have not promised. It may have been lost, or a grant may
     /// have ended.
-    pub fn handle_timeout(&mut self, now: Instant, out: &mut Vec<Output>) {
+    pub fn handle_timeout(&mut self, now: Instant, out: &mut Outputs) {
         if self.retry_at.is_none_or(|at| now < at) {
             return;
         }
         assert!(!self.done, "P4: the finished scout of {} retries", self.ballot);
         self.retry_at = Some(now.after(self.retry));
         for to in self.promises.missing(&self.membership) {
-            out.push(Output::Send { to, message: self.request() });
+            out.send(to, self.request());
         }
     }
 
     /// Handles an acceptor's reply.
-    pub fn handle_p1b(&mut self, now: Instant, from: NodeId, p1b: P1b, out: &mut Vec<Output>) {
+    pub fn handle_p1b(&mut self, now: Instant, from: NodeId, p1b: P1b, out: &mut Outputs) {
         if self.done || p1b.asked != self.ballot {
             return;
         }
         if p1b.promised > self.ballot {
             self.finish();
-            out.push(Output::Tell(Tell::Preempted { ballot: self.ballot, by: p1b.promised }));
+            out.tell(Tell::Preempted { ballot: self.ballot, by: p1b.promised });
             return;
         }
         if p1b.view < self.ballot.view {
             // The acceptor can promise once it knows the view.
             let record = self.membership.record().clone();
-            out.push(Output::Send { to: from, message: Message::InForce(InForce { record }) });
-            out.push(Output::Send { to: from, message: self.request() });
+            out.send(from, Message::InForce(InForce { record }));
+            out.send(from, self.request());
             return;
         }
         if p1b.promised < self.ballot || !self.promises.add(&self.membership, from) {
@@ -125,7 +121,7 @@ impl Scout {
         if own && enough && self.every_slot_is_known(out) {
             assert!(self.answers.len() >= self.membership.quorum(), "P4: adopted without a quorum");
             self.finish();
-            out.push(Output::Tell(Tell::Adopted(self.adopted(now))));
+            out.tell(Tell::Adopted(self.adopted(now)));
         }
     }
 
@@ -149,18 +145,18 @@ impl Scout {
     /// be decided again, as a remaining copy or as a no-op. But if some disk records the slot as
     /// decided, a remaining copy may be one that lost. The slot is then lost, and filling it would
     /// hide that.
-    fn every_slot_is_known(&mut self, out: &mut Vec<Output>) -> bool {
+    fn every_slot_is_known(&mut self, out: &mut Outputs) -> bool {
         let Some(slot) = self.first_unreadable() else {
             return true;
         };
         if !self.promises.is_complete(&self.membership) {
-            out.push(Output::Notify(Notice::Log(Event::Unreadable(slot))));
+            out.log(Event::Unreadable(slot));
             return false;
         }
         let known = self.answers.values().map(|answer| answer.known).fold(Slot::FIRST, Slot::max);
         let is_lost = slot < known && !mutant!(LosingCopyWins);
         if is_lost && self.lost_logged.replace(slot) != Some(slot) {
-            out.push(Output::Notify(Notice::Log(Event::Lost(slot))));
+            out.log(Event::Lost(slot));
         }
         !is_lost
     }
@@ -223,7 +219,8 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::base::ids::View;
+    use crate::base::View;
+    use crate::role::Output;
 
     fn answer(from: u16, ballot: Ballot, micros: u64) -> (NodeId, P1b) {
         let p1b = P1b {

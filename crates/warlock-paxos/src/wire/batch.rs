@@ -16,8 +16,7 @@ use core::fmt;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::ids::{Incarnation, NodeId, Origin};
-use crate::base::time::LogTime;
+use crate::base::{Incarnation, LogTime, NodeId, Origin};
 
 /// The version of command behaviour under which the state machine executes a batch.
 ///

@@ -8,9 +8,9 @@ use core::fmt;
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::limits::STARTS_MAX;
-use crate::wire::record::Record;
+use crate::base::{Ballot, NodeId, Slot};
+use crate::wire::Record;
 
 /// A bound that no real boot count reaches, so that counting cannot overflow.
 const DROPPED_MAX: u64 = u64::MAX / 2;

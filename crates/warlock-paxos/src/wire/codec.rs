@@ -11,15 +11,13 @@ use core::fmt;
 use bytes::BufMut;
 use wincode::config::{self, Configuration};
 
-use crate::base::ids::{Ballot, Slot};
 use crate::base::limits::{MESSAGE_LENGTH_MAX, NUMBERS_END};
-use crate::base::time::LogTime;
+use crate::base::{Ballot, LogTime, Slot};
 use crate::membership::{Membership, MembershipRecord};
-use crate::wire::batch::Batch;
-use crate::wire::message::{
-    Ack, Decision, Declined, HandOver, InForce, Learn, Learned, Message, P1a, P1b, P2a, P2aView,
-    P2b, P2bView, Propose, ReadIndexed, Reconfiguration, Release, Remind, Reminded, SnapshotChunk,
-    SnapshotFetch, Standing,
+use crate::wire::{
+    Ack, Batch, Decision, Declined, HandOver, InForce, Learn, Learned, Message, P1a, P1b, P2a,
+    P2aView, P2b, P2bView, Propose, ReadIndexed, Reconfiguration, Release, Remind, Reminded,
+    SnapshotChunk, SnapshotFetch, Standing,
 };
 
 /// Newest version of the message encoding that this build speaks.

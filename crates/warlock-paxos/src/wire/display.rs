@@ -2,8 +2,7 @@
 
 use core::fmt;
 
-use crate::wire::message::{Heartbeat, Memory, Message, P1b, Reconfiguration, Reminded, Standing};
-use crate::wire::record::PValue;
+use crate::wire::{Heartbeat, Memory, Message, P1b, PValue, Reconfiguration, Reminded, Standing};
 
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -5,11 +5,9 @@
 //! restarts. A node therefore ignores numbers beyond its horizon, which each message advances only
 //! a little.
 
-use crate::base::ids::Slot;
+use crate::base::Slot;
 use crate::base::limits::WALL_CLOCK_MICROS;
-use crate::wire::boots::Durable;
-use crate::wire::codec::{highest_number, highest_slot};
-use crate::wire::message::Message;
+use crate::wire::{Durable, Message, highest_number, highest_slot};
 
 /// Every number below is plausible. Counting this far takes centuries, but wrong wall clocks can
 /// take log time there, in microseconds.
@@ -81,8 +79,8 @@ impl Horizon {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::{Ballot, NodeId, View};
-    use crate::wire::message::{Decision, Release};
+    use crate::base::{Ballot, NodeId, View};
+    use crate::wire::{Decision, Release};
 
     fn release(round: u64) -> Message {
         let ballot = Ballot { view: View::new(1), round, node: NodeId::new(2) };

@@ -5,13 +5,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::fault::Fault;
-use crate::base::ids::{Ballot, NodeId, Origin, Slot, SlotRange, View};
-use crate::base::time::{LogTime, Span};
+use crate::base::{Ballot, Fault, LogTime, NodeId, Origin, Slot, SlotRange, Span, View};
 use crate::membership::MembershipRecord;
-use crate::wire::batch::{Batch, FeatureVersion};
-use crate::wire::boots::Met;
-use crate::wire::record::PValue;
+use crate::wire::{Batch, FeatureVersion, Met, PValue};
 
 /// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
@@ -498,7 +494,7 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::wire::batch::Stamp;
+    use crate::wire::Stamp;
 
     #[test]
     fn who_takes_a_message_needs_the_newest_rules_in_it() {

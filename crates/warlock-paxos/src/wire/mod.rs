@@ -1,9 +1,16 @@
 //! The messages between nodes and the records on disk, with their encoding and validation.
 
-pub(crate) mod batch;
-pub(crate) mod boots;
-pub(crate) mod codec;
+mod batch;
+mod boots;
+mod codec;
 mod display;
-pub(crate) mod horizon;
-pub(crate) mod message;
-pub(crate) mod record;
+mod horizon;
+mod message;
+mod record;
+
+pub use batch::*;
+pub use boots::*;
+pub use codec::*;
+pub use horizon::Horizon;
+pub use message::*;
+pub use record::*;

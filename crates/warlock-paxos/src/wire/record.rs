@@ -4,10 +4,9 @@ use core::fmt;
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::ids::{Ballot, Slot};
+use crate::base::{Ballot, Slot};
 use crate::membership::MembershipRecord;
-use crate::wire::batch::Batch;
-use crate::wire::message::{Memory, Reconfiguration};
+use crate::wire::{Batch, Memory, Reconfiguration};
 
 /// A batch accepted for a slot under a ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]

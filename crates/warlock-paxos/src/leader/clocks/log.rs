@@ -7,7 +7,7 @@
 //! been.
 
 use crate::base::limits::{DATE_DRIFT_MICROS, DATE_PATIENCE, WALL_AHEAD_ERROR_MICROS};
-use crate::base::time::{Instant, LogTime, Run};
+use crate::base::{Instant, LogTime, Run};
 
 /// One node's estimate of the log clock.
 #[derive(Clone, Debug, Hash)]
@@ -134,7 +134,7 @@ impl LogClock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::time::Span;
+    use crate::base::Span;
 
     const SECOND: u64 = 1_000_000;
     const START: Instant = Instant::from_nanos(5000);

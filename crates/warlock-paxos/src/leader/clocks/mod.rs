@@ -6,17 +6,14 @@ mod log;
 mod wall;
 
 use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
 
 use self::log::LogClock;
 use self::wall::WallClocks;
 use super::failure_detector::FailureDetector;
-use crate::base::ids::{Ballot, NodeId};
 use crate::base::limits::IDLE_MICROS_MAX;
-use crate::base::time::{Instant, LogTime, Run};
-use crate::base::timing::Timing;
+use crate::base::{Ballot, Instant, LogTime, NodeId, Run, Timing};
 use crate::membership::Membership;
-use crate::role::output::{Event, Notice, Output};
+use crate::role::{Emit, Event, Notice, Outputs};
 
 /// What one node knows about time in the cluster.
 #[derive(Clone, Debug, Hash)]
@@ -105,7 +102,7 @@ impl Clocks {
         now: Instant,
         ballot: Ballot,
         membership: &Membership,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> bool {
         let own = Run::of(ballot);
         match self.log.run() {
@@ -121,7 +118,7 @@ impl Clocks {
                     started.micros() >= stopped.micros(),
                     "log time falls from {stopped} to {started}"
                 );
-                out.push(Output::Notify(Notice::Log(Event::ClockStarted { stopped, started })));
+                out.log(Event::ClockStarted { stopped, started });
             }
         }
         true
@@ -158,24 +155,20 @@ impl Clocks {
         now: Instant,
         membership: &Membership,
         leads: bool,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let Some(before) = self.log.now(now) else { return };
         let date = self.walls.agreed(now, membership, before.date_micros());
         if self.log.set_date(now, date, leads) {
             let after = before.dated(date);
-            out.push(Output::Notify(Notice::Log(Event::DateStepped { before, after })));
+            out.log(Event::DateStepped { before, after });
         }
     }
 
     /// Reports the readings to the host.
-    pub(super) fn publish(&self, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn publish(&self, now: Instant, out: &mut Outputs) {
         if let (Some(log), Some(wall)) = (self.log.now(now), self.walls.reading(now, self.node)) {
-            out.push(Output::Notify(Notice::Clocks {
-                log,
-                wall_micros: wall.date_micros(),
-                at: now,
-            }));
+            out.notify(Notice::Clocks { log, wall_micros: wall.date_micros(), at: now });
         }
     }
 

@@ -7,9 +7,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::ids::NodeId;
 use crate::base::limits::WALL_CLOCK_MICROS;
-use crate::base::time::{Instant, LogTime, Run};
+use crate::base::{Instant, LogTime, NodeId, Run};
 use crate::membership::Membership;
 
 /// The last reading of each node's wall clock.
@@ -89,7 +88,7 @@ impl WallClocks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::View;
+    use crate::base::View;
 
     const NOW: Instant = Instant::from_nanos(77_000);
     const TRUTH: u64 = 1_800_000_000_000_000;

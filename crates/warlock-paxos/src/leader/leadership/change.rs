@@ -1,16 +1,11 @@
 //! Decides whether and when a membership change may be proposed (M1, M3, M5, M6).
 
-use alloc::vec::Vec;
-
 use super::Leadership;
-use crate::base::fault::Fault;
-use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::PROMOTION_LAG_MAX;
-use crate::base::time::Instant;
+use crate::base::{Fault, Instant, NodeId, Slot};
 use crate::leader::Context;
-use crate::membership::Membership;
-use crate::membership::change::{Change, ChangeRequest, Refusal};
-use crate::role::output::Output;
+use crate::membership::{Change, ChangeRequest, Membership, Refusal};
+use crate::role::Outputs;
 
 impl Leadership {
     /// Proposes `next`. `ticket` identifies the host's request, if there is one.
@@ -20,7 +15,7 @@ impl Leadership {
         now: Instant,
         ticket: Option<u64>,
         next: Membership,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         assert!(self.is_secured(cx), "M3: {next} before what {} recovered is held", self.ballot);
         let leased = self.lease.end().is_some() && !mutant!(RetiredKeepsLease);
@@ -34,7 +29,7 @@ impl Leadership {
 
     /// Proposes the change that is due without a request, if there is one. A master that is not
     /// part of it gives up its lease first (M5).
-    pub(super) fn consider_change(&mut self, cx: &Context, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn consider_change(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
         if self.reconfigurer.proposed().is_some() || self.is_leaving() || !self.is_secured(cx) {
             return;
         }
@@ -125,11 +120,10 @@ fn disabling_fault(cx: &Context, now: Instant, node: NodeId) -> Option<Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::{Ballot, Incarnation, View};
-    use crate::base::time::LogTime;
-    use crate::base::timing::Timing;
+    use crate::base::{Ballot, Incarnation, LogTime, Timing, View};
     use crate::leader::{Leader, LeaderState};
-    use crate::role::output::Adopted;
+    use crate::role::Adopted;
+    use alloc::vec::Vec;
 
     #[test]
     fn an_observer_is_measured_by_what_the_leader_learned_from_others_too() {
@@ -143,7 +137,7 @@ mod tests {
         let membership = membership.changed(&add).unwrap();
         let ballot = Ballot { view: membership.view(), round: 1, node: NodeId::new(1) };
         let (log_time, applied) = (LogTime::ZERO, Slot::new(40));
-        let (seed, feature_version) = (1, crate::wire::batch::FeatureVersion::FIRST);
+        let (seed, feature_version) = (1, crate::wire::FeatureVersion::FIRST);
         let state = LeaderState {
             ballot,
             applied,

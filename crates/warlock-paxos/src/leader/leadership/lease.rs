@@ -2,11 +2,8 @@
 
 use alloc::collections::VecDeque;
 
-use crate::base::ids::NodeId;
-use crate::base::time::{Instant, Run};
-use crate::base::timing::Timing;
-use crate::membership::Membership;
-use crate::membership::tally::Tally;
+use crate::base::{Instant, NodeId, Run, Timing};
+use crate::membership::{Membership, Tally};
 
 /// How many rounds can still be granted. The lease of an older one would have ended.
 const ROUNDS_REMEMBERED: usize = 16;
@@ -106,8 +103,7 @@ impl MasterLease {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::View;
-    use crate::base::time::Span;
+    use crate::base::{Span, View};
 
     /// When the replies arrive.
     const LATER: Instant = Instant::from_nanos(9_000_000);

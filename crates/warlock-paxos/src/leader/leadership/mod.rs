@@ -27,13 +27,10 @@ use self::replication::Replication;
 use self::transfer::Transfer;
 use self::window::Window;
 use super::Context;
-use crate::base::fault::Fault;
-use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::limits::{READS_ASKED_MAX, WINDOW_MAX};
-use crate::base::time::{Instant, LogTime};
-use crate::role::output::{Adopted, Event, Notice, Output, Reason, Tell};
-use crate::wire::batch::FeatureVersion;
-use crate::wire::message::{Ack, Decision, Heartbeat, Memory, Message, ReadIndex, Release};
+use crate::base::{Ballot, Fault, Instant, LogTime, NodeId, Slot};
+use crate::role::{Adopted, Emit, Event, Notice, Output, Outputs, Reason, Tell};
+use crate::wire::{Ack, Decision, FeatureVersion, Heartbeat, Memory, Message, ReadIndex, Release};
 
 /// The state of a leader whose ballot has completed phase 1.
 #[derive(Clone, Debug, Hash)]
@@ -69,7 +66,7 @@ impl Leadership {
         cx: &mut Context,
         now: Instant,
         adopted: &Adopted,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Self {
         let (ballot, from) = (adopted.ballot, adopted.decided);
         let recovered = adopted.pvalues.last().map_or(from, |pvalue| pvalue.slot.next()).max(from);
@@ -93,20 +90,20 @@ impl Leadership {
             deferred_reads: Vec::new(),
         };
         cx.clocks.take_over(now, adopted.log_time);
-        out.push(Output::Notify(Notice::Log(Event::Leading { ballot, from, barrier })));
-        out.push(Output::Tell(Tell::Ahead { node: adopted.informant, decided: from }));
-        out.push(Output::Tell(Tell::Watermark { ballot, decided: from }));
+        out.log(Event::Leading { ballot, from, barrier });
+        out.tell(Tell::Ahead { node: adopted.informant, decided: from });
+        out.tell(Tell::Watermark { ballot, decided: from });
         lead.propose_recovered(cx, now, adopted, out);
         assert!(lead.window.next_slot() == barrier, "W1: {ballot} leaves a gap below {barrier}");
         lead
     }
 
     /// Stops serving, and gives up everything that is queued or in flight.
-    pub(super) fn end(mut self, cx: &Context, reason: Reason, out: &mut Vec<Output>) {
+    pub(super) fn end(mut self, cx: &Context, reason: Reason, out: &mut Outputs) {
         if !(mutant!(HandOverWhileServing) && reason == Reason::HandedOver) {
-            out.push(Output::Notify(Notice::Serve(None)));
+            out.notify(Notice::Serve(None));
         }
-        out.push(Output::Notify(Notice::Log(Event::SteppedDown(self.ballot, reason))));
+        out.log(Event::SteppedDown(self.ballot, reason));
         self.decline_queue(out);
         out.extend(self.window.slots().map(|slot| Output::RetireCommander(self.ballot, slot)));
         // A master that continues in the next view keeps its grants, which exclude other candidates
@@ -125,7 +122,7 @@ impl Leadership {
         now: Instant,
         from: NodeId,
         ack: &Ack,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<StepDown> {
         let stuck = ack.fault.is_some_and(|(fault, _)| fault == Fault::Disk);
         if from == cx.node && stuck && !mutant!(LeadsWithStuckDisk) {
@@ -142,7 +139,7 @@ impl Leadership {
                 self.ballot
             );
             if before.is_none() {
-                out.push(Output::Notify(Notice::Log(Event::LeaseHeld(self.ballot))));
+                out.log(Event::LeaseHeld(self.ballot));
                 let mastership = cx.mastership(now, Some(self));
                 cx.heartbeats.publish_mastership(mastership, out);
                 cx.send_heartbeats(now, Some(self), out);
@@ -162,7 +159,7 @@ impl Leadership {
         &mut self,
         cx: &mut Context,
         now: Instant,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<StepDown> {
         self.begin_clock_run(cx, now, out);
         self.publish_lease(cx, out);
@@ -181,12 +178,12 @@ impl Leadership {
         now: Instant,
         from: NodeId,
         ask: ReadIndex,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let vouches = self.vouches_for_reads(cx, now);
         if vouches && cx.membership.is_member(ask.asker) {
             assert!(self.is_recovered(cx), "L3: a read index before {} is applied", self.barrier);
-            out.push(Output::Tell(Tell::Vouched { to: from, ask, decision: self.decision(cx) }));
+            out.tell(Tell::Vouched { to: from, ask, decision: self.decision(cx) });
         } else if vouches || self.is_leaving() {
             out.push(cx.relay_read_index(now, Some(self), from, ask));
         } else if self.deferred_reads.len() < READS_ASKED_MAX {
@@ -202,7 +199,7 @@ impl Leadership {
         &mut self,
         cx: &Context,
         now: Instant,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<StepDown> {
         self.reconfigurer.handle_timeout(cx, now, out);
         self.consider_change(cx, now, out);
@@ -210,7 +207,7 @@ impl Leadership {
     }
 
     /// Does the work before each periodic heartbeat: maintains the clocks and advances an idle log.
-    pub(super) fn tick(&mut self, cx: &mut Context, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn tick(&mut self, cx: &mut Context, now: Instant, out: &mut Outputs) {
         self.begin_clock_run(cx, now, out);
         cx.clocks.track_voters(now, self.ballot, &cx.membership, &cx.detector);
         cx.clocks.set_date(now, &cx.membership, true, out);
@@ -295,13 +292,13 @@ impl Leadership {
     }
 
     /// Begins this ballot's run of the log clock. Only the applied log shows how far it had come.
-    fn begin_clock_run(&mut self, cx: &mut Context, now: Instant, out: &mut Vec<Output>) {
+    fn begin_clock_run(&mut self, cx: &mut Context, now: Instant, out: &mut Outputs) {
         if self.is_recovered(cx) && cx.clocks.begin_run(now, self.ballot, &cx.membership, out) {
             cx.send_heartbeats(now, Some(self), out);
         }
     }
 
-    fn answer_deferred_reads(&mut self, cx: &Context, now: Instant, out: &mut Vec<Output>) {
+    fn answer_deferred_reads(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
         if self.vouches_for_reads(cx, now) {
             for (from, ask) in core::mem::take(&mut self.deferred_reads) {
                 self.handle_read_index(cx, now, from, ask, out);
@@ -309,16 +306,16 @@ impl Leadership {
         }
     }
 
-    fn publish_lease(&self, cx: &Context, out: &mut Vec<Output>) {
+    fn publish_lease(&self, cx: &Context, out: &mut Outputs) {
         if self.serves_reads(cx) {
             assert!(self.is_recovered(cx), "L3: serving before {} is applied", self.barrier);
-            out.push(Output::Notify(Notice::Serve(self.lease.end())));
+            out.notify(Notice::Serve(self.lease.end()));
         }
     }
 
-    fn release_lease(&self, cx: &Context, out: &mut Vec<Output>) {
+    fn release_lease(&self, cx: &Context, out: &mut Outputs) {
         let message = Message::Release(Release { ballot: self.ballot });
-        out.push(Output::Broadcast { to: cx.membership.everyone().clone(), message });
+        out.broadcast(cx.membership.everyone().clone(), message);
     }
 
     fn vouches_for_reads(&self, cx: &Context, now: Instant) -> bool {

@@ -1,18 +1,13 @@
 //! The master's write path: queues proposals, assigns slots (P3, W1) and announces decisions (L4).
 
 use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
 
 use super::{Leadership, StepDown};
-use crate::base::ids::{Ballot, NodeId, Slot};
 use crate::base::limits::WINDOW_MAX;
-use crate::base::time::Instant;
+use crate::base::{Ballot, Instant, NodeId, Slot};
 use crate::leader::Context;
-use crate::role::commander::Commander;
-use crate::role::output::{Adopted, Notice, Output, Tell};
-use crate::wire::batch::{Batch, FeatureVersion, Stamp};
-use crate::wire::message::{Declined, Message, Propose};
-use crate::wire::record::PValue;
+use crate::role::{Adopted, Commander, Emit, Notice, Output, Outputs, Tell};
+use crate::wire::{Batch, Declined, FeatureVersion, Message, PValue, Propose, Stamp};
 
 impl Leadership {
     /// Handles commands for the log.
@@ -21,7 +16,7 @@ impl Leadership {
         cx: &mut Context,
         now: Instant,
         propose: Propose,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         if propose.ballot != self.ballot {
             return;
@@ -45,7 +40,7 @@ impl Leadership {
         now: Instant,
         ballot: Ballot,
         slot: Slot,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<StepDown> {
         if ballot != self.ballot {
             return None;
@@ -65,7 +60,7 @@ impl Leadership {
         now: Instant,
         node: NodeId,
         held: Slot,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         if node == cx.node {
             self.window.note_own_sync(now, held);
@@ -100,7 +95,7 @@ impl Leadership {
         &mut self,
         cx: &mut Context,
         now: Instant,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<StepDown> {
         let mut waiting = BTreeSet::new();
         let slots = self.window.complete(cx.progress.applied(), &mut waiting);
@@ -122,7 +117,7 @@ impl Leadership {
                 waiting.extend(cx.membership.others(cx.node).iter());
             }
             for to in waiting {
-                out.push(Output::Send { to, message: Message::Decision(self.decision(cx)) });
+                out.send(to, Message::Decision(self.decision(cx)));
             }
         }
         self.consider_change(cx, now, out);
@@ -135,7 +130,7 @@ impl Leadership {
         cx: &mut Context,
         now: Instant,
         adopted: &Adopted,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let mut recovered = adopted.pvalues.iter().peekable();
         while self.window.next_slot() < self.barrier {
@@ -151,7 +146,7 @@ impl Leadership {
             };
             if mutant!(GapsAssumed) && found.is_none() {
                 let pvalue = PValue { ballot: self.ballot, slot, batch: batch.clone() };
-                out.push(Output::Tell(Tell::Chosen(pvalue)));
+                out.tell(Tell::Chosen(pvalue));
             }
             self.propose(cx, now, batch, out);
         }
@@ -163,7 +158,7 @@ impl Leadership {
         &mut self,
         cx: &mut Context,
         now: Instant,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> bool {
         // Only the applied log shows whether the log clock has run on without this node.
         if self.is_leaving() || !self.is_recovered(cx) || !self.quorum_knows_time(cx) {
@@ -183,14 +178,14 @@ impl Leadership {
     }
 
     /// Returns every queued proposal to its sender, which may then send it to another master.
-    pub(super) fn decline_queue(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn decline_queue(&mut self, out: &mut Outputs) {
         for (node, sequence) in self.queue.clear() {
             out.push(self.declined(node, sequence));
         }
     }
 
     /// Starts a commander for `batch` in the next slot.
-    fn propose(&mut self, cx: &Context, now: Instant, batch: Batch, out: &mut Vec<Output>) {
+    fn propose(&mut self, cx: &Context, now: Instant, batch: Batch, out: &mut Outputs) {
         let origins = batch.proposals().into_iter().map(|proposal| proposal.origin.node);
         let slot = self.window.open(now, origins.filter(|&node| node != cx.node).collect());
         let decided = self.decision(cx).decided;
@@ -206,8 +201,8 @@ impl Leadership {
         Stamp { log_time, seed: cx.random.next_u64(), feature_version: self.feature_version }
     }
 
-    fn publish_held(&self, out: &mut Vec<Output>) {
-        out.push(Output::Notify(Notice::Held(self.replication.held_below(self.window.decided()))));
+    fn publish_held(&self, out: &mut Outputs) {
+        out.notify(Notice::Held(self.replication.held_below(self.window.decided())));
     }
 
     const fn declined(&self, to: NodeId, from_sequence: u64) -> Output {

@@ -3,10 +3,9 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::base::ids::{Incarnation, NodeId, Origin};
 use crate::base::limits::{BATCH_BYTES, QUEUE_BYTES_MAX};
-use crate::wire::batch::Proposal;
-use crate::wire::message::Propose;
+use crate::base::{Incarnation, NodeId, Origin};
+use crate::wire::{Proposal, Propose};
 
 /// The proposals that one ballot has taken but not yet proposed.
 #[derive(Clone, Debug, Default, Hash)]
@@ -88,7 +87,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::base::ids::{Ballot, View};
+    use crate::base::{Ballot, View};
 
     const BALLOT: Ballot = Ballot { view: View::new(1), round: 1, node: NodeId::new(1) };
 

@@ -1,16 +1,12 @@
 //! Runs phase 2 for the next reconfiguration slot, as a commander does for a slot of the log (M1).
 
 use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
 
-use crate::base::ids::{Ballot, NodeId, View};
-use crate::base::time::Instant;
+use crate::base::{Ballot, Instant, NodeId, View};
 use crate::leader::Context;
-use crate::membership::change::Verdict;
-use crate::membership::tally::Tally;
-use crate::membership::{Membership, MembershipRecord};
-use crate::role::output::{Event, Notice, Output};
-use crate::wire::message::{InForce, Message, P2aView, Reconfiguration};
+use crate::membership::{Membership, MembershipRecord, Tally, Verdict};
+use crate::role::{Emit, Event, Notice, Outputs};
+use crate::wire::{InForce, Message, P2aView, Reconfiguration};
 
 /// The one membership change that a ballot may propose.
 #[derive(Clone, Debug, Hash)]
@@ -52,13 +48,13 @@ impl Reconfigurer {
         now: Instant,
         ticket: Option<u64>,
         next: Membership,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let follows = cx.membership.may_be_followed_by(&next);
         assert!(follows, "M1: {next} does not follow {}", cx.membership);
         let is_alone = self.proposal.is_none() || mutant!(TwoChangesInFlight);
         assert!(is_alone, "M1: {next} beside another change");
-        out.push(Output::Notify(Notice::Log(Event::Changing(next.clone()))));
+        out.log(Event::Changing(next.clone()));
         let (accepts, retry_at) = (Tally::default(), now.after(cx.timing.retry()));
         self.inherited = None;
         self.proposal
@@ -72,7 +68,7 @@ impl Reconfigurer {
         cx: &Context,
         from: NodeId,
         view: View,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) {
         let is_open = |it: &&mut ViewProposal| it.next.view() == view && !it.is_decided;
         let Some(proposal) = self.proposal.as_mut().filter(is_open) else { return };
@@ -87,18 +83,18 @@ impl Reconfigurer {
         proposal.is_decided = true;
         if let Some(ticket) = proposal.ticket.take() {
             let verdict = Verdict::Decided(proposal.next.clone());
-            out.push(Output::Notify(Notice::ChangeAnswered { ticket, verdict }));
+            out.notify(Notice::ChangeAnswered { ticket, verdict });
         }
         // Removed nodes are notified too. The local acceptor notifies the leader once the
         // membership is durable.
         let all = cx.membership.everyone().iter().chain(proposal.next.everyone().iter());
         let to = all.copied().collect::<BTreeSet<_>>().into_iter().collect();
         let record = proposal.next.record().clone();
-        out.push(Output::Broadcast { to, message: Message::InForce(InForce { record }) });
+        out.broadcast(to, Message::InForce(InForce { record }));
     }
 
     /// Repeats the request to the voters that have not accepted.
-    pub(super) fn handle_timeout(&mut self, cx: &Context, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn handle_timeout(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
         if let Some(proposal) = self.proposal.as_mut().filter(|it| it.retry_at <= now) {
             assert!(
                 self.inherited.is_none(),
@@ -111,9 +107,9 @@ impl Reconfigurer {
     }
 
     /// Reports an unknown outcome for a request that is still open.
-    pub(super) fn abandon(self, out: &mut Vec<Output>) {
+    pub(super) fn abandon(self, out: &mut Outputs) {
         if let Some(ticket) = self.proposal.and_then(|proposal| proposal.ticket) {
-            out.push(Output::Notify(Notice::ChangeAnswered { ticket, verdict: Verdict::Unknown }));
+            out.notify(Notice::ChangeAnswered { ticket, verdict: Verdict::Unknown });
         }
     }
 
@@ -142,7 +138,7 @@ impl Reconfigurer {
 }
 
 impl ViewProposal {
-    fn request_all(&self, cx: &Context, ballot: Ballot, out: &mut Vec<Output>) {
+    fn request_all(&self, cx: &Context, ballot: Ballot, out: &mut Outputs) {
         for &to in cx.membership.voters().iter().filter(|&&to| to != cx.node) {
             self.request(to, ballot, out);
         }
@@ -151,17 +147,17 @@ impl ViewProposal {
 
     /// The local acceptor accepts last, when its vote completes a quorum. So an isolated master
     /// leaves no accepted change behind, which could come into force much later.
-    fn request_own(&self, cx: &Context, ballot: Ballot, out: &mut Vec<Output>) {
+    fn request_own(&self, cx: &Context, ballot: Ballot, out: &mut Outputs) {
         let completes = cx.membership.is_quorum(|it| it == cx.node || self.accepts.contains(it));
         if completes && cx.membership.is_voter(cx.node) {
             self.request(cx.node, ballot, out);
         }
     }
 
-    fn request(&self, to: NodeId, ballot: Ballot, out: &mut Vec<Output>) {
+    fn request(&self, to: NodeId, ballot: Ballot, out: &mut Outputs) {
         if !self.is_decided && !self.accepts.contains(to) {
             let message = Message::P2aView(P2aView { ballot, record: self.next.record().clone() });
-            out.push(Output::Send { to, message });
+            out.send(to, message);
         }
     }
 }

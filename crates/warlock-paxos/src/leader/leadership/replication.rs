@@ -3,9 +3,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::ids::{NodeId, Slot};
+use crate::base::{NodeId, Slot};
 use crate::membership::Membership;
-use crate::wire::message::Ack;
+use crate::wire::Ack;
 
 /// For each node that has replied to this ballot, the slot below which it holds the whole log.
 #[derive(Clone, Debug, Default, Hash)]

@@ -1,13 +1,10 @@
 //! The master's side of a leadership transfer: stop serving, drain, release the lease (L5, M5).
 
-use alloc::vec::Vec;
-
 use super::{Leadership, StepDown};
-use crate::base::ids::NodeId;
-use crate::base::time::Instant;
+use crate::base::{Instant, NodeId};
 use crate::leader::Context;
-use crate::role::output::{Notice, Output};
-use crate::wire::message::Message;
+use crate::role::{Emit, Notice, Outputs};
+use crate::wire::Message;
 
 /// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, Hash)]
@@ -36,7 +33,7 @@ impl Leadership {
         cx: &Context,
         now: Instant,
         to: Option<NodeId>,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<StepDown> {
         if let Some(transfer) = self.transfer.as_mut().filter(|transfer| transfer.is_retiring) {
             transfer.is_requested = true;
@@ -48,7 +45,7 @@ impl Leadership {
     }
 
     /// Begins the transfer of a master that is not part of the next membership (M5).
-    pub(super) fn begin_retiring(&mut self, cx: &Context, now: Instant, out: &mut Vec<Output>) {
+    pub(super) fn begin_retiring(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
         let deadline = now.after(cx.timing.heartbeat());
         self.stop_serving(
             Transfer { deadline, to: None, is_retiring: true, is_requested: false },
@@ -64,7 +61,7 @@ impl Leadership {
         &mut self,
         cx: &Context,
         now: Instant,
-        out: &mut Vec<Output>,
+        out: &mut Outputs,
     ) -> Option<StepDown> {
         let Transfer { deadline, to, is_retiring, is_requested } = self.transfer?;
         assert!(!self.queue.has_proposals(), "L5: a leaving master has queued a proposal");
@@ -108,16 +105,16 @@ impl Leadership {
         self.transfer.is_some_and(|transfer| transfer.is_retiring)
     }
 
-    fn stop_serving(&mut self, transfer: Transfer, out: &mut Vec<Output>) {
+    fn stop_serving(&mut self, transfer: Transfer, out: &mut Outputs) {
         self.transfer = Some(transfer);
         self.decline_queue(out);
         if !mutant!(HandOverWhileServing) {
-            out.push(Output::Notify(Notice::Serve(None)));
+            out.notify(Notice::Serve(None));
         }
     }
 
     /// Releases the lease, and only then proposes the membership without this node (M5).
-    fn retire(&mut self, cx: &Context, now: Instant, out: &mut Vec<Output>) {
+    fn retire(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
         let transfer =
             self.transfer.as_mut().expect("L5: a master stops serving before it retires");
         transfer.deadline = now.after(cx.timing.lease());
@@ -129,9 +126,9 @@ impl Leadership {
         }
     }
 
-    fn announce_decision(&self, cx: &Context, out: &mut Vec<Output>) {
+    fn announce_decision(&self, cx: &Context, out: &mut Outputs) {
         let message = Message::Decision(self.decision(cx));
-        out.push(Output::Broadcast { to: cx.membership.others(cx.node), message });
+        out.broadcast(cx.membership.others(cx.node), message);
     }
 
     /// The `named` node, or else the healthy voter that holds the most log, preferring voters that

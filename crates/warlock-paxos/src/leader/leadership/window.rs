@@ -4,9 +4,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::base::ids::{NodeId, Slot};
 use crate::base::limits::{WINDOW_MAX, WINDOW_MIN};
-use crate::base::time::Instant;
+use crate::base::{Instant, NodeId, Slot};
 
 /// The slots that one ballot has proposed and that are not yet both chosen and applied.
 #[derive(Clone, Debug, Hash)]

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use super::DecodeError;
-use crate::wire::message::Message;
+use crate::wire::Message;
 
 /// How a heartbeat begins: with the index of its variant.
 const HEARTBEAT: [u8; 4] = 10_u32.to_le_bytes();
