@@ -1,15 +1,15 @@
-//! Derives who the master is, and reports it: to peers in heartbeats, and to the replica and host.
+//! Sends and receives heartbeats, derives from them who the master is, and reports that.
 //!
 //! The functions that take a `lead` get `None` on a node that does not lead.
 
 use alloc::vec::Vec;
 
-use super::Context;
 use super::leadership::Leadership;
+use super::{Context, Leader, Support};
 use crate::base::SplitMix64;
-use crate::base::{Instant, NodeId};
-use crate::role::{Emit, Mastership, Notice, Output, Outputs, Tell};
-use crate::wire::{Heartbeat, Message, ReadIndex, ReadIndexed, Shortage, Standing};
+use crate::base::{Instant, NodeId, Slot};
+use crate::role::{Emit, Mastership, Notice, Output, Outputs, Reason, Tell};
+use crate::wire::{Ack, Heartbeat, InForce, Message, ReadIndex, ReadIndexed, Shortage, Standing};
 
 /// The heartbeat schedule, and what this node last reported.
 #[derive(Clone, Debug, Hash)]
@@ -53,6 +53,80 @@ impl Heartbeats {
 
     pub(super) const fn standing(&self) -> Standing {
         self.standing
+    }
+}
+
+impl Leader {
+    /// Handles the reply to a heartbeat, from a peer or from this node's acceptor.
+    pub(super) fn handle_ack(&mut self, now: Instant, from: NodeId, ack: &Ack, out: &mut Outputs) {
+        let cx = &mut self.context;
+        cx.candidacy.note_ballot(ack.promised, &cx.membership);
+        cx.detector.note_ack(from, ack.round);
+        cx.detector.note_silent(from, ack.silent);
+        cx.health.note_reported(now, from, ack.fault);
+        if ack.view < cx.membership.view() && from != cx.node {
+            let record = cx.membership.record().clone();
+            out.send(from, Message::InForce(InForce { record }));
+        }
+        if self.leadership().is_some() {
+            self.lead(now, out, |lead, cx, out| lead.handle_ack(cx, now, from, ack, out));
+        } else {
+            self.publish_mastership(now, out);
+            self.consider_scouting(now, out);
+        }
+    }
+
+    /// Handles a heartbeat.
+    pub(super) fn handle_heard(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        heartbeat: &Heartbeat,
+        out: &mut Outputs,
+    ) {
+        let (leads, cx) = (self.leadership().is_some(), &mut self.context);
+        cx.health.compare_states(now, from, heartbeat, &cx.membership);
+        if from == cx.node {
+            return;
+        }
+        cx.candidacy.note_ballot(heartbeat.ballot, &cx.membership);
+        cx.detector.note_heard(now, from, heartbeat.standing);
+        cx.detector.note_support(from, Support::of(heartbeat));
+        cx.health.note_heartbeat(now, from, heartbeat, cx.progress.applied());
+        cx.clocks.note_wall_clock(now, from, heartbeat.wall);
+        // The master need not have the highest ballot: other candidates may have lost with one.
+        let is_master = matches!(heartbeat.standing, Standing::Master { ballot, .. }
+            if cx.detector.master(now).is_some_and(|(known, _)| known == ballot));
+        if is_master {
+            if let Some(time) = heartbeat.log_time.filter(|_| !leads) {
+                cx.clocks.follow(now, time);
+            }
+            self.stop_scouting(out);
+        }
+        if mutant!(YieldToAnyHigher) && self.leads().is_some_and(|own| own < heartbeat.ballot) {
+            self.step_down(now, Reason::Preempted, out);
+            self.back_off(now);
+        }
+        if mutant!(OneWayIsAlive) {
+            let (round, promised) =
+                (self.context.heartbeats.round(), self.context.candidacy.ballot_seen());
+            let (view, held, recorded) = (heartbeat.view, Slot::FIRST, Slot::FIRST);
+            let (granted, fault, silent) = (true, None, false);
+            let ack = Ack { round, view, promised, held, recorded, granted, fault, silent };
+            self.handle_ack(now, from, &ack, out);
+        }
+        self.publish_mastership(now, out);
+        self.await_successor(now, out);
+        self.consider_scouting(now, out);
+    }
+
+    pub(super) fn send_heartbeats(&mut self, now: Instant, out: &mut Outputs) {
+        self.context.send_heartbeats(now, self.phase.leadership_mut(), out);
+    }
+
+    pub(super) fn publish_mastership(&mut self, now: Instant, out: &mut Outputs) {
+        let mastership = self.context.mastership(now, self.leadership());
+        self.context.heartbeats.publish_mastership(mastership, out);
     }
 }
 

@@ -153,14 +153,14 @@ pub const MUTANTS: &[Mutant] = &[
         "AnyRunGoesOn",
         "a clock reading from an outdated run is used as the log clock",
         "warlock-paxos",
-        &["--lib", "log_clock::"],
+        &["--lib", "clocks::log::"],
     ),
     tested(
         "log clock",
         "OutagesCountTwice",
         "an outage shortens the TTL of keys written after it",
         "warlock-paxos",
-        &["--lib", "wall_clocks::"],
+        &["--lib", "clocks::wall::"],
     ),
     tested(
         "replica",
@@ -199,7 +199,7 @@ pub const MUTANTS: &[Mutant] = &[
         "QuorumKnowsTime",
         "wrong wall clocks expire locks although an unreachable node kept running",
         "warlock-paxos",
-        &["--lib", "wall_clocks::"],
+        &["--lib", "clocks::wall::"],
     ),
     tested(
         "log clock",
