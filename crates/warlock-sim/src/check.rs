@@ -1,7 +1,7 @@
 //! What must hold, whatever the network, the disks, the clocks and the processes do: one checker a
 //! file.
 //!
-//! Observers stand inside the simulator and are told each event; they cost a look-up or two:
+//! The checkers in `protocol/` observe each event inside the simulator, at little cost:
 //!
 //! | checker | property | `docs/internals/invariants.md` |
 //! |---|---|---|
@@ -24,8 +24,8 @@
 //! | [`Dates`] | no minority of wall clocks sets the date | `docs/internals/clocks.md` |
 //! | [`Liveness`] | after the faults the cluster serves and converges | election |
 //!
-//! The others read a [`History`](crate::history::History) and know nothing of what is inside, so
-//! that they judge real processes as well:
+//! The checkers in `history/` read only a [`History`](crate::history::History) of client
+//! operations, so they also judge real processes:
 //!
 //! | checker | property |
 //! |---|---|
@@ -39,72 +39,12 @@
 //! [`judge_history`] asks them all. [`judge_journal`] does the same for clients that wait, listen
 //! and cache.
 
-mod accepts;
 mod actors;
-mod agreement;
-mod all;
-mod ballots;
-mod cover;
-mod dates;
-mod declines;
-mod digests;
-mod durability;
-mod exclusion;
-mod growing;
-mod held;
-mod immutability;
-mod leavers;
-mod linearizable;
-mod liveness;
-mod lower_views;
-mod majority;
-mod model;
-#[cfg(test)]
-mod oracle;
-mod outlook;
-mod prefixes;
-mod readers;
-mod reply_class;
-#[cfg(test)]
-mod script;
-mod search;
-mod single;
-mod ttl;
-mod versions;
-mod views;
+mod history;
+mod protocol;
 mod violation;
-mod watermarks;
 
-use warlock_paxos::Slot;
-
-pub use accepts::Accepts;
 pub use actors::judge_journal;
-pub use agreement::Agreement;
-pub use all::{Judgement, Rules, judge_history};
-pub use ballots::Ballots;
-pub use cover::{Refusal, lease_cover};
-pub use dates::Dates;
-pub use declines::Declines;
-pub use digests::Digests;
-pub use durability::{AcknowledgedSlots, durability};
-pub use exclusion::LeaseExclusion;
-pub use held::Held;
-pub use immutability::Immutability;
-pub use leavers::{grants_outlast_views, leaver_is_silent};
-pub use linearizable::{Budget, Verdict, linearizability, linearizability_in_order};
-pub use liveness::{Liveness, LivenessBounds};
-pub use lower_views::LowerViews;
-pub(crate) use majority::may_elect;
-pub use readers::Readers;
-pub use reply_class::reply_class;
-pub use single::{SingleApplication, single_application};
-pub use ttl::{TtlBound, time_to_live};
-pub use versions::{Versions, strict_serializability};
-pub use views::Views;
+pub use history::*;
+pub use protocol::*;
 pub use violation::{Severity, Violation};
-pub use watermarks::Watermarks;
-
-/// Where a table by slot keeps `slot`.
-fn index_of(slot: Slot) -> usize {
-    usize::try_from(slot.distance_from(Slot::FIRST)).expect("a simulated log fits in memory")
-}

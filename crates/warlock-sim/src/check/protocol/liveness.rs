@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{NodeId, Slot};
 
-use super::Violation;
+use crate::check::Violation;
 use crate::history::seconds;
 
 const PROPERTY: &str = "liveness";

@@ -7,8 +7,8 @@
 //! [`single_application`](super::single_application), refused removals by
 //! [`linearizability`](super::linearizability), for which a refused operation does not exist.
 
-use super::Violation;
 use super::growing::Growing;
+use crate::check::Violation;
 use crate::history::{Command, FinalState, History, Key, OpId, Reply, Value};
 
 const PROPERTY: &str = "reply class";
@@ -139,7 +139,7 @@ mod tests {
     use warlock_paxos::NodeId;
 
     use super::*;
-    use crate::check::script::{Script, failed, unknown};
+    use crate::check::history::script::{Script, failed, unknown};
 
     fn count(script: Script) -> usize {
         reply_class(&script.history(), &[]).len()

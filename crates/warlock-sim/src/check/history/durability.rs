@@ -7,7 +7,7 @@
 
 use warlock_paxos::{NodeId, Slot};
 
-use super::Violation;
+use crate::check::Violation;
 use crate::history::{Command, FinalState, History, Key, OpId, Operation, Reply, Value};
 
 const PROPERTY: &str = "durability";
@@ -208,7 +208,7 @@ impl Writes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::script::{Script, failed, unknown};
+    use crate::check::history::script::{Script, failed, unknown};
 
     const N1: NodeId = NodeId::new(1);
 

@@ -14,13 +14,18 @@
 //! A part that takes more choices than [`Budget::tries_max`] is reported as not verified, which is
 //! a failure.
 
+mod model;
+mod outlook;
+mod prefixes;
+mod search;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Violation;
-use super::model::{Action, Content, State};
-use super::prefixes::Prefixes;
-use super::search::{End, Step, search};
+use self::model::{Action, Content, State};
+use self::prefixes::Prefixes;
+use self::search::{End, Step, search};
 use super::ttl::TtlBound;
+use crate::check::Violation;
 use crate::history::{ClientId, Command, History, Key, OpId, Operation, Reply, Value};
 
 const PROPERTY: &str = "linearizability";

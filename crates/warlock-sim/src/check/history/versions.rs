@@ -26,9 +26,9 @@
 mod graph;
 mod zones;
 
-use super::Violation;
 use super::growing::{Growing, number};
 use super::linearizable::Verdict;
+use crate::check::Violation;
 use crate::history::{Command, History, Key, OpId, Operation, Reply, Value};
 
 use graph::Graph;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{NodeId, View};
 
-use super::Violation;
+use crate::check::Violation;
 
 const PROPERTY: &str = "no lower views";
 

@@ -5,7 +5,8 @@
 
 use warlock_paxos::{NodeId, Slot};
 
-use super::{Violation, index_of};
+use super::index_of;
+use crate::check::Violation;
 
 const PROPERTY: &str = "agreement";
 

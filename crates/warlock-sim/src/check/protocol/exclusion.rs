@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::NodeId;
 
-use super::Violation;
+use crate::check::Violation;
 use crate::history::seconds;
 
 const PROPERTY: &str = "lease exclusion";

@@ -1,7 +1,7 @@
 use super::*;
 use crate::check::Severity;
-use crate::check::oracle::{Plan, has_order, honest, mutated};
-use crate::check::script::{Script, failed, unknown};
+use crate::check::history::oracle::{Plan, has_order, honest, mutated};
+use crate::check::history::script::{Script, failed, unknown};
 
 const MS: u64 = 1_000_000;
 

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{AcceptorState, Ballot, NodeId, Slot};
 
-use super::{Violation, index_of};
+use super::index_of;
+use crate::check::Violation;
 
 const PROPERTY: &str = "remembered accepts";
 

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{NodeId, Slot};
 
-use super::{Violation, index_of};
+use super::index_of;
+use crate::check::Violation;
 
 const PROPERTY: &str = "log immutability";
 

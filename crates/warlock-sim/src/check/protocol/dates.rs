@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{Membership, NodeId};
 
-use super::Violation;
+use crate::check::Violation;
 
 const PROPERTY: &str = "date of a quorum";
 

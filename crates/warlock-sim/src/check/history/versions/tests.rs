@@ -1,8 +1,8 @@
 use super::*;
-use crate::check::linearizable::{Budget, linearizability};
-use crate::check::oracle::{Plan, honest, mutated};
-use crate::check::script::{Script, unknown};
-use crate::check::ttl::TtlBound;
+use crate::check::history::linearizable::{Budget, linearizability};
+use crate::check::history::oracle::{Plan, honest, mutated};
+use crate::check::history::script::{Script, unknown};
+use crate::check::history::ttl::TtlBound;
 
 fn violations(script: Script) -> Vec<Violation> {
     let found = strict_serializability(&script.history());

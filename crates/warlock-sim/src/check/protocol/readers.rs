@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{Ballot, Membership, NodeId, Slot, SlotRange};
 
-use super::Violation;
 use super::majority::may_elect;
+use crate::check::Violation;
 
 const PROPERTY: &str = "readable slots";
 

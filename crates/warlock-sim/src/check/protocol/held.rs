@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use warlock_paxos::limits::{PROMOTION_LAG_MAX, WINDOW_MAX};
 use warlock_paxos::{AcceptorState, Ballot, Membership, NodeId, PValue, Record, Slot};
 
-use super::Violation;
 use super::majority::is_majority;
+use crate::check::Violation;
 
 const SECURED: &str = "secured views";
 const NEWCOMERS: &str = "newcomers caught up";

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{NodeId, Slot};
 
-use super::Violation;
+use crate::check::Violation;
 
 const PROPERTY: &str = "equal replicas";
 

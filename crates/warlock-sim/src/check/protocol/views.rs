@@ -8,8 +8,8 @@ use warlock_paxos::{
     Ballot, Incarnation, Membership, MembershipRecord, NodeId, Reconfiguration, View,
 };
 
-use super::Violation;
 use super::majority::is_majority;
+use crate::check::Violation;
 
 const PROPERTY: &str = "one membership a view";
 const IDENTITY: &str = "node identities";

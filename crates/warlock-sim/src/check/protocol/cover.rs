@@ -7,7 +7,7 @@
 
 use warlock_paxos::NodeId;
 
-use super::Violation;
+use crate::check::Violation;
 
 const PROPERTY: &str = "lease cover";
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{Ballot, NodeId, Slot};
 
-use super::Violation;
+use crate::check::Violation;
 
 const PROPERTY: &str = "monotonic ballots";
 

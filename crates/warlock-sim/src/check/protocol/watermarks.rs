@@ -11,8 +11,8 @@ use std::ops::Bound;
 
 use warlock_paxos::{Ballot, Membership, NodeId, Slot};
 
-use super::Violation;
 use super::majority::is_majority;
+use crate::check::Violation;
 
 const WATERMARK: &str = "honest watermarks";
 const BARRIER: &str = "barriers";

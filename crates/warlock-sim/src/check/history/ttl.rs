@@ -17,7 +17,7 @@
 //!
 //! How late a key vanishes is not bounded: without a master nothing is read at all.
 
-use super::Violation;
+use crate::check::Violation;
 use crate::history::{Command, History, Key, OpId, Operation, Reply, Value};
 
 const PROPERTY: &str = "time to live";
@@ -283,7 +283,7 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::script::{Script, failed, unknown};
+    use crate::check::history::script::{Script, failed, unknown};
 
     const MS: u64 = 1_000_000;
 

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{NodeId, Origin, Slot};
 
-use super::Violation;
 use super::growing::{Counter, Growing, List, number};
+use crate::check::Violation;
 use crate::history::{FinalState, History, Key, Value};
 
 const PROPERTY: &str = "single application";
@@ -161,7 +161,7 @@ mod tests {
     use warlock_paxos::Incarnation;
 
     use super::*;
-    use crate::check::script::{Script, failed, unknown};
+    use crate::check::history::script::{Script, failed, unknown};
 
     const N1: NodeId = NodeId::new(1);
     const N2: NodeId = NodeId::new(2);

@@ -1,6 +1,6 @@
 //! All checkers of histories at once: what the simulator and the runner of real processes ask.
 
-use super::{
+use crate::check::{
     Budget, TtlBound, Verdict, Versions, Violation, durability, linearizability,
     linearizability_in_order, reply_class, single_application, strict_serializability,
     time_to_live,
@@ -48,8 +48,8 @@ pub fn judge_history(history: &History, finals: &[FinalState], rules: &Rules) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::oracle::{Plan, honest};
-    use crate::check::script::{Script, failed};
+    use crate::check::history::oracle::{Plan, honest};
+    use crate::check::history::script::{Script, failed};
 
     #[test]
     fn one_lie_is_seen_from_several_sides() {

@@ -3,7 +3,7 @@
 
 use warlock_paxos::{Ballot, Membership, NodeId};
 
-use super::Violation;
+use crate::check::Violation;
 
 const PROPERTY: &str = "leases and views";
 
