@@ -28,7 +28,7 @@ use crate::apply::machine::{Machine, Work};
 use crate::cluster::recovery::RoleStates;
 use crate::cluster::starts::StartRegister;
 use crate::host::{Control, Effect, Fatal, Host, HostOptions};
-use crate::snapshot::worker::SnapshotJob;
+use crate::snapshot::job::SnapshotJob;
 
 /// The program that runs a node. Requests to one role must be delivered in order.
 pub trait Embedder {

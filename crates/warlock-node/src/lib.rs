@@ -1,12 +1,28 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! One node between its roles, its disk, its state machine and its clients, as plain data in and
-//! plain data out.
+//! One node: everything between its consensus roles, its disk, its state machine and its clients.
 //!
-//! The daemon gives it sockets, threads and clocks; the simulator gives it virtual ones. Both run
-//! this very code, so what a simulated cluster proves holds for a real one. The crate never reads
-//! a clock, draws a random number, opens a socket or starts a thread: time and entropy are inputs,
-//! and what is to be done is returned.
+//! The daemon supplies sockets, threads and clocks, and the simulator supplies virtual ones. Both
+//! run this same code, so what a simulated cluster shows also holds for a real one. The crate never
+//! reads a clock, draws a random number, opens a socket or starts a thread. Time and entropy are
+//! inputs, and actions are returned as values.
+//!
+//! # Layers
+//!
+//! A module imports only from those below it, and always by the real path. The re-exports at the
+//! root are for other crates.
+//!
+//! | module | job |
+//! |---|---|
+//! | `assembly` | routes effects between the host and the roles |
+//! | `host` | dispatches inputs to the parts in the lower layers, and returns effects |
+//! | `client` | RESP connections, their commands, and the I/O workers |
+//! | `cluster` | bootstrap, restart, disaster recovery and operator commands |
+//! | `snapshot` | snapshots, write-backs, backups and log retention |
+//! | `apply` | proposes commands, and applies decided batches |
+//! | `health` | the state of this node and its peers, free disk space and memory |
+//! | `api` | the data that the layers exchange, and their limits |
+//! | `util` | helpers without dependencies |
 
 pub mod api;
 pub mod apply;
@@ -23,16 +39,19 @@ pub use api::shared::{
     Counters, Freshness, LeaseCell, LeaseHeld, LogClockCell, Shared, SnapshotHistory,
 };
 pub use apply::machine::{Machine, ReplyLimits, Work};
+pub use apply::runner::outdated;
 pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement};
 pub use cluster::disaster::{Survivor, lineage_after, restore};
 pub use cluster::operator::changes::{JoinReply, JoinRequest};
 pub use cluster::proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
-pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates, outdated};
+pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates};
 pub use cluster::starts::{Rejection, StartRegister, StartRejection};
 pub use health::overview::{Overview, PeerFacts};
-pub use host::{Control, Effect, Fatal, Host, HostOptions, LogUse, TICK};
+pub use host::{Control, Effect, Fatal, Host, HostOptions, TICK};
 pub use snapshot::backup::{Backup, BackupError};
-pub use snapshot::worker::{Downloader, SnapshotEvent, SnapshotJob, SnapshotWorker};
+pub use snapshot::job::{Downloader, SnapshotEvent, SnapshotJob};
+pub use snapshot::policy::LogUse;
+pub use snapshot::worker::SnapshotWorker;
 pub use util::date::Date;
 pub use util::throttle::LogThrottle;
 pub use util::window::SendWindow;

@@ -89,3 +89,6 @@ pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A reply of up to this many bytes is started however much memory other connections hold.
 pub const REPLY_ALWAYS: usize = 1024 * 1024;
+
+/// Bits of a proposal's sequence number that count within one boot: far more than a process uses.
+pub(crate) const SEQUENCE_BITS: u32 = 40;

@@ -1,4 +1,4 @@
-//! Error replies that more than one layer sends.
+//! Error replies that the layers of a node share.
 
 /// The reply to a request that needs a master while there is none.
 pub(crate) const NO_MASTER: &str = "CLUSTERDOWN no master with a quorum can be reached";
@@ -9,3 +9,11 @@ pub(crate) const UNKNOWN: &str = "UNKNOWN the command was proposed but not confi
 
 /// The reply to a read when the replies before it have used up the memory for replies.
 pub(crate) const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
+
+/// The reply to a command that was certainly not executed. Clients retry it by themselves.
+pub(crate) const NOT_EXECUTED: &str =
+    "CLUSTERDOWN no master with a quorum could be reached in time; the command was not executed";
+
+/// The reply to a long command that timed out behind other long commands.
+pub(crate) const NO_TURN: &str = "ERR commands that take long are to be done before this one, \
+    which may too: it was not executed (client.request_timeout_ms)";

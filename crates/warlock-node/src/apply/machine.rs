@@ -17,12 +17,14 @@ use warlock_store::limits::LOOKED_AHEAD;
 use warlock_store::{Applier, Directive, Event, Fetch, Pressure, Process, Reader, WriteBack};
 
 use self::executor::{Executor, MALFORMED};
-pub(crate) use self::outboxes::Outbox;
 pub use self::outboxes::ReplyLimits;
+pub(crate) use self::outboxes::refusal;
 use self::outboxes::{Outboxes, Recipient};
-use crate::api::worker::Chunk;
-use crate::cluster::recovery::SEQUENCE_BITS;
-use crate::host::{Effect, Fatal};
+use crate::api::limits::SEQUENCE_BITS;
+use crate::api::worker::{Answer, Chunk};
+
+/// Answers to I/O workers, each with the index of its worker.
+type Answers = Vec<(usize, Answer)>;
 
 /// A decided batch, and who waits for it on this node.
 #[derive(Debug)]
@@ -35,13 +37,6 @@ pub(crate) struct Decided {
     pub(crate) chunks: Vec<Chunk>,
 }
 
-impl Decided {
-    /// A batch for which nobody waits.
-    pub(crate) const fn unasked(slot: Slot, batch: Batch) -> Self {
-        Self { slot, batch, tickets: Vec::new(), chunks: Vec::new() }
-    }
-}
-
 /// A batch that may take long, with the state machine that it is for.
 ///
 /// What comes behind it in the log waits, as it must; elections, leases and the log itself go on.
@@ -52,14 +47,13 @@ pub struct Work {
     /// Log time before the batch.
     pub(crate) began: LogTime,
     pub(crate) progress: Progress,
-    /// What the owner of the host has to do then.
-    pub(crate) effects: Vec<Effect>,
+    pub(crate) answers: Answers,
 }
 
 impl Work {
-    pub(crate) const fn new(machine: Box<Machine>, decided: Decided) -> Self {
+    pub(crate) fn new(machine: Box<Machine>, decided: Decided) -> Self {
         let began = machine.executor.log_time;
-        Self { machine, decided, began, progress: Progress::START, effects: Vec::new() }
+        Self { machine, decided, began, progress: Progress::default(), answers: Vec::new() }
     }
 
     /// What the batch needs of an engine, if there is one, for the clients of other nodes. Those of
@@ -89,12 +83,12 @@ impl Work {
     /// Applies the batch up to a script that needs more than `fuel`; says whether that is all.
     pub(crate) fn run_with(&mut self, fuel: Option<u64>) -> bool {
         self.progress.fuel = fuel;
-        self.machine.go_on(&self.decided, &mut self.progress, &mut self.effects)
+        self.machine.go_on(&self.decided, &mut self.progress, &mut self.answers)
     }
 }
 
 /// How far a batch is applied.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Progress {
     /// The proposal, and the entry in that, with which to go on; `None` before the start.
     next: Option<(usize, usize)>,
@@ -102,10 +96,8 @@ pub(crate) struct Progress {
     fuel: Option<u64>,
     /// How many commands were executed.
     pub(crate) commands: u64,
-}
-
-impl Progress {
-    const START: Self = Self { next: None, fuel: None, commands: 0 };
+    /// Why the engine could not take the changes before this batch. The node must stop.
+    pub(crate) engine_error: Option<String>,
 }
 
 /// The state machine, and replies on their way out of it.
@@ -151,20 +143,17 @@ impl Machine {
         proposals.any(|proposal| warlock_store::is_heavy(&proposal.commands, has_blocked, spans))
     }
 
-    /// Applies a decided batch (P5), answers the clients of this node, and counts the commands.
-    pub(crate) fn apply(&mut self, decided: &Decided, out: &mut Vec<Effect>) -> u64 {
-        let mut progress = Progress::START;
-        self.go_on(decided, &mut progress, out);
-        progress.commands
+    /// Applies a decided batch (P5) for which no client waits.
+    pub(crate) fn replay(&mut self, slot: Slot, batch: Batch) {
+        let decided = Decided { slot, batch, tickets: Vec::new(), chunks: Vec::new() };
+        self.go_on(&decided, &mut Progress::default(), &mut Vec::new());
     }
 
     /// Says whether it has come to the end of the batch.
-    fn go_on(&mut self, decided: &Decided, progress: &mut Progress, out: &mut Vec<Effect>) -> bool {
+    fn go_on(&mut self, decided: &Decided, progress: &mut Progress, out: &mut Answers) -> bool {
         let Decided { slot, batch, tickets, chunks } = decided;
         if progress.next.is_none() {
-            out.extend(
-                self.make_room().err().map(|error| Effect::Fatal(Fatal::Engine(error.to_string()))),
-            );
+            progress.engine_error = self.make_room().err().map(|error| error.to_string());
             self.executor.applier.limit_events(self.outboxes.begin_batch());
             let before = self.feature_version();
             self.executor.begin_batch(*slot, batch.stamp());
@@ -247,7 +236,7 @@ impl Machine {
         later: impl Iterator<Item = (Entries<'p>, bool)> + Clone,
         skipped: usize,
         progress: &mut Progress,
-        out: &mut Vec<Effect>,
+        out: &mut Answers,
     ) -> Option<usize> {
         let mut spans = mem::take(&mut self.spans);
         let mut entries = Entries::new(&proposal.commands);
@@ -307,7 +296,7 @@ impl Machine {
     fn answer<E>(
         &mut self,
         recipient: Option<Recipient<'_>>,
-        out: &mut Vec<Effect>,
+        out: &mut Answers,
         run: impl FnOnce(&mut Executor, &mut ReplyWriter<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let events = self.executor.applier.events();
@@ -318,7 +307,7 @@ impl Machine {
         Ok(())
     }
 
-    fn hand_over(&mut self, out: &mut Vec<Effect>) {
+    fn hand_over(&mut self, out: &mut Answers) {
         let events = self.executor.applier.take_events();
         for event in events.iter().filter(|_| !self.is_repeating) {
             if let Event::Logged(line) = event {
@@ -427,7 +416,7 @@ mod tests {
             let stamp = Stamp { log_time, seed: slot, feature_version: FeatureVersion::FIRST };
             let proposal = Proposal { origin, commands: commands.clone().into() };
             let batch = Batch::new(stamp, &[proposal]);
-            remote.apply(&Decided::unasked(Slot::new(slot), batch.clone()), &mut Vec::new());
+            remote.replay(Slot::new(slot), batch.clone());
 
             let mut limit = || draw.one(&[1, 10, 100, usize::MAX]);
             let [batch_bytes, undelivered_bytes, always_bytes] = [limit(), limit(), limit()];
@@ -471,7 +460,7 @@ mod tests {
             let batch = Batch::new(stamp, &[Proposal { origin, commands: commands.into() }]);
             let digests = machines.each_mut().map(|(machine, reader)| {
                 machine.is_long(&batch, usize::MAX);
-                machine.apply(&Decided::unasked(Slot::new(slot), batch.clone()), &mut Vec::new());
+                machine.replay(Slot::new(slot), batch.clone());
                 reader.digest()
             });
             assert_eq!(digests[0], digests[1], "s{slot}");

@@ -1,6 +1,10 @@
 //! The path of a command from its proposal to its execution by the state machine.
 
 pub mod backlog;
-pub(crate) mod ledger;
+pub(crate) mod held_back;
+pub(crate) mod liveness;
 pub(crate) mod machine;
+pub(crate) mod proposer;
+pub(crate) mod runner;
 pub(crate) mod uploads;
+pub(crate) mod waits;

@@ -64,9 +64,24 @@ pub(crate) struct Hopeless {
     /// Who waits, and the entry.
     pub(crate) chunk: Chunk,
     /// How long it would take from its beginning to its end.
-    pub(crate) takes: Span,
+    takes: Span,
     /// How long if it were the only one.
-    pub(crate) alone: Span,
+    alone: Span,
+}
+
+impl Hopeless {
+    /// The error for the client, who was prepared to wait for `patience`.
+    pub(crate) fn reply(&self, patience: Span) -> String {
+        let (length, seconds) = (self.chunk.entries.len(), self.takes.millis().div_ceil(1000));
+        let why = match self.alone > patience {
+            true => "the links between the nodes are too slow for this command",
+            false => "too much is to be done before this command",
+        };
+        format!(
+            "ERR {why}: its {length} bytes would take {seconds} s; it was not executed \
+             (client.request_timeout_ms)"
+        )
+    }
 }
 
 #[derive(Debug)]

@@ -16,10 +16,11 @@ use warlock_wal::{
     SnapshotReader, Snapshots, WalOptions,
 };
 
-use crate::apply::machine::{Decided, Machine};
+use crate::apply::machine::Machine;
+use crate::apply::runner::outdated;
 use crate::cluster::bootstrap::Bootstrap;
 use crate::cluster::proof::incarnation_of;
-use crate::cluster::recovery::{RecoveryOptions, outdated, own_identity, read_state, wal_options};
+use crate::cluster::recovery::{RecoveryOptions, own_identity, read_state, wal_options};
 use crate::util::date::Date;
 
 /// Makes the beginning of a new cluster in the empty directory on `disk`, with the state of a
@@ -204,7 +205,6 @@ impl<D: Disk> Survivor<D> {
         for pvalue in &recovered.forgotten {
             batches.entry(pvalue.slot).or_insert(&pvalue.batch);
         }
-        let mut out = Vec::new();
         for (&slot, &batch) in batches.range(self.slot..) {
             while self.slot < slot {
                 let stamp = Stamp {
@@ -212,8 +212,7 @@ impl<D: Disk> Survivor<D> {
                     seed: 0,
                     feature_version: FeatureVersion::FIRST,
                 };
-                let filler = Decided::unasked(self.slot, Batch::no_op(stamp));
-                self.machine.apply(&filler, &mut out);
+                self.machine.replay(self.slot, Batch::no_op(stamp));
                 self.slot = self.slot.next();
                 self.lost += 1;
             }
@@ -221,7 +220,7 @@ impl<D: Disk> Survivor<D> {
             if feature_version > known {
                 return Err(outdated(feature_version, known));
             }
-            self.machine.apply(&Decided::unasked(slot, batch.clone()), &mut out);
+            self.machine.replay(slot, batch.clone());
             self.slot = slot.next();
             self.undecided += u64::from(slot >= recovered.decided);
         }

@@ -6,3 +6,4 @@ pub(crate) mod operator;
 pub(crate) mod proof;
 pub(crate) mod recovery;
 pub(crate) mod starts;
+pub(crate) mod succession;

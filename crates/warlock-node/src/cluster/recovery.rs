@@ -11,10 +11,10 @@ use warlock_wal::{
     WalOptions,
 };
 
+use crate::api::limits::SEQUENCE_BITS;
+use crate::apply::runner::outdated;
 use crate::cluster::proof::incarnation_of;
-
-/// Sequences of one start: far more than a process can propose in its life.
-pub(crate) const SEQUENCE_BITS: u32 = 40;
+use crate::snapshot::write_backs::decode_label;
 
 /// What a data directory is opened with.
 #[derive(Clone, Debug)]
@@ -263,16 +263,10 @@ pub(crate) fn read_state<D: Disk>(
     }
 }
 
-/// What an engine keeps with a state: whose that is, and what a snapshot would say of it.
-pub(crate) fn label(incarnation: Incarnation, meta: &SnapshotMeta) -> Vec<u8> {
-    [&incarnation.bits().to_le_bytes()[..], &meta.encode()].concat()
-}
-
 /// The state that the engine holds. One of another directory, or cluster, is as good as none.
 fn kept(applier: &Applier, incarnation: Incarnation) -> Result<Option<SnapshotMeta>, String> {
     let label = applier.engine_label().map_err(|error| format!("its engine: {error}"))?;
-    let own = label.as_ref().and_then(|it| it.strip_prefix(&incarnation.bits().to_le_bytes()));
-    Ok(own.and_then(SnapshotMeta::decode))
+    Ok(label.and_then(|label| decode_label(&label, incarnation)))
 }
 
 fn resume(applier: &mut Applier) -> Result<(), String> {
@@ -462,14 +456,6 @@ fn restore<D: Disk>(
             Ok(())
         }
     }
-}
-
-/// What to do about a log that has been taken further than this program can follow.
-#[must_use]
-pub fn outdated(in_force: FeatureVersion, known: FeatureVersion) -> String {
-    format!(
-        "the cluster is at {in_force}, and this program supports only {known}: upgrade this node"
-    )
 }
 
 /// Has the log count from the newest snapshot on if it does not lead there: that of a peer, should

@@ -1,31 +1,14 @@
 //! What this node knows of its cluster, gathered for `status`, `INFO` and the status page.
 
+mod report;
+
 use std::collections::BTreeMap;
 
 use warlock_paxos::{
-    Ballot, Fault, FeatureVersion, Heartbeat, Instant, Membership, NodeId, Seat, Shortage, Slot,
-    Span, Support,
+    Ballot, Fault, Heartbeat, Instant, Membership, NodeId, Seat, Shortage, Slot, Span, Support,
 };
 
-use crate::api::status::{NodeStatus, Role, State, Status, Trouble};
-
-/// A node with more slots to catch up than this shows as recovering.
-const LAG_MAX: u64 = 10_000;
-
-/// The same for one that has not yet made up for the time when it was away.
-const MISSED_MAX: u64 = 100;
-
-/// A refusal says why a member is not there for so long: whoever is refused comes again sooner.
-const REFUSAL_COUNTS: Span = Span::from_millis(5000);
-
-/// A wall clock that is so far from the date of the log is reported.
-const CLOCK_ERROR_MS: u64 = 1000;
-
-/// A command that takes longer is reported: clients notice.
-const WORK_PATIENCE: Span = Span::from_millis(1000);
-
-/// So long it must be: what a node hears after a pause was said before.
-const CLOCK_PATIENCE: Span = Span::from_millis(2000);
+use crate::health::clocks::ClockError;
 
 /// What a peer said of itself when it connected.
 #[derive(Clone, Debug, Default)]
@@ -64,17 +47,8 @@ struct Member {
     shortage: Option<Shortage>,
     /// What it said last about feature versions; `None` until it is heard.
     support: Option<Support>,
-    /// How far its wall clock is ahead of the date of the log.
-    clock_ahead_ms: Option<i64>,
-    /// Since when that is too far.
-    clock_off_since: Option<Instant>,
-    /// That was reported.
-    clock_is_off: bool,
+    clock: ClockError,
 }
-
-/// What a node without a membership waits for, if it neither founds nor joins a cluster.
-const NO_CLUSTER: &str =
-    "this node belongs to no cluster yet: have it join one with warlock-admin join HOST:PORT";
 
 /// The cluster as one node sees it.
 #[derive(Debug)]
@@ -93,10 +67,15 @@ pub struct Overview {
     /// Since when this node executes what it executes, if that may take long.
     at_work: Option<Instant>,
     /// Why this node takes part in nothing, if it does not.
-    misfit: Option<String>,
+    exclusion: Option<String>,
     /// What keeps the voters from electing a master although enough of them are there, or the
     /// cluster from being founded, or this node from joining it.
-    hindrance: Option<String>,
+    obstacle: Option<String>,
+    /// This node is to become a voter, and is none yet.
+    is_joining: bool,
+    /// The last logged reason why there is no master, and when it was logged. Before the first
+    /// line, an empty reason and the time when the master was lost.
+    vacancy_logged: Option<(String, Instant)>,
 }
 
 impl Overview {
@@ -124,8 +103,10 @@ impl Overview {
             lease_end: None,
             patience,
             at_work: None,
-            misfit: None,
-            hindrance: None,
+            exclusion: None,
+            obstacle: None,
+            is_joining: false,
+            vacancy_logged: None,
         };
         overview.enter(membership);
         overview
@@ -139,7 +120,7 @@ impl Overview {
     /// Goes on with the nodes of a new membership; keeps what is known of those that stay.
     pub(crate) fn enter(&mut self, membership: &Membership) {
         if self.voters() == 0 {
-            self.hindrance = None;
+            self.obstacle = None;
         }
         let mut before = std::mem::take(&mut self.members);
         for entry in membership.members() {
@@ -157,9 +138,7 @@ impl Overview {
                 fault: None,
                 shortage: None,
                 support: None,
-                clock_ahead_ms: None,
-                clock_off_since: None,
-                clock_is_off: false,
+                clock: ClockError::default(),
             });
             member.seat = entry.seat;
             if !entry.address.is_empty() {
@@ -180,103 +159,23 @@ impl Overview {
         node == self.local || member.is_some_and(|member| self.is_up(now, member))
     }
 
-    /// Takes note of what is wrong with a node that answers.
-    pub(crate) fn note_fault(&mut self, node: NodeId, fault: Option<(Fault, Instant)>) {
+    /// Records and logs the fault of a reachable node, or its end.
+    pub(crate) fn note_fault(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        fault: Option<(Fault, Instant)>,
+    ) {
+        match fault {
+            Some((fault, since)) => {
+                let seconds = now.since(since).millis() / 1000;
+                tracing::warn!(%node, seconds, "answers, but {fault}");
+            }
+            None => tracing::info!(%node, "is healthy again"),
+        }
         if let Some(member) = self.members.get_mut(&node) {
             member.fault = fault;
         }
-    }
-
-    /// What is wrong with a node, whether it answers or not.
-    pub(crate) fn trouble(&self, now: Instant, node: NodeId) -> Option<Trouble> {
-        let member = self.members.get(&node)?;
-        let lasts = |since: Instant| Some(now.since(since).millis());
-        if !self.answers(now, node) {
-            let refusal = member.refusal.as_ref();
-            let refusal = refusal.filter(|(_, at)| now.since(*at) < REFUSAL_COUNTS);
-            let reason = match (refusal, member.heard) {
-                (Some((reason, _)), _) => reason.clone(),
-                (None, Some(_)) => "it does not answer".to_owned(),
-                // It runs, or it would not have let this node in.
-                (None, None)
-                    if member.connected.is_some_and(|at| now.since(at) >= self.patience) =>
-                {
-                    let own = self.peer_addr(self.local);
-                    format!(
-                        "it lets this node in and says nothing: its disk hangs, or it does not \
-                         reach this node at {own}, where the cluster knows it"
-                    )
-                }
-                (None, None) => "it was not heard since this node started".to_owned(),
-            };
-            let (is_refused, lasts_ms) = (refusal.is_some(), member.heard.and_then(lasts));
-            return Some(Trouble { reason, is_refused, lasts_ms });
-        }
-        let at_work =
-            self.at_work.filter(|at| node == self.local && now.since(*at) > WORK_PATIENCE);
-        if at_work.is_some() {
-            let what = match member.facts.backend.starts_with("redis") {
-                true => "its side server is stopped, or executes a long command",
-                false => "it executes a long command",
-            };
-            let reason = format!("{what}, and what comes behind it waits");
-            return Some(Trouble { reason, is_refused: false, lasts_ms: at_work.and_then(lasts) });
-        }
-        let (fault, since) = member.fault?;
-        let is_full = fault == Fault::Disk && member.shortage == Some(Shortage::Disk);
-        let reason = if is_full { "its disk is full".to_owned() } else { fault.to_string() };
-        Some(Trouble { reason, is_refused: false, lasts_ms: lasts(since) })
-    }
-
-    /// Why a node does not count for what is to be decided, if it does not.
-    fn absence(&self, now: Instant, node: NodeId) -> Option<String> {
-        let member = self.members.get(&node);
-        let is_forgetful = |at: Instant| now.since(at) < REFUSAL_COUNTS;
-        if member.and_then(|member| member.state_lost).is_some_and(is_forgetful) {
-            return Some("it lost what it had promised and does not vote yet".to_owned());
-        }
-        let fault = member.and_then(|member| member.fault);
-        let counts = self.answers(now, node) && fault.is_none_or(|(fault, _)| !fault.is_absence());
-        self.trouble(now, node).filter(|_| !counts).map(|trouble| trouble.reason)
-    }
-
-    /// Those who elect masters and do not answer now, each with the reason.
-    pub(crate) fn absent(&self, now: Instant) -> String {
-        let absent = |&node: &NodeId| Some(format!("{node} ({})", self.absence(now, node)?));
-        self.membership.electors().iter().filter_map(absent).collect::<Vec<_>>().join(", ")
-    }
-
-    /// Why there is no master; `None` if there is one.
-    pub(crate) fn vacancy(&self, now: Instant) -> Option<String> {
-        if self.master.is_some() {
-            return None;
-        }
-        let voters = self.membership.voters();
-        if voters.is_empty() {
-            return Some(self.hindrance.clone().unwrap_or_else(|| NO_CLUSTER.to_owned()));
-        }
-        if self.membership.is_election_quorum(|node| self.absence(now, node).is_none()) {
-            let hindrance = self.hindrance.as_deref().unwrap_or("electing one");
-            return Some(format!("no master: {hindrance}"));
-        }
-        let absent = self.absent(now);
-        if self.membership.is_transitional() {
-            return Some(format!(
-                "no master: the voters change, and a majority of the old ones and one of the new \
-                 ones are needed, waiting for {absent}"
-            ));
-        }
-        let (needed, all) = (self.membership.quorum(), voters.len());
-        Some(format!("no master: {needed} of {all} voters are needed, waiting for {absent}"))
-    }
-
-    /// Why this node cannot serve linearizable requests, if it cannot.
-    fn unready(&self, now: Instant) -> Option<String> {
-        let own = || {
-            let trouble = self.trouble(now, self.local)?;
-            Some(format!("something is wrong with this node: {trouble}"))
-        };
-        self.misfit.clone().or_else(|| self.vacancy(now)).or_else(own)
     }
 
     /// Every slot below is on record as decided there, as the node said since it is connected.
@@ -302,15 +201,28 @@ impl Overview {
         self.master
     }
 
+    pub(crate) const fn local(&self) -> NodeId {
+        self.local
+    }
+
+    /// Whether this node is the master.
+    pub(crate) fn is_master(&self) -> bool {
+        self.master.is_some_and(|ballot| ballot.node == self.local)
+    }
+
+    pub(crate) const fn note_joining(&mut self, is_joining: bool) {
+        self.is_joining = is_joining;
+    }
+
     pub(crate) fn note_master(&mut self, master: Option<Ballot>) {
         self.master = master;
         if master.is_some() {
-            self.hindrance = None;
+            self.obstacle = None;
         }
     }
 
-    pub(crate) fn note_hindrance(&mut self, reason: Option<String>) {
-        self.hindrance = reason;
+    pub(crate) fn note_obstacle(&mut self, reason: Option<String>) {
+        self.obstacle = reason;
     }
 
     /// There is no connection with whoever is at the address of a member.
@@ -327,12 +239,12 @@ impl Overview {
     }
 
     /// Whether this node takes part in nothing.
-    pub(crate) const fn is_misfit(&self) -> bool {
-        self.misfit.is_some()
+    pub(crate) const fn is_excluded(&self) -> bool {
+        self.exclusion.is_some()
     }
 
-    pub(crate) fn note_misfit(&mut self, reason: Option<String>) {
-        self.misfit = reason;
+    pub(crate) fn note_exclusion(&mut self, reason: Option<String>) {
+        self.exclusion = reason;
     }
 
     pub(crate) const fn note_work(&mut self, since: Option<Instant>) {
@@ -396,26 +308,11 @@ impl Overview {
         voters.iter().any(|&node| is_full(node)) && !self.membership.is_quorum(has_room)
     }
 
-    /// Records what the wall clock of a node shows when the log has the date `date`; both in
-    /// microseconds since the Unix epoch. Says if it is far from it now, or is no longer.
-    pub(crate) fn note_wall_clock(
-        &mut self,
-        now: Instant,
-        node: NodeId,
-        wall: u64,
-        date: u64,
-    ) -> Option<bool> {
-        let member = self.members.get_mut(&node)?;
-        let ahead_ms = wall.wrapping_sub(date).cast_signed() / 1000;
-        member.clock_ahead_ms = Some(ahead_ms);
-        let bound = if member.clock_is_off { CLOCK_ERROR_MS / 2 } else { CLOCK_ERROR_MS };
-        let is_far = ahead_ms.unsigned_abs() >= bound;
-        let since = is_far.then(|| member.clock_off_since.unwrap_or(now));
-        member.clock_off_since = since;
-        let lasts = |since: Instant| member.clock_is_off || now.since(since) >= CLOCK_PATIENCE;
-        let is_off = since.is_some_and(lasts);
-        let changes = std::mem::replace(&mut member.clock_is_off, is_off) != is_off;
-        changes.then_some(is_off)
+    /// Records that the wall clock of a node shows `wall` at the cluster time `date`.
+    pub(crate) fn note_wall_clock(&mut self, now: Instant, node: NodeId, wall: u64, date: u64) {
+        if let Some(member) = self.members.get_mut(&node) {
+            member.clock.note(now, node, wall, date);
+        }
     }
 
     /// A connection came up with these facts, or went down.
@@ -442,198 +339,5 @@ impl Overview {
     fn is_up(&self, now: Instant, member: &Member) -> bool {
         let fresh = member.heard.is_some_and(|at| now.since(at) < self.patience);
         member.connected.is_some() && fresh
-    }
-
-    /// All of it, with `applied` as the first slot that this node has not applied.
-    #[must_use]
-    pub fn status(&self, now: Instant, applied: Slot) -> Status {
-        let master = self.master.map(|ballot| ballot.node);
-        let master_applied = match master {
-            Some(node) if node == self.local => applied,
-            Some(node) => self.members.get(&node).map_or(applied, |member| member.applied),
-            None => applied,
-        };
-        let nodes = self
-            .members
-            .iter()
-            .map(|(&node, member)| {
-                let own = node == self.local;
-                let applied = if own { applied } else { member.applied };
-                let lag = master_applied.distance_from(applied);
-                NodeStatus {
-                    id: node.number(),
-                    addr: member.facts.client_addr.clone(),
-                    peer: member.peer_addr.clone(),
-                    role: role(member.seat, master == Some(node)),
-                    state: self.state(now, node, applied, lag),
-                    trouble: self.trouble(now, node),
-                    applied: applied.position() - 1,
-                    lag,
-                    clock_ahead_ms: member.clock_ahead_ms,
-                    lease_ms_left: self.lease_left(now, own && master == Some(node)),
-                    snapshot: None,
-                    disk_full: member.shortage == Some(Shortage::Disk),
-                    memory_full: member.shortage == Some(Shortage::Memory),
-                    feature_version_max: self.support(node).map(|it| it.newest.number()),
-                    upgrade_manual: self.support(node).is_some_and(|it| it.is_manual),
-                    backend: member.facts.backend.clone(),
-                    version: member.facts.version.clone(),
-                }
-            })
-            .collect();
-        Status {
-            cluster: self.cluster.clone(),
-            view: self.membership.view().number(),
-            master: master.map(NodeId::number),
-            unready: self.unready(now).or_else(|| {
-                let lag = master_applied.distance_from(applied);
-                let reason = || format!("this node catches up: it lacks {lag} slots");
-                self.has_missed(self.local, applied, lag).then(reason)
-            }),
-            feature_version: FeatureVersion::FIRST.number(),
-            nodes,
-            local: self.local.number(),
-            ballot: self.master.map(|ballot| ballot.to_string()).unwrap_or_default(),
-            at: now,
-        }
-    }
-
-    /// Whether a node that has come to `applied`, `lag` slots behind the master, still lacks what
-    /// was decided without it. To lag under load is another thing.
-    fn has_missed(&self, node: NodeId, applied: Slot, lag: u64) -> bool {
-        let goal = self.members.get(&node).and_then(|member| member.goal);
-        goal.is_some_and(|goal| goal.distance_from(applied).min(lag) > MISSED_MAX)
-    }
-
-    fn state(&self, now: Instant, node: NodeId, applied: Slot, lag: u64) -> State {
-        let fault = self.members.get(&node).and_then(|member| member.fault);
-        match fault {
-            _ if !self.answers(now, node) => State::Down,
-            Some((Fault::Behind, _)) => State::Recovering,
-            Some(_) => State::Faulty,
-            None if lag > LAG_MAX || self.has_missed(node, applied, lag) => State::Recovering,
-            None => State::Up,
-        }
-    }
-
-    fn lease_left(&self, now: Instant, own_mastership: bool) -> Option<u64> {
-        self.lease_end.filter(|_| own_mastership).map(|end| end.since(now).millis())
-    }
-}
-
-const fn role(seat: Seat, master: bool) -> Role {
-    match (master, seat) {
-        (true, _) => Role::Master,
-        (false, Seat::Observer) => Role::Observer,
-        (false, Seat::Voter | Seat::Leaving) => Role::Follower,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use warlock_paxos::View;
-
-    use super::*;
-
-    const PATIENCE: Span = Span::from_millis(1000);
-
-    fn node(number: u16) -> NodeId {
-        NodeId::new(number)
-    }
-
-    fn at(milliseconds: u64) -> Instant {
-        Instant::from_nanos(0).after(Span::from_millis(milliseconds))
-    }
-
-    /// Node 1 of three, which has heard the others at the instant 0.
-    fn overview() -> Overview {
-        let membership = Membership::new(View::new(1), (1..=3).map(node));
-        let own = PeerFacts::UNKNOWN;
-        let (name, addresses) = ("test".to_owned(), BTreeMap::new());
-        let mut overview = Overview::new(node(1), name, &membership, addresses, own, PATIENCE);
-        for peer in [2, 3].map(node) {
-            overview.note_peer(at(0), peer, Some(PeerFacts::UNKNOWN));
-            overview.members.get_mut(&peer).unwrap().heard = Some(at(0));
-        }
-        overview
-    }
-
-    fn unready(overview: &Overview, now: Instant) -> Option<String> {
-        overview.status(now, Slot::FIRST).unready
-    }
-
-    #[test]
-    fn a_node_that_was_away_recovers_until_it_has_what_it_missed() {
-        let beat = |slot| Heartbeat { applied: Slot::new(slot), ..Heartbeat::first(View::new(1)) };
-        let (mut own, mut master) = (overview(), overview());
-        own.note_master(Some(Ballot { view: View::new(1), round: 1, node: node(2) }));
-        own.note_heartbeat(at(0), node(2), &beat(500), Slot::FIRST);
-        assert_eq!(unready(&own, at(0)).unwrap(), "this node catches up: it lacks 499 slots");
-        own.note_heartbeat(at(0), node(2), &beat(900), Slot::new(500));
-        assert_eq!(own.status(at(0), Slot::new(500)).unready, None, "it merely lags");
-        master.note_master(Some(Ballot { view: View::new(1), round: 1, node: node(1) }));
-        for (other, applied, state) in [(1, 500, State::Recovering), (500, 900, State::Up)] {
-            master.note_heartbeat(at(0), node(2), &beat(other), Slot::new(applied));
-            assert_eq!(master.status(at(0), Slot::new(applied)).nodes[1].state, state);
-        }
-    }
-
-    #[test]
-    fn a_node_without_a_master_says_for_whom_it_waits() {
-        let mut overview = overview();
-        assert_eq!(unready(&overview, at(0)).unwrap(), "no master: electing one");
-        overview.note_fault(node(3), Some((Fault::Disk, at(0))));
-        assert_eq!(unready(&overview, at(0)).unwrap(), "no master: electing one");
-        overview.note_peer(at(0), node(2), None);
-        let waits = "no master: 2 of 3 voters are needed, waiting for n2 (it does not answer), n3 \
-                     (its disk does not confirm writes in time)";
-        assert_eq!(unready(&overview, at(0)).unwrap(), waits);
-        overview.members.get_mut(&node(3)).unwrap().shortage = Some(Shortage::Disk);
-        assert!(unready(&overview, at(0)).unwrap().ends_with("n3 (its disk is full)"));
-        overview.note_master(Some(Ballot { view: View::new(1), round: 1, node: node(2) }));
-        assert_eq!(unready(&overview, at(0)), None);
-        overview.note_misfit(Some("a copy".to_owned()));
-        assert_eq!(unready(&overview, at(0)).unwrap(), "a copy");
-    }
-
-    #[test]
-    fn who_is_refused_is_not_said_to_be_silent() {
-        let mut overview = overview();
-        let reason = |overview: &Overview, now| overview.trouble(now, node(2)).unwrap().reason;
-        overview.note_peer(at(0), node(2), None);
-        overview.note_refusal(at(2000), node(2), "a copy".to_owned());
-        assert_eq!(reason(&overview, at(2000)), "a copy");
-        assert_eq!(reason(&overview, at(60_000)), "it does not answer", "it is gone since");
-        overview.note_refusal(at(60_000), node(2), "a copy".to_owned());
-        overview.note_peer(at(0), node(2), Some(PeerFacts::UNKNOWN));
-        overview.note_peer(at(0), node(2), None);
-        assert_eq!(reason(&overview, at(60_000)), "it does not answer");
-    }
-
-    #[test]
-    fn who_lets_in_and_is_never_heard_knows_another_address() {
-        let mut overview = overview();
-        overview.members.get_mut(&node(1)).unwrap().peer_addr = "host-1:1".to_owned();
-        overview.members.get_mut(&node(2)).unwrap().heard = None;
-        let reason = |now| overview.trouble(now, node(2)).unwrap().reason;
-        assert_eq!(reason(at(10)), "it was not heard since this node started", "it needs a moment");
-        let moved = "it lets this node in and says nothing: its disk hangs, or it does not reach \
-                     this node at host-1:1, where the cluster knows it";
-        assert_eq!(reason(at(1000)), moved);
-    }
-
-    #[test]
-    fn a_clock_is_reported_when_it_stays_wrong() {
-        let (mut overview, date) = (overview(), 1_800_000_000_000_000);
-        let mut shows = |after, wall| overview.note_wall_clock(at(after), node(2), wall, date);
-        // What was said before a pause of this node is heard in one go, then comes what is new.
-        for old in 0..9 {
-            assert_eq!(shows(5000 + old, date - 5_000_000), None);
-        }
-        assert_eq!(shows(5010, date), None);
-        assert_eq!(shows(7000, date + 3_000_000), None);
-        assert_eq!(shows(9000, date + 3_000_000), Some(true));
-        assert_eq!(shows(9100, date + 3_000_000), None, "it was said");
-        assert_eq!(shows(9200, date), Some(false));
     }
 }

@@ -8,7 +8,7 @@ use crate::api::roles::{ToAcceptor, ToLeader, ToReplica};
 use crate::api::worker::Answer;
 use crate::apply::machine::Work;
 use crate::cluster::operator::changes::JoinReply;
-use crate::snapshot::worker::SnapshotJob;
+use crate::snapshot::job::SnapshotJob;
 
 /// Why a node stops without being asked to.
 #[derive(Debug)]

@@ -8,7 +8,8 @@ use warlock_paxos::{Instant, NodeId, Slot, SnapshotChunk};
 use crate::api::limits::{
     SNAPSHOT_RECEIVING_IDLE, SNAPSHOT_STREAM_IDLE, SNAPSHOT_STREAM_PAUSE, SNAPSHOT_STREAMS_MAX,
 };
-use crate::api::status::{SnapshotProgress, SnapshotStage};
+use crate::api::status::{SnapshotProgress, SnapshotStage, Status};
+use crate::util::throttle::LogThrottle;
 
 /// Snapshots on their way.
 #[derive(Debug)]
@@ -17,6 +18,7 @@ pub(crate) struct Transfers {
     receiving: Option<SnapshotProgress>,
     /// When the newest part of it came.
     received_at: Instant,
+    refusal_log: LogThrottle,
 }
 
 /// A snapshot that a peer is being sent.
@@ -38,9 +40,14 @@ impl Stream {
 }
 
 impl Transfers {
-    pub(crate) const fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let received_at = Instant::from_nanos(0);
-        Self { streams: BTreeMap::new(), receiving: None, received_at }
+        Self {
+            streams: BTreeMap::new(),
+            receiving: None,
+            received_at,
+            refusal_log: LogThrottle::default(),
+        }
     }
 
     /// A peer asks for a part: whether it may have it, or is one too many.
@@ -118,12 +125,28 @@ impl Transfers {
         self.receiving = None;
     }
 
-    pub(crate) const fn receiving(&self) -> Option<SnapshotProgress> {
-        self.receiving
+    /// Records that the snapshot being received cannot be used.
+    pub(crate) fn note_refused(&mut self, now: Instant, error: &str) {
+        if self.refusal_log.lasts(now) {
+            tracing::error!(%error, "a snapshot of a peer cannot be used");
+        }
+        self.receiving = None;
+    }
+
+    /// Adds the progress of all transfers to `status`.
+    pub(crate) fn describe(&self, status: &mut Status) {
+        for node in &mut status.nodes {
+            let is_local = node.id == status.local;
+            node.snapshot =
+                if is_local { self.receiving } else { self.sending(NodeId::new(node.id)) };
+        }
+        if self.receiving.is_some() && status.unready.is_none() {
+            status.unready = Some("this node gets its data from another one".to_owned());
+        }
     }
 
     /// How far a peer is with the snapshot that this node sends it.
-    pub(crate) fn sending(&self, to: NodeId) -> Option<SnapshotProgress> {
+    fn sending(&self, to: NodeId) -> Option<SnapshotProgress> {
         let stream = self.streams.get(&to).filter(|stream| stream.sent < stream.total)?;
         Some(SnapshotProgress {
             slot: stream.slot?.position(),

@@ -5,180 +5,20 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Bytes;
 use warlock_paxos::limits::{LEARNED_BYTES, SNAPSHOT_CHUNK_BYTES};
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
-use warlock_store::{Replaced, Restore, Restored, SnapshotStep, SnapshotStream, WriteBack};
+use warlock_store::{Restore, Restored, SnapshotStep, SnapshotStream, WriteBack};
 use warlock_wal::{
     Disk, DiskFile, IDENTITY_FILE, LogReader, SnapshotError, SnapshotMeta, SnapshotReader,
     SnapshotReceiver, SnapshotWriter, Snapshots,
 };
 
 use crate::api::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
-use crate::api::worker::ConnectionId;
-use crate::cluster::recovery::outdated;
+use crate::apply::runner::outdated;
+use crate::snapshot::job::{Downloader, SnapshotEvent, SnapshotJob, no_snapshot};
 
 /// What a probe reads.
 const PROBE_BYTES: usize = 4096;
-
-/// Who copies a snapshot of this node, part by part.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Downloader {
-    /// A node that is far behind.
-    Peer(NodeId),
-    /// A client that makes a backup: a connection of a worker.
-    Client(usize, ConnectionId),
-}
-
-/// Work for the snapshot files.
-#[derive(Debug)]
-pub enum SnapshotJob {
-    /// Write what the stream gives.
-    Take {
-        /// What the snapshot covers.
-        meta: SnapshotMeta,
-        /// Its content.
-        stream: Box<SnapshotStream>,
-    },
-    /// Have the engine hold the state, and then remove what that makes superfluous.
-    WriteBack {
-        /// It covers every slot below.
-        slot: Slot,
-        /// Its changes.
-        job: WriteBack,
-        /// The log does not lead on from a snapshot of fewer slots.
-        log_start: Slot,
-    },
-    /// Read a part.
-    Read {
-        /// Who asked.
-        to: Downloader,
-        /// Which snapshot; the newest with `None`.
-        slot: Option<Slot>,
-        /// First byte wanted.
-        offset: u64,
-    },
-    /// Read decided batches out of the log for a peer.
-    ReadLog {
-        /// Who asked.
-        to: NodeId,
-        /// The first slot wanted.
-        from: Slot,
-    },
-    /// Forget what was opened for somebody who asks no more.
-    Close(Downloader),
-    /// A snapshot of a peer will come.
-    Begin {
-        /// It covers every slot below.
-        slot: Slot,
-        /// Length of the whole, in bytes.
-        total: u64,
-        /// Where its state is built, beside the one that is served.
-        restore: Box<Restore>,
-        /// The newest that this program knows.
-        feature_version: FeatureVersion,
-    },
-    /// Write a part of it, verify and restore what is whole.
-    Receive {
-        /// The snapshot covers every slot below.
-        slot: Slot,
-        /// Position of the part, in bytes.
-        offset: u64,
-        /// The part.
-        bytes: Bytes,
-    },
-    /// Nothing more comes of it: free its space.
-    GiveUp,
-    /// All of it came: make it durable.
-    Install,
-    /// Free a state that was replaced.
-    Drop(Box<Replaced>),
-    /// Read a little of what is on the disk, past the cache: whether it answers.
-    Probe,
-    /// Remove all snapshots but this one, if it is in order: the disk is nearly full.
-    KeepOnly(Slot),
-    /// Set space aside for a full disk.
-    Reserve {
-        /// Bytes in all.
-        wanted: u64,
-        /// Bytes of that for the next snapshot.
-        kept: u64,
-    },
-}
-
-/// What became of a [`SnapshotJob`].
-#[derive(Debug)]
-pub enum SnapshotEvent {
-    /// A snapshot of this node of everything below the slot is complete.
-    Taken(Slot),
-    /// A snapshot of this node could not be written; the log goes on growing.
-    Failed(String),
-    /// What has come of a write-back.
-    WrittenBack {
-        /// It covers every slot below.
-        slot: Slot,
-        /// It is still to be done, for this reason.
-        failure: Option<(WriteBack, String)>,
-    },
-    /// What was to be written is not the state that its digest tells: memory is damaged.
-    Inexact,
-    /// A part of a snapshot; empty if there is no such snapshot, so that a peer asks anew.
-    Read(Downloader, SnapshotChunk),
-    /// The snapshot that somebody asks for is damaged, which is news: it is offered no more, and
-    /// needs a successor.
-    Damaged {
-        /// Who asked.
-        to: Downloader,
-        /// It covered every slot below.
-        slot: Slot,
-        /// What is wrong.
-        error: String,
-    },
-    /// What the log has for a peer; nothing if it does not reach back.
-    LogRead {
-        /// Who asked.
-        to: NodeId,
-        /// The first slot wanted.
-        from: Slot,
-        /// Decided batches from there on.
-        batches: Vec<Batch>,
-    },
-    /// A peer's snapshot is written up to a position.
-    Written {
-        /// Which snapshot.
-        slot: Slot,
-        /// The position, in bytes.
-        end: u64,
-    },
-    /// A snapshot of a peer is durable and restored, beside the state that is served.
-    Received {
-        /// What it covers.
-        meta: SnapshotMeta,
-        /// The state.
-        restored: Box<Restored>,
-    },
-    /// A snapshot of a peer was damaged or incomplete.
-    Refused(String),
-    /// There is no other snapshot any more, or this one is damaged and the others are there.
-    Alone {
-        /// It covers every slot below.
-        slot: Slot,
-        /// It was read to its end, and is in order.
-        is_good: bool,
-    },
-    /// The disk answered a read, as it should or not.
-    Probed {
-        /// What was to be read is there.
-        is_good: bool,
-    },
-    /// So many bytes of those wanted are set aside for a full disk.
-    Reserved {
-        /// Bytes wanted.
-        wanted: u64,
-        /// Bytes there are.
-        held: u64,
-    },
-}
 
 /// Does the jobs; the daemon gives it a thread of its own, because every step blocks.
 #[derive(Debug)]
@@ -408,7 +248,7 @@ impl<D: Disk> SnapshotWorker<D> {
         if slot > Slot::FIRST {
             tracing::warn!(%error, ?to, "cannot read a snapshot for another");
         }
-        SnapshotEvent::Read(to, nothing_of(slot))
+        SnapshotEvent::Read(to, no_snapshot(slot))
     }
 
     fn read_part(
@@ -486,11 +326,6 @@ impl<D: Disk> SnapshotWorker<D> {
         self.receiving = None;
         self.is_refused = false;
     }
-}
-
-/// Says that there is no such snapshot here.
-pub(crate) const fn nothing_of(slot: Slot) -> SnapshotChunk {
-    SnapshotChunk { slot, offset: 0, total: 0, bytes: Bytes::new() }
 }
 
 const GIVEN_UP: &str = "what came of it before was given up";

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::{Class, Event, LOST_REPLY};
 
+use super::Answers;
 use crate::api::limits::REPLY_ALWAYS;
 use crate::api::replies::TOO_MANY_REPLIES;
 use crate::api::worker::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
-use crate::host::Effect;
 
 /// Replies of one batch that are handed to a worker at once, in bytes; a batch with more is
 /// answered in several parts, so that offsets fit.
@@ -140,11 +140,11 @@ impl Outboxes {
     }
 
     /// Gives each worker its replies, with the events between them.
-    pub(super) fn hand_over(&mut self, events: Vec<Event>, out: &mut Vec<Effect>) {
+    pub(super) fn hand_over(&mut self, events: Vec<Event>, out: &mut Answers) {
         let events = Some(events).filter(|events| !events.is_empty());
         let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered)));
         for (worker, outbox) in self.workers.iter_mut().enumerate() {
-            outbox.hand_over(worker, events.clone(), out);
+            out.extend(outbox.take(events.clone()).map(|answer| (worker, answer)));
         }
     }
 }
@@ -159,7 +159,7 @@ fn discarding(buffer: &mut Vec<u8>) -> ReplyWriter<'_> {
 
 /// Replies to one worker.
 #[derive(Debug, Default)]
-pub(crate) struct Outbox {
+struct Outbox {
     bytes: Vec<u8>,
     ends: Vec<(ConnectionId, u32)>,
     /// Places of replies, each with the number of events that come before it.
@@ -168,15 +168,6 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Answers all commands of a chunk with an error.
-    pub(crate) fn refuse(&mut self, chunk: &Chunk, error: &str, out: &mut Vec<Effect>) {
-        for call in &chunk.calls {
-            ReplyWriter::new(&mut self.bytes, call.protocol).error(error);
-            self.note_reply(call.connection, 0);
-        }
-        self.hand_over(chunk.worker, None, out);
-    }
-
     /// A reply was written, before which there were so many events.
     fn note_reply(&mut self, connection: ConnectionId, events: usize) {
         if events > self.marks.last().map_or(0, |(_, before)| *before) {
@@ -186,12 +177,22 @@ impl Outbox {
         self.ends.push((connection, end));
     }
 
-    fn hand_over(&mut self, worker: usize, events: Option<Arc<Events>>, out: &mut Vec<Effect>) {
-        if !self.ends.is_empty() || events.is_some() {
+    /// Takes the replies out, unless there are neither replies nor events.
+    fn take(&mut self, events: Option<Arc<Events>>) -> Option<Answer> {
+        (!self.ends.is_empty() || events.is_some()).then(|| {
             let (bytes, ends) = (mem::take(&mut self.bytes), mem::take(&mut self.ends));
             let replies = Replies::new(bytes, ends, &self.undelivered);
-            let answer = Answer::Replies(replies.among(events, mem::take(&mut self.marks)));
-            out.push(Effect::Answer { worker, answer });
-        }
+            Answer::Replies(replies.among(events, mem::take(&mut self.marks)))
+        })
     }
+}
+
+/// The worker that waits for `chunk`, and an answer that gives each of its commands the `error`.
+pub(crate) fn refusal(chunk: &Chunk, error: &str) -> Option<(usize, Answer)> {
+    let mut outbox = Outbox::default();
+    for call in &chunk.calls {
+        ReplyWriter::new(&mut outbox.bytes, call.protocol).error(error);
+        outbox.note_reply(call.connection, 0);
+    }
+    outbox.take(None).map(|answer| (chunk.worker, answer))
 }

@@ -16,7 +16,7 @@ const NO_PART: [u8; NAME_LENGTH] = [0; NAME_LENGTH];
 
 /// Chunks in the order in which they came.
 #[derive(Debug, Default)]
-pub(super) struct HeldBack {
+pub(crate) struct HeldBack {
     /// Each with the end of its time.
     chunks: VecDeque<(Instant, Chunk)>,
     /// Workers and connections whose clients hung up while there was no master. Whoever gave up
@@ -25,18 +25,18 @@ pub(super) struct HeldBack {
 }
 
 impl HeldBack {
-    pub(super) fn push(&mut self, due: Instant, chunk: Chunk) {
+    pub(crate) fn push(&mut self, due: Instant, chunk: Chunk) {
         self.chunks.push_back((due, chunk));
     }
 
     /// A client ended its side of the connection while there was no master.
-    pub(super) fn note_hung_up(&mut self, worker: usize, connection: ConnectionId) {
+    pub(crate) fn note_hung_up(&mut self, worker: usize, connection: ConnectionId) {
         self.hung_up.insert((worker, connection));
     }
 
     /// The next chunk for the log, with the end of its time; without a master only one whose time
     /// is up, as the log refuses commands in their order.
-    pub(super) fn pop(
+    pub(crate) fn pop(
         &mut self,
         now: Instant,
         has_master: bool,

@@ -1,0 +1,151 @@
+//! Keeps the blocked and subscribed clients in the replicated state in step with the connections
+//! that exist.
+//!
+//! Each node cancels its own closed connections, and confirms its presence when a new master
+//! doubts it. The master reports the nodes that it cannot hear. A node that has lost touch with the
+//! log interrupts its clients, which could not detect that otherwise.
+
+use std::collections::BTreeMap;
+use std::mem;
+
+use warlock_paxos::{Instant, NodeId, Span, mutant};
+use warlock_store::{Directive, Presence, Process};
+
+use crate::api::worker::{Chunk, ConnectionId};
+use crate::apply::machine::Machine;
+use crate::health::overview::Overview;
+
+/// A report that has had no effect is repeated after this long.
+const REPEATED_AFTER: Span = Span::from_millis(300);
+
+/// How long a node counts as present after it reported that it reaches the master through a relay.
+const RELAYED_LASTS: Span = Span::from_millis(1500);
+
+/// How long a node is still notified of each decision at once after its last blocked or subscribed
+/// client has left. A client that was just served is likely to block again.
+const LISTENING_LASTS: Span = Span::from_millis(1000);
+
+/// Why clients are interrupted when no decision has arrived for too long.
+pub(crate) const CUT_OFF: &str = "this node has lost touch with its cluster";
+
+/// Why clients are interrupted when a snapshot has replaced slots whose events are unknown.
+pub(crate) const SKIPPED: &str =
+    "this node was so far behind that it has skipped a part of the log";
+
+/// Tracks which nodes have blocked or subscribed clients, and produces the reports about them.
+#[derive(Debug, Default)]
+pub(crate) struct ClientLiveness {
+    /// A copy from the state machine, as of the last batch.
+    presences: Vec<Presence>,
+    own: Option<Process>,
+    /// Connections whose cancellation has failed.
+    uncancelled: Vec<ConnectionId>,
+    /// When this node last reported each node as present or absent.
+    reported: BTreeMap<NodeId, Instant>,
+    /// When each node last reported that it reaches the master through a relay.
+    relayed: BTreeMap<NodeId, Instant>,
+    /// The nodes that the leader notifies at once, and when each was last seen with clients.
+    listening: BTreeMap<NodeId, Instant>,
+    /// When this node was last in touch with the log; `None` once its clients were interrupted.
+    in_touch: Option<Instant>,
+}
+
+impl ClientLiveness {
+    /// Copies the presences from the state machine.
+    pub(crate) fn note_state(&mut self, now: Instant, machine: &mut Machine) {
+        self.relayed.extend(machine.take_relayed().into_iter().map(|node| (node, now)));
+        let applier = machine.applier();
+        if !applier.presences().eq(self.presences.iter().copied()) {
+            self.presences = applier.presences().collect();
+        }
+        (self.own, self.in_touch) = (applier.own_process(), Some(now));
+    }
+
+    /// Records that a chunk may not have reached the log, so its cancellations must be repeated.
+    pub(crate) fn note_failure(&mut self, chunk: &Chunk) {
+        self.uncancelled.extend(&chunk.cancelled);
+    }
+
+    /// Allows all reports again at once: a new master doubts what its predecessor was told.
+    pub(crate) fn note_new_master(&mut self) {
+        self.reported.clear();
+    }
+
+    /// The nodes whose clients wait for the proposals of others, if that set has changed.
+    pub(crate) fn changed_listeners(&mut self, now: Instant) -> Option<Vec<NodeId>> {
+        let mut has_changed = false;
+        for presence in self.presences.iter().filter(|presence| presence.has_clients) {
+            has_changed |= self.listening.insert(NodeId::new(presence.process.node), now).is_none();
+        }
+        let before = self.listening.len();
+        self.listening.retain(|_, seen| now.since(*seen) < LISTENING_LASTS);
+        has_changed |= self.listening.len() < before;
+        has_changed.then(|| self.listening.keys().copied().collect())
+    }
+
+    /// The master's reports on nodes that have clients and cannot be heard.
+    pub(crate) fn report_absent(&mut self, now: Instant, overview: &Overview) -> Vec<Chunk> {
+        let mut reports = Vec::new();
+        for index in 0..self.presences.len() {
+            let Presence { process, has_clients, .. } = self.presences[index];
+            let node = NodeId::new(process.node);
+            let is_recent = |at: &Instant| now.since(*at) < RELAYED_LASTS;
+            let is_heard =
+                overview.answers(now, node) || self.relayed.get(&node).is_some_and(is_recent);
+            if has_clients && !is_heard && !mutant!(AbsentStay) && self.may_report(now, node) {
+                reports.push(Chunk::of(Directive::Absent(&process.node.to_le_bytes())));
+            }
+        }
+        reports
+    }
+
+    /// The report that this `node` is present, if one is needed.
+    pub(crate) fn report_present(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        is_relayed: bool,
+    ) -> Option<Chunk> {
+        let is_asked = self.presences.iter().any(|presence| {
+            presence.process.node == node.number()
+                && (presence.is_in_doubt || Some(presence.process) != self.own)
+        });
+        let has_news = is_asked || is_relayed || !self.uncancelled.is_empty();
+        (has_news && self.may_report(now, node)).then(|| {
+            // Cancel first: closed connections must get nothing once the node counts again.
+            let mut chunk = cancellation(mem::take(&mut self.uncancelled));
+            let report = if is_relayed { Directive::Relayed } else { Directive::Present };
+            report.encode(&mut chunk.entries);
+            chunk
+        })
+    }
+
+    /// Returns true once when this node has been out of touch with the log for over `timeout`.
+    pub(crate) fn is_cut_off(&mut self, now: Instant, is_in_touch: bool, timeout: Span) -> bool {
+        if is_in_touch {
+            self.in_touch = Some(now);
+        }
+        let is_long = |at: &mut Instant| now.since(*at) > timeout;
+        self.in_touch.take_if(is_long).is_some() && !mutant!(CutOffWaitsForEver)
+    }
+
+    /// Whether the state knows no node with such clients.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.presences.is_empty()
+    }
+
+    /// Whether a report on `node` is due. If so, it counts as made.
+    fn may_report(&mut self, now: Instant, node: NodeId) -> bool {
+        let is_due = self.reported.get(&node).is_none_or(|at| now.since(*at) >= REPEATED_AFTER);
+        if is_due {
+            self.reported.insert(node, now);
+        }
+        is_due
+    }
+}
+
+/// The chunk that removes these connections from the state.
+pub(crate) fn cancellation(cancelled: Vec<ConnectionId>) -> Chunk {
+    let ids: Vec<u8> = cancelled.iter().flat_map(|connection| connection.0.to_le_bytes()).collect();
+    Chunk { cancelled, ..Chunk::of(Directive::Cancel(&ids)) }
+}

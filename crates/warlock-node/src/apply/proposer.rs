@@ -1,0 +1,80 @@
+//! Submits this node's commands to the log in order, and remembers who waits for each submission.
+
+use std::collections::VecDeque;
+use std::mem;
+
+use warlock_paxos::{Instant, Span};
+
+use crate::api::roles::ToReplica;
+use crate::api::worker::{Chunk, ConnectionId};
+use crate::apply::held_back::HeldBack;
+
+/// Once this many bytes of commands are undecided, further commands are held back.
+const PENDING_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// The commands of this node that have not been applied or refused yet.
+#[derive(Debug)]
+pub(crate) struct Proposer {
+    /// How long a command may take before it gets an error.
+    timeout: Span,
+    held_back: HeldBack,
+    /// Open submissions in order: the ticket, the length of the commands, and their callers.
+    pending: VecDeque<(u64, usize, Chunk)>,
+    pending_bytes: usize,
+    next_ticket: u64,
+}
+
+impl Proposer {
+    pub(crate) fn new(timeout: Span) -> Self {
+        let (held_back, pending) = (HeldBack::default(), VecDeque::new());
+        Self { timeout, held_back, pending, pending_bytes: 0, next_ticket: 1 }
+    }
+
+    /// Queues a chunk behind all earlier ones.
+    pub(crate) fn enqueue(&mut self, now: Instant, chunk: Chunk) {
+        self.held_back.push(now.after(self.timeout), chunk);
+    }
+
+    /// Cancels the queued commands of a client that hung up while there was no master.
+    pub(crate) fn note_hung_up(&mut self, worker: usize, connection: ConnectionId) {
+        self.held_back.note_hung_up(worker, connection);
+    }
+
+    /// Submits the next queued chunk, unless it must wait for a master or for earlier submissions.
+    pub(crate) fn submit_next(&mut self, now: Instant, has_master: bool) -> Option<ToReplica> {
+        if self.pending_bytes > PENDING_BYTES_MAX {
+            return None;
+        }
+        let (deadline, chunk) = self.held_back.pop(now, has_master, self.timeout)?;
+        Some(self.submit(chunk, deadline))
+    }
+
+    /// Submits a chunk ahead of the queue, under [`Self::next_ticket`].
+    pub(crate) fn submit(&mut self, mut chunk: Chunk, deadline: Instant) -> ToReplica {
+        let ticket = self.next_ticket;
+        self.next_ticket += 1;
+        let commands = mem::take(&mut chunk.entries);
+        self.pending_bytes += commands.len();
+        self.pending.push_back((ticket, commands.len(), chunk));
+        ToReplica::Submit { ticket, commands: commands.into(), deadline }
+    }
+
+    /// Closes a submission that was decided or has failed, and returns its callers.
+    ///
+    /// # Panics
+    /// If tickets are resolved out of order (P5).
+    pub(crate) fn resolve(&mut self, ticket: u64) -> Chunk {
+        let (front, bytes, chunk) = self.pending.pop_front().expect("every ticket has a chunk");
+        assert!(front == ticket, "P5: ticket {ticket} resolved before {front}");
+        self.pending_bytes -= bytes;
+        chunk
+    }
+
+    pub(crate) const fn next_ticket(&self) -> u64 {
+        self.next_ticket
+    }
+
+    pub(crate) const fn timeout(&self) -> Span {
+        self.timeout
+    }
+}

@@ -1,0 +1,191 @@
+//! Decides where each batch is applied: inline, or on a thread of its own if it may take long.
+
+use warlock_paxos::{FeatureVersion, Instant, LogTime, Slot, Span};
+use warlock_store::{Applier, Reader, Replaced, Restored};
+use warlock_wal::SnapshotMeta;
+
+use crate::apply::machine::{Decided, Machine, Work};
+
+/// A batch that takes longer delays heartbeats. Most take a tenth of this.
+pub(crate) const SLOW_BATCH: Span = Span::from_millis(5);
+
+/// For this long after a slow batch, no batch is applied inline.
+const SLOW_LASTS: Span = Span::from_millis(1000);
+
+/// A master whose backing Redis takes longer for one batch transfers its leadership.
+const REDIS_PATIENCE: Span = Span::from_millis(1500);
+
+/// Fuel that inline scripts get for each byte that a short batch may have: about 2 ms in all.
+const FUEL_PER_BYTE: u64 = 2;
+
+const BUSY: &str = "P5: the replica waits for a batch that is being applied";
+
+/// Owns the state machine, and lends it out with each batch.
+#[derive(Debug)]
+pub(crate) struct BatchRunner {
+    /// `None` while a batch is being applied.
+    machine: Option<Box<Machine>>,
+    /// When the running batch was given to another thread.
+    busy_since: Option<Instant>,
+    /// The first slot that is not applied.
+    applied: Slot,
+    /// The newest feature version of this program.
+    supported: FeatureVersion,
+    /// The log needs a newer program, so the node is about to stop.
+    is_outdated: bool,
+    /// Length in bytes from which a batch is not applied inline.
+    long_batch: usize,
+    /// No batch is applied inline until then.
+    slow_until: Option<Instant>,
+    /// The earliest expiry of a key, as last reported to the leader.
+    expiry: Option<u64>,
+    /// The log on disk ends here, and is still being applied.
+    replay_end: Option<Slot>,
+    /// When the log on disk had been applied.
+    recovered: Option<Instant>,
+}
+
+impl BatchRunner {
+    /// Starts with a `machine` that has applied every slot below `applied`.
+    pub(crate) fn new(
+        machine: Machine,
+        applied: Slot,
+        supported: FeatureVersion,
+        long_batch: usize,
+    ) -> Self {
+        Self {
+            machine: Some(Box::new(machine)),
+            busy_since: None,
+            applied,
+            supported,
+            is_outdated: false,
+            long_batch,
+            slow_until: None,
+            expiry: None,
+            replay_end: None,
+            recovered: None,
+        }
+    }
+
+    /// Checks the feature version of the next batch. Returns the reason to stop the node if this
+    /// program does not know it: guessing what the commands mean would make the state diverge.
+    pub(crate) fn check_version(&mut self, version: FeatureVersion) -> Option<String> {
+        let is_news = !self.is_outdated && version > self.supported;
+        self.is_outdated |= is_news;
+        is_news.then(|| outdated(version, self.supported))
+    }
+
+    /// Applies as much of a batch as is safe inline. If the work is incomplete afterwards, the
+    /// runner [is busy](Self::busy_since) and another thread must run the rest.
+    pub(crate) fn start(&mut self, now: Instant, decided: Decided, store: &Reader) -> Work {
+        let mut machine = self.machine.take().expect(BUSY);
+        machine.is_repeating = self.recovered.is_none();
+        let is_slow = self.slow_until.is_some_and(|until| now < until);
+        let long_batch = if is_slow { 0 } else { self.long_batch };
+        let short = store.keep_short();
+        let is_long =
+            short.is_none() || store.has_engine() || machine.is_long(&decided.batch, long_batch);
+        let mut work = Work::new(machine, decided);
+        let is_applied = match self.recovered {
+            // A backing Redis may fail, or stall for any length of time.
+            _ if store.has_redis() => false,
+            Some(_) => {
+                !is_long && work.run_with(Some(FUEL_PER_BYTE.saturating_mul(long_batch as u64)))
+            }
+            // During recovery there is nothing that a long batch could delay.
+            None => work.run_with(None),
+        };
+        self.busy_since = (!is_applied).then_some(now);
+        work
+    }
+
+    /// Takes the machine back after `slot`. Returns when the batch was given to another thread,
+    /// if it was.
+    pub(crate) fn finish(&mut self, machine: Box<Machine>, slot: Slot) -> Option<Instant> {
+        (self.machine, self.applied) = (Some(machine), slot.next());
+        self.busy_since.take()
+    }
+
+    /// Replaces the state by that of a snapshot, and returns the old one to be freed elsewhere.
+    pub(crate) fn install(&mut self, meta: &SnapshotMeta, restored: Restored) -> Replaced {
+        let replaced = self.machine().applier().install(restored);
+        self.machine().restored(meta.log_time);
+        self.applied = meta.slot;
+        replaced
+    }
+
+    /// Records how long an inline batch took. The cost of a command cannot always be predicted, so
+    /// after a slow batch none is applied inline for a while.
+    pub(crate) fn note_pace(&mut self, now: Instant, took: Span) {
+        if took > SLOW_BATCH {
+            self.slow_until = Some(now.after(SLOW_LASTS));
+        }
+    }
+
+    /// Records where the log on disk ends. Returns whether all of it is applied.
+    pub(crate) fn note_replayed(&mut self, end: Slot) -> bool {
+        self.replay_end = Some(end).filter(|end| self.applied < *end);
+        self.replay_end.is_none()
+    }
+
+    pub(crate) const fn note_recovered(&mut self, now: Instant) {
+        self.recovered = Some(now);
+    }
+
+    /// The earliest expiry of a key, if it has changed since the last call.
+    pub(crate) fn changed_expiry(&mut self) -> Option<Option<LogTime>> {
+        let expiry = self.machine().applier().next_deadline_us();
+        let has_changed = std::mem::replace(&mut self.expiry, expiry) != expiry;
+        has_changed.then(|| expiry.map(LogTime::from_micros))
+    }
+
+    /// The state machine. Panics while a batch is being applied.
+    pub(crate) fn machine(&mut self) -> &mut Machine {
+        self.machine.as_mut().expect(BUSY)
+    }
+
+    /// The store, unless a batch is being applied.
+    pub(crate) fn applier(&mut self) -> Option<&mut Applier> {
+        self.machine.as_mut().map(|machine| machine.applier())
+    }
+
+    /// Whether a backing Redis is still being filled, or has stalled. Such a node should not lead:
+    /// a master decides no more than it applies, and the backends of its peers may be healthy.
+    pub(crate) fn is_stalled(&self, now: Instant, store: &Reader) -> bool {
+        let is_stuck = self.busy_since.is_some_and(|since| now.since(since) > REDIS_PATIENCE);
+        (is_stuck || self.replay_end.is_some()) && store.has_redis()
+    }
+
+    pub(crate) const fn applied(&self) -> Slot {
+        self.applied
+    }
+
+    /// Since when another thread has the state machine.
+    pub(crate) const fn busy_since(&self) -> Option<Instant> {
+        self.busy_since
+    }
+
+    pub(crate) const fn supported(&self) -> FeatureVersion {
+        self.supported
+    }
+
+    pub(crate) const fn is_outdated(&self) -> bool {
+        self.is_outdated
+    }
+
+    pub(crate) const fn replay_end(&self) -> Option<Slot> {
+        self.replay_end
+    }
+
+    pub(crate) const fn recovered(&self) -> Option<Instant> {
+        self.recovered
+    }
+}
+
+/// The message for a log or snapshot whose feature version is too new for this program.
+#[must_use]
+pub fn outdated(in_force: FeatureVersion, known: FeatureVersion) -> String {
+    format!(
+        "the cluster is at {in_force}, and this program supports only {known}: upgrade this node"
+    )
+}

@@ -1,0 +1,92 @@
+//! Requests of workers that wait for the cluster: read indexes and `WAIT`.
+
+use std::collections::BTreeMap;
+
+use warlock_paxos::{Instant, NodeId, Slot};
+
+use crate::api::worker::{Answer, ConnectionId};
+use crate::health::overview::Overview;
+
+/// Maps the replica's read tickets to the workers that asked, and to their own tickets.
+#[derive(Debug, Default)]
+pub(crate) struct ReadTickets {
+    open: BTreeMap<u64, (usize, u64)>,
+    last: u64,
+}
+
+impl ReadTickets {
+    /// Returns the ticket under which to ask the replica.
+    pub(crate) fn open(&mut self, worker: usize, ticket: u64) -> u64 {
+        self.last += 1;
+        self.open.insert(self.last, (worker, ticket));
+        self.last
+    }
+
+    /// Returns the worker to answer, and the answer.
+    pub(crate) fn close(&mut self, read: u64, allowed: bool) -> Option<(usize, Answer)> {
+        let (worker, ticket) = self.open.remove(&read)?;
+        Some((worker, Answer::Indexed { ticket, allowed }))
+    }
+}
+
+/// A client that waits until `replicas` followers hold every slot below `slot`.
+#[derive(Debug)]
+pub(crate) struct Wait {
+    pub(crate) worker: usize,
+    pub(crate) connection: ConnectionId,
+    pub(crate) slot: Slot,
+    pub(crate) replicas: u64,
+    pub(crate) deadline: Option<Instant>,
+}
+
+/// How far the log of each node reaches, and the clients that wait for it to advance.
+#[derive(Debug, Default)]
+pub(crate) struct Replication {
+    held: BTreeMap<NodeId, Slot>,
+    waits: Vec<Wait>,
+}
+
+impl Replication {
+    /// Replaces the watermarks of all nodes.
+    pub(crate) fn note_held(&mut self, held: impl IntoIterator<Item = (NodeId, Slot)>) {
+        self.held = held.into_iter().collect();
+    }
+
+    pub(crate) fn wait(&mut self, wait: Wait) {
+        self.waits.push(wait);
+    }
+
+    /// Drops the wait of a closed connection.
+    pub(crate) fn forget(&mut self, worker: usize, connection: ConnectionId) {
+        self.waits.retain(|wait| (wait.worker, wait.connection) != (worker, connection));
+    }
+
+    /// Removes the waits that are satisfied or overdue, and returns their workers and answers.
+    pub(crate) fn take_due(&mut self, now: Instant, overview: &Overview) -> Vec<(usize, Answer)> {
+        let master = overview.master().map_or(overview.local(), |ballot| ballot.node);
+        let mut answers = Vec::new();
+        self.waits.retain(|wait| {
+            let holds = |(node, held): &(&NodeId, &Slot)| **node != master && **held >= wait.slot;
+            // An applied slot was accepted by a quorum, of which at most one is the master.
+            let replicas = self.held.iter().filter(holds).count().max(overview.voters() / 2) as u64;
+            let is_due = replicas >= wait.replicas || wait.deadline.is_some_and(|at| at <= now);
+            if is_due {
+                answers.push((wait.worker, Answer::Held { connection: wait.connection, replicas }));
+            }
+            !is_due
+        });
+        answers
+    }
+
+    /// The watermarks of the other voters that are reachable.
+    pub(crate) fn voters(
+        &self,
+        now: Instant,
+        overview: &Overview,
+    ) -> impl Iterator<Item = (NodeId, Slot)> {
+        self.held.iter().map(|(&node, &slot)| (node, slot)).filter(move |&(node, _)| {
+            let is_other_voter = overview.membership().is_voter(node) && node != overview.local();
+            is_other_voter && overview.answers(now, node)
+        })
+    }
+}

@@ -1,0 +1,184 @@
+//! Detects a full disk or full memory before a write can fail.
+//!
+//! The node reserves disk space for the next log files, and for the snapshot that makes the older
+//! ones obsolete. While the reserve is complete, no acknowledged write can fail for lack of space.
+//! Once it is not, the node reports a shortage, and the cluster accepts only what it can commit
+//! without this node or what needs no space. The log never uses the snapshot's share: it waits,
+//! because only a snapshot frees space.
+//!
+//! Memory use is computed from the contents of the state alone. Nodes with the same limit therefore
+//! reach it together, and none fails first.
+
+use std::mem;
+
+use warlock_paxos::{Instant, Shortage, Span};
+use warlock_store::{Applier, Directive};
+
+use crate::api::worker::Chunk;
+use crate::util::throttle::LogThrottle;
+
+/// How often the reserve is renewed.
+const INTERVAL: Span = Span::from_millis(1_000);
+
+/// Bytes for all small files, and for the parts of a snapshot other than the state.
+const OTHERS_BYTES: u64 = 256 * 1024;
+
+/// The state may grow by the inverse of this fraction before clients learn that the disk is full.
+const GROWTH_SHARE: u64 = 8;
+
+/// A proposal of the limits that has had no effect is repeated after this long.
+pub(crate) const LIMIT_PATIENCE: Span = Span::from_millis(5_000);
+
+/// The disk reserve and the memory limit of a node.
+#[derive(Debug)]
+pub(crate) struct Capacity {
+    /// Bytes reserved for the next log files.
+    log_reserve: u64,
+    renew_at: Instant,
+    /// The size of the log on disk at the last renewal.
+    log_bytes: u64,
+    is_renewing: bool,
+    is_disk_short: bool,
+    /// The log has no space left and waits.
+    is_log_blocked: bool,
+    disk_log: LogThrottle,
+    memory_max: u64,
+    is_memory_full: bool,
+    memory_log: LogThrottle,
+    /// When this node, as master, last proposed its limits.
+    limits_proposed: Option<Instant>,
+}
+
+impl Capacity {
+    /// Both arguments are in bytes.
+    pub(crate) fn new(log_reserve: u64, memory_max: u64) -> Self {
+        Self {
+            log_reserve,
+            renew_at: Instant::from_nanos(0),
+            log_bytes: 0,
+            is_renewing: false,
+            is_disk_short: false,
+            is_log_blocked: false,
+            disk_log: LogThrottle::default(),
+            memory_max,
+            is_memory_full: false,
+            memory_log: LogThrottle::default(),
+            limits_proposed: None,
+        }
+    }
+
+    /// The bytes to reserve in all, and the snapshot's share of them, if a renewal is due. It is
+    /// due early when `log_bytes` has changed, as a new log file may have used part of the reserve.
+    pub(crate) fn renew_reserve(
+        &mut self,
+        now: Instant,
+        log_bytes: u64,
+        state_bytes: impl FnOnce() -> u64,
+    ) -> Option<(u64, u64)> {
+        if self.is_renewing || (now < self.renew_at && log_bytes == self.log_bytes) {
+            return None;
+        }
+        (self.log_bytes, self.is_renewing, self.renew_at) = (log_bytes, true, now.after(INTERVAL));
+        let state = state_bytes();
+        // The log grows with the state.
+        let snapshot = state + state / GROWTH_SHARE + self.log_reserve + OTHERS_BYTES;
+        Some((snapshot + self.log_reserve, snapshot))
+    }
+
+    /// Records the result of a renewal. Returns whether the shortage has changed.
+    pub(crate) fn note_reserved(&mut self, now: Instant, is_short: bool) -> bool {
+        self.is_renewing = false;
+        if is_short && self.disk_log.lasts(now) {
+            tracing::error!(
+                "the disk is full: cannot reserve space for the log and the next snapshot; free \
+                 space or enlarge the volume"
+            );
+        } else if !is_short && self.disk_log.ends() {
+            tracing::info!("the disk has free space again");
+        }
+        mem::replace(&mut self.is_disk_short, is_short) != is_short
+    }
+
+    /// Records that the log has no space left. Returns whether the shortage has changed.
+    pub(crate) const fn note_log_blocked(&mut self) -> bool {
+        self.is_log_blocked = true;
+        !mem::replace(&mut self.is_disk_short, true)
+    }
+
+    /// Records the start of a snapshot, which will free space for the log.
+    pub(crate) const fn note_snapshot(&mut self) {
+        self.is_log_blocked = false;
+    }
+
+    /// Records the bytes that the state uses. Returns whether the shortage has changed. Memory does
+    /// not become full while the next batches evict keys.
+    pub(crate) fn note_memory(&mut self, now: Instant, used: u64, is_evicting: bool) -> bool {
+        let is_full = used >= self.memory_max && (self.is_memory_full || !is_evicting);
+        if mem::replace(&mut self.is_memory_full, is_full) == is_full {
+            return false;
+        }
+        if is_full && self.memory_log.lasts(now) {
+            tracing::error!(
+                used,
+                memory_max = self.memory_max,
+                "the memory limit is reached: delete keys, or raise backend.memory_max on all nodes"
+            );
+        } else if !is_full && self.memory_log.ends() {
+            tracing::info!("memory use is below the limit again");
+        }
+        true
+    }
+
+    /// The proposal that puts the master's limits into the state, if they differ from those in it.
+    /// They go through the log so that all replicas refuse the same commands.
+    pub(crate) fn propose_limits(
+        &mut self,
+        now: Instant,
+        state: &Applier,
+        lacks_room: bool,
+    ) -> Option<Chunk> {
+        let known = state.memory_max().unwrap_or(u64::MAX);
+        if (known, state.lacks_room()) == (self.memory_max, lacks_room) {
+            self.limits_proposed = None;
+            return None;
+        }
+        if self.limits_proposed.is_some_and(|at| now.since(at) < LIMIT_PATIENCE) {
+            return None;
+        }
+        self.limits_proposed = Some(now);
+        let limits = self.memory_max.to_le_bytes().into_iter().chain(lacks_room.then_some(1));
+        Some(Chunk::of(Directive::Limit(&limits.collect::<Vec<u8>>())))
+    }
+
+    /// The resource that has run out, if any.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        let disk = self.is_disk_short.then_some(Shortage::Disk);
+        disk.or(self.is_memory_full.then_some(Shortage::Memory))
+    }
+
+    /// Whether the disk is nearly full.
+    pub(crate) const fn is_disk_short(&self) -> bool {
+        self.is_disk_short
+    }
+
+    /// Whether a snapshot would free needed space, when the log takes `log_bytes` on the disk.
+    pub(crate) const fn wants_snapshot(&self, log_bytes: u64) -> bool {
+        self.is_disk_short && (self.is_log_blocked || log_bytes > self.log_reserve / 2)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_is_full_from_the_limit_until_use_drops_below_it() {
+        let (mut capacity, now) = (Capacity::new(0, 100), Instant::from_nanos(0));
+        assert!(!capacity.note_memory(now, 99, false) && !capacity.note_memory(now, 100, true));
+        assert_eq!(capacity.shortage(), None);
+        assert!(capacity.note_memory(now, 100, false) && !capacity.note_memory(now, 101, false));
+        assert!(!capacity.note_memory(now, 100, true));
+        assert_eq!(capacity.shortage(), Some(Shortage::Memory));
+        assert!(capacity.note_memory(now, 99, true) && capacity.shortage().is_none());
+    }
+}
