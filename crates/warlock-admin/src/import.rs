@@ -33,9 +33,9 @@ use tokio::time::interval;
 
 use self::progress::{Phase, Progress};
 use self::report::Report;
-use crate::arguments::{Arguments, Import};
-use crate::failure::{Failure, Kind};
+use crate::cli::{Arguments, Import};
 use crate::output::Output;
+use crate::output::failure::{Failure, Kind};
 
 /// Time between two updates of the progress.
 const TICK: Duration = Duration::from_millis(200);

@@ -2,25 +2,18 @@
 //!
 //! `warlock-admin`: looks at a cluster and operates it, with nothing but the public protocol.
 
-mod arguments;
-mod backup;
-mod changes;
+mod cli;
+mod cluster;
 mod commands;
-mod failure;
 mod import;
-mod locks;
 mod manual;
 mod output;
-mod reply;
-mod status;
-mod survey;
-mod upgrade;
 
 use std::process::ExitCode;
 
 use clap::Parser;
 
-use crate::arguments::Arguments;
+use crate::cli::Arguments;
 use crate::output::Output;
 
 fn main() -> ExitCode {

@@ -10,7 +10,7 @@ use warlock_resp::Value;
 use super::connection::{Connection, Requests, bytes, is_timeout};
 use super::endpoint::Endpoint;
 use super::limits::{PAUSE, REPLY_TIMEOUT};
-use crate::failure::{Failure, Kind};
+use crate::output::failure::{Failure, Kind};
 
 /// A connection to one node, and the addresses of the others.
 pub(super) struct Cluster {

@@ -12,7 +12,7 @@ use super::endpoint::Endpoint;
 use super::limits::{DATABASES, NEAR_MS};
 use super::progress::Progress;
 use super::writer::{Purpose, Writer};
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// By so much deadlines are moved: 557 years.
 const SHIFT_MS: u64 = 1 << 44;

@@ -4,7 +4,7 @@ use warlock_resp::Value;
 
 use super::connection::{Requests, bytes, items, parse};
 use super::limits::PAGE_KEYS;
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// The source or the cluster.
 pub(super) trait Endpoint {

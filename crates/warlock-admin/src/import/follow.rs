@@ -12,7 +12,7 @@ use super::source::Source;
 use super::spool::Spool;
 use super::writer::{Purpose, Writer};
 use super::{read_failed, refusal};
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// The cluster is level if it has within this time what the source had.
 const LEVEL_WITHIN: Duration = Duration::from_secs(1);

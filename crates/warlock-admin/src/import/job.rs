@@ -23,8 +23,8 @@ use super::source::{Replication, Source, line};
 use super::spool::Spool;
 use super::writer::Writer;
 use super::{now_ms, read_failed, refusal, verify};
-use crate::arguments::Import;
-use crate::failure::{Failure, Kind};
+use crate::cli::Import;
+use crate::output::failure::{Failure, Kind};
 
 /// Runs the import. `report` records how far it got, even after a failure.
 pub(super) fn run(

@@ -8,7 +8,7 @@ use super::progress::Progress;
 use super::report::Reason;
 use super::rewrite::{Piece, rewrite};
 use super::writer::{Purpose, Writer};
-use crate::failure::{Failure, Kind};
+use crate::output::failure::{Failure, Kind};
 
 /// Receives decoded events, and passes commands to a writer.
 pub(super) struct Loader<'a> {

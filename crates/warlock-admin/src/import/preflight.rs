@@ -8,8 +8,8 @@ use super::endpoint::Endpoint;
 use super::report::counted;
 use super::source::Source;
 use super::writer::{MARKER, MARKER_DATABASE};
-use crate::arguments::Import;
-use crate::failure::{Failure, Kind};
+use crate::cli::Import;
+use crate::output::failure::{Failure, Kind};
 
 /// Refuses a cluster that would lose its own keys or the imported ones.
 pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Result<(), Failure> {

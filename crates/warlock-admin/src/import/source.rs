@@ -10,8 +10,8 @@ use warlock_resp::Value;
 use super::connection::{Connection, Requests, bytes};
 use super::endpoint::Endpoint;
 use super::limits::{READ_LENGTH, SOURCE_TIMEOUT};
-use crate::arguments::host_and_port;
-use crate::failure::{Failure, Kind};
+use crate::cli::host_and_port;
+use crate::output::failure::{Failure, Kind};
 
 /// The source server. It does not implement `Debug`, because it holds a password.
 pub(super) struct Source {

@@ -16,7 +16,7 @@ use super::now_ms;
 use super::progress::{Phase, Progress};
 use super::report::{Comparison, Reason};
 use super::writer::{MARKER, MARKER_DATABASE};
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// Comparisons of a key before it counts as different: it may be just expiring, or in transit in an
 /// import with `--follow`.

@@ -22,7 +22,7 @@ use super::limits::{
     REQUEST_LENGTH,
 };
 use super::report::{Reason, Tally};
-use crate::failure::{Failure, Kind};
+use crate::output::failure::{Failure, Kind};
 
 /// The marker, which is there as long as an import runs.
 pub(super) const MARKER: &[u8] = b"warlock-admin:import";

@@ -1,5 +1,10 @@
 //! What each action asks the node, and how it shows the answer.
 
+mod backup;
+pub(crate) mod locks;
+pub(crate) mod membership;
+pub(crate) mod upgrade;
+
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -11,18 +16,16 @@ use serde_json::json;
 use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Options, Value};
 
-use crate::arguments::{Action, Arguments};
-use crate::backup::{backup, verify};
-use crate::changes::{Membership, Operator};
-use crate::failure::{Failure, Kind};
+use crate::cli::{Action, Arguments};
+use crate::cluster::status::{Health, Judged, Members, Node, Status, known};
+use crate::cluster::survey::{SETTLING_MAX, brief, survey};
+use crate::commands::backup::{backup, verify};
+use crate::commands::membership::{Membership, Operator};
 use crate::import::import;
-use crate::locks;
 use crate::manual::{self, completions};
 use crate::output::Output;
-use crate::reply;
-use crate::status::{Health, Judged, Members, Node, Status, known};
-use crate::survey::{SETTLING_MAX, brief, survey};
-use crate::upgrade;
+use crate::output::failure::{Failure, Kind};
+use crate::output::reply;
 
 /// Longest wait for one node to accept a connection: within one question, others have their chance.
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_millis(500);

@@ -1,12 +1,15 @@
 //! Where results, progress and complaints go.
 
+pub(crate) mod failure;
+pub(crate) mod reply;
+
 use std::env;
 use std::io::{self, IsTerminal, Write};
 
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// Results on stdout, everything else on stderr.
 #[derive(Clone, Copy, Debug)]

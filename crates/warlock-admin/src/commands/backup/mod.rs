@@ -13,9 +13,9 @@ use warlock_client::{Client, Command, Error, Options, Value};
 use warlock_node::{Backup, BackupError};
 use warlock_wal::FsFile;
 
-use crate::failure::{Failure, Kind};
+use crate::cluster::status::Status;
 use crate::output::Output;
-use crate::status::Status;
+use crate::output::failure::{Failure, Kind};
 
 /// Parts that are asked for at a time, so that nothing waits for the way there and back.
 const PARTS_IN_FLIGHT: usize = 4;

@@ -11,10 +11,10 @@ use clap::Subcommand;
 use serde_json::json;
 use warlock_client::{Claim, Client, LockInfo, SessionInfo};
 
-use crate::arguments::duration;
+use crate::cli::duration;
 use crate::commands::one_that_serves;
-use crate::failure::Failure;
 use crate::output::Output;
+use crate::output::failure::Failure;
 
 const LOCK_EXAMPLES: &str = "\
 Examples:

@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 
-use crate::locks::LockAction;
-use crate::upgrade::UpgradeAction;
+use crate::commands::locks::LockAction;
+use crate::commands::upgrade::UpgradeAction;
 
 /// Deadline of a command that names none.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,12 +6,12 @@ use serde::Serialize;
 use serde_json::json;
 use warlock_client::{Client, Command, Options};
 
-use crate::changes::Operator;
+use crate::cluster::status::{Node, Status, known};
+use crate::cluster::survey::{SETTLING_MAX, survey};
+use crate::commands::membership::Operator;
 use crate::commands::{describe, one_that_serves};
-use crate::failure::{Failure, Kind};
 use crate::output::Output;
-use crate::status::{Node, Status, known};
-use crate::survey::{SETTLING_MAX, survey};
+use crate::output::failure::{Failure, Kind};
 
 /// The feature version of release 0.1.0, which does not report one.
 const UNREPORTED: u32 = 1;

@@ -16,8 +16,8 @@ use warlock_client::{Client, Error, Guard, Loss, Options, Session};
 
 use super::Wish;
 use super::watch::Watch;
-use crate::failure::{Failure, Kind};
 use crate::output::Output;
+use crate::output::failure::{Failure, Kind};
 
 /// The program is killed when one part in this many of the TTL is left: dying takes time too.
 const KILL_PARTS: u32 = 20;

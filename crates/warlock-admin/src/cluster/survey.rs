@@ -6,10 +6,10 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Options};
 
-use crate::changes::Membership;
+use crate::cluster::status::Status;
 use crate::commands::describe;
-use crate::failure::Failure;
-use crate::status::Status;
+use crate::commands::membership::Membership;
+use crate::output::failure::Failure;
 
 /// A node that has just started may not have been heard by the others for so long.
 pub(crate) const SETTLING_MAX: Duration = Duration::from_millis(500);

@@ -9,11 +9,11 @@ use serde_json::json;
 use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Options, Value};
 
-use crate::arguments::Consent;
-use crate::failure::{Failure, Kind};
+use crate::cli::Consent;
+use crate::cluster::status::{Node, Status};
+use crate::cluster::survey::{SETTLING_MAX, survey};
 use crate::output::Output;
-use crate::status::{Node, Status};
-use crate::survey::{SETTLING_MAX, survey};
+use crate::output::failure::{Failure, Kind};
 
 /// Pause between two looks at what is under way.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -361,7 +361,7 @@ impl<'a> Operator<'a> {
     /// A word that differs from start to start of the node that is asked.
     async fn start_of_node(&self) -> Result<String, Failure> {
         let value = self.ask(&Command::new("INFO").arg("server")).await?;
-        let text = crate::reply::raw(&value);
+        let text = crate::output::reply::raw(&value);
         let text = String::from_utf8_lossy(&text);
         let id = text.lines().find_map(|line| line.trim().strip_prefix("run_id:"));
         id.map(str::to_owned).ok_or_else(|| Failure::not_understood("INFO"))
