@@ -30,12 +30,13 @@ use std::{io, thread};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio::time::interval;
+use warlock_errors::ErrorCode;
 
 use self::progress::{Phase, Progress};
 use self::report::Report;
 use crate::cli::{Arguments, Import};
 use crate::output::Output;
-use crate::output::failure::{Failure, Kind};
+use crate::output::failure::Failure;
 
 /// Time between two updates of the progress.
 const TICK: Duration = Duration::from_millis(200);
@@ -83,35 +84,39 @@ pub(crate) async fn import(
 }
 
 fn interrupted(phase: Phase) -> Failure {
-    let (kind, message, next) = match phase {
-        Phase::Preparing => (Kind::Refused, "interrupted; nothing was changed", "begin again"),
-        Phase::Verifying => {
-            (Kind::TimedOut, "interrupted while comparing", "compare again with --verify-only")
+    let (code, message, next) = match phase {
+        Phase::Preparing => {
+            (ErrorCode::ImportFailed, "interrupted; nothing was changed", "Begin again.")
         }
+        Phase::Verifying => (
+            ErrorCode::TimedOut,
+            "interrupted while comparing",
+            "Compare again with --verify-only.",
+        ),
         Phase::Copying | Phase::CatchingUp | Phase::Level | Phase::Draining | Phase::Finishing => (
-            Kind::Unknown,
+            ErrorCode::Unknown,
             "interrupted; the cluster holds a part of the data",
-            "empty it with `exec FLUSHALL` and the same --addr, and import again",
+            "Empty it with `exec FLUSHALL` and the same --addr, and import again.",
         ),
     };
-    Failure { kind, message: message.to_owned(), next }
+    Failure { code, message: message.to_owned(), next }
 }
 
 /// The source or the cluster rejected a command that the import needs.
 fn refusal(what: &str, text: &str) -> Failure {
     Failure {
-        kind: Kind::Refused,
+        code: ErrorCode::ImportFailed,
         message: format!("{what} failed: {text}"),
-        next: "check that source and cluster are up, and that the source's user may read all keys",
+        next: "Check that source and cluster are up, and that the source's user may read all keys.",
     }
 }
 
 /// Reading the file or the replication stream failed.
 fn read_failed(error: &io::Error) -> Failure {
     Failure {
-        kind: Kind::Refused,
+        code: ErrorCode::ImportFailed,
         message: format!("cannot read the source: {error}"),
-        next: "import again, into an empty cluster; the log of the source may show the cause",
+        next: "Import again, into an empty cluster; the log of the source may show the cause.",
     }
 }
 

@@ -1,11 +1,21 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! `warlock-admin`: looks at a cluster and operates it, with nothing but the public protocol.
+//! `warlock-admin` inspects and operates a cluster, using only the public protocol.
+//!
+//! Each module imports only modules below it in this list:
+//!
+//! - `commands`: one function for each subcommand.
+//! - `import`: copies data from Redis.
+//! - `cluster`: queries the nodes, finds the master, and judges the cluster's health.
+//! - `output`: results, progress and failures, as text or JSON.
+//! - `cli`: the command line.
+//! - `manual`: manual pages and completions; shared with `warlockd`.
 
 mod cli;
 mod cluster;
 mod commands;
 mod import;
+#[path = "../../warlock-server/src/cli/manual.rs"]
 mod manual;
 mod output;
 
@@ -23,11 +33,5 @@ fn main() -> ExitCode {
         .enable_all()
         .build()
         .expect("the system lets a process wait for sockets");
-    match runtime.block_on(commands::run(&arguments, &output)) {
-        Ok(status) => status,
-        Err(failure) => {
-            output.fail(&failure);
-            failure.kind.exit_code()
-        }
-    }
+    runtime.block_on(commands::run(&arguments, &output)).unwrap_or_else(|it| output.fail(&it))
 }

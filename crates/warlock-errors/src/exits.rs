@@ -14,7 +14,7 @@ catalogue! {
 }
 
 catalogue! {
-    /// Why `warlock-admin` exited.
+    /// Why `warlock-admin` exited. A cause starts with the subcommands to which it is limited.
     AdminExit: u8,
     "Exit status of warlock-admin" {
         /// The command was refused. Nothing was changed.
@@ -23,25 +23,25 @@ catalogue! {
         Usage = 2 => "See `warlock-admin --help`.",
         /// No node can be reached. Nothing was changed.
         CannotConnect = 3 => "Check `--addr`, and that the node runs.",
-        /// The command timed out, or its outcome is unknown. An import has copied part of the data.
+        /// The command timed out or was interrupted. It may have taken effect, an import in part.
         Unknown = 4 => "Check whether it took effect before you repeat it.",
-        /// `check`: a voter or a link has a problem, but the node can be stopped.
+        /// `check`: A voter or a link has a problem, but the node can be stopped.
         Degraded = 5 => "Find the problem with `warlock-admin status`.",
-        /// `check`: the cluster would stop without this node.
+        /// `check`: The cluster would stop without this node.
         NodeNeeded = 6 => "Keep the node running until the other voters are healthy.",
-        /// `check`, `status`, `backup`: the cluster has no master.
+        /// `check`, `status`, `backup`: The cluster has no master.
         NoMaster = 7 => "Start the nodes that are down.",
-        /// `check`: the cluster rejects writes. Too few nodes have free space or working disks.
+        /// `check`: The cluster rejects writes. Too few nodes have free space or working disks.
         RejectsWrites = 8 => "Free space, or repair the disks.",
-        /// `import`: something was skipped.
+        /// `import`: Something was skipped.
         ImportIncomplete = 9 => "The summary lists what was skipped and why.",
-        /// `import`: verification found differences.
+        /// `import`: Verification found differences.
         ImportDiffers = 10 => "The summary lists the differences.",
-        /// `lock`: others held the lock for all of `--wait`. The program did not run.
+        /// `lock`: Others held the lock for all of `--wait`. The program did not run.
         LockBusy = 11 => "Retry, or raise `--wait`.",
-        /// `lock`: the lock was lost or could not be renewed. The program was stopped.
+        /// `lock`: The lock was lost or could not be renewed. The program was stopped.
         LockLost = 12 => "Check what the program left unfinished.",
-        /// `lock`: the program cannot be started.
+        /// `lock`: The program cannot be started.
         ProgramNotStarted = 127 => "Check its path and permissions.",
     }
 }

@@ -165,10 +165,10 @@ fn an_operator_who_names_all_nodes_is_not_misled_by_one_that_is_cut_off() {
         let has_said = String::from_utf8_lossy(&output.stdout).contains(said);
         assert!(has_said && output.status.code() == Some(code), "{words:?}: {output:?}");
     };
-    expect(&["check"], 5, &format!("if n{cut} stops, the cluster goes on"));
+    expect(&["check"], 5, &format!("if n{cut} stops, the cluster keeps running"));
     expect(&["backup", &file], 0, "backup: cluster");
     expect(&["locks"], 0, "job");
-    expect(&["force-unlock", "job", "--reason", "stuck"], 0, "taken from its holder");
+    expect(&["force-unlock", "job", "--reason", "stuck"], 0, "taken from 1 holder");
 }
 
 #[test]

@@ -282,7 +282,7 @@ fn what_would_be_is_shown_and_nothing_done() {
         "{text}"
     );
     assert!(text.contains("must answer: 2 of n1 n2 n3, then 2 of "), "{text}");
-    assert!(text.contains("all would be needed afterwards"), "{text}");
+    assert!(text.contains("would be needed afterwards"), "{text}");
     let json: Json =
         serde_json::from_str(&done(cluster.node(2), &["--json", "leave", "--dry-run"])).unwrap();
     assert_eq!(json["after"]["voters"], serde_json::json!([1, 3]), "{json}");
@@ -310,7 +310,7 @@ fn a_node_that_is_reset_gets_everything_again() {
     cluster.node_mut(gone).kill();
     ledger.check(&mut cluster.clients());
     let text = refused(cluster.node(reset), &["reset"]);
-    assert!(text.contains("start the nodes that are down first"), "{text}");
+    assert!(text.contains("[reset-unsafe]"), "{text}");
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn what_would_lose_the_majority_is_refused_with_a_way_out() {
     });
     let text = refused(cluster.node(master), &["remove", &others[1].to_string()]);
     assert!(text.contains("of the new voters only 1 can be counted on, 2 are needed"), "{text}");
-    assert!(text.contains("start the nodes that are down, or first `remove`"), "{text}");
+    assert!(text.contains("Start the nodes that are down, or first `remove`"), "{text}");
     // The dead one may go: what is left is as good as before.
     done(cluster.node(master), &["remove", &others[0].to_string()]);
     cluster.node(others[1]).connect().ok(&["SET", "k", "v"]);

@@ -27,7 +27,7 @@ fn a_backup_replaces_no_file_and_a_damaged_one_is_told_from_a_good_one() {
     for field in ["cluster", "applied", "log_time_us", "date", "keys", "digest", "bytes", "node"] {
         assert!(!known[field].is_null() && known[field] == made[field], "{field}: {known}");
     }
-    assert!(refused(node, &["backup", file]).contains("is there already"));
+    assert!(refused(node, &["backup", file]).contains("[file-exists]"));
     let partial = fs::File::create(path.with_file_name("backup.partial")).unwrap();
     partial.lock().unwrap();
     let second = refused(node, &["backup", file, "--overwrite"]);

@@ -1,217 +1,122 @@
-//! The command line.
+//! The command line. The doc comments of the arguments are their `--help`.
 
+mod help;
+pub(crate) mod values;
+
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 
-use crate::commands::locks::LockAction;
-use crate::commands::upgrade::UpgradeAction;
+use self::help::with_exits;
 
-/// Deadline of a command that names none.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
-/// Deadline of `wait-ready` without `--timeout`.
-pub(crate) const TIMEOUT_READY: Duration = Duration::from_secs(30);
-
-/// Deadline without `--timeout` of what may have to copy all data.
-pub(crate) const TIMEOUT_COPY: Duration = Duration::from_secs(600);
-
-const EXAMPLES: &str = "\
-Examples:
-  warlock-admin status                          the cluster as the local node sees it
-  warlock-admin --addr 10.0.0.2:6379 status     ... as another node sees it
-  warlock-admin wait-ready --timeout 1m         in scripts, before the first request
-  warlock-admin --json status | jq .master      for programs; null: there is no master
-  warlock-admin remove n3 --dry-run             what a change would lead to
-  warlock-admin --addr new:6379 join n1:7379    a node that was just started joins
-  warlock-admin exec SET greeting \"hello\"       any command of the Redis protocol
-  warlock-admin lock nightly -- ./report.sh     a program, one run at a time
-  warlock-admin backup monday.backup            everything, while the cluster works
-  warlock-admin import redis://old:6379         everything that a Redis holds
-
-Exit status:
-  0  done
-  1  refused; nothing was changed
-  2  the command line is wrong
-  3  no node can be reached; nothing was changed
-  4  timed out, or it is unknown whether the command took effect
-  5  to 8: see `warlock-admin check --help`
-  9  and 10: see `warlock-admin import --help`
-  11 and 12: see `warlock-admin lock --help`";
-
-const CHECK_EXAMPLES: &str = "\
-Exit status:
-  0  every voter is well, and the node may be stopped
-  5  something is wrong with a voter or between two, and yet the node may be stopped
-  6  without the node the cluster would stop
-  7  the cluster is stopped: it has no master
-  8  the cluster takes no writes: too few nodes have room, or disks that work
-  others as for every command
-
-Examples:
-  warlock-admin check && sudo systemctl restart warlockd
-  warlock-admin --json check n3 | jq .can_stop";
-
-const REMOVE_EXAMPLES: &str = "\
-Examples:
-  warlock-admin remove n3 --dry-run             who must answer, and what is at risk
-  warlock-admin remove n3";
-
-const BACKUP_EXAMPLES: &str = "\
-Examples:
-  warlock-admin backup /backups/$(date +%F).backup
-  warlock-admin --json backup all.backup --overwrite | jq .applied
-  warlock-admin verify all.backup               is it whole, and what is in it?
-  warlockd restore all.backup --config w.toml   a new cluster that begins with it";
-
-const IMPORT_EXAMPLES: &str = "\
-Examples:
-  warlock-admin --addr new:6379 import dump.rdb
-  warlock-admin --addr new:6379 import redis://old:6379 --verify
-  REDISCLI_AUTH=secret warlock-admin --addr new:6379 import redis://old:6379 --follow
-
-To move an application while it runs:
-  1. import with --follow, and wait until it says \"level\"
-  2. stop what writes to Redis
-  3. press Ctrl-C (or send SIGTERM): it takes the last writes, and ends
-  4. start the application with the address of the cluster
-
-Exit status:
-  0  everything has arrived; what had expired does not count
-  4  it broke off, and the cluster holds a part of the data
-  9  something was skipped; the summary says what and why
-  10 the comparison found differences
-  others as for every command";
-
-const EXEC_EXAMPLES: &str = "\
-Examples:
-  warlock-admin exec GET greeting
-  warlock-admin exec SET job:7 me NX PX 30000
-  warlock-admin --json exec MGET a b             {\"reply\":[\"1\",null]}";
-
-const COMPLETIONS_EXAMPLES: &str = "\
-Examples:
-  source <(warlock-admin completions bash)      in this shell; or for every one of yours:
-  warlock-admin completions bash >~/.local/share/bash-completion/completions/warlock-admin
-  warlock-admin completions zsh >\"${fpath[1]}/_warlock-admin\"
-  warlock-admin completions fish >~/.config/fish/completions/warlock-admin.fish";
-
-/// Looks at a Warlock cluster and operates it.
+/// Inspect and operate a Warlock cluster.
 #[derive(Debug, Parser)]
-#[command(name = "warlock-admin", version = env!("VERSION_AND_COMMIT"), after_help = EXAMPLES)]
+#[command(name = "warlock-admin", version = env!("VERSION_AND_COMMIT"))]
+#[command(after_help = with_exits(help::MAIN, "warlock-admin", "0    Success."))]
 pub(crate) struct Arguments {
-    /// Node to ask; several with commas between them: the first that answers.
-    #[arg(
-        long,
-        global = true,
-        env = "WARLOCK_ADDR",
-        value_name = "HOST:PORT",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:6379",
-        value_parser = address
-    )]
+    /// Client address of a node. Of a comma-separated list, the first that responds is used.
+    #[arg(long, global = true, env = "WARLOCK_ADDR", default_value = "127.0.0.1:6379")]
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', value_parser = values::address)]
     pub(crate) addr: Vec<String>,
 
-    /// Print exactly one JSON object, for programs.
+    /// Print exactly one JSON object.
     #[arg(long, global = true)]
     pub(crate) json: bool,
 
-    /// Longest time for everything, such as 500ms, 5s or 2m; for an import, longest wait for a
-    /// side that does not answer [default: 5s; what changes the cluster, wait-ready and import:
-    /// 30s; join, reset and backup: 10m]. How long lock waits for its turn, --wait says.
-    #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
+    /// Time limit for the whole command, such as 500ms, 5s or 2m. For import, the longest wait for
+    /// a side that does not respond. For lock, --wait limits the time in the queue. The default is
+    /// 10m for join, reset and backup; 30s for other changes, wait-ready and import; else 5s.
+    #[arg(long, global = true, value_name = "TIME", value_parser = values::duration)]
     pub(crate) timeout: Option<Duration>,
 
     #[command(subcommand)]
     pub(crate) action: Action,
 }
 
-/// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {
-    /// Show whether the cluster serves, and how each of its nodes is.
+    /// Show the health of the cluster and of each node.
     ///
     /// The exit status is 7 if there is no master.
     Status,
-    /// Tell a script whether the cluster is well, and whether it can do without a node.
-    #[command(after_help = CHECK_EXAMPLES)]
+    /// Check whether the cluster is healthy and a node can be stopped.
+    #[command(after_help = with_exits(help::CHECK, "check", "0    All voters are healthy, and the \
+        node can be stopped."))]
     Check {
-        /// The node that is to stop, as n3 or 3 [default: the one that is asked].
-        #[arg(value_parser = node)]
+        /// The node to stop, as n3 or 3. The default is the node at --addr.
+        #[arg(value_parser = values::node)]
         node: Option<u16>,
     },
-    /// Show who belongs to the cluster, where, and how far it is behind the master.
+    /// List the members with their addresses and their lag behind the master.
     Members,
     /// Wait until the node can serve requests.
     WaitReady,
-    /// Show how far an upgrade of the cluster is, or make it final.
+    /// Show the progress of an upgrade, or make it final.
     #[command(subcommand)]
     Upgrade(UpgradeAction),
-    /// Show the digest of the node's state, and the slot it is of.
+    /// Show the digest of the node's state, and its slot.
     Digest,
-    /// Have the node join the cluster of which a member listens for peers there.
+    /// Add the node to a cluster.
     ///
-    /// The node asked (--addr) runs with an empty data directory and cluster.start = "join". It
-    /// gets a copy of the data first, and a vote once it holds what the others do.
+    /// The node at --addr must run with an empty data directory and cluster.start = "join". It
+    /// copies the data first, and becomes a voter when it has caught up.
     Join {
-        /// Address for peers of any member, such as node1:7379.
-        #[arg(value_name = "HOST:PORT", value_parser = peer_address)]
+        /// Peer address of any member, such as node1:7379.
+        #[arg(value_name = "HOST:PORT", value_parser = values::peer_address)]
         member: String,
-        /// Without a vote: it follows, and serves reads that may be old.
+        /// Join without a vote. An observer replicates the data and serves reads that may be stale.
         #[arg(long)]
         observer: bool,
     },
-    /// Take the node asked out of the cluster.
+    /// Remove the node at --addr from the cluster.
     ///
-    /// A master hands over first. The node stops when it is no member any more.
-    Leave {
-        #[command(flatten)]
-        consent: Consent,
-    },
-    /// Take a node out of the cluster, dead or alive.
+    /// A master transfers the leadership first. The node stops when it is no longer a member.
+    Leave(Consent),
+    /// Remove a node from the cluster, whether it is up or down.
     ///
-    /// It never takes part again with the same data directory, nor under the same number.
-    #[command(after_help = REMOVE_EXAMPLES)]
+    /// Its data directory and its node id can never be used again.
+    #[command(after_help = help::REMOVE)]
     Remove {
         /// The node, as n3 or 3.
-        #[arg(value_parser = node)]
+        #[arg(value_parser = values::node)]
         node: u16,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Give the vote of one node to another in one step.
+    /// Replace a voter with an observer in one step.
     ///
-    /// The old one leaves the cluster, so that it survives as many failures as before.
+    /// The old voter leaves the cluster, which tolerates as many failures as before.
     Replace {
-        /// The node that goes.
-        #[arg(value_parser = node)]
+        /// The voter to remove.
+        #[arg(value_parser = values::node)]
         old: u16,
-        /// An observer that holds what the others do.
-        #[arg(value_parser = node)]
+        /// An observer that has caught up.
+        #[arg(value_parser = values::node)]
         new: u16,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Give an observer a vote.
+    /// Make an observer a voter.
     Promote {
-        /// The node.
-        #[arg(value_parser = node)]
+        /// The observer, as n3 or 3.
+        #[arg(value_parser = values::node)]
         node: u16,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Have the others reach a node at another address.
+    /// Change the peer address of a node that has moved.
     ///
-    /// For a machine that has moved. Start the node with its data directory and the settings of its
-    /// new place first: the master looks for it there. It keeps its number and its vote. The others
-    /// must be a majority without it.
+    /// First start the node at the new address, with its data directory: the master checks that it
+    /// is there. It keeps its id and its vote. The other voters must form a majority without it.
     Readdress {
         /// The node, as n3 or 3.
-        #[arg(value_parser = node)]
+        #[arg(value_parser = values::node)]
         node: u16,
-        /// Its new address for peers, such as node3:7379.
-        #[arg(value_name = "HOST:PORT", value_parser = peer_address)]
+        /// Its new peer address, such as node3:7379.
+        #[arg(value_name = "HOST:PORT", value_parser = values::peer_address)]
         peer: String,
         #[command(flatten)]
         consent: Consent,
@@ -219,43 +124,44 @@ pub(crate) enum Action {
     /// Make another node the master.
     #[command(alias = "transfer_master")]
     TransferMaster {
-        /// The node [default: the fittest].
-        #[arg(value_parser = node)]
+        /// The new master, as n3 or 3. The default is the best candidate.
+        #[arg(value_parser = values::node)]
         node: Option<u16>,
     },
-    /// Have the node forget its data, and get all of it from the others again.
+    /// Discard the node's data, and copy it again from the other nodes.
     ///
-    /// What it promised stays, so that it goes on voting under its number. Refused while the others
-    /// could not do without it.
+    /// The node keeps its acceptor state, its id and its vote. The reset is refused while the other
+    /// nodes need its data.
     Reset,
-    /// Have the node take a snapshot, beside everything else that it does.
+    /// Start a snapshot in the background.
     Snapshot,
-    /// Copy everything that the cluster holds into a file.
+    /// Copy all data of the cluster into a file.
     ///
-    /// It is the state at one slot, with all that was acknowledged before the command began. A
-    /// follower takes it beside its work if there is one. The file is verified before it gets its
-    /// name. It holds all data, and nothing that would let anybody join the cluster.
+    /// The backup is the state at one slot, and includes every write that was acknowledged before
+    /// the command started. A follower provides it if possible. The file is verified before it gets
+    /// its name. It contains nothing that would let a node join the cluster.
     ///
-    /// Without a master it is what the node has that was asked, and the exit status is 7.
-    #[command(after_help = BACKUP_EXAMPLES)]
+    /// Without a master, the backup has the data of the node at --addr, and the exit status is 7.
+    #[command(after_help = help::BACKUP)]
     Backup {
-        /// Where to.
+        /// The file to write.
         file: PathBuf,
-        /// Replace the file if it is there.
+        /// Replace the file if it exists.
         #[arg(long)]
         overwrite: bool,
     },
-    /// Read a backup to its end, and say what is in it; asks no node.
+    /// Check a backup and show its contents, without contacting a node.
     Verify {
         /// A file that `backup` wrote.
         file: PathBuf,
     },
-    /// Fill the cluster from an RDB file, or from a Redis or Valkey that runs.
+    /// Import an RDB file, or the data of a running Redis or Valkey.
     ///
-    /// All databases arrive, with their times to live and values of any size, also if nodes fail
-    /// meanwhile. A server is asked for a copy as by a replica, and goes on serving; that copy
-    /// waits in TMPDIR. What cannot be taken is skipped, and named at the end.
-    #[command(after_help = IMPORT_EXAMPLES)]
+    /// The import copies all databases, with TTLs and values of any size, even if nodes fail
+    /// meanwhile. From a server it takes a copy as a replica does, and stores it in TMPDIR. The
+    /// server keeps serving. What cannot be imported is skipped, and listed at the end.
+    #[command(after_help = with_exits(help::IMPORT, "import", "0    Everything was imported, apart \
+        from expired keys."))]
     Import(Import),
     #[command(flatten)]
     Locks(LockAction),
@@ -264,45 +170,108 @@ pub(crate) enum Action {
     /// Send a command, and show the reply.
     ///
     /// The reply looks as in redis-cli: typed and quoted on a terminal, raw when piped.
-    #[command(after_help = EXEC_EXAMPLES)]
+    #[command(after_help = help::EXEC)]
     Exec {
         /// Name and arguments of the command.
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
-    /// Print what makes a shell complete this program's command line.
-    #[command(after_help = COMPLETIONS_EXAMPLES)]
+    /// Print a shell completion script.
+    #[command(after_help = help::COMPLETIONS)]
     Completions {
         /// The shell.
         shell: Shell,
     },
-    /// Write the manual pages.
+    /// Write the manual pages into a directory.
     #[command(hide = true)]
-    Man {
-        /// Where to.
-        directory: PathBuf,
-    },
+    Man { directory: PathBuf },
 }
 
-/// What to import, and how.
-#[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Import {
-    /// An RDB file, or a server as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT.
+#[derive(Clone, Copy, Debug, Subcommand)]
+pub(crate) enum UpgradeAction {
+    /// Show the feature version of the cluster, and the version that each node supports.
+    Status,
+    /// Put the new feature version into force, where cluster.upgrade is "manual".
     ///
-    /// Other users of this machine can read a command line: the password may be in REDISCLI_AUTH.
+    /// Every member must be up and run the new program. Afterwards no node can go back to the
+    /// earlier release.
+    Finish,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum LockAction {
+    /// Run a program while holding a lock.
+    ///
+    /// The program runs in its own process group, to which warlock-admin forwards signals. If the
+    /// lock cannot be renewed, the group gets SIGTERM, and SIGKILL a fifth of the TTL later, before
+    /// another client can get the lock. It gets SIGKILL at once if the lock is force-released, if
+    /// warlock-admin is killed, and when the program exits.
+    #[command(after_help = with_exits(help::LOCK, "lock", "The program's status, or 128 plus the \
+        signal that ended it. Otherwise:"))]
+    Lock(LockRequest),
+    /// List the holders and waiters of locks.
+    Locks {
+        /// Only the names that match, such as 'jobs:*'.
+        #[arg(default_value = "*")]
+        pattern: String,
+    },
+    /// List the sessions, with the number of locks that each holds and waits for.
+    Sessions,
+    /// Release a lock from all its holders.
+    ///
+    /// The next waiter gets the lock at once, possibly before the old holder has stopped. A free
+    /// lock is not an error; --json shows how many holders lost it.
+    ForceUnlock {
+        /// The name of the lock.
+        name: String,
+        /// The reason, which every node logs.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
+    /// Kill this process group when the input ends or the last deadline in it passes.
+    #[command(hide = true)]
+    LockWatch,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LockRequest {
+    /// The name of the lock.
+    pub(crate) name: String,
+    /// Share the lock with other holders that pass --shared.
+    #[arg(long, conflicts_with = "permits")]
+    pub(crate) shared: bool,
+    /// Allow up to N holders. All of them must pass the same N.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) permits: Option<u32>,
+    /// Longest wait in the queue, such as 5m, or 30 for seconds. 0 does not wait. The default is
+    /// no limit.
+    #[arg(long, value_name = "TIME", value_parser = values::wait)]
+    pub(crate) wait: Option<Duration>,
+    /// How long the lock stays held if this process dies. It survives an outage a third as long.
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = values::ttl)]
+    pub(crate) ttl: Duration,
+    /// The program and its arguments.
+    #[arg(last = true, required = true)]
+    pub(crate) command: Vec<OsString>,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Import {
+    /// An RDB file, or a server as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT. Other
+    /// users can read the command line, so prefer REDISCLI_AUTH for the password.
     pub(crate) source: String,
-    /// Go on with every write of the server, until Ctrl-C or SIGTERM.
+    /// Keep copying the server's writes until Ctrl-C or SIGTERM.
     #[arg(long)]
     pub(crate) follow: bool,
-    /// Accept a cluster that holds keys: those that the source has too are overwritten, and the
-    /// others stay and count as no difference.
+    /// Import into a cluster that has keys. Keys that the source also has are overwritten. The
+    /// others stay, and do not count as differences.
     #[arg(long)]
     pub(crate) replace: bool,
-    /// Read the server key by key, so that it does not fork; what is written meanwhile may be
-    /// missed. This is also what happens if it refuses replicas.
+    /// Read the server key by key, so that it does not fork. Concurrent writes may be missed. This
+    /// is also the fallback if the server refuses replicas.
     #[arg(long, conflicts_with = "follow")]
     pub(crate) scan: bool,
-    /// In the end compare type, contents and time to live of every key on both sides.
+    /// After the import, compare the type, contents and TTL of every key on both sides.
     #[arg(long)]
     pub(crate) verify: bool,
     /// Only compare, and change nothing.
@@ -310,31 +279,31 @@ pub(crate) struct Import {
     pub(crate) verify_only: bool,
 }
 
-/// Whether to do it at all.
-#[derive(Clone, Copy, Debug, clap::Args)]
+#[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Consent {
-    /// Only show the membership before and after, who must answer, and what is at risk.
+    /// Only show the membership before and after, the required quorums, and the risk.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask, even if the cluster will survive fewer failures. Only a person at a terminal is
-    /// asked.
+    /// Do not ask at a terminal, even if the cluster will tolerate fewer failures.
     #[arg(long, conflicts_with = "dry_run")]
     pub(crate) yes: bool,
 }
 
 impl Arguments {
-    /// The deadline that was asked for, or that of the action.
+    /// The value of `--timeout`, or the default of the subcommand.
     pub(crate) fn timeout(&self) -> Duration {
-        let standard = match self.action {
-            Action::WaitReady | Action::Import(_) => TIMEOUT_READY,
-            Action::Join { .. } | Action::Reset | Action::Backup { .. } => TIMEOUT_COPY,
-            Action::Leave { .. }
+        self.timeout.unwrap_or(Duration::from_secs(match self.action {
+            // These may have to copy all data.
+            Action::Join { .. } | Action::Reset | Action::Backup { .. } => 600,
+            Action::WaitReady
+            | Action::Import(_)
+            | Action::Leave(_)
             | Action::Remove { .. }
             | Action::Replace { .. }
             | Action::Promote { .. }
             | Action::Readdress { .. }
             | Action::Upgrade(UpgradeAction::Finish)
-            | Action::TransferMaster { .. } => TIMEOUT_READY,
+            | Action::TransferMaster { .. } => 30,
             Action::Status
             | Action::Upgrade(UpgradeAction::Status)
             | Action::Check { .. }
@@ -346,99 +315,33 @@ impl Arguments {
             | Action::Version
             | Action::Exec { .. }
             | Action::Completions { .. }
-            | Action::Man { .. } => TIMEOUT,
-        };
-        self.timeout.unwrap_or(standard)
+            | Action::Man { .. } => 5,
+        }))
     }
-}
-
-/// Checks an address for clients.
-fn address(text: &str) -> Result<String, String> {
-    host_and_port(text, "127.0.0.1:6379")
-}
-
-/// Checks an address for peers.
-fn peer_address(text: &str) -> Result<String, String> {
-    host_and_port(text, "node3:7379, with the port for peers")
-}
-
-/// Checks `host:port`, with an IPv6 host in brackets.
-pub(crate) fn host_and_port(text: &str, example: &str) -> Result<String, String> {
-    if let Some((scheme, _)) = text.split_once("://") {
-        return Err(format!("write it as host:port, without {scheme}://"));
-    }
-    let Some((host, port)) = text.trim().rsplit_once(':') else {
-        return Err(format!("write it as host:port, such as {example}"));
-    };
-    if host.is_empty() || (host.contains(':') && !host.starts_with('[')) {
-        return Err("write it as host:port, an IPv6 address in brackets".to_owned());
-    }
-    if port.parse::<u16>().is_ok_and(|port| port != 0) {
-        Ok(text.trim().to_owned())
-    } else {
-        Err(format!("the port is from 1 to 65535, not {port:?}"))
-    }
-}
-
-/// Reads a node as `n3` or `3`.
-fn node(text: &str) -> Result<u16, String> {
-    let number = text.strip_prefix('n').unwrap_or(text).parse().ok().filter(|id| *id > 0);
-    number.ok_or_else(|| "write it as n3 or 3, from 1 to 65535".to_owned())
-}
-
-/// Reads a positive time: a whole number with `ms`, `s`, `m` or `h`, or of seconds.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
-    let number: u32 = digits
-        .parse()
-        .map_err(|_| "write a whole number and a unit, such as 500ms, 5s or 2m".to_owned())?;
-    let time = match &text[digits.len()..] {
-        "ms" => Duration::from_millis(u64::from(number)),
-        "s" | "" => Duration::from_secs(u64::from(number)),
-        "m" => Duration::from_secs(60 * u64::from(number)),
-        "h" => Duration::from_secs(60 * 60 * u64::from(number)),
-        unit => return Err(format!("the unit is ms, s, m or h, not {unit:?}")),
-    };
-    if time.is_zero() {
-        return Err("a time of zero leaves no time to do anything".to_owned());
-    }
-    Ok(time)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use clap::CommandFactory;
 
-    use clap::{CommandFactory, Parser};
+    use super::*;
+    use crate::manual::reference;
 
-    use super::{Action, Arguments, address, duration, peer_address};
+    #[test]
+    fn the_reference_is_up_to_date() {
+        let intro = "\
+[Errors](errors.md) lists the error codes and all exit statuses. With `--json`, a failure is one
+object on standard error, with the keys `code`, `kind`, `message` and `next`.
+
+This page is generated from `--help`. To regenerate it, run
+`UPDATE=1 cargo test --package warlock-admin reference`.";
+        let page = reference::markdown(Arguments::command(), intro, None);
+        reference::check("warlock-admin.md", &page);
+    }
 
     #[test]
     fn the_command_line_is_consistent() {
         Arguments::command().debug_assert();
-    }
-
-    #[test]
-    fn times_have_units() {
-        assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
-        assert_eq!(duration("5s"), Ok(Duration::from_secs(5)));
-        assert_eq!(duration("7"), Ok(Duration::from_secs(7)));
-        assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
-        assert_eq!(duration("1h"), Ok(Duration::from_secs(3600)));
-        for wrong in ["", "s", "1d", "-1s", "1.5s", "0ms", "99999999999s"] {
-            assert!(duration(wrong).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn addresses_have_a_host_and_a_port() {
-        for right in ["127.0.0.1:6379", "node-1.example:1", "[::1]:65535"] {
-            assert_eq!(address(right), Ok(right.to_owned()));
-        }
-        for wrong in ["localhost", ":6379", "host:0", "host:65536", "host:", "::1:6379"] {
-            assert!(address(wrong).is_err(), "{wrong}");
-        }
-        assert!(peer_address("node3").unwrap_err().contains("node3:7379"));
     }
 
     #[test]

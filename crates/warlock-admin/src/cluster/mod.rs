@@ -1,4 +1,7 @@
 //! Talks to the nodes of a cluster, and judges what they report.
 
+pub(crate) mod health;
+pub(crate) mod operator;
+pub(crate) mod query;
 pub(crate) mod status;
 pub(crate) mod survey;

@@ -1,4 +1,5 @@
-//! The cluster as all nodes see it that answer: one alone does not know whom the others reach.
+//! Collects the status from every node that responds. One node alone does not know which peers the
+//! others can reach.
 
 use std::time::{Duration, Instant};
 
@@ -6,45 +7,58 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Options};
 
-use crate::cluster::status::Status;
-use crate::commands::describe;
-use crate::commands::membership::Membership;
+use super::health::Survey;
+use super::query::describe;
+use super::status::{Membership, Status};
 use crate::output::failure::Failure;
 
-/// A node that has just started may not have been heard by the others for so long.
+/// How long the others may take to hear a node that has just started.
 pub(crate) const SETTLING_MAX: Duration = Duration::from_millis(500);
-/// Pause between two looks.
+/// Pause between two surveys.
 const PAUSE: Duration = Duration::from_millis(100);
-/// So long the others have for their answers.
+/// How long the other nodes have to reply.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Asks a node, and then the others that it names. Looks again for `patience` before it says that a
-/// voter is missing.
+/// Asks a node, and then the others that it names. Repeats this for `patience` while a voter is
+/// missing.
 pub(crate) async fn survey(
     client: &Client,
     patience: Duration,
-) -> Result<(Membership, Status), Failure> {
+) -> Result<(Membership, Survey), Failure> {
     let began = Instant::now();
     loop {
-        let (membership, mut status) = look(client).await?;
-        status.others = ask_others(&status, client.options()).await;
-        if !status.lacks_voter() || began.elapsed() > patience {
-            return Ok((membership, status));
+        let (membership, status) = report(client).await?;
+        let others = ask_others(membership.node, &status, client.options()).await;
+        let survey = Survey::new(membership.node, status, others);
+        if !survey.lacks_voter() || began.elapsed() > patience {
+            return Ok((membership, survey));
         }
         sleep(PAUSE).await;
     }
 }
 
-/// The cluster as one node sees it.
-async fn look(client: &Client) -> Result<(Membership, Status), Failure> {
-    let membership: Membership = describe(client, "MEMBERSHIP").await?;
-    let mut status: Status = describe(client, "STATUS").await?;
-    status.local = membership.node;
-    Ok((membership, status))
+/// A client of one of the addresses of `client`, preferring a node that is ready.
+pub(crate) async fn ready_node(client: &Client) -> Result<Client, Failure> {
+    let options = client.options();
+    let is_ready = |status: Status| status.unready.is_none();
+    if options.addresses.len() == 1 || is_ready(describe(client, "STATUS").await?) {
+        return Ok(client.clone());
+    }
+    for address in &options.addresses {
+        if describe(&single_try(address.clone(), options), "STATUS").await.is_ok_and(is_ready) {
+            let addresses = vec![address.clone()];
+            return Ok(Client::new(Options { addresses, ..options.clone() }));
+        }
+    }
+    Ok(client.clone())
 }
 
-/// A client of one node that does not wait for it: who is not there is not asked twice.
-pub(crate) fn brief(address: String, options: &Options) -> Client {
+async fn report(client: &Client) -> Result<(Membership, Status), Failure> {
+    Ok((describe(client, "MEMBERSHIP").await?, describe(client, "STATUS").await?))
+}
+
+/// A client of one node, with a backoff so long that it tries to connect only once.
+fn single_try(address: String, options: &Options) -> Client {
     let backoff = 2 * ANSWER_MAX;
     Client::new(Options {
         addresses: vec![address],
@@ -55,17 +69,17 @@ pub(crate) fn brief(address: String, options: &Options) -> Client {
     })
 }
 
-/// What the other nodes say, all asked at the same time.
-async fn ask_others(status: &Status, options: &Options) -> Vec<Status> {
+/// Asks all nodes but `asked` concurrently, and returns the replies by node.
+async fn ask_others(asked: u64, status: &Status, options: &Options) -> Vec<(u64, Status)> {
     let mut answers = JoinSet::new();
-    for node in status.nodes.iter().filter(|node| node.id != status.local) {
+    for node in status.nodes.iter().filter(|node| node.id != asked) {
         let Some(address) = node.addr.clone() else { continue };
-        let client = brief(address, options);
+        let client = single_try(address, options);
         let (id, cluster) = (node.id, status.cluster.clone());
         answers.spawn(async move {
-            let (_, answer) = timeout(ANSWER_MAX, look(&client)).await.ok()?.ok()?;
-            // An address such as 127.0.0.1 leads to another node from here.
-            (answer.local == id && answer.cluster == cluster).then_some(answer)
+            let (membership, answer) = timeout(ANSWER_MAX, report(&client)).await.ok()?.ok()?;
+            // From here, an address such as 127.0.0.1 may lead to a different node.
+            (membership.node == id && answer.cluster == cluster).then_some((id, answer))
         });
     }
     answers.join_all().await.into_iter().flatten().collect()

@@ -1,36 +1,25 @@
-//! `warlock-admin upgrade`: shows how far an upgrade is, and makes it final.
+//! `upgrade`: shows the progress of an upgrade, and makes it final.
 
-use clap::Subcommand;
-use comfy_table::Cell;
 use serde::Serialize;
 use serde_json::json;
-use warlock_client::{Client, Command, Options};
+use warlock_client::{Client, Options};
+use warlock_errors::ErrorCode;
 
-use crate::cluster::status::{Node, Status, known};
-use crate::cluster::survey::{SETTLING_MAX, survey};
-use crate::commands::membership::Operator;
-use crate::commands::{describe, one_that_serves};
-use crate::output::Output;
-use crate::output::failure::{Failure, Kind};
+use crate::cli::UpgradeAction;
+use crate::cluster::health::Survey;
+use crate::cluster::operator::Operator;
+use crate::cluster::query::{describe, warlock};
+use crate::cluster::status::{Node, Status};
+use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
+use crate::output::failure::Failure;
+use crate::output::{Output, known, render};
 
 /// The feature version of release 0.1.0, which does not report one.
 const UNREPORTED: u32 = 1;
 
-/// What to do about an upgrade.
-#[derive(Clone, Copy, Debug, Subcommand)]
-pub(crate) enum UpgradeAction {
-    /// Show the feature version of the cluster, and the version that each node supports.
-    Status,
-    /// Put the new feature version into force, where cluster.upgrade is "manual".
-    ///
-    /// Every member must be up and run the new program. Afterwards no node can go back to the
-    /// earlier release.
-    Finish,
-}
-
-/// How far an upgrade is. Its JSON form is a public interface.
+/// The progress of an upgrade. Its JSON form is a public interface.
 #[derive(Debug, Serialize)]
-pub(crate) struct Progress {
+pub(super) struct Progress {
     /// In force.
     feature_version: u32,
     /// The newest that any node supports.
@@ -48,45 +37,42 @@ struct Member {
     up: bool,
 }
 
-/// Does what the action says.
-pub(crate) async fn act(
+pub(super) async fn run(
     action: UpgradeAction,
     client: &Client,
-    mut operator: Operator<'_>,
+    mut operator: Operator,
     output: &Output,
 ) -> Result<(), Failure> {
     let mut progress = look(client).await?;
     if matches!(action, UpgradeAction::Finish) {
         if let Some(message) = progress.obstacle() {
-            let next = "nothing was changed; see `warlock-admin upgrade status`";
-            return Err(Failure { kind: Kind::Refused, message, next });
+            return Err(Failure::new(ErrorCode::UpgradeBlocked, message));
         }
         let wanted = progress.feature_version_max;
         while progress.feature_version < wanted {
-            // Again each time: a master that steps down forgets the request.
-            operator.ask_master(&Command::new("WARLOCK").args(["UPGRADE", "FINISH"])).await?;
+            // Ask each time: a master that steps down forgets the request.
+            operator.ask_master(&warlock("UPGRADE").arg("FINISH")).await?;
             operator.pause(&format!("waiting for feature version {wanted}")).await?;
             progress = look(client).await?;
         }
         output.progress_end();
     }
-    match output.json {
-        true => output.print_json(&progress),
-        false => progress.print(output),
-    }
+    output.show(&progress, &progress.text(output));
     Ok(())
 }
 
 /// Warns before a member is removed during an upgrade: it may be the last one that keeps the old
 /// feature version in force.
-pub(crate) async fn warn_of_removal(options: Options, output: &Output) {
+pub(super) async fn warn_of_removal(options: Options, output: &Output) {
     // Briefly: if no node answers, the removal itself reports that.
     let client = Client::new(Options { call_timeout: SETTLING_MAX, ..options });
     let Ok(status) = describe::<Status>(&client, "STATUS").await else { return };
-    let progress = Progress::of(&status);
+    let is_old = status.feature_version.is_none();
+    // The id of the node does not matter when there is only its report.
+    let progress = Progress::of(&Survey::new(0, status, Vec::new()));
     let mut versions = progress.nodes.iter().filter_map(|it| it.version.as_ref());
     let first = versions.next();
-    let is_mixed = status.feature_version.is_none() && versions.any(|it| Some(it) != first);
+    let is_mixed = is_old && versions.any(|it| Some(it) != first);
     if progress.is_pending() || is_mixed {
         let text = "an upgrade is in progress. It becomes final, with no rollback, if all \
                     remaining members run the new release without cluster.upgrade = \"manual\"";
@@ -95,16 +81,15 @@ pub(crate) async fn warn_of_removal(options: Options, output: &Output) {
 }
 
 async fn look(client: &Client) -> Result<Progress, Failure> {
-    let (_, status) = survey(&one_that_serves(client).await?, SETTLING_MAX).await?;
-    Ok(Progress::of(&status))
+    let (_, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
+    Ok(Progress::of(&survey))
 }
 
 impl Progress {
-    /// Combines what all nodes say: one of release 0.1.0 knows nothing of feature versions.
-    pub(crate) fn of(status: &Status) -> Self {
-        let all = || std::iter::once(status).chain(&status.others);
+    /// Combines all reports, because a node of release 0.1.0 reports no feature versions.
+    pub(super) fn of(survey: &Survey) -> Self {
         let member = |node: &Node| {
-            let own = all().find(|it| it.local == node.id).into_iter().chain(all());
+            let own = survey.report_of(node.id).into_iter().chain(survey.reports());
             let views = || own.clone().flat_map(|it| &it.nodes).filter(|it| it.id == node.id);
             let version = views().find_map(|it| it.version.clone());
             let is_old = version.as_ref().is_some_and(|it| it.starts_with("0.1."));
@@ -116,11 +101,12 @@ impl Progress {
                     .and_then(|it| it.feature_version_max)
                     .or(is_old.then_some(UNREPORTED)),
                 upgrade_manual: told.map(|it| it.upgrade_manual).or(is_old.then_some(false)),
-                up: views().any(|it| it.state != "down"),
+                up: views().any(|it| !it.is_down()),
             }
         };
-        let nodes: Vec<Member> = status.nodes.iter().map(member).collect();
-        let feature_version = all().filter_map(|it| it.feature_version).fold(UNREPORTED, u32::max);
+        let nodes: Vec<Member> = survey.status().nodes.iter().map(member).collect();
+        let in_force = survey.reports().filter_map(|it| it.feature_version);
+        let feature_version = in_force.fold(UNREPORTED, u32::max);
         let supported = nodes.iter().filter_map(|it| it.feature_version_max);
         Self {
             feature_version,
@@ -130,7 +116,7 @@ impl Progress {
     }
 
     /// Whether some node supports a newer feature version than the one in force.
-    pub(crate) const fn is_pending(&self) -> bool {
+    pub(super) const fn is_pending(&self) -> bool {
         self.feature_version < self.feature_version_max
     }
 
@@ -150,7 +136,7 @@ impl Progress {
     }
 
     /// The state of the upgrade, and the next step.
-    pub(crate) fn summary(&self) -> String {
+    pub(super) fn summary(&self) -> String {
         let (in_force, wanted) = (self.feature_version, self.feature_version_max);
         let manual = self.names(|it| it.upgrade_manual == Some(true));
         let rest = match (self.is_pending(), self.obstacle(), manual) {
@@ -171,20 +157,17 @@ impl Progress {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    fn print(&self, output: &Output) {
-        output.print(format!("{}\n\n", self.summary()).as_bytes());
+    fn text(&self, output: &Output) -> String {
         let mut table = output.table(&["NODE", "STATE", "VERSION", "SUPPORTS", "UPGRADE"]);
         for node in &self.nodes {
-            let supports = node.feature_version_max.map(|it| it.to_string());
-            let mode = node.upgrade_manual.map(|it| if it { "manual" } else { "auto" }.to_owned());
             table.add_row([
-                Cell::new(format!("n{}", node.id)),
-                Cell::new(if node.up { "up" } else { "down" }),
-                Cell::new(known(node.version.as_ref())),
-                Cell::new(known(supports.as_ref())),
-                Cell::new(known(mode.as_ref())),
+                format!("n{}", node.id).as_str(),
+                if node.up { "up" } else { "down" },
+                known(&node.version),
+                known(&node.feature_version_max.map(|it| it.to_string())),
+                node.upgrade_manual.map_or("?", |it| if it { "manual" } else { "auto" }),
             ]);
         }
-        output.print_table(&table);
+        format!("{}\n\n{}", self.summary(), render(&table))
     }
 }

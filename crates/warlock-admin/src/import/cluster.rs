@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use serde_json::Value as Json;
+use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
 use super::connection::{Connection, Requests, bytes, is_timeout};
 use super::endpoint::Endpoint;
 use super::limits::{PAUSE, REPLY_TIMEOUT};
-use crate::output::failure::{Failure, Kind};
+use crate::output::failure::Failure;
 
 /// A connection to one node, and the addresses of the others.
 pub(super) struct Cluster {
@@ -65,9 +66,9 @@ impl Cluster {
             }
         }
         Err(Failure {
-            kind: Kind::CannotConnect,
+            code: ErrorCode::CannotConnect,
             message: format!("cannot connect: {}", reasons.join("; ")),
-            next: "name a node of the cluster that is to be filled with --addr",
+            next: "Name a node of the cluster that is to be filled with --addr.",
         })
     }
 
@@ -96,9 +97,9 @@ impl Cluster {
     pub(super) fn pause(&self, began: Instant, reason: impl Display) -> Result<(), Failure> {
         if began.elapsed() >= self.timeout {
             return Err(Failure {
-                kind: Kind::TimedOut,
+                code: ErrorCode::TimedOut,
                 message: format!("the cluster made no progress for {:?}: {reason}", self.timeout),
-                next: "see what is wrong with `warlock-admin status`; --timeout waits longer",
+                next: "See what is wrong with `warlock-admin status`; --timeout waits longer.",
             });
         }
         thread::sleep(PAUSE);
@@ -155,10 +156,10 @@ fn members(status: &Json) -> Vec<String> {
     nodes.filter_map(|node| node["addr"].as_str().map(str::to_owned)).collect()
 }
 
-/// An error that is about the moment, and not about the command.
+/// The error, if it is temporary and not caused by the command.
 fn passing_error(reply: &Value) -> Option<&str> {
-    const BEGINNINGS: [&str; 5] =
-        ["CLUSTERDOWN", "LOADING", "UNKNOWN", "TRYAGAIN", "ERR too much is to be done before"];
+    use ErrorCode::{ClusterBusy, ClusterDown, Loading, TryAgain, Unknown};
     let Value::Error(text) = reply else { return None };
-    BEGINNINGS.iter().any(|beginning| text.starts_with(beginning)).then_some(text)
+    let code = ErrorCode::of_reply(text)?;
+    matches!(code, ClusterDown | Loading | Unknown | TryAgain | ClusterBusy).then_some(text)
 }

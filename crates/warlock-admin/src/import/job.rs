@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, Read, Seek};
 use std::os::unix::ffi::OsStringExt;
 use std::time::{Duration, Instant};
 
+use warlock_errors::ErrorCode;
 use warlock_rdb::{Event, read_dump, read_file};
 use warlock_resp::Value;
 
@@ -24,7 +25,7 @@ use super::spool::Spool;
 use super::writer::Writer;
 use super::{now_ms, read_failed, refusal, verify};
 use crate::cli::Import;
-use crate::output::failure::{Failure, Kind};
+use crate::output::failure::Failure;
 
 /// Runs the import. `report` records how far it got, even after a failure.
 pub(super) fn run(
@@ -42,9 +43,9 @@ pub(super) fn run(
         && cluster.is(&source.call(&[b"WARLOCK", b"STATUS"]).unwrap_or(Value::Null))
     {
         return Err(Failure {
-            kind: Kind::Refused,
+            code: ErrorCode::ImportFailed,
             message: format!("{} is a node of the cluster that is to be filled", source.address),
-            next: "name the old server as redis://HOST:PORT, and the cluster with --addr",
+            next: "Name the old server as redis://HOST:PORT, and the cluster with --addr.",
         });
     }
     if !options.verify_only {
@@ -129,9 +130,9 @@ impl Job<'_> {
         match answer {
             Some(Replication::Granted { stream, offset }) => {
                 let spool = Spool::start(stream, options.follow).map_err(|error| Failure {
-                    kind: Kind::Refused,
+                    code: ErrorCode::ImportFailed,
                     message: format!("cannot make a temporary file: {error}"),
-                    next: "name a directory in TMPDIR that has space for the source's RDB file",
+                    next: "Name a directory in TMPDIR that has space for the source's RDB file.",
                 })?;
                 let mut input = BufReader::with_capacity(READ_LENGTH, spool);
                 self.deadlines = HeldDeadlines::new(options.follow, self.ahead_ms);
@@ -152,12 +153,12 @@ impl Job<'_> {
             }
             Some(Replication::Refused(reason)) if options.follow => {
                 return Err(Failure {
-                    kind: Kind::Refused,
+                    code: ErrorCode::ImportFailed,
                     message: format!(
                         "the source cannot be followed, as it refuses PSYNC: {reason}"
                     ),
-                    next: "allow the user PSYNC and REPLCONF; or stop the writers, and import \
-                           without --follow",
+                    next: "Allow the user PSYNC and REPLCONF; or stop the writers, and import \
+                           without --follow.",
                 });
             }
             Some(Replication::Refused(reason)) => self.warn(format!(
@@ -236,7 +237,7 @@ impl Job<'_> {
         }
         result.map_err(|failure| match self.writer.has_sent() {
             true => Failure {
-                kind: Kind::Unknown,
+                code: ErrorCode::Unknown,
                 message: format!(
                     "{}; the cluster may lack data, and is to be emptied before another import",
                     failure.message
@@ -280,9 +281,9 @@ fn server(options: &Import, timeout: Duration) -> Result<Option<Source>, Failure
     }
     if options.follow || options.scan || options.verify || options.verify_only {
         return Err(Failure {
-            kind: Kind::Usage,
+            code: ErrorCode::InvalidUsage,
             message: "only a server can be followed, scanned or compared, and no file".to_owned(),
-            next: "name it as redis://HOST:PORT; a redis-server started with the file will do",
+            next: "Name it as redis://HOST:PORT; a redis-server started with the file will do.",
         });
     }
     Ok(None)
@@ -290,10 +291,10 @@ fn server(options: &Import, timeout: Duration) -> Result<Option<Source>, Failure
 
 fn open(path: &str) -> Result<File, Failure> {
     File::open(path).map_err(|error| Failure {
-        kind: Kind::Refused,
+        code: ErrorCode::ImportFailed,
         // A path with an at sign may be a URL without its scheme, and contain a password.
         message: format!("cannot read {}: {error}", path.rsplit('@').next().unwrap_or(path)),
-        next: "name an RDB file, or a server as redis://HOST:PORT",
+        next: "Name an RDB file, or a server as redis://HOST:PORT.",
     })
 }
 

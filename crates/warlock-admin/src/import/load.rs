@@ -1,5 +1,6 @@
 //! Turns the events of a copy into commands: small keys share one, and a large key takes many.
 
+use warlock_errors::ErrorCode;
 use warlock_rdb::{Error, Event, ValueType};
 
 use super::deadlines::HeldDeadlines;
@@ -8,7 +9,7 @@ use super::progress::Progress;
 use super::report::Reason;
 use super::rewrite::{Piece, rewrite};
 use super::writer::{Purpose, Writer};
-use crate::output::failure::{Failure, Kind};
+use crate::output::failure::Failure;
 
 /// Receives decoded events, and passes commands to a writer.
 pub(super) struct Loader<'a> {
@@ -202,15 +203,15 @@ impl From<Error> for Failure {
         let next = match &error {
             Error::Io(error) => return super::read_failed(error),
             Error::NotRdb => {
-                "name the dump.rdb of a Redis; a backup of Warlock is for `warlockd restore`"
+                "Name the dump.rdb of a Redis; a backup of Warlock is for `warlockd restore`."
             }
             Error::UnknownType(_) => {
-                "import from the running server with --scan, which can skip what it does not know"
+                "Import from the running server with --scan, which can skip what it does not know."
             }
             Error::Damaged(_) | Error::Footer | Error::BudgetExceeded => {
-                "copy the file again, or have Redis write a new one with BGSAVE"
+                "Copy the file again, or have Redis write a new one with BGSAVE."
             }
         };
-        Self { kind: Kind::Refused, message: error.to_string(), next }
+        Self { code: ErrorCode::ImportFailed, message: error.to_string(), next }
     }
 }

@@ -1,34 +1,35 @@
 //! Checks that refuse an import which would lose data. Some are repeated when it ends.
 
+use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
 use super::cluster::Cluster;
 use super::connection::{Requests, bytes, items};
 use super::endpoint::Endpoint;
-use super::report::counted;
 use super::source::Source;
 use super::writer::{MARKER, MARKER_DATABASE};
 use crate::cli::Import;
-use crate::output::failure::{Failure, Kind};
+use crate::output::counted;
+use crate::output::failure::Failure;
 
 /// Refuses a cluster that would lose its own keys or the imported ones.
 pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Result<(), Failure> {
     // This read also brings the node up to date: `INFO` and `CONFIG` alone may be stale.
     if cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", MARKER]))?[0] != Value::Null {
         return Err(Failure {
-            kind: Kind::Refused,
+            code: ErrorCode::ImportFailed,
             message: "another import is under way, or was killed".to_owned(),
-            next: "wait for its end; if none runs, empty the cluster with `exec FLUSHALL`",
+            next: "Wait for its end; if none runs, empty the cluster with `exec FLUSHALL`.",
         });
     }
     refuse_if_evicting(cluster)?;
     match cluster.databases()?.iter().map(|(_, keys)| keys).sum::<u64>() {
         keys if keys == 0 || options.replace => Ok(()),
         keys => Err(Failure {
-            kind: Kind::Refused,
+            code: ErrorCode::ImportFailed,
             message: format!("the cluster is not empty: it holds {}", counted(keys, "key")),
             next: "--replace overwrites those that the source has too, and keeps the others; \
-                   `exec FLUSHALL` with the same --addr deletes all",
+                   `exec FLUSHALL` with the same --addr deletes all.",
         }),
     }
 }
@@ -37,9 +38,9 @@ pub(super) fn refuse_if_evicting(cluster: &mut Cluster) -> Result<(), Failure> {
     let policy = cluster.call(&[b"CONFIG", b"GET", b"maxmemory-policy"])?;
     if items(&policy).get(1).is_some_and(|policy| bytes(policy) != b"noeviction") {
         return Err(Failure {
-            kind: Kind::Refused,
+            code: ErrorCode::ImportFailed,
             message: "the cluster evicts keys, so imported keys could be lost".to_owned(),
-            next: "run `exec CONFIG SET maxmemory-policy noeviction`, and set it back afterwards",
+            next: "Run `exec CONFIG SET maxmemory-policy noeviction`, and set it back afterwards.",
         });
     }
     Ok(())
@@ -49,9 +50,9 @@ pub(super) fn refuse_if_evicting(cluster: &mut Cluster) -> Result<(), Failure> {
 pub(super) fn refuse_if_cut_off(source: &mut Source) -> Result<(), Failure> {
     if source.info("replication")?.contains(&("master_link_status".into(), "down".into())) {
         return Err(Failure {
-            kind: Kind::Refused,
+            code: ErrorCode::ImportFailed,
             message: format!("{} is a replica that is cut off from its master", source.address),
-            next: "import from the master; if that is gone, run REPLICAOF NO ONE on this one first",
+            next: "Import from the master; if that is gone, run REPLICAOF NO ONE on this one first.",
         });
     }
     Ok(())

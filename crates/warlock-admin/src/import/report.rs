@@ -4,14 +4,10 @@ use std::fmt::Write;
 use std::process::ExitCode;
 
 use serde::Serialize;
+use warlock_errors::AdminExit;
 
 use super::limits::{EXAMPLE_LENGTH, EXAMPLES, REASONS_MAX};
-use crate::output::Output;
-
-/// Exit status: something that the source holds is not in the cluster.
-const INCOMPLETE: u8 = 9;
-/// Exit status: the comparison found differences.
-const DIFFERENT: u8 = 10;
+use crate::output::{Output, counted};
 
 /// Printed as it is for programs.
 #[derive(Debug, Default, Serialize)]
@@ -187,14 +183,11 @@ impl Report {
 
     pub(super) fn exit_code(&self) -> ExitCode {
         match &self.verified {
-            _ if self.skipped.has_losses() => ExitCode::from(INCOMPLETE),
-            Some(comparison) if !comparison.equal => ExitCode::from(DIFFERENT),
+            _ if self.skipped.has_losses() => ExitCode::from(AdminExit::ImportIncomplete.code()),
+            Some(comparison) if !comparison.equal => {
+                ExitCode::from(AdminExit::ImportDiffers.code())
+            }
             _ => ExitCode::SUCCESS,
         }
     }
-}
-
-/// So many of a thing, in the singular if it is one.
-pub(super) fn counted(count: u64, thing: &str) -> String {
-    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
 }

@@ -5,13 +5,14 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
+use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
 use super::connection::{Connection, Requests, bytes};
 use super::endpoint::Endpoint;
 use super::limits::{READ_LENGTH, SOURCE_TIMEOUT};
-use crate::cli::host_and_port;
-use crate::output::failure::{Failure, Kind};
+use crate::cli::values::host_and_port;
+use crate::output::failure::Failure;
 
 /// The source server. It does not implement `Debug`, because it holds a password.
 pub(super) struct Source {
@@ -38,15 +39,15 @@ impl Source {
         timeout: Duration,
     ) -> Result<Self, Failure> {
         let wrong = |what: &str, next| Failure {
-            kind: Kind::Usage,
+            code: ErrorCode::InvalidUsage,
             message: format!("the address of the source {what}"),
             next,
         };
-        let form = "write it as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT";
+        let form = "Write it as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT.";
         let rest = match url.split_once("://") {
             Some(("redis" | "valkey", rest)) => rest,
             Some(("rediss" | "valkeys", _)) => {
-                let next = "reach it through a tunnel such as stunnel, or import its RDB file";
+                let next = "Reach it through a tunnel such as stunnel, or import its RDB file.";
                 return Err(wrong("asks for TLS, which import does not support", next));
             }
             _ => return Err(wrong("does not begin with redis://", form)),
@@ -56,7 +57,7 @@ impl Source {
         if place.contains(['/', '?']) {
             return Err(wrong(
                 "has a path or a query",
-                "end it after the port: all databases are imported",
+                "End it after the port: all databases are imported.",
             ));
         }
         let has_port = place.contains(':') && !place.ends_with(']');
@@ -118,17 +119,17 @@ impl Source {
             _ => return Ok(connection),
         };
         Err(Failure {
-            kind: Kind::Refused,
+            code: ErrorCode::ImportFailed,
             message: format!("{} {message}", self.address),
-            next: "write redis://USER:PASSWORD@HOST:PORT, or put the password into REDISCLI_AUTH",
+            next: "Write redis://USER:PASSWORD@HOST:PORT, or put the password into REDISCLI_AUTH.",
         })
     }
 
     fn lost(&self, error: &io::Error) -> Failure {
         Failure {
-            kind: Kind::CannotConnect,
+            code: ErrorCode::CannotConnect,
             message: format!("cannot reach the source {}: {error}", self.address),
-            next: "check that Redis runs there, and that this machine may connect",
+            next: "Check that Redis runs there, and that this machine may connect.",
         }
     }
 }

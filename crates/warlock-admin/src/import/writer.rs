@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Instant;
 
+use warlock_errors::ErrorCode;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 use super::cluster::{AttemptError, Cluster};
@@ -22,7 +23,7 @@ use super::limits::{
     REQUEST_LENGTH,
 };
 use super::report::{Reason, Tally};
-use crate::output::failure::{Failure, Kind};
+use crate::output::failure::Failure;
 
 /// The marker, which is there as long as an import runs.
 pub(super) const MARKER: &[u8] = b"warlock-admin:import";
@@ -371,19 +372,19 @@ fn is_out_of_memory(text: &[u8]) -> bool {
 
 fn cluster_full(text: &[u8]) -> Failure {
     Failure {
-        kind: Kind::Refused,
+        code: ErrorCode::OutOfMemory,
         message: format!("the cluster is full: {}", String::from_utf8_lossy(text)),
-        next: "raise backend.memory_max, or free disk space, and import again",
+        next: "Raise backend.memory_max, or free disk space, and import again.",
     }
 }
 
 fn displaced() -> Failure {
     Failure {
-        kind: Kind::Refused,
+        code: ErrorCode::ImportFailed,
         message: format!(
             "another client has changed or deleted the key {} in database {MARKER_DATABASE}",
             MARKER.escape_ascii()
         ),
-        next: "run one import at a time, and do not flush the cluster while it runs",
+        next: "Run one import at a time, and do not flush the cluster while it runs.",
     }
 }

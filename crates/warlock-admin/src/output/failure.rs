@@ -1,94 +1,72 @@
-//! What went wrong, for people and for scripts.
+//! Why a command failed: a code for scripts, and a message with advice for people.
 
-use std::process::ExitCode;
+use warlock_client::{Error, Loss};
+use warlock_errors::{AdminExit, ErrorCode, split_reply};
 
-use serde::Serialize;
-use warlock_client::Error;
-
-/// Why the program did not do what it was asked.
-#[derive(Debug, Serialize)]
+/// A failed command.
+#[derive(Debug)]
 pub(crate) struct Failure {
-    pub(crate) kind: Kind,
+    pub(crate) code: ErrorCode,
     /// What happened.
     pub(crate) message: String,
     /// What to do about it.
     pub(crate) next: &'static str,
 }
 
-/// The classes that scripts tell apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Kind {
-    /// Nothing was changed.
-    Refused,
-    /// The command line is wrong.
-    Usage,
-    /// No node was reached, so nothing was changed.
-    CannotConnect,
-    /// It may have taken effect, or still will.
-    Unknown,
-    /// What was waited for did not happen in time.
-    TimedOut,
-    /// A lock was not granted in time.
-    Busy,
-    /// A lock was lost while its program ran.
-    Lost,
-    /// The program that was to run under a lock cannot be started.
-    NotStarted,
-}
-
-impl Kind {
-    pub(crate) fn exit_code(self) -> ExitCode {
-        ExitCode::from(match self {
-            Self::Refused => 1,
-            Self::Usage => 2,
-            Self::CannotConnect => 3,
-            Self::Unknown | Self::TimedOut => 4,
-            Self::Busy => 11,
-            Self::Lost => 12,
-            Self::NotStarted => 127,
-        })
-    }
-}
-
 impl Failure {
-    /// A node answered something that no Warlock of this version says.
-    pub(crate) fn not_understood(what: &str) -> Self {
-        Self {
-            kind: Kind::Refused,
-            message: format!("the node's answer to {what} is not understood"),
-            next: "use the warlock-admin that belongs to the version of the node",
+    /// A failure whose advice is the remedy of its code.
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into(), next: code.remedy() }
+    }
+
+    /// Replaces the advice with one that fits the situation better.
+    pub(crate) fn advise(self, next: &'static str) -> Self {
+        Self { next, ..self }
+    }
+
+    /// The node's reply to `command` does not have the expected form.
+    pub(crate) fn unexpected(command: &str) -> Self {
+        Self::new(ErrorCode::UnexpectedReply, format!("unexpected reply to {command}"))
+    }
+
+    /// The class that the JSON key `kind` names, and the exit status.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all other failures are refusals")]
+    pub(super) const fn class(&self) -> (&'static str, AdminExit) {
+        match self.code {
+            ErrorCode::InvalidUsage => ("usage", AdminExit::Usage),
+            ErrorCode::CannotConnect | ErrorCode::NotWarlock => {
+                ("cannot_connect", AdminExit::CannotConnect)
+            }
+            ErrorCode::Unknown => ("unknown", AdminExit::Unknown),
+            ErrorCode::TimedOut => ("timed_out", AdminExit::Unknown),
+            ErrorCode::LockBusy => ("busy", AdminExit::LockBusy),
+            ErrorCode::LockLost => ("lost", AdminExit::LockLost),
+            ErrorCode::ProgramNotStarted => ("not_started", AdminExit::ProgramNotStarted),
+            _ => ("refused", AdminExit::Refused),
         }
     }
 }
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let message = error.to_string();
-        let (kind, next) = match error {
-            Error::Connect { .. } => (
-                Kind::CannotConnect,
-                "check that warlockd runs and listens for clients there, or name another node with \
-                 --addr or WARLOCK_ADDR; `warlock-admin status` on any node shows which are up",
-            ),
-            Error::Refused(_) => (
-                Kind::Refused,
-                "nothing was changed; see which nodes are up with `warlock-admin status`",
-            ),
-            Error::Unknown(_) | Error::Protocol(_) | Error::Mismatch(_) => (
-                Kind::Unknown,
-                "look whether it took effect before you repeat it; --timeout gives it more time",
-            ),
-            Error::Server(text) if text.contains("max number of clients") => {
-                (Kind::Refused, "nothing was changed; see who is connected with CLIENT LIST")
+        let with = |code| Self::new(code, error.to_string());
+        match &error {
+            Error::Connect { .. } => with(ErrorCode::CannotConnect),
+            Error::Refused(reply) => {
+                with(ErrorCode::of_reply(reply).unwrap_or(ErrorCode::ClusterDown))
             }
-            Error::Server(text) if text.starts_with("OOM") => {
-                (Kind::Refused, "nothing was changed; make room on the nodes that are full")
+            Error::Unknown(_) | Error::Protocol(_) | Error::Mismatch(_) => with(ErrorCode::Unknown)
+                .advise("Check whether it took effect before you retry. --timeout waits longer."),
+            Error::Server(reply) => {
+                let code = ErrorCode::of_reply(reply).unwrap_or(ErrorCode::CommandRejected);
+                let (prefix, message, _) = split_reply(reply);
+                Self::new(code, format!("{prefix} {message}").trim_end())
             }
-            Error::Server(_) => (Kind::Refused, "nothing was changed; correct the command"),
-            Error::Lost(_) => (Kind::Refused, "see which nodes are up with `warlock-admin status`"),
-            Error::Usage(_) => (Kind::Usage, "use redis-cli, which has its connection to itself"),
-        };
-        Self { kind, message, next }
+            Error::Lost(Loss::Revoked) => with(ErrorCode::Fenced),
+            Error::Lost(_) => with(ErrorCode::NoSession)
+                .advise("Run `warlock-admin status` to see which nodes are up."),
+            Error::Usage(_) => with(ErrorCode::InvalidUsage)
+                .advise("Use redis-cli, which does not share its connection."),
+        }
     }
 }

@@ -1,33 +1,34 @@
-//! Where results, progress and complaints go.
+//! Writes results, progress and failures, as text or as JSON.
 
 pub(crate) mod failure;
 pub(crate) mod reply;
 
 use std::env;
 use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
 
 use comfy_table::{Table, presets};
 use serde::Serialize;
+use serde_json::json;
 
-use crate::output::failure::Failure;
+use self::failure::Failure;
 
-/// Results on stdout, everything else on stderr.
+/// Results go to stdout, everything else to stderr.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Output {
-    /// One object for programs instead of text for people.
+    /// Whether to print one JSON object instead of text.
     pub(crate) json: bool,
-    /// Whether a person reads stdout.
+    /// Whether stdout is a terminal.
     pub(crate) terminal: bool,
-    /// Whether stdout shows colours and is wanted to.
-    pub(crate) colour: bool,
-    /// Whether a person reads stderr.
+    colour: bool,
+    /// Whether stderr is a terminal that can show progress.
     progress: bool,
-    /// Whether a person can be asked.
+    /// Whether stdin is a terminal too, so that the user can confirm a change.
     pub(crate) can_ask: bool,
 }
 
 impl Output {
-    /// What the environment of this process says; `NO_COLOR` with any value turns colours off.
+    /// Inspects the standard streams. `NO_COLOR` with any value turns colours off.
     pub(crate) fn of_this_process(json: bool) -> Self {
         let terminal = io::stdout().is_terminal();
         let no_colour = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -41,17 +42,22 @@ impl Output {
         }
     }
 
-    /// Writes the result. A reader that went away is not an error: it has read enough.
+    /// Writes to stdout. A closed pipe is not an error: its reader has read enough.
     pub(crate) fn print(&self, text: &[u8]) {
         let mut stdout = io::stdout().lock();
         let _closed = stdout.write_all(text).and_then(|()| stdout.flush());
     }
 
-    /// Writes the result as the one object on a line.
+    /// Writes one JSON object as a line.
     pub(crate) fn print_json(&self, object: &impl Serialize) {
         let mut line = serde_json::to_vec(object).expect("results have string keys");
         line.push(b'\n');
         self.print(&line);
+    }
+
+    /// Writes the result: `object` with `--json`, and `text` otherwise.
+    pub(crate) fn show(&self, object: &impl Serialize, text: &str) {
+        if self.json { self.print_json(object) } else { self.print(text.as_bytes()) }
     }
 
     /// An empty table in the style of all tables.
@@ -66,15 +72,7 @@ impl Output {
         table
     }
 
-    /// Writes a table without the blanks around it.
-    pub(crate) fn print_table(&self, table: &Table) {
-        for line in table.lines() {
-            let line = line.strip_prefix(' ').unwrap_or(&line);
-            self.print(format!("{}\n", line.trim_end()).as_bytes());
-        }
-    }
-
-    /// Shows a person what is being waited for, on one line that the next call replaces.
+    /// Shows the progress on a terminal, as one line that the next call replaces.
     pub(crate) fn progress(&self, text: &str) {
         if self.progress {
             // A line that wrapped could not be replaced by the next.
@@ -87,8 +85,7 @@ impl Output {
         self.progress
     }
 
-    /// Says something beside the result, on a line that stays: the text, or the object for
-    /// programs.
+    /// Writes a lasting line to stderr: `object` with `--json`, and `text` otherwise.
     pub(crate) fn remark(&self, text: &str, object: &serde_json::Value) {
         self.progress_end();
         let line = if self.json { format!("{object}\n") } else { format!("{text}\n") };
@@ -100,22 +97,46 @@ impl Output {
         self.progress("");
     }
 
-    /// Shows a person what will be, and whether that is wanted.
-    pub(crate) fn asks(&self, text: &str) -> bool {
-        let _closed = write!(io::stderr(), "{text}Go on? Write yes: ");
+    /// Shows `text`, and asks the user to confirm it.
+    pub(crate) fn confirms(&self, text: &str) -> bool {
+        let _closed = write!(io::stderr(), "{text}Continue? Type yes: ");
         let mut answer = String::new();
         io::stdin().read_line(&mut answer).is_ok() && answer.trim() == "yes"
     }
 
-    /// Says what went wrong and what to do next.
-    pub(crate) fn fail(&self, failure: &Failure) {
+    /// Reports a failure, and returns its exit status.
+    pub(crate) fn fail(&self, failure: &Failure) -> ExitCode {
+        let (Failure { code, message, next }, (kind, exit)) = (failure, failure.class());
         let text = if self.json {
-            serde_json::to_string(failure).expect("failures have string keys")
+            json!({ "code": code.code(), "kind": kind, "message": message, "next": next })
+                .to_string()
         } else {
-            // A part of it may come from a server, which is not to command the terminal.
-            let is_control = |it: char| it.is_control() && it != '\n';
-            format!("error: {}\n  next: {}", failure.message.replace(is_control, "?"), failure.next)
+            // The message may quote a server, which must not control the terminal.
+            let message = message.replace(|it: char| it.is_control() && it != '\n', "?");
+            format!("error: {message} [{code}]\n  next: {next}")
         };
         let _closed = writeln!(io::stderr(), "{text}");
+        exit.code().into()
     }
+}
+
+/// The lines of a table, without the blanks around them.
+pub(crate) fn render(table: &Table) -> String {
+    let trim = |line: String| format!("{}\n", line.strip_prefix(' ').unwrap_or(&line).trim_end());
+    table.lines().map(trim).collect()
+}
+
+/// The text, or `?` if it is unknown.
+pub(crate) fn known(text: &Option<String>) -> &str {
+    text.as_deref().unwrap_or("?")
+}
+
+/// A count with its noun, such as `1 slot` or `2 slots`.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// A number of failures that a cluster survives.
+pub(crate) fn failures(count: u64) -> String {
+    if count == 0 { "no failure".to_owned() } else { counted(count, "failure") }
 }

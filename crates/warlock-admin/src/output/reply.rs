@@ -1,23 +1,23 @@
-//! Replies of any command as text: typed as `redis-cli` does it, raw, or JSON.
+//! Formats the reply to any command: typed as in `redis-cli`, raw, or as JSON.
 
 use serde_json::{Map, Value as Json, json};
 use warlock_client::Value;
 
-/// The form for people: every type can be told from the others.
+/// The form for a terminal, which shows the type of each value.
 pub(crate) fn typed(value: &Value) -> String {
     let mut out = String::new();
     write_typed(value, "", &mut out);
     out
 }
 
-/// The form for pipes: nothing but the bytes, one value a line.
+/// The form for pipes: only the bytes, one value per line.
 pub(crate) fn raw(value: &Value) -> Vec<u8> {
     let mut out = Vec::new();
     write_raw(value, &mut out);
     out
 }
 
-/// The form for programs. Strings that are no UTF-8 become `{"hex": "..."}`.
+/// The JSON form. Strings that are not UTF-8 become `{"hex": "..."}`.
 pub(crate) fn json(value: &Value) -> Json {
     match value {
         Value::Simple(text) | Value::BigNumber(text) => json!(text),

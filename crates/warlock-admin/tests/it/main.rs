@@ -160,7 +160,7 @@ fn all_nodes_are_asked_whom_they_reach() {
         |what: &str, status| printed(&run(&format!("--addr {} {what}", second.address)), status);
     let cut = "degraded, survives no failure: n1 and n3 are not connected\n";
     assert_eq!(ask("check", 6), format!("{cut}if n2 stops, the cluster stops\n"));
-    assert_eq!(ask("check n1", 5), format!("{cut}if n1 stops, the cluster goes on\n"));
+    assert_eq!(ask("check n1", 5), format!("{cut}if n1 stops, the cluster keeps running\n"));
     assert!(ask("status", 0).starts_with(cut));
 
     // Somebody else is there.
@@ -272,6 +272,31 @@ fn a_master_that_may_not_leave_stays_the_master() {
 }
 
 #[test]
+fn a_change_is_repeated_for_a_newer_view_whether_or_not_the_node_sends_codes() {
+    let membership = bulk(r#"{"node":2,"view":1,"transitional":false,"members":[]}"#);
+    let members = r#"{"view":1,"voters":[1,2],"observers":[],"survives":0}"#;
+    let plan = bulk(&format!(
+        r#"{{"dry_run":true,"before":{members},"after":{members},"transitional":false,
+        "must_answer":[],"quorum_at_risk":false}}"#
+    ));
+    let request = "WARLOCK PROMOTE 4 VIEW 1 DRYRUN";
+    for (refusal, requests, status) in [
+        ("-REFUSED v2 is in force, look again\r\n", 2, 0),
+        ("-REFUSED any other wording [view-changed]\r\n", 2, 0),
+        ("-REFUSED v2 is in force, look again [no-change]\r\n", 1, 1),
+    ] {
+        let node = node(&[
+            ("WARLOCK MEMBERSHIP", &membership),
+            ("WARLOCK STATUS", &bulk(STATUS)),
+            (request, refusal),
+            (request, &plan),
+        ]);
+        let output = run(&format!("--addr {} promote n4 --dry-run", node.address));
+        assert_eq!((node.requests(request), code(&output)), (requests, status), "{output:?}");
+    }
+}
+
+#[test]
 fn exec_prints_raw_bytes_into_a_pipe() {
     let node = node(&[("GET k", "$3\r\na\0b\r\n"), ("LRANGE l 0 -1", "*2\r\n:1\r\n_\r\n")]);
     assert_eq!(stdout(&run(&format!("--addr {} exec GET k", node.address))), "a\0b\n");
@@ -289,19 +314,26 @@ fn each_class_of_failure_has_its_exit_status() {
         ("GET l", "-WRONGTYPE no\r\n"),
     ]);
     let address = &node.address;
-    for (arguments, expected, kind) in [
-        (format!("--addr {address} exec GET l"), 1, "refused"),
-        (format!("--addr {address} --timeout 1s exec SET b 1"), 1, "refused"),
-        (format!("--addr {address} exec SELECT 1"), 2, "usage"),
-        (format!("--addr {} --timeout 1s status", node::nobody()), 3, "cannot_connect"),
-        (format!("--addr {address} exec SET a 1"), 4, "unknown"),
+    for (arguments, expected, kind, error) in [
+        (format!("--addr {address} exec GET l"), 1, "refused", "command-rejected"),
+        (format!("--addr {address} --timeout 1s exec SET b 1"), 1, "refused", "CLUSTERDOWN"),
+        (format!("--addr {address} exec SELECT 1"), 2, "usage", "invalid-usage"),
+        (
+            format!("--addr {} --timeout 1s status", node::nobody()),
+            3,
+            "cannot_connect",
+            "cannot-connect",
+        ),
+        (format!("--addr {address} exec SET a 1"), 4, "unknown", "UNKNOWN"),
     ] {
         let output = run(&arguments);
         assert_eq!(code(&output), expected, "{arguments}");
         let text = stderr(&output);
-        assert!(text.starts_with("error: ") && text.contains("\n  next: "), "{text}");
+        assert!(text.starts_with("error: "), "{text}");
+        assert!(text.contains(&format!(" [{error}]\n  next: ")), "{text}");
         let text = stderr(&run(&format!("--json {arguments}")));
         assert_eq!(object(&text)["kind"], json!(kind), "{text}");
+        assert_eq!(object(&text)["code"], json!(error), "{text}");
     }
 }
 

@@ -1,123 +1,40 @@
-//! Locks and sessions: looking at them, stepping in, and running a program under one.
+//! `lock`, `locks`, `sessions` and `force-unlock`.
 
 mod run;
-mod watch;
+mod watchdog;
 
-use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Subcommand;
 use serde_json::json;
 use warlock_client::{Claim, Client, LockInfo, SessionInfo};
 
-use crate::cli::duration;
-use crate::commands::one_that_serves;
-use crate::output::Output;
+use crate::cli::LockAction;
+use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
+use crate::output::{Output, counted, render};
 
-const LOCK_EXAMPLES: &str = "\
-Examples:
-  warlock-admin lock nightly -- ./report.sh           one after the other
-  warlock-admin lock nightly --wait 0 -- ./report.sh  not at all while it runs elsewhere
-  warlock-admin lock builds --permits 4 -- make       four at a time
-
-Environment of the program:
-  WARLOCK_LOCK   the name of the lock
-  WARLOCK_TOKEN  its fencing token, greater with every grant
-
-Standard output belongs to the program. With --json, the grant is a line on standard error:
-  {\"lock\":\"nightly\",\"token\":1798250000000001}
-
-Exit status:
-  that of the program, or 128 and the number of the signal that ended it
-  11   others had the lock for all of --wait; the program did not run
-  12   the lock was lost, or could not be renewed; the program was stopped
-  127  the program cannot be started
-  1 to 4 as for every command, before the program runs";
-
-/// What to do about locks.
-#[derive(Debug, Subcommand)]
-pub(crate) enum LockAction {
-    /// Run a program while a lock is held.
-    ///
-    /// The program has a process group of its own, which gets the signals that this one gets. If
-    /// the lock cannot be renewed, the group gets SIGTERM, and a fifth of the TTL later SIGKILL:
-    /// before anybody else can have the lock. It gets SIGKILL at once if the lock is taken away,
-    /// if warlock-admin is killed, and when the program itself has ended.
-    #[command(after_help = LOCK_EXAMPLES)]
-    Lock(Wish),
-    /// Show who holds locks, and who waits for them.
-    Locks {
-        /// Only the names that match, such as 'jobs:*'.
-        #[arg(default_value = "*")]
-        pattern: String,
-    },
-    /// Show the sessions, and how much each holds.
-    Sessions,
-    /// Take a lock from all who hold it.
-    ///
-    /// The next in line gets it at once, perhaps before the old holder has stopped. A lock that
-    /// nobody holds is no error; --json tells how many holders have lost it.
-    ForceUnlock {
-        /// The lock.
-        name: String,
-        /// Why; every node logs it.
-        #[arg(long, value_name = "TEXT")]
-        reason: String,
-    },
-    /// Kill this process group when the input ends or the time that it names has come.
-    #[command(hide = true)]
-    LockWatch,
-}
-
-/// Which program to run under which lock.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Wish {
-    /// The lock.
-    name: String,
-    /// Together with all others that say so, and with nobody else.
-    #[arg(long, conflicts_with = "permits")]
-    shared: bool,
-    /// As one of at most so many, which all name this number.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    permits: Option<u32>,
-    /// Longest wait in line, such as 5m, or 30 for seconds; 0: none [default: for ever].
-    #[arg(long, value_name = "TIME", value_parser = wait)]
-    wait: Option<Duration>,
-    /// How long the lock stays held if this process dies. It outlasts an outage a third as long.
-    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = ttl)]
-    ttl: Duration,
-    /// The program and its arguments.
-    #[arg(last = true, required = true)]
-    command: Vec<OsString>,
-}
-
-/// Does it, and gives the exit status.
-pub(crate) async fn act(
+pub(super) async fn run(
     action: &LockAction,
     client: &Client,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     match action {
-        LockAction::Lock(wish) => return run::run(wish, client, output).await,
-        LockAction::LockWatch => return watch::serve().await.map_err(|it| run::not_started(&it)),
+        LockAction::Lock(request) => return run::run(request, client, output).await,
+        LockAction::LockWatch => {
+            return watchdog::serve().await.map_err(|it| run::not_started(&it));
+        }
         LockAction::Locks { pattern } => {
-            show_locks(&one_that_serves(client).await?.locks(pattern).await?, output);
+            show_locks(&ready_node(client).await?.locks(pattern).await?, output);
         }
-        LockAction::Sessions => {
-            show_sessions(&one_that_serves(client).await?.sessions().await?, output);
-        }
+        LockAction::Sessions => show_sessions(&ready_node(client).await?.sessions().await?, output),
         LockAction::ForceUnlock { name, reason } => {
-            let forced = one_that_serves(client).await?.force(name, reason).await?;
-            match (output.json, forced) {
-                (true, _) => output.print_json(&json!({ "forced": forced })),
-                (false, 0) => {
-                    output.print(b"nobody held it: see the names with `warlock-admin locks`\n");
-                }
-                (false, 1) => output.print(b"taken from its holder\n"),
-                (false, _) => output.print(format!("taken from {forced} holders\n").as_bytes()),
-            }
+            let forced = ready_node(client).await?.force(name, reason).await?;
+            let text = match forced {
+                0 => "the lock was not held: list the names with `warlock-admin locks`".to_owned(),
+                _ => format!("taken from {}", counted(forced as u64, "holder")),
+            };
+            output.show(&json!({ "forced": forced }), &format!("{text}\n"));
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -150,7 +67,7 @@ fn show_locks(locks: &[LockInfo], output: &Output) {
             ]);
         }
     }
-    output.print_table(&table);
+    output.print(render(&table).as_bytes());
 }
 
 fn show_sessions(sessions: &[SessionInfo], output: &Output) {
@@ -181,7 +98,7 @@ fn show_sessions(sessions: &[SessionInfo], output: &Output) {
             time(session.timeout),
         ]);
     }
-    output.print_table(&table);
+    output.print(render(&table).as_bytes());
 }
 
 fn objects(claims: &[Claim]) -> Vec<serde_json::Value> {
@@ -199,7 +116,7 @@ fn objects(claims: &[Claim]) -> Vec<serde_json::Value> {
     claims.iter().map(object).collect()
 }
 
-/// Names come from any client, which is not to command the terminal.
+/// Any client can choose a name, and must not control the terminal through it.
 fn printable(text: &str) -> String {
     text.replace(char::is_control, "?")
 }
@@ -210,17 +127,4 @@ fn time(time: Duration) -> String {
         seconds @ 60..3600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
         seconds => format!("{}h{:02}m", seconds / 3600, seconds / 60 % 60),
     }
-}
-
-fn wait(text: &str) -> Result<Duration, String> {
-    if matches!(text, "0" | "0s" | "0ms" | "0m") { Ok(Duration::ZERO) } else { duration(text) }
-}
-
-fn ttl(text: &str) -> Result<Duration, String> {
-    if text.ends_with(|last: char| last.is_ascii_digit()) {
-        return Err(format!("it needs a unit: {text}s or {text}ms"));
-    }
-    let allowed = Duration::from_secs(1)..=warlock_client::limits::SESSION_TTL_MAX;
-    let ttl = Some(duration(text)?).filter(|ttl| allowed.contains(ttl));
-    ttl.ok_or_else(|| "it is from 1s to a day".to_owned())
 }

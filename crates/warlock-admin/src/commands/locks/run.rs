@@ -1,4 +1,4 @@
-//! `warlock-admin lock`: a program that runs only while a lock is held.
+//! `lock`: runs a program only while a lock is held.
 
 use std::future::{pending, poll_fn};
 use std::os::unix::process::ExitStatusExt;
@@ -13,23 +13,24 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind};
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Error, Guard, Loss, Options, Session};
+use warlock_errors::ErrorCode;
 
-use super::Wish;
-use super::watch::Watch;
+use super::watchdog::Watchdog;
+use crate::cli::LockRequest;
 use crate::output::Output;
-use crate::output::failure::{Failure, Kind};
+use crate::output::failure::Failure;
 
 /// The program is killed when one part in this many of the TTL is left: dying takes time too.
 const KILL_PARTS: u32 = 20;
-/// It is asked to end when one part in this many is left.
+/// It gets SIGTERM when one part in this many is left.
 const WARNING_PARTS: u32 = 4;
 /// Pause before a waiter that has lost its session opens another.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
-/// So long the exit waits for an answer of the cluster.
+/// How long to wait for the cluster before exiting.
 const FAILOVER_MAX: Duration = Duration::from_secs(2);
 
-/// What the program gets in the place of this process.
-pub(super) const PASSED_ON: [Signal; 6] =
+/// The signals that are forwarded to the program.
+pub(super) const FORWARDED: [Signal; 6] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
 
 /// Signals that are caught.
@@ -42,37 +43,37 @@ enum Waited {
     Interrupted(Signal),
 }
 
-/// Waits for the lock, runs the program, and gives the lock back.
+/// Waits for the lock, runs the program, and releases the lock.
 pub(super) async fn run(
-    wish: &Wish,
+    request: &LockRequest,
     client: &Client,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
-    let mut signals = Signals::catch(&PASSED_ON).map_err(|error| not_started(&error))?;
+    let mut signals = Signals::catch(&FORWARDED).map_err(|error| not_started(&error))?;
     let client = Client::new(Options { name: Some(name()), ..client.options().clone() });
     let mut session = tokio::select! {
-        session = client.session(wish.ttl) => session?,
+        session = client.session(request.ttl) => session?,
         signal = signals.next() => return Ok(ended_by(signal.as_raw())),
     };
-    output.progress(&format!("waiting for the lock {}", wish.name));
+    output.progress(&format!("waiting for the lock {}", request.name));
     let waited = tokio::select! {
-        waited = acquire(wish, &client, &mut session, output) => waited,
-        () = patience(wish) => Ok(Waited::NotGranted),
+        waited = acquire(request, &client, &mut session, output) => waited,
+        () = wait_limit(request) => Ok(Waited::NotGranted),
         signal = signals.next() => Ok(Waited::Interrupted(signal)),
     };
     output.progress_end();
     let result = match waited {
-        Ok(Waited::NotGranted) => Err(not_granted(wish, &client).await),
+        Ok(Waited::NotGranted) => Err(not_granted(request, &client).await),
         Ok(Waited::Granted(ref guard)) => {
             if output.json {
-                output.remark("", &json!({ "lock": wish.name, "token": guard.token().0 }));
+                output.remark("", &json!({ "lock": request.name, "token": guard.token().0 }));
             }
-            supervise(wish, guard, &mut signals).await
+            supervise(request, guard, &mut signals).await
         }
         Ok(Waited::Interrupted(signal)) => Ok(ended_by(signal.as_raw())),
         Err(failure) => Err(failure),
     };
-    // If the cluster does not hear of it, the session ends with its TTL.
+    // If the request is lost, the session expires with its TTL.
     tokio::select! {
         _closed = timeout(FAILOVER_MAX, session.close()) => {}
         _ = signals.next() => {}
@@ -80,59 +81,63 @@ pub(super) async fn run(
     result
 }
 
-/// Nothing depends on a session that only waits, so another takes the place of one that is lost.
+/// Waits for the lock. A session that holds nothing yet is replaced if it is lost.
 async fn acquire(
-    wish: &Wish,
+    request: &LockRequest,
     client: &Client,
     session: &mut Session,
     output: &Output,
 ) -> Result<Waited, Failure> {
     let mut reported = None;
     loop {
-        let lock = session.lock(&wish.name).permits(wish.permits.unwrap_or(1));
-        let lock = if wish.shared { lock.shared() } else { lock };
-        if wish.wait == Some(Duration::ZERO) {
+        let lock = session.lock(&request.name).permits(request.permits.unwrap_or(1));
+        let lock = if request.shared { lock.shared() } else { lock };
+        if request.wait == Some(Duration::ZERO) {
             return Ok(lock.try_acquire().await?.map_or(Waited::NotGranted, Waited::Granted));
         }
         match lock.wait().await {
-            Ok(guard) if guard.remaining() > wish.ttl / WARNING_PARTS => {
+            Ok(guard) if guard.remaining() > request.ttl / WARNING_PARTS => {
                 return Ok(Waited::Granted(guard));
             }
             Ok(_) | Err(Error::Lost(_)) => sleep(REOPEN_PAUSE).await,
             Err(error) => return Err(error.into()),
         }
         if reported.replace(session.id()) != Some(session.id()) {
-            let text = "the session could not be renewed, and its place in line is lost: waiting \
-                        anew as soon as the cluster answers";
-            output.remark(text, &json!({ "lock": wish.name, "place_lost": true }));
+            let text = "the session could not be renewed, and its queue position is lost: \
+                        queueing again when the cluster responds";
+            output.remark(text, &json!({ "lock": request.name, "place_lost": true }));
         }
-        if let Ok(another) = client.session(wish.ttl).await {
+        if let Ok(another) = client.session(request.ttl).await {
             *session = another;
         }
     }
 }
 
-/// Completes when the wait in line has been long enough.
-async fn patience(wish: &Wish) {
-    match wish.wait.filter(|wait| !wait.is_zero()) {
+/// Completes when `--wait` has passed.
+async fn wait_limit(request: &LockRequest) {
+    match request.wait.filter(|wait| !wait.is_zero()) {
         Some(wait) => sleep(wait).await,
         None => pending().await,
     }
 }
 
 /// Runs the program. When this returns, all of its process group has been killed.
-async fn supervise(wish: &Wish, guard: &Guard, signals: &mut Signals) -> Result<ExitCode, Failure> {
-    let (warning, margin) = (wish.ttl / WARNING_PARTS, wish.ttl / KILL_PARTS);
-    let mut watch = Watch::start().await.map_err(|error| not_started(&error))?;
-    let group = watch.group();
+async fn supervise(
+    request: &LockRequest,
+    guard: &Guard,
+    signals: &mut Signals,
+) -> Result<ExitCode, Failure> {
+    let (warning, margin) = (request.ttl / WARNING_PARTS, request.ttl / KILL_PARTS);
+    let mut watchdog = Watchdog::start().await.map_err(|error| not_started(&error))?;
+    let group = watchdog.group();
     let mut loss = None;
     let outcome = async {
-        watch.allow(guard, margin).await?;
+        watchdog.allow(guard, margin).await?;
         if guard.remaining() <= warning {
             loss = Some(guard.ending(warning).await);
             return Ok(None);
         }
-        let mut program = start(wish, guard, group.id())?;
+        let mut program = start(request, guard, group.id())?;
         loop {
             tokio::select! {
                 status = program.wait() => return status.map(Some),
@@ -145,8 +150,8 @@ async fn supervise(wish: &Wish, guard: &Guard, signals: &mut Signals) -> Result<
                     loss = Some(reason);
                     return Ok(None);
                 }
-                // Without its watch the program could outlive this process.
-                () = watch.feed(guard, margin) => {
+                // Without its watchdog the program could outlive this process.
+                () = watchdog.feed(guard, margin) => {
                     group.signal(Signal::KILL);
                     return program.wait().await.map(Some);
                 }
@@ -154,26 +159,25 @@ async fn supervise(wish: &Wish, guard: &Guard, signals: &mut Signals) -> Result<
         }
     }
     .await;
-    // After a pause of this process, the watch has been first to see that the time is up.
+    // After a pause of this process, the watchdog may have seen the deadline first.
     if guard.remaining() <= margin {
         loss = Some(guard.ending(margin).await);
     }
-    watch.finish().await;
+    watchdog.finish().await;
     match (outcome.map_err(|error| not_started(&error))?, loss) {
         (Some(status), None) => Ok(exit_code(status)),
-        (_, loss) => Err(Failure {
-            kind: Kind::Lost,
-            message: format!("the program was stopped: {}", loss.unwrap_or(Loss::Unconfirmed)),
-            next: "see what it has left undone, and who holds the lock with `warlock-admin locks`",
-        }),
+        (_, loss) => {
+            let message = format!("the program was stopped: {}", loss.unwrap_or(Loss::Unconfirmed));
+            Err(Failure::new(ErrorCode::LockLost, message))
+        }
     }
 }
 
-fn start(wish: &Wish, guard: &Guard, group: i32) -> io::Result<Child> {
-    let (program, arguments) = wish.command.split_first().expect("clap requires a command");
+fn start(request: &LockRequest, guard: &Guard, group: i32) -> io::Result<Child> {
+    let (program, arguments) = request.command.split_first().expect("clap requires a command");
     Command::new(program)
         .args(arguments)
-        .env("WARLOCK_LOCK", &wish.name)
+        .env("WARLOCK_LOCK", &request.name)
         .env("WARLOCK_TOKEN", guard.token().to_string())
         .process_group(group)
         // Also a program that has left the group, as `timeout` does.
@@ -183,7 +187,7 @@ fn start(wish: &Wish, guard: &Guard, group: i32) -> io::Result<Child> {
 }
 
 impl Signals {
-    /// What is ignored, as under `nohup`, stays so: the program is to inherit that.
+    /// Leaves ignored signals alone, as under `nohup`, so that the program inherits that.
     pub(super) fn catch(signals: &[Signal]) -> io::Result<Self> {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -193,7 +197,7 @@ impl Signals {
         caught.collect::<io::Result<_>>().map(Self)
     }
 
-    /// The next one that comes. Safe to cancel.
+    /// The next signal. Safe to cancel.
     pub(super) async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             let mut streams = self.0.iter_mut();
@@ -204,7 +208,7 @@ impl Signals {
     }
 }
 
-/// Where an operator finds the holder: process and machine.
+/// The client name, from which an operator can find the process and its machine.
 fn name() -> String {
     let system = rustix::system::uname();
     let mut host = system.nodename().to_string_lossy().into_owned();
@@ -219,30 +223,25 @@ fn exit_code(status: ExitStatus) -> ExitCode {
     }
 }
 
-/// As a shell tells it.
+/// The exit status that a shell reports for a signal.
 fn ended_by(signal: i32) -> ExitCode {
     ExitCode::from(u8::try_from(128 + signal).unwrap_or(u8::MAX))
 }
 
 /// A wait outlasts an outage, so its end does not tell whether others had the lock.
-async fn not_granted(wish: &Wish, client: &Client) -> Failure {
-    let question = warlock_client::Command::new("LOCK.INFO").arg(&wish.name);
+async fn not_granted(request: &LockRequest, client: &Client) -> Failure {
+    let question = warlock_client::Command::new("LOCK.INFO").arg(&request.name);
     if let Err(error) = client.call_within(&question, FAILOVER_MAX).await {
         return error.into();
     }
-    let how =
-        if wish.wait == Some(Duration::ZERO) { "is not free" } else { "was not granted in time" };
-    Failure {
-        kind: Kind::Busy,
-        message: format!("the lock {} {how}", wish.name),
-        next: "see who holds it with `warlock-admin locks`, or give it more time with --wait",
-    }
+    let how = if request.wait == Some(Duration::ZERO) {
+        "is not free"
+    } else {
+        "was not granted in time"
+    };
+    Failure::new(ErrorCode::LockBusy, format!("the lock {} {how}", request.name))
 }
 
 pub(super) fn not_started(error: &io::Error) -> Failure {
-    Failure {
-        kind: Kind::NotStarted,
-        message: format!("the program cannot be started: {error}"),
-        next: "check path and permissions of the program behind --; shell syntax needs sh -c",
-    }
+    Failure::new(ErrorCode::ProgramNotStarted, format!("the program cannot be started: {error}"))
 }

@@ -6,12 +6,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use warlock_resp::Value;
 
-use crate::failure::Failure;
 use crate::import::connection::{Requests, bytes, items, parse};
 use crate::import::endpoint::Endpoint;
 use crate::import::limits::PIECE_LENGTH;
 use crate::import::refusal;
 use crate::import::report::Reason;
+use crate::output::failure::Failure;
 
 /// Elements that are read at a time.
 const PAGE: usize = 256;

@@ -1,9 +1,9 @@
-//! The watch: a second process that kills the program when `warlock-admin lock` cannot.
+//! The watchdog: a second process that kills the program when `warlock-admin lock` cannot.
 //!
-//! It is the leader of the program's process group and is there before the program, so the program
-//! is never unwatched, and the number of the group is never another's. It reads deadlines from a
-//! pipe. When that ends, as it does with its writer, or the last deadline passes, as it does while
-//! the writer is stopped, it kills the group and so itself.
+//! It leads the program's process group and starts before the program, so the program is always
+//! watched and the group id is never reused. It reads deadlines from a pipe. When the pipe closes
+//! because the writer has died, or a deadline passes because the writer is suspended, it kills the
+//! group, including itself.
 
 use std::env;
 use std::ffi::CStr;
@@ -23,37 +23,37 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 use warlock_client::Guard;
 
-use super::run::{PASSED_ON, Signals};
+use super::run::{FORWARDED, Signals};
 
-/// Not that of its parent: `killall` and `pkill` are to leave it alone.
+/// Differs from the parent's name, so that `killall` and `pkill` miss the watchdog.
 const NAME: &CStr = c"program-watch";
 
-/// Timers stand still while the machine is suspended, so the clock is looked at this often.
+/// Timers stand still while the machine is suspended, so the clock is read this often.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// So long the watch may take to give the terminal back.
+/// How long the watchdog may take to return the terminal.
 const FINISH_MAX: Duration = Duration::from_millis(500);
 
-/// The clock that guards go by.
+/// The clock that lock guards use.
 #[cfg(target_os = "linux")]
 const CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
 const CLOCK: ClockId = ClockId::Monotonic;
 
-/// The watch, as the process sees it that holds the lock.
-pub(super) struct Watch {
+/// The lock holder's handle to the watchdog.
+pub(super) struct Watchdog {
     process: Child,
     group: Group,
     /// Whether the group was given the terminal.
     has_terminal: bool,
 }
 
-/// The process group of watch and program.
+/// The process group of the watchdog and the program.
 #[derive(Clone, Copy)]
 pub(super) struct Group(Pid);
 
-impl Watch {
-    /// Starts it, and waits until signals for the program do it no harm.
+impl Watchdog {
+    /// Starts it, and waits until it catches the signals that are meant for the program.
     pub(super) async fn start() -> io::Result<Self> {
         let mut command = Command::new(own_program()?);
         command
@@ -63,7 +63,7 @@ impl Watch {
             .process_group(0);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let id = process.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        let group = Group(id.expect("a process that nobody waited for has an id"));
+        let group = Group(id.expect("a process that was not awaited has an id"));
         process.stdout.take().expect("its output is a pipe").read_u8().await?;
         // Only the group in the foreground can read the terminal. In a pipeline others may need it.
         let has_terminal = io::stdout().is_terminal()
@@ -72,14 +72,14 @@ impl Watch {
         Ok(Self { process, group, has_terminal })
     }
 
-    /// Lets the group live until no more than `margin` is left of what the guard has now.
+    /// Sets the deadline to `margin` before the guard's current expiry.
     pub(super) async fn allow(&mut self, guard: &Guard, margin: Duration) -> io::Result<()> {
         let deadline = now() + guard.remaining().saturating_sub(margin);
         let pipe = self.process.stdin.as_mut().expect("its input is a pipe");
         pipe.write_all(format!("{}\n", deadline.as_millis()).as_bytes()).await
     }
 
-    /// Does so again and again, until the watch is gone. Safe to cancel: a pipe takes a short line
+    /// Renews the deadline until the watchdog exits. Safe to cancel: a pipe takes a short line
     /// whole or not at all.
     pub(super) async fn feed(&mut self, guard: &Guard, margin: Duration) {
         while self.allow(guard, margin).await.is_ok() {
@@ -90,7 +90,7 @@ impl Watch {
     /// Kills the group.
     pub(super) async fn finish(mut self) {
         if self.has_terminal {
-            // Only the foreground may pass the terminal on, so the watch does as it ends.
+            // Only the foreground may pass the terminal on, so the watchdog does so as it exits.
             drop(self.process.stdin.take());
             let given_back = async {
                 while tcgetpgrp(io::stdin()) == Ok(self.group.0) {
@@ -118,14 +118,14 @@ impl Group {
     }
 }
 
-/// The life of the watch. It returns only if it cannot begin.
+/// Runs the watchdog process. Returns only if it cannot start.
 pub(super) async fn serve() -> io::Result<ExitCode> {
     #[cfg(target_os = "linux")]
     rustix::thread::set_name(NAME)?;
     let group = Group(getpid());
     let holder = getpgid(getppid())?;
     let mut signals =
-        Signals::catch(&[&PASSED_ON[..], &[Signal::TSTP, Signal::TTIN, Signal::TTOU]].concat())?;
+        Signals::catch(&[&FORWARDED[..], &[Signal::TSTP, Signal::TTIN, Signal::TTOU]].concat())?;
     let pipe = Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?)?;
     let mut lines = BufReader::new(pipe).lines();
     io::stdout().write_all(b"\n")?;
@@ -140,7 +140,7 @@ pub(super) async fn serve() -> io::Result<ExitCode> {
             () = sleep(deadline.saturating_sub(now()).min(LOOK_EVERY)) => if now() >= deadline {
                 break;
             },
-            // No shell knows of this group: after Ctrl-Z it would keep lock and terminal for ever.
+            // No shell knows of this group: after Ctrl-Z it would never release the lock and terminal.
             signal = signals.next() => if signal == Signal::TSTP {
                 group.signal(Signal::CONT);
             },

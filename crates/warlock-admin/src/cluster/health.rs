@@ -1,0 +1,239 @@
+//! Judges a cluster from the reports of its nodes: whether it serves, and which failures it
+//! survives.
+
+use std::iter;
+
+use serde::Serialize;
+
+use super::status::{Node, Status};
+use crate::output::failures;
+
+/// No cluster has more voters.
+const VOTERS_MAX: usize = 7;
+
+/// The state of a cluster, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Health {
+    Healthy,
+    /// It serves, but a voter is missing or has a problem.
+    Degraded,
+    /// It has no master.
+    Stopped,
+}
+
+/// The status according to the node that was asked, and according to the others that replied.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    asked: u64,
+    status: Status,
+    others: Vec<(u64, Status)>,
+}
+
+impl Survey {
+    pub(crate) const fn new(asked: u64, status: Status, others: Vec<(u64, Status)>) -> Self {
+        Self { asked, status, others }
+    }
+
+    /// The report of the node that was asked.
+    pub(crate) const fn status(&self) -> &Status {
+        &self.status
+    }
+
+    /// All reports, that of the node that was asked first.
+    pub(crate) fn reports(&self) -> impl Iterator<Item = &Status> + Clone {
+        iter::once(&self.status).chain(self.others.iter().map(|(_, status)| status))
+    }
+
+    /// The report of `node`, if it replied.
+    pub(crate) fn report_of(&self, node: u64) -> Option<&Status> {
+        let other = self.others.iter().find(|(id, _)| *id == node).map(|(_, status)| status);
+        if node == self.asked { Some(&self.status) } else { other }
+    }
+
+    pub(crate) fn health(&self) -> Health {
+        match self.status.master {
+            None => Health::Stopped,
+            Some(_) if self.lacks_voter() || self.voters().any(Node::is_full) => Health::Degraded,
+            Some(_) => Health::Healthy,
+        }
+    }
+
+    /// One line on whether the cluster serves, how many nodes may fail, and what to do.
+    pub(crate) fn verdict(&self) -> String {
+        if let Some(reason) = &self.status.unready {
+            return match (self.status.master, reason.strip_prefix("no master: ")) {
+                (None, Some(reason)) => format!("stopped: {reason}"),
+                _ => format!("not ready: {reason}"),
+            };
+        }
+        if let Some(full) = self.write_obstacle(None) {
+            return format!("takes no writes: {full}");
+        }
+        let survives = failures(self.tolerance().into());
+        let cuts = self.cuts();
+        let is_cut_off = |node: &Node| {
+            node.is_down() && cuts.contains(&(node.id.min(self.asked), node.id.max(self.asked)))
+        };
+        let is_ailing = |node: &&Node| (!node.is_healthy() || node.is_full()) && !is_cut_off(node);
+        let links =
+            cuts.iter().map(|(one, other)| format!("n{one} and n{other} are not connected"));
+        let problems: Vec<String> =
+            self.voters().filter(is_ailing).map(problem).chain(links).collect();
+        match problems.is_empty() {
+            true => format!("healthy, survives {survives}"),
+            false => format!("degraded, survives {survives}: {}", problems.join(", ")),
+        }
+    }
+
+    /// Whether the nodes `left` could elect a master: one of them is connected to a majority of
+    /// `voters`, itself included.
+    pub(crate) fn can_elect(&self, left: &[u64], voters: usize) -> bool {
+        let reached =
+            |master: u64| left.iter().filter(|node| self.are_connected(master, **node)).count();
+        left.iter().any(|master| reached(*master) > voters / 2)
+    }
+
+    /// Whether the cluster would serve as before if `node` stopped.
+    pub(crate) fn can_spare(&self, node: u64) -> bool {
+        let takes_writes =
+            self.write_obstacle(Some(node)).is_none() || self.write_obstacle(None).is_some();
+        let left: Vec<u64> = self.voter_ids().filter(|voter| *voter != node).collect();
+        self.can_elect(&left, self.voters().count()) && takes_writes
+    }
+
+    /// Why too few voters can accept writes that need space, not counting the node `without`.
+    pub(crate) fn write_obstacle(&self, without: Option<u64>) -> Option<String> {
+        let others = || self.voters().filter(|node| Some(node.id) != without);
+        let able = others().filter(|node| node.is_healthy() && !node.is_full()).count();
+        // Nodes whose disks are full or hang still respond, so the master keeps its lease.
+        let unable = others().filter(|node| node.is_full() || node.state == "faulty");
+        let unable: Vec<String> = unable.map(problem).collect();
+        (!unable.is_empty() && able <= self.voters().count() / 2).then(|| unable.join(", "))
+    }
+
+    /// Whether a voter is missing, or a voter or a link has a problem.
+    pub(crate) fn lacks_voter(&self) -> bool {
+        let is_whole = |one: u64| self.voter_ids().all(|other| self.are_connected(one, other));
+        !self.voter_ids().all(is_whole)
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &Node> {
+        self.status.nodes.iter().filter(|node| node.role != "observer")
+    }
+
+    fn voter_ids(&self) -> impl Iterator<Item = u64> {
+        self.voters().map(|node| node.id)
+    }
+
+    /// Whether two nodes see each other as healthy. A node that did not reply is assumed to see
+    /// the same as the node that was asked.
+    fn are_connected(&self, one: u64, other: u64) -> bool {
+        let sees = |node: u64, peer: u64| {
+            self.report_of(node).unwrap_or(&self.status).node(peer).is_some_and(Node::is_healthy)
+        };
+        sees(one, other) && sees(other, one)
+    }
+
+    /// How many nodes may fail, whichever they are, without affecting the service.
+    fn tolerance(&self) -> u32 {
+        let usable = self.voters().filter(|node| !node.is_full());
+        let usable: Vec<u64> = usable.map(|node| node.id).take(VOTERS_MAX).collect();
+        // Each bit of `failed` stands for one node.
+        let stops = |failed: &u32| {
+            let is_left = |index: &usize| failed & (1 << index) == 0;
+            let left: Vec<u64> = (0..usable.len()).filter(is_left).map(|it| usable[it]).collect();
+            !self.can_elect(&left, self.voters().count())
+        };
+        let fatal = (0..1 << usable.len()).filter(stops).map(u32::count_ones).min();
+        fatal.unwrap_or(0).saturating_sub(1)
+    }
+
+    /// The pairs of voters that are both running but not connected.
+    fn cuts(&self) -> Vec<(u64, u64)> {
+        let runs = |id: &u64| self.reports().filter_map(|it| it.node(*id)).any(|it| !it.is_down());
+        let misses = |node: u64, peer: u64| {
+            self.report_of(node).and_then(|it| it.node(peer)).is_some_and(Node::is_down)
+        };
+        let running: Vec<u64> = self.voter_ids().filter(runs).collect();
+        let pairs = running.iter().flat_map(|one| running.iter().map(move |other| (*one, *other)));
+        let is_cut = |(one, other): &(u64, u64)| {
+            one < other && (misses(*one, *other) || misses(*other, *one))
+        };
+        pairs.filter(is_cut).collect()
+    }
+}
+
+/// What is wrong with a node, or what to do about it, in a few words.
+fn problem(node: &Node) -> String {
+    let id = node.id;
+    match node.state.as_str() {
+        "down" if node.is_refused() => format!("see why n{id} is not connected"),
+        "down" => format!("start n{id}"),
+        "up" if node.disk_full => format!("disk full on n{id}"),
+        "up" if node.memory_full => format!("memory full on n{id}"),
+        "up" => format!("something is wrong with n{id}"),
+        state => format!("n{id} is {state}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A report of three nodes, of which some have full disks and some are down.
+    fn status(full: &[u64], down: &[u64]) -> Status {
+        let node = |id: u64| {
+            let role = if id == 1 { "master" } else { "follower" };
+            let state = if down.contains(&id) { "down" } else { "up" };
+            json!({
+                "id": id, "addr": "", "peer": "", "role": role,
+                "state": state, "applied": 1, "lag": 0, "disk_full": full.contains(&id),
+                "version": "0.1.0",
+            })
+        };
+        let nodes: Vec<_> = (1..=3).map(node).collect();
+        let status = json!({ "cluster": "test", "view": 1, "master": 1, "nodes": nodes });
+        serde_json::from_value(status).unwrap()
+    }
+
+    fn with_full(full: &[u64]) -> Survey {
+        Survey::new(1, status(full, &[]), Vec::new())
+    }
+
+    #[test]
+    fn a_node_is_needed_if_the_others_could_take_no_writes() {
+        assert!((1..=3).all(|node| with_full(&[]).can_spare(node)));
+        assert!(!with_full(&[2]).can_spare(1), "one node with free space is no majority");
+        assert!(with_full(&[2]).can_spare(2));
+        assert!(with_full(&[2, 3]).can_spare(2), "it takes none anyway");
+    }
+
+    #[test]
+    fn a_master_whose_writes_no_majority_confirms_takes_none() {
+        let mut survey = with_full(&[]);
+        survey.status.nodes[2].state = "faulty".to_owned();
+        assert_eq!(survey.verdict(), "degraded, survives no failure: n3 is faulty");
+        survey.status.nodes[1].state = "down".to_owned();
+        assert_eq!(survey.verdict(), "takes no writes: n3 is faulty");
+    }
+
+    #[test]
+    fn a_node_is_needed_if_the_others_do_not_hear_each_other() {
+        let cut = "degraded, survives no failure: n1 and n3 are not connected";
+        for index in 0..3 {
+            let down = [vec![3], vec![], vec![1]];
+            let mut all: Vec<_> = (1..).zip(&down).map(|(id, it)| (id, status(&[], it))).collect();
+            let (asked, status) = all.remove(index);
+            let mut survey = Survey::new(asked, status, Vec::new());
+            assert_eq!(survey.can_spare(2), asked == 2, "it knows only what it sees itself");
+            survey.others = all;
+            assert_eq!([1, 2, 3].map(|node| survey.can_spare(node)), [true, false, true]);
+            assert_eq!(survey.verdict(), cut);
+        }
+        let alone = Survey::new(1, status(&[], &[3]), vec![(2, status(&[], &[3]))]);
+        assert_eq!(alone.verdict(), "degraded, survives no failure: start n3");
+    }
+}

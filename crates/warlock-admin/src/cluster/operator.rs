@@ -1,0 +1,164 @@
+//! Sends operator commands: follows redirects to the master, and retries temporary refusals until
+//! one deadline.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+use warlock_client::{Client, Command, Error, Options, Value};
+use warlock_errors::{ErrorCode, split_reply};
+
+use super::query::describe;
+use super::status::{Membership, Status};
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+/// Pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(50);
+/// How long one request may take. A reset includes a round through the log.
+const REQUEST_MAX: Duration = Duration::from_secs(3);
+/// How long to wait for a master. If several elections fail, more of them will not help.
+pub(crate) const ELECTION_MAX: Duration = Duration::from_secs(5);
+
+/// A connection to a cluster for the duration of one operator command.
+pub(crate) struct Operator {
+    client: Client,
+    /// The known addresses, in the order in which to try them.
+    options: Options,
+    output: Output,
+    deadline: Instant,
+}
+
+impl Operator {
+    /// Talks to the nodes of `options`, and to those that they name, for at most `timeout`.
+    pub(crate) fn new(mut options: Options, output: Output, timeout: Duration) -> Self {
+        options.call_timeout = timeout.min(REQUEST_MAX);
+        let deadline = Instant::now() + timeout;
+        Self { client: Client::new(options.clone()), options, output, deadline }
+    }
+
+    /// Sends `command` to the master, until the reply is final. Later requests go there too.
+    pub(crate) async fn ask_master(&mut self, command: &Command) -> Result<Value, Failure> {
+        self.learn_addresses().await;
+        let mut without_master = None;
+        loop {
+            let reason = match self.client.call(command).await {
+                Ok(value) => return Ok(value),
+                Err(Error::Server(reply)) => match split_reply(&reply) {
+                    ("NOTMASTER", master, _) => self.redirect(master),
+                    ("TRYAGAIN", reason, _) => reason.to_owned(),
+                    _ => return Err(failure(Error::Server(reply))),
+                },
+                Err(Error::Refused(reason)) => {
+                    let since = without_master.get_or_insert_with(Instant::now);
+                    if since.elapsed() > ELECTION_MAX || self.is_late() {
+                        self.output.progress_end();
+                        return Err(Failure::new(ErrorCode::ClusterDown, reason));
+                    }
+                    reason
+                }
+                Err(error) => return Err(error.into()),
+            };
+            self.pause(&reason).await?;
+        }
+    }
+
+    /// Sends `command` to the current node, until the reply is final.
+    pub(crate) async fn ask(&self, command: &Command) -> Result<Value, Failure> {
+        loop {
+            let result = self.client.call(command).await;
+            match &result {
+                Err(Error::Server(reply)) if let ("TRYAGAIN", reason, _) = split_reply(reply) => {
+                    self.pause(reason).await?;
+                }
+                _ => return result.map_err(failure),
+            }
+        }
+    }
+
+    /// Shows `reason` as the progress and waits a little. Fails at the deadline.
+    pub(crate) async fn pause(&self, reason: &str) -> Result<(), Failure> {
+        if self.is_late() {
+            self.output.progress_end();
+            return Err(Failure::new(ErrorCode::TimedOut, format!("not done in time: {reason}")));
+        }
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        self.output.progress(&format!("{reason} ({} s left)", left.as_secs()));
+        sleep(PAUSE).await;
+        Ok(())
+    }
+
+    pub(crate) async fn membership(&self) -> Result<Membership, Failure> {
+        describe(&self.client, "MEMBERSHIP").await
+    }
+
+    pub(crate) async fn status(&self) -> Result<Status, Failure> {
+        describe(&self.client, "STATUS").await
+    }
+
+    /// The client of the current node.
+    pub(crate) const fn client(&self) -> &Client {
+        &self.client
+    }
+
+    async fn learn_addresses(&mut self) {
+        let Ok(status) = self.status().await else { return };
+        let known = &mut self.options.addresses;
+        for address in status.nodes.into_iter().filter_map(|node| node.addr) {
+            if !known.contains(&address) {
+                known.push(address);
+            }
+        }
+    }
+
+    /// Tries the master first from now on, and returns the progress to show. `master` is the rest
+    /// of a `NOTMASTER` reply: the node, and its address if that is known.
+    fn redirect(&mut self, master: &str) -> String {
+        let searching = "looking for the master".to_owned();
+        let Some(address) = master.split(' ').nth(1).filter(|it| !it.is_empty()) else {
+            return searching;
+        };
+        let known = &mut self.options.addresses;
+        let was_first = known[0] == address;
+        known.retain(|other| other != address);
+        known.insert(0, address.to_owned());
+        // Reconnect even if it was tried first: it may be back.
+        self.client = Client::new(self.options.clone());
+        match was_first {
+            true => format!(
+                "the master is at {address} (client.advertise), which cannot be reached from \
+                 here: name it with --addr, or run this elsewhere"
+            ),
+            false => searching,
+        }
+    }
+
+    /// Whether too little time is left for another attempt.
+    fn is_late(&self) -> bool {
+        self.deadline.saturating_duration_since(Instant::now()) <= PAUSE
+    }
+}
+
+/// The failure of an operator command. Its message omits the prefix of a refusal.
+fn failure(error: Error) -> Failure {
+    let mut failure = Failure::from(error);
+    if let ("REFUSED", message, _) = split_reply(&failure.message) {
+        failure.message = message.to_owned();
+    }
+    failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_get_a_remedy_with_and_without_a_code() {
+        let message = "n4 has a vote already: name an observer";
+        for reply in [format!("REFUSED {message}"), format!("REFUSED {message} [already-a-voter]")]
+        {
+            let failure = failure(Error::Server(reply));
+            assert_eq!((failure.code, &*failure.message), (ErrorCode::AlreadyAVoter, message));
+            assert!(failure.next.contains("--cluster.join_as observer"));
+        }
+    }
+}

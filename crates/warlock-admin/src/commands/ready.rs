@@ -1,0 +1,64 @@
+//! `wait-ready`: waits until a node serves requests.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use tokio::time::sleep;
+use warlock_client::{Client, Error, Value};
+use warlock_errors::ErrorCode;
+
+use crate::cluster::query::{describe, warlock};
+use crate::cluster::status::Status;
+use crate::cluster::survey::survey;
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+/// How long one attempt may take.
+const REQUEST_MAX: Duration = Duration::from_secs(1);
+/// Pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How long to wait for the other voters, which the node does not need.
+const VOTERS_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Waits for one of the nodes of `client`, for as long as its call timeout.
+pub(super) async fn wait_ready(client: &Client, output: &Output) -> Result<(), Failure> {
+    let began = Instant::now();
+    let (addresses, timeout) = (&client.options().addresses, client.options().call_timeout);
+    let left = || timeout.saturating_sub(began.elapsed());
+    let place = addresses.join(",");
+    while let Some(reason) = unready(client, left().min(REQUEST_MAX)).await? {
+        if left() <= PAUSE {
+            output.progress_end();
+            let message = format!("{place} is not ready after {timeout:?}: {reason}");
+            let next = "Read the node's log, or allow more time with --timeout.";
+            return Err(Failure::new(ErrorCode::TimedOut, message).advise(next));
+        }
+        output.progress(&format!("waiting for {place}, {} s left: {reason}", left().as_secs()));
+        sleep(PAUSE).await;
+    }
+    // Otherwise the next `status` could report voters as missing that have just started.
+    let _ = survey(client, left().min(VOTERS_WAIT_MAX)).await;
+    output.progress_end();
+    let waited = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let which = if addresses.len() > 1 { "one of " } else { "" };
+    let object = json!({ "ready": true, "waited_ms": waited });
+    output.show(&object, &format!("{which}{place} is ready\n"));
+    Ok(())
+}
+
+/// Why the node is not ready yet. Fails if waiting cannot help.
+async fn unready(client: &Client, timeout: Duration) -> Result<Option<String>, Failure> {
+    let reported = async || describe::<Status>(client, "STATUS").await.map(|it| it.unready);
+    Ok(match client.call_within(&warlock("READY"), timeout).await {
+        // A joining node serves before it has its vote.
+        Ok(Value::Simple(ok)) if ok == "OK" => {
+            reported().await.unwrap_or_else(|it| Some(it.message))
+        }
+        Ok(_) => return Err(Failure::unexpected("READY")),
+        Err(error @ Error::Connect { .. }) => Some(error.to_string()),
+        // The node is still waiting itself, and its status says for what.
+        Err(Error::Unknown(reason)) => reported().await.ok().flatten().or(Some(reason)),
+        Err(Error::Refused(reason)) => Some(reason),
+        Err(error) => return Err(error.into()),
+    })
+}

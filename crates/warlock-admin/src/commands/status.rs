@@ -1,0 +1,158 @@
+//! `status`, `members` and `check`: the state of the cluster as tables, JSON and exit statuses.
+
+use std::process::ExitCode;
+
+use comfy_table::{Attribute, Cell, CellAlignment, Color};
+use serde::Serialize;
+use serde_json::json;
+use warlock_client::Client;
+use warlock_errors::{AdminExit, ErrorCode};
+
+use super::upgrade::Progress;
+use crate::cluster::health::Health;
+use crate::cluster::query::describe;
+use crate::cluster::status::{Membership, Node, Status, Trouble};
+use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
+use crate::output::failure::Failure;
+use crate::output::{Output, counted, known, render};
+
+/// The JSON form of `status`.
+#[derive(Serialize)]
+struct Judged<'a> {
+    health: Health,
+    verdict: String,
+    #[serde(flatten)]
+    status: &'a Status,
+}
+
+/// The JSON form of `members`.
+#[derive(Serialize)]
+struct Members<'a> {
+    nodes: &'a [Node],
+}
+
+/// Shows a verdict, a line about the cluster, and a table of its nodes.
+pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode, Failure> {
+    let (_, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
+    let (health, verdict, status) = (survey.health(), survey.verdict(), survey.status());
+    let Status { cluster, view, master, nodes, .. } = status;
+    let master = master.map(|id| format!(", master n{id}")).unwrap_or_default();
+    let mut table = output
+        .table(&["NODE", "ROLE", "STATE", "ADDRESS", "APPLIED", "BEHIND", "BACKEND", "VERSION"]);
+    for node in nodes {
+        let applied = right(node.applied.map(|slot| format!("s{slot}")));
+        let (backend, version) = (known(&node.backend).into(), known(&node.version).into());
+        table.add_row(first_cells(node).into_iter().chain([applied, lag(node), backend, version]));
+    }
+    let mut text = format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n");
+    text.push_str(&render(&table));
+    let upgrade = Progress::of(&survey);
+    let upgrade = upgrade.is_pending().then(|| upgrade.summary());
+    text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));
+    output.show(&Judged { health, verdict, status }, &text);
+    Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())
+}
+
+/// Shows the members with their addresses and lag.
+pub(super) async fn members(client: &Client, output: &Output) -> Result<(), Failure> {
+    let nodes = &describe::<Status>(client, "STATUS").await?.nodes;
+    let mut table = output.table(&["NODE", "ROLE", "STATE", "ADDRESS", "PEER ADDRESS", "BEHIND"]);
+    for node in nodes {
+        table.add_row(first_cells(node).into_iter().chain([known(&node.peer).into(), lag(node)]));
+    }
+    let mut text = render(&table);
+    text.extend(troubles(nodes).map(|it| format!("\n{it}\n")));
+    output.show(&Members { nodes }, &text);
+    Ok(())
+}
+
+/// Reports whether the cluster is healthy, and whether it would keep serving without `node`. The
+/// default is the node that is asked.
+pub(super) async fn check(
+    client: &Client,
+    node: Option<u16>,
+    output: &Output,
+) -> Result<ExitCode, Failure> {
+    let asked = describe::<Membership>(client, "MEMBERSHIP").await?.node;
+    let (membership, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
+    let node = node.map_or(asked, u64::from);
+    if node != asked && survey.status().node(node).is_none() {
+        let failure = Failure::new(ErrorCode::InvalidUsage, format!("n{node} is no member"));
+        return Err(failure.advise(ErrorCode::NotAMember.remedy()));
+    }
+    let (health, verdict) = (survey.health(), survey.verdict());
+    // During a membership change, a majority of the new voters is needed too.
+    let can_stop = health != Health::Stopped && !membership.transitional && survey.can_spare(node);
+    let text = match (health == Health::Stopped, can_stop) {
+        (true, _) => format!("{verdict}\n"),
+        (false, true) => format!("{verdict}\nif n{node} stops, the cluster keeps running\n"),
+        (false, false) => format!("{verdict}\nif n{node} stops, the cluster stops\n"),
+    };
+    let object =
+        json!({ "health": health, "verdict": verdict, "node": node, "can_stop": can_stop });
+    output.show(&object, &text);
+    Ok(ExitCode::from(match health {
+        Health::Stopped => AdminExit::NoMaster.code(),
+        _ if survey.write_obstacle(None).is_some() => AdminExit::RejectsWrites.code(),
+        _ if !can_stop => AdminExit::NodeNeeded.code(),
+        Health::Degraded => AdminExit::Degraded.code(),
+        Health::Healthy => 0,
+    }))
+}
+
+/// The columns NODE, ROLE, STATE and ADDRESS.
+fn first_cells(node: &Node) -> [Cell; 4] {
+    let role = Cell::new(&node.role);
+    let role = if node.role == "master" { role.add_attribute(Attribute::Bold) } else { role };
+    let state = Cell::new(&node.state).fg(match node.state.as_str() {
+        "up" => Color::Green,
+        "down" | "faulty" => Color::Red,
+        _ => Color::Yellow,
+    });
+    [Cell::new(format!("n{}", node.id)), role, state, Cell::new(known(&node.addr))]
+}
+
+fn lag(node: &Node) -> Cell {
+    right(node.lag.map(|lag| counted(lag, "slot")))
+}
+
+fn right(text: Option<String>) -> Cell {
+    Cell::new(text.unwrap_or_else(|| "?".to_owned())).set_alignment(CellAlignment::Right)
+}
+
+/// A line for each node that has a problem.
+fn troubles(nodes: &[Node]) -> impl Iterator<Item = String> {
+    let line = |node: &Node| {
+        let Trouble { reason, lasts_ms, .. } = node.trouble.as_ref()?;
+        let lasts = lasts_ms.map_or(String::new(), |lasts| format!(" (for {} s)", lasts / 1000));
+        Some(format!("n{}: {reason}{lasts}", node.id))
+    };
+    let hint = "The log of a node that is not connected says what to do. See also \
+                docs/operating/troubleshooting.md in the manual.";
+    nodes.iter().filter_map(line).chain(nodes.iter().any(Node::is_refused).then(|| hint.to_owned()))
+}
+
+/// Lines about full nodes, snapshot transfers and wrong clocks.
+fn notes(nodes: &[Node]) -> impl Iterator<Item = String> {
+    nodes.iter().flat_map(|node| {
+        let id = node.id;
+        let disk = node.disk_full.then(|| format!("n{id}: the disk is full"));
+        let memory = node.memory_full.then(|| format!("n{id}: backend.memory_max is reached"));
+        let snapshot = node.snapshot.as_ref().map(|_| format!("n{id} {}", node.progress()));
+        let clock = node.clock_ahead_ms.and_then(clock_error).map(|it| format!("n{id} {it}"));
+        [disk, memory, snapshot, clock].into_iter().flatten()
+    })
+}
+
+/// Describes a wall clock that differs from the cluster's by a second or more.
+fn clock_error(ahead_ms: i64) -> Option<String> {
+    let seconds = ahead_ms.unsigned_abs() / 1000;
+    let distance = match seconds {
+        0 => return None,
+        1..=7199 => format!("{seconds} s"),
+        7200..=172_799 => format!("{} hours", seconds / 3600),
+        _ => format!("{} days", seconds / 86_400),
+    };
+    let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    Some(format!("has a wall clock that is {distance} {side} the cluster's time: correct it"))
+}

@@ -1,0 +1,76 @@
+//! `transfer-master`: moves the leadership to another node.
+
+use std::time::Instant;
+
+use serde_json::json;
+use warlock_errors::ErrorCode;
+
+use crate::cluster::operator::{ELECTION_MAX, Operator};
+use crate::cluster::query::warlock;
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+/// The most transfers to reach a certain node. They outlast the silence of a node after its start.
+const TRANSFERS_MAX: usize = 12;
+
+/// Makes `to`, or any other voter, the master.
+pub(super) async fn transfer(
+    mut operator: Operator,
+    to: Option<u64>,
+    output: &Output,
+) -> Result<(), Failure> {
+    let before = await_master(&operator, output).await?;
+    let mut master = match to == Some(before) {
+        true => before,
+        false => hand_over(&mut operator, to, before).await?,
+    };
+    for _ in 1..TRANSFERS_MAX {
+        if to.is_none_or(|to| to == master) {
+            break;
+        }
+        // The requested node may just have started.
+        operator.pause(&format!("n{master} won the election instead")).await?;
+        master = hand_over(&mut operator, to, master).await?;
+    }
+    output.progress_end();
+    if to.map_or(master == before, |to| to != master) {
+        let wanted = to.map_or("another node".to_owned(), |to| format!("n{to}"));
+        let message = format!("n{master} is the master now, and not {wanted}");
+        return Err(Failure::new(ErrorCode::TransferFailed, message));
+    }
+    let object = json!({ "master": master, "before": before });
+    output.show(&object, &format!("n{master} is the master\n"));
+    Ok(())
+}
+
+/// Asks the master `before` to transfer the leadership, and returns the next master.
+pub(super) async fn hand_over(
+    operator: &mut Operator,
+    to: Option<u64>,
+    before: u64,
+) -> Result<u64, Failure> {
+    operator.ask_master(&warlock("TRANSFER").args(to.map(|node| node.to_string()))).await?;
+    let mut has_ended = false;
+    loop {
+        match operator.status().await?.master {
+            Some(master) if master != before || has_ended => return Ok(master),
+            master => has_ended = master.is_none(),
+        }
+        operator.pause(&format!("n{before} is transferring the leadership")).await?;
+    }
+}
+
+/// The master, after an election if one is under way.
+async fn await_master(operator: &Operator, output: &Output) -> Result<u64, Failure> {
+    let began = Instant::now();
+    loop {
+        if let Some(master) = operator.status().await?.master {
+            return Ok(master);
+        }
+        if began.elapsed() > ELECTION_MAX {
+            output.progress_end();
+            return Err(Failure::new(ErrorCode::NoMaster, "there is no master to transfer from"));
+        }
+        operator.pause("no master: waiting for an election").await?;
+    }
+}
