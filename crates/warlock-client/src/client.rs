@@ -49,7 +49,7 @@ struct Shared {
     place: Mutex<Place>,
     /// How long [`Client::repeat`] waits for one node.
     patience: Duration,
-    /// The channel that each connection subscribes to, and who is told.
+    /// The channel that each connection subscribes to, and its listener.
     subscription: Option<(Vec<u8>, Arc<dyn Listener>)>,
 }
 
@@ -75,7 +75,7 @@ impl Client {
     /// A client that has not connected yet.
     ///
     /// # Panics
-    /// Without an address.
+    /// If the options have no address.
     #[must_use]
     pub fn new(options: Options) -> Self {
         assert!(!options.addresses.is_empty(), "a client needs the address of a node");
@@ -119,12 +119,12 @@ impl Client {
     /// As [`call`](Self::call), with the reply as a `T`.
     ///
     /// # Errors
-    /// As of `call`, and [`Error::Mismatch`] if the reply is no `T`.
+    /// The same as `call`, and [`Error::Mismatch`] if the reply is not a `T`.
     pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
         T::from_value(self.call(command).await?)
     }
 
-    /// Executes a command within `timeout`, all repetitions included.
+    /// Executes a command within `timeout`, including retries.
     ///
     /// # Errors
     /// See [`Error`]: every kind says whether the command may have been executed.
@@ -134,10 +134,10 @@ impl Client {
     }
 
     /// Executes commands in their order within the call timeout of the options, sent together
-    /// without waiting in between. Gives one result for each.
+    /// without waiting in between. Returns one result for each.
     ///
-    /// Commands of other callers may be executed between them. They are repeated on another
-    /// node only when not one of them was executed, so that their order never changes.
+    /// Commands of other callers may be executed between them. They are retried on another node
+    /// only if none of them was executed, so that their order never changes.
     pub async fn pipeline(&self, commands: &[Command]) -> Vec<Result<Value, Error>> {
         self.pipeline_within(commands, self.shared.options.call_timeout).await
     }
@@ -290,7 +290,7 @@ fn changes_the_connection(command: &Command) -> bool {
 
 /// Takes a random part off, at most half, so that clients do not come back all at once.
 fn with_jitter(wait: Duration) -> Duration {
-    // Without a source of chance the wait is merely not spread.
+    // Without a source of randomness the wait is merely not spread.
     let chance = getrandom::u32().unwrap_or(0);
     wait - wait.mul_f64(0.5 * f64::from(chance) / f64::from(u32::MAX))
 }

@@ -1,4 +1,4 @@
-//! Commands as callers build them.
+//! The command builder.
 
 use std::fmt;
 

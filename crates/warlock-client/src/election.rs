@@ -1,4 +1,4 @@
-//! Elections: a lock whose holder says who it is, and those who follow it.
+//! Elections: a lock that carries the name of its holder, and its observers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::session::Session;
 /// A node that hangs tells nothing, so an observer asks this often, and waits so long for a node.
 const ASK_EVERY: Duration = Duration::from_secs(2);
 
-/// One leader among candidates, in the order in which they came; from [`Client::election`].
+/// Elects one leader among candidates, in order of arrival; from [`Client::election`].
 ///
 /// It is the lock of that name. The name of a candidate is a part of its request, so there is no
 /// moment with a leader whose name is not known.
@@ -27,10 +27,10 @@ pub struct Election {
     name: Vec<u8>,
 }
 
-/// Who leads.
+/// The leader of an election.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Leader {
-    /// What it gave to [`Election::campaign`].
+    /// The name that it passed to [`Election::campaign`].
     pub candidate: String,
     /// The token of its guard. A later leader has a greater one.
     pub token: Token,
@@ -55,10 +55,10 @@ impl Client {
 
 impl Election {
     /// Waits until this candidate leads. It does so until the guard is lost, released or dropped.
-    /// `candidate` is what others are told, such as an address.
+    /// `candidate` is the name that observers see, such as an address.
     ///
     /// # Errors
-    /// As of [`Lock::wait`]; [`Error::Usage`] unless `candidate` is printable
+    /// As for [`Lock::wait`]; [`Error::Usage`] unless `candidate` is printable
     /// ASCII without spaces, of at most [`LABEL_BYTES_MAX`] bytes.
     pub async fn campaign(&self, session: &Session, candidate: &str) -> Result<Guard, Error> {
         if candidate.len() > LABEL_BYTES_MAX || !candidate.bytes().all(|it| it.is_ascii_graphic()) {
@@ -67,10 +67,10 @@ impl Election {
         Lock::new(session.clone(), &self.name, candidate.to_owned()).wait().await
     }
 
-    /// Who leads now.
+    /// The current leader.
     ///
     /// # Errors
-    /// As of [`Client::query`].
+    /// As for [`Client::query`].
     pub async fn leader(&self) -> Result<Option<Leader>, Error> {
         let holders = self.client.lock_info(&self.name).await?.holders;
         Ok(holders.first().and_then(|holder| {
@@ -90,11 +90,11 @@ impl Election {
 }
 
 impl Observer {
-    /// Who leads: at once the first time, and then as soon as that is not what was told last.
-    /// A leader that came and went between two looks is passed over. Safe to cancel.
+    /// Returns the current leader on the first call, and afterwards waits until it changes. A
+    /// leader that came and went between two checks is skipped. Safe to cancel.
     ///
     /// # Errors
-    /// As of [`Client::query`]. It can be called again.
+    /// As for [`Client::query`]. It can be called again.
     pub async fn changed(&mut self) -> Result<Option<Leader>, Error> {
         loop {
             let leader = self.election.leader().await?;

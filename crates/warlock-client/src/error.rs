@@ -1,31 +1,39 @@
-//! What can go wrong, sorted by what it says about the command.
+//! Errors, classified by whether the command was executed.
 
 use std::fmt;
 
-/// Why a call gave no value. See [`is_unknown`](Self::is_unknown) before repeating a command.
-#[derive(Clone, PartialEq, Eq, Debug)]
+/// Why a call failed. See [`is_unknown`](Self::is_unknown) before repeating a command.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Error {
     /// No node could be reached before the deadline. The command was definitely not executed.
+    #[error("cannot connect{}", list(.failures))]
     Connect {
         /// Each node that was tried in the last round, with its reason.
         failures: Vec<ConnectFailure>,
     },
     /// The cluster could not take the command before the deadline, or it was not sent at all.
     /// The command was definitely not executed.
+    #[error("not executed: {0}")]
     Refused(String),
-    /// The command was sent, and nobody can say whether it took effect or still will.
+    /// The command was sent, and may have taken effect or may still.
+    #[error("outcome unknown: {0}")]
     Unknown(String),
     /// The server answered with this error, for example `WRONGTYPE ...`. The command had no
     /// effect.
+    #[error("{0}")]
     Server(String),
     /// The server answered with bytes that are not the protocol. Whether the command took
     /// effect is unknown.
+    #[error("outcome unknown: {0}")]
     Protocol(String),
     /// The command cannot be sent through this client, for the reason given. Nothing was sent.
+    #[error("{0}")]
     Usage(&'static str),
     /// The command was executed, and its reply is not of the type that was asked for.
+    #[error("executed, but {0}")]
     Mismatch(String),
     /// The lock or the session that the call needs is gone.
+    #[error("{0}")]
     Lost(Loss),
 }
 
@@ -37,7 +45,7 @@ pub enum Loss {
     Unconfirmed,
     /// The session has expired, or was closed.
     Ended,
-    /// The cluster says that the token does not hold the lock: it was forced, or ended otherwise.
+    /// The token no longer holds the lock: it was force-released, or ended in another way.
     Revoked,
 }
 
@@ -46,7 +54,7 @@ pub enum Loss {
 pub struct ConnectFailure {
     /// The node as it is in the options.
     pub address: String,
-    /// Why.
+    /// Why it could not be used.
     pub reason: String,
 }
 
@@ -89,26 +97,10 @@ impl Error {
     }
 }
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Connect { failures } => {
-                f.write_str("cannot connect")?;
-                for (index, failure) in failures.iter().enumerate() {
-                    let separator = if index == 0 { ": " } else { "; " };
-                    write!(f, "{separator}{}: {}", failure.address, failure.reason)?;
-                }
-                Ok(())
-            }
-            Self::Refused(reason) => write!(f, "not executed: {reason}"),
-            Self::Unknown(reason) => write!(f, "outcome unknown: {reason}"),
-            Self::Server(text) => f.write_str(text),
-            Self::Protocol(reason) => write!(f, "outcome unknown: {reason}"),
-            Self::Usage(reason) => f.write_str(reason),
-            Self::Mismatch(reason) => write!(f, "executed, but {reason}"),
-            Self::Lost(loss) => loss.fmt(f),
-        }
-    }
+fn list(failures: &[ConnectFailure]) -> String {
+    let separators = std::iter::once(": ").chain(std::iter::repeat("; "));
+    let items = separators.zip(failures);
+    items.map(|(separator, it)| format!("{separator}{}: {}", it.address, it.reason)).collect()
 }
 
 impl fmt::Display for Loss {
@@ -120,8 +112,6 @@ impl fmt::Display for Loss {
         })
     }
 }
-
-impl std::error::Error for Error {}
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,4 @@
-//! Who holds what, as the cluster tells it.
+//! Inspecting locks and sessions.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,15 +16,15 @@ use crate::reply::{FromValue, mismatch};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Token(pub u64);
 
-/// The number of a session. It is never used again.
+/// The id of a session. It is never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SessionId(pub u64);
 
-/// Somebody who holds a lock, or waits for it.
+/// A holder of a lock, or a waiter for it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Claim {
-    /// Who it is, in its own words.
+    /// The owner that its request named.
     pub owner: String,
     /// `None` while it waits.
     pub token: Option<Token>,
@@ -34,7 +34,7 @@ pub struct Claim {
     pub session: Option<SessionId>,
     /// How long it has held the lock, or waited.
     pub age: Duration,
-    /// What is left unless it is renewed; `None` for a wait without an end.
+    /// The time left without a renewal; `None` for a wait without a limit.
     pub ttl: Option<Duration>,
     /// All names that it asked for together.
     pub names: Vec<Vec<u8>>,
@@ -46,9 +46,9 @@ pub struct Claim {
 pub struct LockInfo {
     /// Its name.
     pub name: Vec<u8>,
-    /// Who holds it.
+    /// Its holders.
     pub holders: Vec<Claim>,
-    /// Who waits, the next one first.
+    /// Its waiters, in queue order.
     pub waiters: Vec<Claim>,
 }
 
@@ -56,35 +56,35 @@ pub struct LockInfo {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct SessionInfo {
-    /// Its number.
+    /// Its id.
     pub id: SessionId,
-    /// Its name, which may be empty. Bytes that are no UTF-8 are replaced.
+    /// Its name, which may be empty. Bytes that are not UTF-8 are replaced.
     pub name: String,
     /// How long it lasts after a renewal.
     pub timeout: Duration,
     /// How long ago it was opened.
     pub age: Duration,
-    /// What is left unless it is renewed.
+    /// The time left without a renewal.
     pub ttl: Duration,
     /// What it holds and waits for.
     pub claims: Vec<Claim>,
 }
 
 impl Client {
-    /// Who holds a lock, and who waits for it.
+    /// The holders and waiters of a lock.
     ///
     /// # Errors
-    /// As of [`query`](Self::query).
+    /// As for [`query`](Self::query).
     pub async fn lock_info(&self, name: impl AsRef<[u8]>) -> Result<LockInfo, Error> {
         let reply = self.repeat(&Command::new("LOCK.INFO").arg(&name)).await.result?;
         LockInfo::read(name.as_ref(), reply)
     }
 
-    /// The locks that are held or waited for and match a pattern such as `jobs:*`, by name. Each
-    /// is seen at a moment of its own.
+    /// The locks that are held or waited for and match a pattern such as `jobs:*`, by name. They
+    /// are not read atomically.
     ///
     /// # Errors
-    /// As of [`query`](Self::query).
+    /// As for [`query`](Self::query).
     pub async fn locks(&self, pattern: impl AsRef<[u8]>) -> Result<Vec<LockInfo>, Error> {
         let mut names: Vec<Vec<u8>> = self.query(&Command::new("LOCK.LIST").arg(pattern)).await?;
         names.sort_unstable();
@@ -100,10 +100,10 @@ impl Client {
         Ok(locks)
     }
 
-    /// All sessions, the oldest first. Each is seen at a moment of its own.
+    /// All sessions, the oldest first. They are not read atomically.
     ///
     /// # Errors
-    /// As of [`query`](Self::query).
+    /// As for [`query`](Self::query).
     pub async fn sessions(&self) -> Result<Vec<SessionInfo>, Error> {
         let mut ids: Vec<SessionId> = self.query(&Command::new("SESSION.LIST")).await?;
         ids.sort_unstable();
@@ -121,11 +121,11 @@ impl Client {
         Ok(sessions)
     }
 
-    /// Takes a lock from all who hold it, and says how many they were. Every node logs the reason.
-    /// Those who wait get the lock at once, perhaps before the old holders have stopped.
+    /// Force-releases a lock, and returns how many holders it had. Every node logs the reason.
+    /// Waiters get the lock at once, perhaps before the old holders have stopped.
     ///
     /// # Errors
-    /// As of [`query`](Self::query). It is never repeated: that could hit the next holder.
+    /// As for [`query`](Self::query). It is never retried: that could hit the next holder.
     pub async fn force(&self, name: impl AsRef<[u8]>, reason: &str) -> Result<usize, Error> {
         self.query(&Command::new("LOCK.FORCE").arg(name).arg(reason)).await
     }

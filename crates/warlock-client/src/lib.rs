@@ -1,5 +1,5 @@
-//! Client for Warlock: locks, permits and elections that outlast the failure of nodes, and every
-//! other command with an honest outcome.
+//! Client for Warlock: locks, permits and elections that survive node failures, and any other
+//! command, with errors that tell whether it was executed.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -22,31 +22,32 @@
 //!
 //! | for | use | in `examples/` |
 //! |---|---|---|
-//! | one at a time | [`Session::lock`] | `mutex` |
+//! | mutual exclusion | [`Session::lock`] | `mutex` |
 //! | readers and writers | [`Lock::shared`] | |
-//! | at most so many | [`Lock::permits`] | `permits` |
-//! | a leader, and who it is | [`Client::election`] | `election` |
-//! | looking and stepping in | [`Client::locks`], [`Client::sessions`], [`Client::force`] | |
+//! | a semaphore | [`Lock::permits`] | `permits` |
+//! | leader election | [`Client::election`] | `election` |
+//! | inspecting and force-releasing | [`Client::locks`], [`Client::sessions`], [`Client::force`] | |
 //!
 //! A [`Client`] is a cheap handle: clone it and call it from many tasks. Their commands share one
 //! connection and are written together, so there is no pool to size. A command that blocks, such
-//! as `BLPOP`, holds up those behind it: give it a client of its own. Waiting for a lock blocks
+//! as `BLPOP`, delays the commands after it: give it a client of its own. Waiting for a lock blocks
 //! nothing.
 //!
 //! # What a guard guarantees
 //!
-//! - While [`Guard::remaining`] is not zero, nobody holds the lock who would exclude this holder,
-//!   unless the lock was forced, or released or its session closed from outside. The time counts
-//!   from *before* the last confirmed renewal was sent, less 5 % for clocks that differ in rate.
-//!   On Linux it goes on while the machine is suspended.
-//! - A lock that is taken away is reported by the node at once. If that message is lost, the
-//!   session finds out when it has connected again.
-//! - Nothing is left behind. A request with an unknown outcome is repeated under the same owner,
-//!   and keeps its grant or its place. Should an old attempt be granted when nobody wants the lock
-//!   any more, the session gives it back.
+//! - While [`Guard::remaining`] is not zero, no conflicting holder has the lock, unless another
+//!   client force-released it, released it or closed its session. The time counts from *before* the
+//!   last confirmed renewal was sent, less 5 % for clocks that differ in rate. On Linux it keeps
+//!   running while the machine is suspended.
+//! - The node reports a force-released lock at once. If that message is lost, the session finds out
+//!   after it reconnects.
+//! - No grant leaks. A request with an unknown outcome is repeated under the same owner, and keeps
+//!   its grant or its queue position. If an old attempt is granted after the caller has given up,
+//!   the session releases the lock.
 //!
-//! No guard can stop a process that is paused between looking at it and doing the work. What must
-//! never happen twice is done by [`Guard::query`], or checks [`Guard::token`] where it happens.
+//! No guard can stop a process that is paused between checking it and doing the work. Do work that
+//! must never happen twice with [`Guard::query`], or have the protected resource check
+//! [`Guard::token`].
 //!
 //! # What an error says about the command
 //!
@@ -57,9 +58,9 @@
 //! | `Unknown`, `Protocol` | may have been executed, or may still be |
 //! | `Mismatch` | was executed, and its reply is not of the type asked for |
 //!
-//! A command that was definitely not executed for want of a node or of a master is repeated on
-//! the next node until its deadline. A command of the caller whose outcome is unknown is never
-//! repeated: only the caller knows whether that is safe.
+//! A command that was definitely not executed because no node or no master was available is retried
+//! on the next node until its deadline. A command whose outcome is unknown is never retried: only
+//! the caller knows whether that is safe.
 
 mod client;
 mod clock;

@@ -1,5 +1,4 @@
-//! What the client takes at most. Replies are bounded by
-//! [`ReplyLimits`](warlock_resp::ReplyLimits).
+//! The limits of the client. Replies are bounded by [`ReplyLimits`](warlock_resp::ReplyLimits).
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ pub const OUTPUT_BYTES_SOFT_MAX: usize = 256 * 1024;
 /// Bytes by which the buffer of replies grows when it is full.
 pub const INPUT_BYTES_STEP: usize = 16 * 1024;
 
-/// Shortest TTL of a session. One that is to outlast a change of master needs seconds.
+/// Shortest TTL of a session. Surviving a change of master takes a TTL of several seconds.
 pub const SESSION_TTL_MIN: Duration = Duration::from_millis(100);
 
 /// Longest TTL of a session.

@@ -1,4 +1,4 @@
-//! Asking for a lock, and holding it.
+//! Requesting and holding a lock.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::ledger::Fate;
 use crate::reply::FromValue;
 use crate::session::Session;
 
-/// A lock that can be asked for, any number of times; from [`Session::lock`].
+/// A lock that can be requested any number of times; from [`Session::lock`].
 ///
-/// Each request is a contender of its own, also within one session: a task that asks for a lock
-/// that it holds waits for itself. A request whose future is dropped gives up its place in line,
+/// Each request is a contender of its own, also within one session: a task that requests a lock
+/// that it holds waits for itself. A request whose future is dropped gives up its queue position,
 /// and the lock if that was granted meanwhile.
 ///
 /// The deprecated [`Lock::acquire`] returns this type too, for a lock that is already held. Only
@@ -55,15 +55,15 @@ enum Mode {
 
 /// A lock that is held, and knows how long it may be relied on.
 ///
-/// When it is dropped the lock is released in the background. A program that is about to end
-/// calls [`release`](Self::release), or others wait for the TTL of its session.
+/// When it is dropped the lock is released in the background. Call [`release`](Self::release)
+/// before the program exits, or other clients must wait for the TTL of its session.
 #[must_use = "a guard that is dropped releases its lock"]
 pub struct Guard {
     request: Request,
     token: Token,
 }
 
-/// One contender, from before its first command until nobody wants the lock any more.
+/// One contender, from before its first command until its guard or its future is dropped.
 struct Request {
     session: Session,
     name: Vec<u8>,
@@ -79,17 +79,17 @@ impl Lock {
         Self(Kind::Native(Native { session, name, others, mode: Mode::Exclusive, label }))
     }
 
-    /// Together with any number of others that say so: a reader.
+    /// Shares the lock with any number of other shared holders, as a read lock.
     pub fn shared(self) -> Self {
         self.with(|native| native.mode = Mode::Shared)
     }
 
-    /// As one of at most `count` holders, from 1 on, that all name this count: a semaphore.
+    /// Allows up to `count` holders, as a semaphore. All must pass the same count, at least 1.
     pub fn permits(self, count: u32) -> Self {
         self.with(|native| native.mode = Mode::Permits(count))
     }
 
-    /// With this name too: all or none, under one token, and without a deadlock.
+    /// Also locks `name`. All names are granted together, under one token and without deadlock.
     pub fn also(self, name: impl AsRef<[u8]>) -> Self {
         self.with(|native| native.others.push(name.as_ref().to_vec()))
     }
@@ -97,8 +97,9 @@ impl Lock {
     /// Takes the lock if that is possible now. `None`: others hold it, or wait for it.
     ///
     /// # Errors
-    /// [`Error::Lost`] with the session; else as of [`Client::call`](crate::Client::call). Should
-    /// a request with an unknown outcome be granted after all, the session gives it back.
+    /// [`Error::Lost`] if the session is lost; otherwise as of
+    /// [`Client::call`](crate::Client::call). If a request with an unknown outcome is granted
+    /// later, the session releases the lock.
     pub async fn try_acquire(&self) -> Result<Option<Guard>, Error> {
         let native = self.native()?;
         let mut request = native.request();
@@ -107,10 +108,10 @@ impl Lock {
         request.take().map(|token| request.into_guard(token)).transpose()
     }
 
-    /// Waits in line for as long as the session lasts. The place is kept when nodes fail.
+    /// Waits in the queue for as long as the session lasts. The position survives node failures.
     ///
     /// # Errors
-    /// [`Error::Lost`] with the session, [`Error::Server`] if the request is refused.
+    /// [`Error::Lost`] if the session is lost, [`Error::Server`] if the request is refused.
     pub async fn wait(&self) -> Result<Guard, Error> {
         let native = self.native()?;
         let request = native.request();
@@ -119,11 +120,11 @@ impl Lock {
     }
 
     /// As [`wait`](Self::wait), for at most `limit`. `None`: it was not granted in that time, and
-    /// the place is given up in the background. To wait not at all, use
+    /// the request is cancelled in the background. To avoid waiting, use
     /// [`try_acquire`](Self::try_acquire).
     ///
     /// # Errors
-    /// As of [`wait`](Self::wait).
+    /// As for [`wait`](Self::wait).
     pub async fn wait_for(&self, limit: Duration) -> Result<Option<Guard>, Error> {
         timeout(limit, self.wait()).await.ok().transpose()
     }
@@ -152,7 +153,7 @@ impl Lock {
     /// If the reply is lost, the request is repeated with the same token until the call timeout.
     ///
     /// # Errors
-    /// As of [`Client::call`]. After an unknown outcome the key may be set until its TTL ends.
+    /// As for [`Client::call`]. After an unknown outcome the key may be set until its TTL ends.
     ///
     /// # Panics
     /// If the TTL is below a millisecond, or the system has no source of random numbers.
@@ -177,7 +178,7 @@ impl Lock {
     /// Restarts the TTL. Returns `false` if the lock was lost; the work must then stop.
     ///
     /// # Errors
-    /// As of [`Client::call`]; [`remaining`](Self::remaining) is then still valid.
+    /// As for [`Client::call`]; [`remaining`](Self::remaining) is then still valid.
     /// [`Error::Usage`] for the lock of a session.
     #[deprecated(since = "0.2.0", note = "a `Session` renews its locks by itself")]
     pub async fn extend(&mut self) -> Result<bool, Error> {
@@ -188,7 +189,7 @@ impl Lock {
     /// already lost.
     ///
     /// # Errors
-    /// As of [`Client::call`]; the lock then ends with its TTL at the latest. [`Error::Usage`] for
+    /// As for [`Client::call`]; the lock then ends with its TTL at the latest. [`Error::Usage`] for
     /// the lock of a session.
     #[deprecated(since = "0.2.0", note = "use `Guard::release`")]
     pub async fn release(self) -> Result<bool, Error> {
@@ -234,11 +235,11 @@ impl Native {
 }
 
 impl Guard {
-    /// Gives the lock back.
+    /// Releases the lock.
     ///
     /// # Errors
-    /// [`Error::Lost`]: the cluster had ended it before. After any other error the session goes
-    /// on trying.
+    /// [`Error::Lost`] if the lock was already lost. After any other error the session keeps
+    /// trying.
     pub async fn release(mut self) -> Result<(), Error> {
         let Request { session, name, owner, .. } = &self.request;
         let result = session.core.give_up(name, owner, Some(self.token)).await;
@@ -252,8 +253,8 @@ impl Guard {
         self.token
     }
 
-    /// How much longer the lock is held without another renewal, unless somebody forces it; zero
-    /// when it is lost. Asks nobody.
+    /// How much longer the lock is held without another renewal, unless it is force-released; zero
+    /// if it is lost. Sends no request.
     #[must_use]
     pub fn remaining(&self) -> Duration {
         match self.request.fate.borrow().loss(self.token) {
@@ -262,7 +263,7 @@ impl Guard {
         }
     }
 
-    /// Whether something [remains](Self::remaining). Once it is `false`, it stays so.
+    /// Whether any time [remains](Self::remaining). Once it is `false`, it stays so.
     #[must_use]
     pub fn is_held(&self) -> bool {
         !self.remaining().is_zero()
@@ -274,7 +275,7 @@ impl Guard {
     }
 
     /// As [`lost`](Self::lost), but already when no more than `margin` remains: for work that
-    /// takes time to stop. More than half of the TTL remains while all is well.
+    /// takes time to stop. More than half of the TTL remains while renewals succeed.
     pub async fn ending(&self, margin: Duration) -> Loss {
         let mut fate = self.request.fate.subscribe();
         loop {
@@ -288,11 +289,11 @@ impl Guard {
         }
     }
 
-    /// Executes a command only if the lock is held at that point of the log. No clock and no pause
-    /// can come between.
+    /// Executes a command only if the lock is held at that point of the log. Clock errors and
+    /// process pauses do not affect this check.
     ///
     /// # Errors
-    /// [`Error::Lost`] if it is not; else as of [`Client::query`](crate::Client::query).
+    /// [`Error::Lost`] if it is not; else as for [`Client::query`](crate::Client::query).
     pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
         let guarded = self.command("LOCK.GUARD").args(command.words());
         self.request.session.core.application.query(&guarded).await.map_err(|it| self.judge(it))
@@ -301,7 +302,7 @@ impl Guard {
     /// Asks the cluster whether the lock is held.
     ///
     /// # Errors
-    /// [`Error::Lost`] if it is not; else as of [`Client::call`](crate::Client::call).
+    /// [`Error::Lost`] if it is not; else as for [`Client::call`](crate::Client::call).
     pub async fn check(&self) -> Result<(), Error> {
         let checked = self.request.session.core.own.repeat(&self.command("LOCK.CHECK")).await;
         checked.result.map(drop).map_err(|error| self.judge(error))

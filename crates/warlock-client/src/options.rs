@@ -1,4 +1,4 @@
-//! How a client finds and judges nodes.
+//! The options of a client.
 
 use std::time::Duration;
 
@@ -7,23 +7,23 @@ use warlock_resp::ReplyLimits;
 /// How a [`Client`](crate::Client) finds nodes and how long it tries.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Nodes as `host:port`, tried in this order and then round and round. One is enough to
-    /// reach the cluster; all of them survive the loss of any.
+    /// Nodes as `host:port`, tried in this order and then from the start again. One is enough to
+    /// reach the cluster; list all of them to survive the loss of any.
     pub addresses: Vec<String>,
-    /// Name that the connection gets, shown by `CLIENT LIST` and as the owner of locks. No blanks.
+    /// Name of the connection, without spaces. It appears in `CLIENT LIST` and in lock owners.
     pub name: Option<String>,
     /// Database that every command works on, from 0 to 15.
     pub database: u8,
     /// Longest wait for one node to accept the connection and to answer the greeting.
     pub connect_timeout: Duration,
-    /// Deadline of a call, all repetitions included, where the call does not name one.
+    /// Deadline of a call, including retries, unless the call has its own.
     pub call_timeout: Duration,
     /// Wait before the second attempt, doubled for each further one, up to
-    /// [`backoff_max`](Self::backoff_max). A random half is taken off.
+    /// [`backoff_max`](Self::backoff_max). Jitter shortens it by up to half.
     pub backoff_min: Duration,
     /// Longest wait between two attempts.
     pub backoff_max: Duration,
-    /// What one reply may cost.
+    /// Size limits for one reply.
     pub reply_limits: ReplyLimits,
 }
 

@@ -1,4 +1,4 @@
-//! Replies as the types of Rust.
+//! Converts replies to Rust types.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;

@@ -30,13 +30,13 @@ const RENEWAL_PARTS: u32 = 3;
 /// A node gets one part in this many of the TTL to answer, so that a renewal can try five.
 const PATIENCE_PARTS: u32 = 8;
 
-/// What locks are held by: it is kept alive in the background, and when it ends they are free.
+/// The holder of locks. It is renewed in the background, and its locks are released when it ends.
 ///
 /// Clones are the same session. It is closed when the last clone and the last of its
-/// [guards](crate::Guard) are dropped. One that is lost stays lost: open another.
+/// [guards](crate::Guard) are dropped. A lost session never recovers: open a new one.
 ///
-/// It has a connection of its own, so no command of the application holds a renewal up. A runtime
-/// whose threads are all blocked does, and the session is then lost.
+/// It has a connection of its own, so the application's commands do not delay renewals. Blocking
+/// all threads of the runtime does, and the session is then lost.
 #[derive(Clone)]
 pub struct Session {
     pub(crate) core: Arc<Core>,
@@ -63,14 +63,15 @@ struct Closer(Arc<Core>);
 impl Client {
     /// Opens a session that lasts for `ttl` after each renewal, in whole milliseconds.
     ///
-    /// The TTL is how long others wait for the locks of a process that has died. An outage of half
-    /// of it is survived, and nodes must answer within an eighth of it. Ten seconds suit most.
+    /// The TTL is how long others wait for the locks of a process that has died. The session
+    /// survives an outage of half the TTL, and nodes must reply within an eighth of it. Ten seconds
+    /// suit most uses.
     ///
     /// # Errors
-    /// As of [`call`](Self::call); [`Error::Usage`] for a TTL beyond the [limits](crate::limits).
+    /// As for [`call`](Self::call); [`Error::Usage`] for a TTL beyond the [limits](crate::limits).
     ///
     /// # Panics
-    /// When the system has no source of chance.
+    /// If the system has no source of random numbers.
     pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
         if !(SESSION_TTL_MIN..=SESSION_TTL_MAX).contains(&ttl) {
             return Err(Error::Usage("the TTL of a session is from 100 ms to a day"));
@@ -92,28 +93,28 @@ impl Client {
 }
 
 impl Session {
-    /// The lock of this name, for one holder unless it is told otherwise. Nothing is sent yet.
+    /// The lock of this name, exclusive by default. Nothing is sent yet.
     pub fn lock(&self, name: impl AsRef<[u8]>) -> Lock {
         Lock::new(self.clone(), name.as_ref(), label(&self.core.application))
     }
 
-    /// Ends the session for all its clones, and frees all that it holds.
+    /// Ends the session for all its clones, and releases its locks.
     ///
     /// # Errors
-    /// The cluster did not confirm it. The session then ends with its TTL.
+    /// If the cluster did not confirm it. The session then ends with its TTL.
     pub async fn close(&self) -> Result<(), Error> {
         self.core.ledger.end(Loss::Ended);
         self.core.close().await
     }
 
-    /// Its number, as for `SET key value SESSION id`. Take locks by [`lock`](Self::lock) only:
-    /// whatever else is found under this number is given back.
+    /// The session id, as for `SET key value SESSION id`. Take locks by [`lock`](Self::lock) only:
+    /// the session releases any other lock that is held under this id.
     #[must_use]
     pub fn id(&self) -> SessionId {
         self.core.id
     }
 
-    /// How much longer it lasts for sure without another renewal; zero when it is lost.
+    /// How much longer it is certain to last without another renewal; zero when it is lost.
     #[must_use]
     pub fn remaining(&self) -> Duration {
         self.core.ledger.remaining().unwrap_or_default()
