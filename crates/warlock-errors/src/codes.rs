@@ -17,7 +17,7 @@ catalogue! {
         Unknown = "UNKNOWN" => "Check the result, or retry if the command is idempotent.",
         /// The disk or the memory of the named nodes is full. The command was not executed.
         OutOfMemory = "OOM" => "Free disk space or memory on the nodes that are full."
-            see "operating/capacity.md",
+            see "operating/troubleshooting/storage.md#disks-and-memory",
         /// Scripts before this one took too long. It had no effect.
         Busy = "BUSY" => "Retry.",
         /// The token does not hold the lock.
@@ -157,23 +157,21 @@ catalogue! {
     "Reasons why warlockd does not start, or stops" {
         /// The address in the named setting is in use, or does not belong to this machine.
         CannotListen = "cannot-listen" => "Stop the process that uses the port, which may be this \
-                                           node, or choose another address.",
+            node, or choose another address.",
         /// The limit on open files does not cover the files that a node needs.
         OpenFilesLimit = "open-files-limit" => "Raise it with `ulimit -n`, or with `LimitNOFILE` \
-                                                in the systemd unit."
+            in the systemd unit."
             see "operating/capacity.md#open-files",
         /// The operating system refused a thread, a socket or another resource.
         SystemResources = "system-resources" => "Raise the limit that the message indicates, and \
-                                                 start the node again.",
+            start the node again.",
         /// Another process has locked the data directory.
         DataDirInUse = "data-dir-in-use" => "Stop that node, or correct `data_dir`.",
         /// The node cannot write to its data directory.
         DataDirNotWritable = "data-dir-not-writable" => "Give the directory to the node's user \
-                                                         (`chown -R warlock DIR`) or mount it \
-                                                         read-write. The systemd units can write \
-                                                         only to their own state directory: add \
-                                                         any other `data_dir` to `ReadWritePaths=` \
-                                                         with `sudo systemctl edit warlockd`.",
+            (`chown -R warlock DIR`) or mount it read-write. The systemd units can write only to \
+            their own state directory: add any other `data_dir` to `ReadWritePaths=` with `sudo \
+            systemctl edit warlockd`.",
         /// The data directory cannot be read, or does not fit the settings.
         DataDirUnusable = "data-dir-unusable" => "Follow the advice in the message."
             see "operating/troubleshooting.md",
@@ -186,31 +184,30 @@ catalogue! {
             see "operating/membership.md#add-a-node",
         /// The cluster refused this node's request to join, or the bootstrap cannot finish.
         NotAdmitted = "not-admitted" => "Check that the node's volume is mounted. Then follow the \
-                                         advice in the message."
-            see "operating/troubleshooting.md#starting-a-cluster",
+            advice in the message."
+            see "operating/troubleshooting/start.md#starting-a-cluster",
         /// The node should join a cluster, but its data directory holds a one-node cluster from an
         /// earlier start.
         OwnCluster = "own-cluster" => "To join, move the directory aside and restart. To keep its \
-                                       data, start without `--join`.",
+            data, start without `--join`.",
         /// This node was restored, recovered or migrated, but the old cluster is still running, or
         /// another node was restored too.
         RivalCluster = "rival-cluster" => "Decide which cluster to keep, and stop the other one \
-                                           permanently."
-            see "operating/troubleshooting.md#two-clusters-have-the-same-origin",
+            permanently."
+            see "operating/troubleshooting/data.md#two-clusters-have-the-same-origin",
         /// A write or sync of the log failed. The node stopped so that it confirms nothing that is
         /// not durable.
         LogWriteFailed = "log-write-failed" => "Fix the disk error in the message, and start the \
-                                                node. If the directory was deleted, replace the \
-                                                node."
+            node. If the directory was deleted, replace the node."
             see "operating/membership.md#replace-a-node-that-lost-its-data",
         /// The `engine` directory of the `disk` backend is unmounted, moved or damaged.
         EngineUnreadable = "engine-unreadable" => "Put the directory back. If it is lost and the \
-                                                   other nodes are healthy, move it aside and \
-                                                   start the node."
-            see "operating/troubleshooting.md#the-engine-cannot-be-read",
-        /// The disk of the `disk` backend is full or failing. No data is lost.
+            other nodes are healthy, move it aside and start the node."
+            see "operating/troubleshooting/storage.md#the-engine-cannot-be-read",
+        /// The disk of the `disk` backend is full or failing. No data is lost, and the node can
+        /// still start with its previous backend.
         EngineWriteFailed = "engine-write-failed" => "Free space or repair the disk, then start \
-                                                      the node.",
+            the node.",
         /// The backing Redis cannot be used, or `backend.kind` does not fit the data directory.
         BackendUnusable = "backend-unusable" => "Follow the advice in the message."
             see "operating/redis-backend.md",

@@ -1,6 +1,7 @@
 //! Accidents with what a node starts from: its data directory, its settings, its clock.
 //!
-//! The node must log a message of docs/operating/troubleshooting.md, and its remedy must work.
+//! The node must log a message of the troubleshooting pages or the error reference, and its remedy
+//! must work.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -103,7 +104,7 @@ impl Arena {
         Ok(None)
     }
 
-    /// Applies the remedy of docs/operating/troubleshooting.md.
+    /// Applies the remedy from the manual.
     pub(super) fn put_right(&mut self, accident: Accident, place: u16) -> Result<(), String> {
         match accident {
             Accident::EditedList | Accident::LostSegment => {}
