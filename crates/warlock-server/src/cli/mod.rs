@@ -77,12 +77,8 @@ fn show_usage(error: &clap::Error) -> Result<(), Failure> {
     let _ = error.print();
     let named = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
     let file = named.filter(|name| name.ends_with(".toml") || Path::new(name).is_file());
-    let hint = file.map(|file| {
-        format!(
-            "to run a node with these settings: warlockd --config \
-                                        {file}"
-        )
-    });
+    let hint =
+        file.map(|file| format!("to run a node with these settings: warlockd --config {file}"));
     if error.use_stderr() { Err(Failure::usage(&hint.unwrap_or_default())) } else { Ok(()) }
 }
 

@@ -72,7 +72,7 @@ fn pages_and_completions_name_every_command_and_setting() {
 #[test]
 fn command_reference_is_current() {
     let intro = "Every [setting](settings.md) is also a flag. This page is generated from the \
-                 program. Do not edit it;\nrun `UPDATE=1 cargo test --package warlock-server \
+                 program. Do not edit\nit; run `UPDATE=1 cargo test --package warlock-server \
                  reference`.";
     let page = manual::reference::markdown(command(), intro, Some("Settings"));
     manual::reference::check("warlockd.md", &page);

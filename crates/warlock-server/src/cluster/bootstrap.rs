@@ -15,7 +15,9 @@ use warlock_wal::{FsDisk, Identity};
 
 use super::join::AdmissionError;
 use crate::peer::{self, HandshakeError, LocalIdentity};
+use crate::runtime::local_identity;
 use crate::runtime::router::Router;
+use crate::settings::Settings;
 
 /// The interval at which an initial member repeats its statement.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -40,11 +42,12 @@ pub(crate) struct Bootstrapper {
 
 impl Bootstrapper {
     pub(crate) fn new(
+        settings: &Settings,
         bootstrap: Bootstrap,
-        local: LocalIdentity,
         identity: Arc<Mutex<Identity<FsDisk>>>,
         router: Rc<Router>,
     ) -> Self {
+        let local = local_identity(settings, identity.lock().incarnation());
         let (asked, began) = (BTreeSet::new(), Instant::now());
         Self { bootstrap, local, identity, router, asked, obstacle: None, began }
     }

@@ -219,8 +219,7 @@ impl Joiner {
         if node != requested {
             // The roles were created with the requested id.
             tracing::warn!(
-                "{requested} is or was the id of another node: this node becomes \
-                            {node}"
+                "{requested} is or was the id of another node: this node becomes {node}"
             );
             router.fail(Fatal::Renamed);
             return std::future::pending().await;

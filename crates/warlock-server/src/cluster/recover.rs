@@ -21,61 +21,61 @@ pub(crate) enum Objection {
     #[error("data_dir = {0}: there is no such directory")]
     NoDirectory(String),
     #[error(
-        "{0}, so start {1}, and the cluster continues. If it does not, its log says why. If \
-             that cannot be fixed, stop all nodes and try this again"
+        "{0}, so start {1}, and the cluster continues. If it does not, its log says why. If that \
+         cannot be fixed, stop all nodes and try this again"
     )]
     HasMajority(String, NodeId),
     #[error(
-        "{0} was removed from its cluster, which continues without it: {1} is in force. To add \
-             it again, start it with an empty data directory and --join"
+        "{0} was removed from its cluster, which continues without it: {1} is in force. To add it \
+         again, start it with an empty data directory and --join"
     )]
     NotNeeded(NodeId, Membership),
     #[error(
-        "at {0}, where {1} was, is a node of another cluster. If that is the recovered \
-             cluster, start this node with an empty data directory and --join {0}. If it is \
-             unrelated, add --beside {0}"
+        "at {0}, where {1} was, is a node of another cluster. If that is the recovered cluster, \
+         start this node with an empty data directory and --join {0}. If it is unrelated, add \
+         --beside {0}"
     )]
     OtherCluster(String, NodeId),
     #[error(
-        "at {0}, which the settings name, runs a node that this one does not know: the cluster \
-             may have replaced this node. If so, start it with an empty data directory and --join \
-             {0}. If that is another cluster, add --beside {0}"
+        "at {0}, which the settings name, runs a node that this one does not know: the cluster may \
+         have replaced this node. If so, start it with an empty data directory and --join {0}. If \
+         that is another cluster, add --beside {0}"
     )]
     UnknownNode(String),
     #[error(
-        "{0} was removed from its cluster, and lacks all later writes: run this on a node of \
-             {1}. If none is left, add --force"
+        "{0} was removed from its cluster, and lacks all later writes: run this on a node of {1}. \
+         If none is left, add --force"
     )]
     Removed(NodeId, Membership),
     #[error(
-        "{0} runs, and knows that the cluster continued without this node: {1} is in force. \
-             Run this there, if that has no majority. To lose its data, add --force"
+        "{0} runs, and knows that the cluster continued without this node: {1} is in force. Run \
+         this there, if that has no majority. To lose its data, add --force"
     )]
     NewerMembership(NodeId, Membership),
     #[error(
-        "{0} at {1} has more, up to {2}: stop it, and run this there. To lose what only it \
-             has, add --force"
+        "{0} at {1} has more, up to {2}: stop it, and run this there. To lose what only it has, \
+         add --force"
     )]
     Behind(NodeId, String, Slot),
     #[error(
-        "this directory was excluded, as a copy or because another node was recovered, so its \
-             data may be old. If there is nothing better, add --force"
+        "this directory was excluded, as a copy or because another node was recovered, so its data \
+         may be old. If there is nothing better, add --force"
     )]
     Barred,
     #[error(
-        "this machine's clock shows {0}, which is before the last write: old nodes would seem \
-             to have continued after the recovery. Set the clock. If it is right, add --force"
+        "this machine's clock shows {0}, which is before the last write: old nodes would seem to \
+         have continued after the recovery. Set the clock. If it is right, add --force"
     )]
     ClockBehind(String),
     #[error(
         "{0} runs: it dials this node from {1}, and cannot be reached from here. It may form a \
-             majority with others, and grant each lock a second time: stop it first. Once it is \
-             permanently stopped, add --force"
+         majority with others, and grant each lock a second time: stop it first. Once it is \
+         permanently stopped, add --force"
     )]
     Calling(NodeId, IpAddr),
     #[error(
-        "{0}: the node may be running, cut off from here, and grant each lock a second time. \
-             Once it is permanently stopped, add --force"
+        "{0}: the node may be running, cut off from here, and grant each lock a second time. Once \
+         it is permanently stopped, add --force"
     )]
     MayRun(String),
 }
@@ -291,8 +291,7 @@ impl fmt::Display for Survey<'_> {
             writeln!(f, "  {} slots cannot be read: what they held is LOST", survivor.lost)?;
             writeln!(
                 f,
-                "  (with the disk backend, check that the engine directory is the right \
-                         one)"
+                "  (with the disk backend, check that the engine directory is the right one)"
             )?;
         }
         if survivor.may_lack_end {

@@ -43,12 +43,12 @@ pub(crate) enum Refusal {
     Running(String),
     #[error(
         "a node at {0} runs, dials the address of this node, and belongs to a cluster. \
-             {STOP_OR_COPY}"
+         {STOP_OR_COPY}"
     )]
     Calling(IpAddr),
     #[error(
-        "{0}: the node may be running, cut off from here, and grant each lock a second time. \
-             Once it is permanently stopped, add --force"
+        "{0}: the node may be running, cut off from here, and grant each lock a second time. Once \
+         it is permanently stopped, add --force"
     )]
     MayRun(HandshakeError),
 }
@@ -126,5 +126,5 @@ async fn refuse_running(
         }
     }
     let callers = offline::await_callers(settings, None).await?;
-    callers.strangers.into_values().next().map_or(Ok(()), |from| refuse(Refusal::Calling(from)))
+    callers.foreign.into_values().next().map_or(Ok(()), |from| refuse(Refusal::Calling(from)))
 }

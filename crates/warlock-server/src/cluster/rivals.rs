@@ -32,26 +32,26 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Contest {
     #[error(
-        "{0}, and both clusters would grant the same locks. To keep the other cluster, start \
-             this node with an empty directory and --join. To keep this one, permanently stop all \
-             nodes of the other, and run `warlockd recover --force` here"
+        "{0}, and both clusters would grant the same locks. To keep the other cluster, start this \
+         node with an empty directory and --join. To keep this one, permanently stop all nodes of \
+         the other, and run `warlockd recover --force` here"
     )]
     Rival(Rival),
     #[error(
-        "another cluster continued from the same state, and this one has permanently given \
-             way. Start this node with an empty directory and --join. If nothing of the other \
-             cluster is left, see `warlockd recover --help`"
+        "another cluster continued from the same state, and this one has permanently given way. \
+         Start this node with an empty directory and --join. If nothing of the other cluster is \
+         left, see `warlockd recover --help`"
     )]
     GaveWay,
     #[error(
         "the node at {0}, which the settings name, belongs to another cluster. If that is \
-             unrelated, remove the address from the settings. Otherwise both clusters would grant \
-             the same locks: stop one of them permanently"
+         unrelated, remove the address from the settings. Otherwise both clusters would grant the \
+         same locks: stop one of them permanently"
     )]
     Suspect(String),
     #[error(
         "a node of the first release still runs at {0}, and the old and the new cluster would \
-             grant the same locks: stop it, and keep it from being restarted"
+         grant the same locks: stop it, and keep it from being restarted"
     )]
     FirstRelease(String),
 }
@@ -149,8 +149,8 @@ pub(crate) async fn watch(
                 .fail(Fatal::Contested(failure.unwrap_or(Contest::Rival(rival).to_string())));
         } else if throttle.lasts(clock::now()) {
             tracing::error!(
-                "{rival}, and both clusters would grant the same locks: permanently \
-                             stop all nodes of one of them"
+                "{rival}, and both clusters would grant the same locks: permanently stop all nodes \
+                 of one of them"
             );
         }
     }

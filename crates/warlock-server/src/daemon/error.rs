@@ -32,8 +32,8 @@ pub(crate) enum RunError {
     #[error("cannot use data_dir = {}: {}", .0.display(), .1)]
     Contested(PathBuf, String),
     #[error(
-        "{server}: {reason}. Give it the version and the modules that it had, or that its \
-             peers have. Or remove this node, and join it with an empty directory"
+        "{server}: {reason}. Give it the version and the modules that it had, or that its peers \
+         have. Or remove this node, and join it with an empty directory"
     )]
     Redis { server: String, reason: String },
     #[error("{0}")]

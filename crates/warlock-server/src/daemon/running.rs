@@ -77,8 +77,7 @@ impl Running {
         let ((fatal, fatals), (stated, statements)) = (unbounded_channel(), unbounded_channel());
         let (handed_over, hand_overs) = unbounded_channel();
         let options = host_options(settings, &membership, &recovery);
-        let incarnation = recovery.incarnation;
-        let Recovery { wal, snapshots, applier, roles, identity, life, .. } = recovery;
+        let Recovery { wal, snapshots, applier, roles, identity, life, incarnation, .. } = recovery;
         let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
         let (identity, boots) = boot_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
@@ -96,32 +95,24 @@ impl Running {
         let shown = front_identity(settings, settings_file, incarnation);
         let front = front_options(settings, listeners.client, shown);
         let front = resp::start(front, Arc::clone(&shared), asks)?;
-        let http = listeners.http;
-        http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
+        listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
         let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         machine.limit_replies(reply_limits(settings));
         let (ballot, timing) = (roles.leader.ballot, timing(settings));
         let (applying, applied) = ApplyThread::start(shared.store.clone())?;
         let (host, roles) =
             assemble(options, Arc::clone(&shared), machine, roles, timing, clock::now());
-        let queues = front.queues.clone();
-        let outlets = Outlets { queues, snapshots, fatal, handed_over, joins };
+        let outlets =
+            Outlets { queues: front.queues.clone(), snapshots, fatal, handed_over, joins };
         let router = Router::new(settings, host, transport, boots, log, ballot, applying, outlets);
         let router = Rc::new(router);
         enter(&router, &shared, &membership, removed.as_deref());
         let _watch = directory::watch_applying(manager, &shared)?;
-        let reporter = Reporter::new(manager.clone(), Arc::clone(&shared));
         let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
-        let local = local_identity(settings, incarnation);
-        let watch = rivals::watch(
-            settings.clone(),
-            Arc::clone(&identity),
-            Arc::clone(&shared),
-            Rc::clone(&router),
-        );
-        spawn_local(watch);
-        let bootstrapper = Bootstrapper::new(bootstrap, local, identity, Rc::clone(&router));
-        roles::spawn(&router, roles, reporter);
+        let (copy, file) = (settings.clone(), Arc::clone(&identity));
+        spawn_local(rivals::watch(copy, file, Arc::clone(&shared), Rc::clone(&router)));
+        let bootstrapper = Bootstrapper::new(settings, bootstrap, identity, Rc::clone(&router));
+        roles::spawn(&router, roles, Reporter::new(manager.clone(), Arc::clone(&shared)));
         spawn_local(joiner.run(Rc::clone(&router), join_queue));
         spawn_local(tasks::run_applied(Rc::clone(&router), applied));
         spawn_local(tasks::run_requests(Rc::clone(&router), ask_queue));
@@ -129,7 +120,8 @@ impl Running {
         spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, stated));
         spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
         spawn_local(tasks::run_ticks(Rc::clone(&router), metrics, manager.listens()));
-        let (clients, data) = (front.local_addr(), settings.data_dir.display());
+        let (clients, data, http) =
+            (front.local_addr(), settings.data_dir.display(), listeners.http);
         tracing::info!(version = VERSION, %clients, %data, backend, "started");
         spawn_local(announce_readiness(Arc::clone(&shared), clients));
         Ok(Self { shared, router, front, http, fatals, hand_overs, removed, _watch })

@@ -240,8 +240,7 @@ fn metrics_reference_is_current() {
         let kind = lines.next().unwrap().rsplit(' ').next().unwrap();
         if let Some((_, title)) = SECTIONS.iter().find(|(first, _)| *first == name) {
             page += &format!(
-                "\n## {title}\n\n| metric | type | labels | description \
-                              |\n|---|---|---|---|\n"
+                "\n## {title}\n\n| metric | type | labels | description |\n|---|---|---|---|\n"
             );
         }
         let sample = lines.find(|line| !line.starts_with('#')).unwrap();

@@ -221,8 +221,8 @@ async fn why_unreachable(
     };
     let local = context.local.node;
     Some(format!(
-        "{local} cannot reach this node at {address}, which peer.advertise or peer.listen \
-                  names: {why}"
+        "{local} cannot reach this node at {address}, which peer.advertise or peer.listen names: \
+         {why}"
     ))
 }
 

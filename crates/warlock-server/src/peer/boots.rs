@@ -174,7 +174,7 @@ impl BootBook {
         }
     }
 
-    /// Whether something is not on record yet, and nobody is writing it down.
+    /// Whether there are pending changes, and no write is in progress.
     pub(crate) fn wants_write(&self) -> bool {
         self.register.lock().has_news(clock::now()) && self.turn.try_lock().is_ok()
     }

@@ -20,7 +20,7 @@ use super::limits::{CALL_TIME_MAX, SEEK_TIME_MAX};
 #[derive(Debug, Default)]
 pub(crate) struct Callers {
     /// Members of other clusters than that of the key.
-    pub(crate) strangers: BTreeMap<ClusterId, IpAddr>,
+    pub(crate) foreign: BTreeMap<ClusterId, IpAddr>,
     /// Members of the cluster of the key, and what they know of it.
     pub(crate) members: BTreeMap<NodeId, (IpAddr, Option<FormerMember>)>,
     /// A node that started a cluster from the same state as this node, but later.
@@ -56,7 +56,7 @@ impl Callers {
         let preamble = Preamble::decode(&body)?;
         let key = key.filter(|key| Some(key.id) == preamble.cluster);
         if let Some(cluster) = preamble.cluster.filter(|_| key.is_none()) {
-            self.strangers.insert(cluster, from);
+            self.foreign.insert(cluster, from);
             return Ok(());
         }
         let mut exchange = Exchange::new(key, &body);

@@ -1,7 +1,7 @@
 //! Frames on their way to one peer.
 //!
 //! A short frame with nothing before it is written at once, by whatever thread has it. All others
-//! are queued for the writing task. No write blocks, so that nobody waits long for the lock.
+//! are queued for the writing task. No write blocks, so the lock is held only briefly.
 
 use std::collections::VecDeque;
 use std::pin::pin;

@@ -31,8 +31,8 @@ const _: () = assert!(RESERVED + 128 <= LIMIT_MIN);
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "this process may have {0} open files, and needs {LIMIT_MIN} at least: raise the limit \
-         (ulimit -n, or LimitNOFILE of the unit)"
+    "this process may have {0} open files, and needs {LIMIT_MIN} at least: raise the limit (ulimit \
+     -n, or LimitNOFILE of the unit)"
 )]
 pub(crate) struct TooFewFiles(u64);
 

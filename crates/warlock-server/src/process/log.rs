@@ -85,7 +85,7 @@ impl Drop for Log {
     fn drop(&mut self) {
         let (done, written) = sync_channel(1);
         if self.queue.try_send(Item::Flush(done)).is_ok() {
-            // Whoever reads standard error may have stopped to do so.
+            // The reader of standard error may have stalled.
             let _ = written.recv_timeout(FLUSH_TIME_MAX);
         }
     }
@@ -106,7 +106,7 @@ fn targets(level: LogLevel) -> Targets {
 fn write(items: &Receiver<Item>, lost: &AtomicU64) {
     let mut stderr = io::stderr();
     while let Ok(item) = items.recv() {
-        // A log that cannot be written has nobody to tell.
+        // A failure to write the log cannot be reported anywhere.
         match item {
             Item::Line(line) => {
                 let _ = stderr.write_all(&line);

@@ -28,7 +28,7 @@ impl Shutdown {
         })
     }
 
-    /// Catches SIGHUP as well, unless whoever started the process wants it to outlive the terminal.
+    /// Catches SIGHUP as well, unless the process was started with it ignored, as by `nohup`.
     ///
     /// # Errors
     /// If the system refuses a handler.

@@ -120,7 +120,7 @@ impl Line {
         Ok(Self { socket, manager })
     }
 
-    /// Finds the manager each time, so that it may have made its socket anew.
+    /// Addresses each datagram, because the manager may recreate its socket.
     fn say(&self, lines: &str) -> io::Result<()> {
         self.socket.send_to_addr(lines.as_bytes(), &self.manager).map(drop)
     }

@@ -92,8 +92,8 @@ fn advertised(values: &Values, problems: &mut Vec<Problem>) {
         problems.push(values.problem(
             "peer.advertise",
             format!(
-                "must be the address that others reach, because they cannot connect to \
-                     peer.listen = {listen}"
+                "must be the address that others reach, because they cannot connect to peer.listen \
+                 = {listen}"
             ),
         ));
     }

@@ -214,7 +214,7 @@ impl Reading {
         self.warnings.push(format!("{place}: {retired} has no effect any more and can be removed"));
     }
 
-    /// Complains of required keys that nobody gave, unless a given value was refused already.
+    /// Reports the required keys that are missing, unless a given value was already refused.
     fn required(&mut self, is_member: bool) {
         for key in keys() {
             let Standard::Required(example) = key.standard else {

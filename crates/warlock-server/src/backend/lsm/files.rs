@@ -1,7 +1,7 @@
 //! What lsm-tree does not check of its directory, and how that is removed.
 //!
-//! It begins anew where `current` is missing, and takes its list of files on trust, though a bit in
-//! that decides which of two values is the newer.
+//! It starts empty where `current` is missing, and takes its list of files on trust, though a bit
+//! in that decides which of two values is the newer.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};

@@ -446,7 +446,7 @@ async fn next_start(due: Option<Instant>) {
     }
 }
 
-/// One line on standard output, where scripts read. Whoever closed it does not want to know.
+/// Writes a line to standard output, which scripts read. A closed one is not an error.
 fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }

@@ -34,7 +34,7 @@ pub(super) fn convert(
     progress: &dyn Fn(&str),
 ) -> Result<PathBuf, Box<dyn Error>> {
     let RecoveryOptions { cluster, node, seed, shards, entropy, .. } = recovery_options(settings)?;
-    // The back ends memory, ordered and disk all start from the same snapshot.
+    // The backends memory, ordered and disk all start from the same snapshot.
     let backend = redis::open_for_migration(settings)?.map_or(Backend::Memory, Backend::Redis);
     let mut applier = warlock_store::with_backend(shards, backend).0;
     // The new cluster raises its feature version as any other does.

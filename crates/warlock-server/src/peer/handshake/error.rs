@@ -21,8 +21,8 @@ pub(crate) enum HandshakeError {
     #[error("connection lost in the handshake: {0}")]
     Io(#[from] io::Error),
     #[error(
-        "the first bytes are not those of a Warlock peer: check that this is the peer port, \
-             7379 by default"
+        "the first bytes are not those of a Warlock peer: check that this is the peer port, 7379 \
+         by default"
     )]
     Magic,
     #[error("malformed handshake")]

@@ -17,8 +17,8 @@ pub(crate) enum Mismatch {
     #[error("{NO_CLUSTER}")]
     NoCluster,
     #[error(
-        "version mismatch: you speak {0} to {1} of the peer protocol, this node {VERSION_MIN} \
-             to {VERSION_MAX}: upgrade the older"
+        "version mismatch: you speak {0} to {1} of the peer protocol, this node {VERSION_MIN} to \
+         {VERSION_MAX}: upgrade the older"
     )]
     Protocol(u16, u16),
     #[error("{key} differs: {values}; {remedy}")]
@@ -32,13 +32,13 @@ pub(crate) enum Mismatch {
     #[error("{0} is no member: it was removed, or never was one")]
     NotAMember(NodeId),
     #[error(
-        "{0} has a different data directory than it joined with: remove a node that lost its \
-             data, and join it as a new one"
+        "{0} has a different data directory than it joined with: remove a node that lost its data, \
+         and join it as a new one"
     )]
     OtherDirectory(NodeId),
     #[error(
-        "the cluster is at feature version {in_force}, and warlockd {program} on {node} \
-             supports only {supported}: upgrade that node"
+        "the cluster is at feature version {in_force}, and warlockd {program} on {node} supports \
+         only {supported}: upgrade that node"
     )]
     Outdated { node: NodeId, program: String, supported: u32, in_force: u32 },
     /// The peer's data directory was rolled back, or runs twice.
