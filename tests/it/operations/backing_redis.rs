@@ -147,7 +147,7 @@ fn a_master_whose_side_server_is_paused_gives_way() {
         rig.cluster.node(other).connect().fate(&["SET", "key", "new"]).done()
     });
     reader.send(&["GET", "key"]).unwrap();
-    rig.cluster.node(master).await_log("the side server does not answer");
+    rig.cluster.node(master).await_log("the backing Redis does not answer");
     rig.server(master).signal(Signal::CONT);
     assert_ne!(text(&reader.receive().unwrap()), "old");
     rig.await_agreement();

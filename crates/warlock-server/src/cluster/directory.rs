@@ -62,8 +62,8 @@ pub(crate) enum DirectoryError {
     Recovery(String),
     #[error(transparent)]
     Engine(#[from] lsm::EngineError),
-    #[error("{0}")]
-    Redis(String),
+    #[error(transparent)]
+    Redis(#[from] redis::OpenError),
     #[error(transparent)]
     Contested(#[from] super::rivals::Contest),
 }
@@ -140,13 +140,12 @@ pub(crate) fn with_backend<'a>(
     disk: &FsDisk,
 ) -> Result<RecoveryOptions<'a>, DirectoryError> {
     let open = || lsm::open(disk, settings.backend.cache_max);
-    let backend =
-        match (redis::open(settings).map_err(DirectoryError::Redis)?, settings.backend.kind) {
-            (Some(side), _) => Backend::Redis(side),
-            (None, BackendKind::Ordered) => Backend::Ordered,
-            (None, BackendKind::Disk) => Backend::Disk(open()?),
-            (None, BackendKind::Memory | BackendKind::Redis) => Backend::Memory,
-        };
+    let backend = match (redis::open(settings)?, settings.backend.kind) {
+        (Some(redis), _) => Backend::Redis(redis),
+        (None, BackendKind::Ordered) => Backend::Ordered,
+        (None, BackendKind::Disk) => Backend::Disk(open()?),
+        (None, BackendKind::Memory | BackendKind::Redis) => Backend::Memory,
+    };
     let is_left = settings.backend.kind != BackendKind::Disk && lsm::exists(disk)?;
     let former = is_left.then(open).transpose()?;
     Ok(RecoveryOptions { backend, former, ..recovery_options(settings)? })

@@ -1,5 +1,5 @@
-//! Connections with a side server. Its data comes and goes as it would between a Redis and its
-//! replica, so it needs no file in common with the node.
+//! Connections to a backing Redis. Snapshots are transferred with the replication protocol of
+//! Redis, so the server shares no file with the node.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -13,20 +13,22 @@ use rustix::net::sockopt::{self, Timeout};
 use warlock_resp::{Frames, encode_request};
 use warlock_store::RedisConnection;
 
-use super::own::OwnServer;
+use super::child::ChildServer;
+use super::error::LinkError;
 
-/// After so long without an answer the log says so. A command may take any time, as in Redis.
+/// Time without an answer after which a warning is logged. A command may take any time, as in
+/// Redis.
 const SILENCE: Duration = Duration::from_secs(5);
-/// How often the node looks for a side server that is to fetch a snapshot, and how many times.
+/// Interval and number of the checks for a server that is to connect and fetch a snapshot.
 const RETRY: Duration = Duration::from_millis(2);
 const RETRIES: u32 = 15_000;
 
 /// Length of the random mark that ends an RDB whose length is not known beforehand.
 const MARK: usize = 40;
 
-/// What the side server has to be like. Whoever else uses it had better leave these alone.
+/// The required configuration of the server. Other clients must not change it.
 const PARAMETERS: [[&str; 2]; 20] = [
-    // It keeps nothing: the node has it all.
+    // No persistence: the node has the log and the snapshots.
     ["save", ""],
     ["appendonly", "no"],
     // It refuses nothing that its peers would not, and closes no connection.
@@ -36,7 +38,7 @@ const PARAMETERS: [[&str; 2]; 20] = [
     ["timeout", "0"],
     ["client-output-buffer-limit", "normal 0 0 0 replica 0 0 0"],
     ["client-query-buffer-limit", "4gb"],
-    // It does the same as they do.
+    // It behaves like the servers of the other nodes.
     ["proto-max-bulk-len", "512mb"],
     ["hll-sparse-max-bytes", "3000"],
     // A packed sorted set has no score -0, and whether one is packed depends on its past.
@@ -53,7 +55,7 @@ const PARAMETERS: [[&str; 2]; 20] = [
     ["masteruser", ""],
 ];
 
-/// Where a side server is.
+/// The address and password of a backing Redis.
 #[derive(Clone)]
 pub(super) struct Target {
     /// The path of a Unix socket, or `host:port`.
@@ -66,25 +68,26 @@ impl Target {
         Self { address: address.to_owned(), password: None }
     }
 
-    /// Whether somebody answers there who is not loading data.
-    pub(super) fn probe(&self) -> io::Result<()> {
+    /// Checks that the server answers and is not loading data.
+    pub(super) fn probe(&self) -> Result<(), LinkError> {
         match Self::of(&self.address).connect()?.0.call(&["PING"]) {
-            Err(error) if !error.to_string().contains("NOAUTH") => Err(error),
-            Ok(_) | Err(_) => Ok(()),
+            Ok(_) | Err(LinkError::PasswordRequired) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 
     /// A connection, and the address at which the server reaches this machine.
-    fn connect(&self) -> io::Result<(Socket, IpAddr)> {
+    fn connect(&self) -> Result<(Socket, IpAddr), LinkError> {
         let (socket, own) = if self.address.contains('/') {
             (OwnedFd::from(UnixStream::connect(&self.address)?), Ipv4Addr::LOCALHOST.into())
         } else {
             let stream = TcpStream::connect(&self.address)?;
             stream.set_nodelay(true)?;
-            // A machine that is gone closes nothing.
-            sockopt::set_socket_keepalive(&stream, true)?;
-            sockopt::set_tcp_keepidle(&stream, SILENCE)?;
-            sockopt::set_tcp_keepintvl(&stream, SILENCE)?;
+            // A machine that has died does not close its connections.
+            sockopt::set_socket_keepalive(&stream, true)
+                .and_then(|()| sockopt::set_tcp_keepidle(&stream, SILENCE))
+                .and_then(|()| sockopt::set_tcp_keepintvl(&stream, SILENCE))
+                .map_err(io::Error::from)?;
             let own = stream.local_addr()?.ip();
             (stream.into(), own)
         };
@@ -101,63 +104,53 @@ pub(super) struct Link {
     socket: Socket,
     target: Target,
     own_address: IpAddr,
-    server: Option<OwnServer>,
+    server: Option<ChildServer>,
 }
 
 impl Link {
-    pub(super) fn open(target: Target, server: Option<OwnServer>) -> io::Result<Self> {
+    pub(super) fn open(target: Target, server: Option<ChildServer>) -> Result<Self, LinkError> {
         let (mut socket, own_address) = target.connect()?;
-        let info = socket.call(&["INFO", "server"]).map_err(|error| {
-            let lacks = error.to_string().contains("NOAUTH");
-            if lacks {
-                io::Error::other("it wants a password: backend.password_file")
-            } else {
-                error
-            }
-        })?;
+        let info = socket.call(&["INFO", "server"])?;
         let version = info.lines().find_map(|line| line.strip_prefix("redis_version:"));
         let major = version.and_then(|version| version.split('.').next()?.parse::<u32>().ok());
         if major < Some(7) || info.contains("warlock_") {
-            return Err(io::Error::other("it has to be Redis or Valkey, 7.0 or later"));
+            return Err(LinkError::UnsupportedVersion);
         }
         if socket.call(&["SELECT", "16"]).is_err() {
-            return Err(io::Error::other("start it with `databases 17`, and not as a cluster"));
+            return Err(LinkError::TooFewDatabases);
         }
         Ok(Self { socket, target, own_address, server })
     }
 
-    /// Says that the node called `name` uses the server, and refuses one that another node does.
-    pub(super) fn claim(&mut self, name: &str) -> io::Result<()> {
+    /// Marks the server as used by the node `name`. Fails if another node uses it.
+    pub(super) fn claim(&mut self, name: &str) -> Result<(), LinkError> {
         self.socket.call(&["CLIENT", "SETNAME", &format!("warlock:{name}")])?;
         let clients = self.socket.call(&["CLIENT", "LIST"])?;
         let mut names = clients.split(' ').filter_map(|word| word.strip_prefix("name=warlock:"));
-        names.find(|other| *other != name).map_or(Ok(()), |other| {
-            Err(io::Error::other(format!("the node {other} uses it: each needs one of its own")))
-        })
+        let other = names.find(|other| *other != name);
+        other.map_or(Ok(()), |node| Err(LinkError::InUse { node: node.to_owned() }))
     }
 
     /// Refuses a server that has keys.
-    pub(super) fn refuse_data_of_others(&mut self) -> io::Result<()> {
+    pub(super) fn require_empty(&mut self) -> Result<(), LinkError> {
         if self.socket.call(&["INFO", "keyspace"])?.contains(":keys=") {
-            return Err(io::Error::other(
-                "it has keys, which the node would remove. If nobody needs them, send it FLUSHALL",
-            ));
+            return Err(LinkError::NotEmpty);
         }
         Ok(())
     }
 
-    pub(super) fn set_up(&mut self) -> io::Result<()> {
+    pub(super) fn set_up(&mut self) -> Result<(), LinkError> {
         for [name, value] in PARAMETERS {
             self.socket.call(&["CONFIG", "SET", name, value])?;
         }
         if !self.socket.call(&["COMMAND", "INFO", "SYNC"])?.contains("sync") {
-            return Err(io::Error::other("it lacks SYNC, without which there are no snapshots"));
+            return Err(LinkError::NoSync);
         }
         self.socket.call(&["REPLICAOF", "NO", "ONE"]).map(drop)
     }
 
-    /// Has the server connect as a replica, and takes that up to its wish for the data.
-    fn await_replica(&mut self) -> io::Result<BufReader<Socket>> {
+    /// Makes the server connect as a replica, and answers its handshake up to `PSYNC`.
+    fn await_replica(&mut self) -> Result<BufReader<Socket>, LinkError> {
         let (listener, password) = (TcpListener::bind((self.own_address, 0))?, random_mark()?);
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
@@ -165,14 +158,14 @@ impl Link {
         self.socket.call(&["REPLICAOF", &address.ip().to_string(), &address.port().to_string()])?;
         for _ in 0..RETRIES {
             match listener.accept() {
-                // Anybody may have connected, and must get nothing without the password.
+                // Any process can connect, and must get nothing without the password.
                 Ok((stream, _)) if greet(&stream, &password).is_ok() => {
                     return Ok(BufReader::new(Socket::new(stream.into())?));
                 }
                 Ok(_) | Err(_) => thread::sleep(RETRY),
             }
         }
-        Err(io::Error::other(format!("it does not connect to {address}, to fetch a snapshot")))
+        Err(LinkError::NoReplica(address))
     }
 }
 
@@ -185,7 +178,7 @@ impl RedisConnection for Link {
         let (mut socket, _) = self.target.connect()?;
         socket.call(&["REPLCONF", "capa", "eof", "rdb-only", "1"])?;
         socket.write_all(b"SYNC\r\n")?;
-        // Line feeds come while it waits. The process that has the copy of the data says the rest.
+        // The server sends line feeds until its child process starts the transfer.
         let (mut source, mut line) = (BufReader::new(socket), String::new());
         while source.read_line(&mut line)? == 1 {}
         let mark = line.trim().strip_prefix("$EOF:").filter(|mark| mark.len() == MARK);
@@ -200,20 +193,20 @@ impl RedisConnection for Link {
         let mut parts = [head.as_bytes()].into_iter().chain(rdb.iter().map(Vec::as_slice));
         let sent = parts.try_for_each(|part| replica.get_mut().write_all(part));
         let sent = sent.and_then(|()| replica.get_mut().write_all(mark.as_bytes()));
-        // It sends line feeds while it loads, and then says how far it is.
+        // It sends line feeds while it loads, and then acknowledges its offset.
         let mut lines = replica.lines().map_while(Result::ok);
         if sent.is_ok() && lines.any(|line| line == "ACK") {
             return Ok(());
         }
         // One that was killed meanwhile gets another try.
         if let Err(error) = self.socket.call(&["INFO", "server"])
-            && !self.server.as_mut().is_some_and(OwnServer::has_given_up)
+            && !self.server.as_mut().is_some_and(ChildServer::has_failed)
         {
-            return Err(error);
+            return Err(error.into());
         }
         Err(io::Error::new(
             ErrorKind::Unsupported,
-            "it does not take the snapshot; its log says why",
+            "it rejects the snapshot; see its log for the cause",
         ))
     }
 }
@@ -224,7 +217,7 @@ impl std::fmt::Debug for Link {
     }
 }
 
-/// Answers what a replica says before it asks for data, if it knows the password.
+/// Answers the handshake of a replica. Fails unless it authenticates before `PSYNC`.
 fn greet(mut stream: &TcpStream, password: &str) -> io::Result<()> {
     const GREETING_MAX: u64 = 4096;
     stream.set_read_timeout(Some(SILENCE))?;
@@ -250,7 +243,7 @@ fn random_mark() -> io::Result<String> {
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// A connection of either kind, which waits for as long as it takes and says that it does.
+/// A TCP or Unix socket that waits without a time limit, and logs a warning while it does.
 struct Socket(File);
 
 impl Socket {
@@ -278,17 +271,20 @@ impl Socket {
     }
 
     /// The reply to one command, unless that is an error.
-    fn call(&mut self, words: &[&str]) -> io::Result<String> {
+    fn call(&mut self, words: &[&str]) -> Result<String, LinkError> {
         let mut request = Vec::new();
         encode_request(words.iter().map(|word| word.as_bytes()), &mut request);
         let reply = String::from_utf8_lossy(&self.ask(&request, 1)?).trim_end().to_owned();
         match reply.strip_prefix('-') {
-            Some(error) => Err(io::Error::other(format!("it refuses {}: {error}", words[0]))),
+            Some(error) if error.starts_with("NOAUTH") => Err(LinkError::PasswordRequired),
+            Some(error) => {
+                Err(LinkError::Rejected { command: words[0].into(), reply: error.into() })
+            }
             None => Ok(reply),
         }
     }
 
-    fn patiently(&self, mut act: impl FnMut(&File) -> io::Result<usize>) -> io::Result<usize> {
+    fn retrying(&self, mut act: impl FnMut(&File) -> io::Result<usize>) -> io::Result<usize> {
         let mut waited = Duration::ZERO;
         loop {
             match act(&self.0) {
@@ -298,7 +294,7 @@ impl Socket {
                     let seconds = waited.as_secs();
                     tracing::warn!(
                         seconds,
-                        "the side server does not answer: is it stopped or busy?"
+                        "the backing Redis does not answer: is it stopped or busy?"
                     );
                 }
                 done => return done,
@@ -309,13 +305,13 @@ impl Socket {
 
 impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.patiently(|mut file| file.read(buffer))
+        self.retrying(|mut file| file.read(buffer))
     }
 }
 
 impl Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.patiently(|mut file| file.write(bytes))
+        self.retrying(|mut file| file.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -327,7 +323,7 @@ impl Write for Socket {
 struct UpToMark {
     source: BufReader<Socket>,
     mark: Vec<u8>,
-    /// What has come and was not given: its end may be the mark.
+    /// Bytes received and not yet returned; their end may be the mark.
     held: Vec<u8>,
 }
 

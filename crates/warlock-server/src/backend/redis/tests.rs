@@ -14,7 +14,7 @@ fn a_side_server_conforms() {
     let directories = Mutex::new(Vec::new());
     conformance::check_all(|| {
         let directory = tempfile::tempdir().unwrap();
-        let (server, target) = OwnServer::start(&program, directory.path()).unwrap();
+        let (server, target) = ChildServer::start(&program, directory.path()).unwrap();
         directories.lock().push(directory);
         let mut link = Link::open(target, Some(server)).unwrap();
         link.set_up().unwrap();

@@ -1,15 +1,16 @@
-//! A side server that the node starts by itself, and that never outlives it.
+//! A backing Redis that runs as a child process of the node, and never outlives it.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::thread;
 use std::time::Duration;
-use std::{io, thread};
 
 use rustix::process::{WaitOptions, wait};
 
+use super::error::LinkError;
 use super::link::Target;
 
 /// Becomes the server, and leaves a shell that ends their process group when standard input does:
@@ -18,29 +19,29 @@ const LIFELINE: &str = "exec 3<&0; (read -r _ <&3; kill -9 0) & exec \"$@\" 3<&-
 
 const SOCKET: &str = "socket";
 const LOG: &str = "log";
-/// That of the server before, which may say why it has ended.
+/// The log of the previous server, which may show why it exited.
 const OLD_LOG: &str = "log.old";
 /// What it leaves of a snapshot that a module could not take from a socket.
 const RDB: &str = "dump.rdb";
 
-/// How often a server that starts is tried, and how many times.
+/// Interval and number of the attempts to reach a starting server.
 const RETRY: Duration = Duration::from_millis(5);
 const RETRIES: u32 = 3_000;
-/// The same for one that ends.
+/// Number of the checks for an exiting server.
 const ENDING_RETRIES: u32 = 200;
 
 /// A running server.
 #[derive(Debug)]
-pub(super) struct OwnServer {
+pub(super) struct ChildServer {
     child: Child,
     /// The way to the socket: its path may be longer than the address of one can be.
     _directory: File,
 }
 
-impl OwnServer {
+impl ChildServer {
     /// Starts `program`, a command and its arguments, in `directory`; returns when it answers.
-    pub(super) fn start(program: &str, directory: &Path) -> io::Result<(Self, Target)> {
-        // That of an earlier start of this process.
+    pub(super) fn start(program: &str, directory: &Path) -> Result<(Self, Target), LinkError> {
+        // Reap the server of an earlier start of this process.
         while matches!(wait(WaitOptions::NOHANG), Ok(Some(_))) {}
         let _ = fs::rename(directory.join(LOG), directory.join(OLD_LOG));
         for name in [SOCKET, RDB] {
@@ -66,17 +67,14 @@ impl OwnServer {
             }
             thread::sleep(RETRY);
         }
-        let said = fs::read_to_string(directory.join(LOG)).unwrap_or_default();
-        let lines: Vec<&str> = said.lines().filter(|line| !line.trim().is_empty()).collect();
-        Err(io::Error::other(format!(
-            "it does not start, and says: {}. It has to be Redis or Valkey, 7.0 or later (on \
-             Debian: apt install redis-server), and paths in its arguments absolute",
-            lines[lines.len().saturating_sub(2)..].join(" ")
-        )))
+        let log = fs::read_to_string(directory.join(LOG)).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
+        Err(LinkError::NotStarted { log: lines[lines.len().saturating_sub(2)..].join(" ") })
     }
 
-    /// Whether a server that has closed its connections did so for an error of its own finding.
-    pub(super) fn has_given_up(&mut self) -> bool {
+    /// Whether a server that has closed its connections exited with an error, rather than being
+    /// killed.
+    pub(super) fn has_failed(&mut self) -> bool {
         // With its standard input still open, so that nothing else ends it.
         let status = (0..ENDING_RETRIES).find_map(|_| {
             thread::sleep(RETRY);
@@ -86,7 +84,7 @@ impl OwnServer {
     }
 }
 
-impl Drop for OwnServer {
+impl Drop for ChildServer {
     fn drop(&mut self) {
         // This closes its standard input first.
         let _ = self.child.wait();
