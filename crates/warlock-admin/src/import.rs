@@ -1,9 +1,9 @@
 //! Imports an RDB file or a running Redis into a cluster.
 //!
-//! `job` runs the steps. `warlock-rdb` decodes the copy, `load` and `rewrite` turn it into commands,
-//! and `writer` executes them exactly once. A running Redis sends its copy and later writes as it
-//! would to a replica (`source`, `spool`, `follow`, `deadlines`). All this runs on one blocking
-//! thread; the async runtime only shows the progress and handles signals.
+//! `job` runs the steps. `warlock-rdb` decodes the copy, `load` and `rewrite` turn it into
+//! commands, and `writer` executes them exactly once. A running Redis sends its copy and later
+//! writes as it would to a replica (`source`, `spool`, `follow`, `deadlines`). All this runs on one
+//! blocking thread; the async runtime only shows the progress and handles signals.
 
 mod cluster;
 mod connection;

@@ -138,7 +138,8 @@ impl Endpoint for Cluster {
     }
 }
 
-/// Connects, and checks that the server is a Warlock node: the source often has the default address.
+/// Connects, and checks that the server is a Warlock node: the source often has the default
+/// address.
 fn connect(address: &str, timeout: Duration) -> Result<(Connection, Json), AttemptError> {
     let mut connection = Connection::open(address, timeout.min(REPLY_TIMEOUT))?;
     let reply = connection.call(&[b"WARLOCK", b"STATUS"])?;

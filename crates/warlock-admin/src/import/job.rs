@@ -224,8 +224,9 @@ impl Job<'_> {
         self.report.skipped = std::mem::take(&mut self.writer.skipped);
         for address in std::mem::take(&mut self.writer.silent) {
             self.warn(format!(
-                "{address} stopped answering during the copy, and may write some strings again when \
-                 it resumes: restart it if it still hangs, otherwise compare with --verify-only"
+                "{address} stopped answering during the copy, and may write some strings again \
+                 when it resumes: restart it if it still hangs, otherwise compare with \
+                 --verify-only"
             ));
         }
         if self.writer.unanswered > 0 {

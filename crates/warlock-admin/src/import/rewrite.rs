@@ -102,7 +102,8 @@ mod tests {
             "HSET f v; HPEXPIREAT 102 FIELDS 1 f; HSET g w; "
         );
         let stream = b"\x0f\x01\x10\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\0\x1d......\x01\x01\0\x01\x01\
-            \x01\x81f\x02\0\x01\x02\x01\x01\x01\0\x01\x81v\x02\x04\x01\xff\x01\x06\0\x01\x01g\x06\0\0\0";
+            \x01\x81f\x02\0\x01\x02\x01\x01\x01\0\x01\x81v\x02\x04\x01\xff\
+            \x01\x06\0\x01\x01g\x06\0\0\0";
         assert_eq!(
             commands(stream),
             "XADD 6-0 f v; XSETID 6-0 ENTRIESADDED 1 MAXDELETEDID 0-0; \

@@ -25,7 +25,8 @@ struct Shared {
     file: File,
     state: Mutex<State>,
     changed: Condvar,
-    /// The offset up to which the cluster has everything. Its lock also guards writes to the stream.
+    /// The offset up to which the cluster has everything. Its lock also guards writes to the
+    /// stream.
     applied: Mutex<u64>,
 }
 

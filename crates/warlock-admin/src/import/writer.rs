@@ -5,8 +5,8 @@
 //! reply the marker shows what happened, and a transaction that lingers in a paused node fails once
 //! another has replaced it.
 //!
-//! Short strings of the copy use a plain pipeline, which costs the nodes half as much. It can be sent
-//! again after a failure, because nothing else writes these keys before it has been answered.
+//! Short strings of the copy use a plain pipeline, which costs the nodes half as much. It can be
+//! sent again after a failure, because nothing else writes these keys before it has been answered.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

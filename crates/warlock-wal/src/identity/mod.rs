@@ -144,7 +144,7 @@ impl<D: Disk> Identity<D> {
             other => other.doing("open", IDENTITY_FILE)?,
         };
         let length = file.length().doing("look at", IDENTITY_FILE)?;
-        let mut bytes = vec![0; usize::try_from(length.min(FILE_BYTES_MAX)).expect("a few pages")];
+        let mut bytes = vec![0; usize::try_from(length.min(FILE_BYTES_MAX)).unwrap_or(0)];
         let filled = file.read_at(&mut bytes, 0).doing("read", IDENTITY_FILE)?;
         decode(disk, &bytes[..filled]).map(Some)
     }
