@@ -131,7 +131,7 @@ fn error_of(fault: RedisFault, settings: &Settings) -> RunError {
             Restart::Recompute.into()
         }
         RedisFault::Unfit(reason) => {
-            RunError::Redis { server: redis::called(settings).to_string(), reason }
+            RunError::Redis { server: redis::called(settings), reason }
         }
     }
 }
