@@ -7,24 +7,35 @@ use super::{Findings, SourceFile, files};
 
 /// The top-level modules of each layered crate, highest first. A module may import only the modules
 /// after it.
-const LAYERS: &[(&str, &[&str])] = &[];
+const LAYERS: &[(&str, &str)] = &[
+    ("admin", "commands import cluster output cli"),
+    ("node", "assembly host client cluster snapshot apply health api util"),
+    ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
+    (
+        "server",
+        "cli daemon cluster first_release runtime resp http peer backend metrics process settings",
+    ),
+    ("store", "conformance apply commands features snapshot keyspace storage log value base"),
+    ("wal", "log snapshot identity disk error layout limits"),
+];
 
 const FOLDER_FILES_MAX: usize = 20;
 
 /// Folders with one file for each family of commands.
-const COMMAND_FOLDERS: &[&str] = &[];
+const COMMAND_FOLDERS: &[&str] = &["crates/warlock-store/src/commands"];
 
 const STRUCT_FIELDS_MAX: usize = 24;
 
 /// Structs that are plain tables of settings, limits or metrics.
-const TABLES: &[&str] = &[];
+const TABLES: &[&str] = &["FaultProfile", "Weights"];
 
 #[test]
 fn imports_point_to_lower_layers() {
     let mut findings = Findings::default();
     let files = files();
     for (name, layers) in LAYERS {
-        let source = format!("crates/{name}/src/");
+        let source = format!("crates/warlock-{name}/src/");
+        let layers: Vec<&str> = layers.split(' ').collect();
         let mut unseen: BTreeSet<&str> = layers.iter().copied().collect();
         for file in files.iter().filter(|file| is_shipped(file)) {
             let Some(path) = file.path.strip_prefix(&source) else { continue };
