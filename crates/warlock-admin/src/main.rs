@@ -8,15 +8,12 @@
 //! - `import`: copies data from Redis.
 //! - `cluster`: queries the nodes, finds the master, and judges the cluster's health.
 //! - `output`: results, progress and failures, as text or JSON.
-//! - `cli`: the command line.
-//! - `manual`: manual pages and completions; shared with `warlockd`.
+//! - `cli`: the command line, and the manual pages and completions that are generated from it.
 
 mod cli;
 mod cluster;
 mod commands;
 mod import;
-#[path = "../../warlock-server/src/cli/manual.rs"]
-mod manual;
 mod output;
 
 use std::process::ExitCode;

@@ -23,7 +23,7 @@ catalogue! {
         Usage = 2 => "See `warlock-admin --help`.",
         /// No node can be reached. Nothing was changed.
         CannotConnect = 3 => "Check `--addr`, and that the node runs.",
-        /// The command timed out or was interrupted. It may have taken effect, an import in part.
+        /// The command timed out, or its outcome is unknown. An import may be incomplete.
         Unknown = 4 => "Check whether it took effect before you repeat it.",
         /// `check`: A voter or a link has a problem, but the node can be stopped.
         Degraded = 5 => "Find the problem with `warlock-admin status`.",

@@ -19,10 +19,10 @@ use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 
 use self::membership::Change;
+use crate::cli::manual::{completions, write_pages};
 use crate::cli::{Action, Arguments, Consent};
 use crate::cluster::operator::Operator;
 use crate::import::import;
-use crate::manual::{completions, write_pages};
 use crate::output::Output;
 use crate::output::failure::Failure;
 
