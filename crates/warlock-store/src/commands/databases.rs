@@ -11,12 +11,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .categories("keyspace")
         .tips("request_policy:all_shards response_policy:agg_sum")
         .docs("1.0.0", "O(1)", "Return the number of keys in the selected database"),
-    write("flushall", -1, flushall, "", "server")
+    write("flushall", -1, |step| flush(step, 0, DATABASES - 1), "", "server")
         .categories("keyspace dangerous")
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .docs("1.0.0", "O(N) for N keys", "Remove all keys from all databases")
         .usage("[ASYNC | SYNC]"),
-    write("flushdb", -1, flushdb, "", "server")
+    write("flushdb", -1, |step| flush(step, step.scope.db, step.scope.db), "", "server")
         .categories("keyspace dangerous")
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .docs("1.0.0", "O(N) for N keys", "Remove all keys from the current database")
@@ -37,14 +37,6 @@ fn dbsize(step: &mut Step<'_, '_, '_>) -> Outcome {
     let keys = step.scope.keys()?;
     step.reply.integer(i64::try_from(keys).unwrap_or(i64::MAX));
     Ok(())
-}
-
-fn flushall(step: &mut Step<'_, '_, '_>) -> Outcome {
-    flush(step, 0, DATABASES - 1)
-}
-
-fn flushdb(step: &mut Step<'_, '_, '_>) -> Outcome {
-    flush(step, step.scope.db, step.scope.db)
 }
 
 /// `ASYNC` and `SYNC` are accepted; both are atomic, and freeing the memory keeps nobody waiting.

@@ -8,19 +8,19 @@ use crate::features::locks::{Locks, Session};
 use crate::keyspace::scope::Scope;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("expire", -3, expire, "fast", "generic")
+    write("expire", -3, |step| expire_at(step, Unit::Seconds, false), "fast", "generic")
         .key("RW update")
         .docs("1.0.0", "O(1)", "Set a key's time to live in seconds")
         .usage("key seconds [NX | XX | GT | LT]"),
-    write("pexpire", -3, pexpire, "fast", "generic")
+    write("pexpire", -3, |step| expire_at(step, Unit::Milliseconds, false), "fast", "generic")
         .key("RW update")
         .docs("2.6.0", "O(1)", "Set a key's time to live in milliseconds")
         .usage("key milliseconds [NX | XX | GT | LT]"),
-    write("expireat", -3, expireat, "fast", "generic")
+    write("expireat", -3, |step| expire_at(step, Unit::Seconds, true), "fast", "generic")
         .key("RW update")
         .docs("1.2.0", "O(1)", "Set the expiration for a key as a UNIX timestamp")
         .usage("key unix-time-seconds [NX | XX | GT | LT]"),
-    write("pexpireat", -3, pexpireat, "fast", "generic")
+    write("pexpireat", -3, |step| expire_at(step, Unit::Milliseconds, true), "fast", "generic")
         .key("RW update")
         .docs("2.6.0", "O(1)", "Set the expiration for a key as a UNIX timestamp in milliseconds")
         .usage("key unix-time-milliseconds [NX | XX | GT | LT]"),
@@ -33,7 +33,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .tips("nondeterministic_output")
         .docs("1.0.0", "O(1)", "Get the time to live for a key in seconds")
         .usage("key"),
-    read("pttl", 2, pttl, "fast", "generic")
+    read("pttl", 2, |step| show(step, Clock::remaining_ms), "fast", "generic")
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("2.6.0", "O(1)", "Get the time to live for a key in milliseconds")
@@ -42,7 +42,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO access")
         .docs("7.0.0", "O(1)", "Get the expiration Unix timestamp for a key")
         .usage("key"),
-    read("pexpiretime", 2, pexpiretime, "fast", "generic")
+    read("pexpiretime", 2, |step| show(step, Clock::date_ms), "fast", "generic")
         .key("RO access")
         .docs("7.0.0", "O(1)", "Get the expiration Unix timestamp for a key in milliseconds")
         .usage("key"),
@@ -107,22 +107,6 @@ impl<'a> Expiry<'a> {
     }
 }
 
-fn expire(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_at(step, Unit::Seconds, false)
-}
-
-fn pexpire(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_at(step, Unit::Milliseconds, false)
-}
-
-fn expireat(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_at(step, Unit::Seconds, true)
-}
-
-fn pexpireat(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_at(step, Unit::Milliseconds, true)
-}
-
 fn expire_at(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
     let options = Options::parse(step.args(3))?;
     let deadline = Expiry { unit, is_date, amount: step.arg(2) }.future(step.scope)?;
@@ -151,16 +135,8 @@ fn ttl(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| seconds(clock.remaining_ms(deadline)))
 }
 
-fn pttl(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show(step, Clock::remaining_ms)
-}
-
 fn expiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| seconds(clock.date_ms(deadline)))
-}
-
-fn pexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show(step, Clock::date_ms)
 }
 
 /// Shows something about the deadline of a key.

@@ -56,7 +56,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] \
              [COUNT count [ANY]] [STOREDIST]",
         ),
-    write("georadius", -6, georadius, "denyoom movablekeys", "geo")
+    write("georadius", -6, |step| search_circle(step, false, true), "denyoom movablekeys", "geo")
         .notifies("georadiusstore")
         .key("RO access")
         .docs(
@@ -68,7 +68,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] \
              [COUNT count [ANY]] [ASC | DESC] [STORE key] [STOREDIST key]",
         ),
-    read("georadius_ro", -6, georadius_ro, "", "geo")
+    read("georadius_ro", -6, |step| search_circle(step, false, false), "", "geo")
         .key("RO access")
         .docs("3.2.10", "O(N+log(M)) for N places around the circle", "Find places in a circle")
         .usage(
@@ -87,7 +87,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT \
              count [ANY]] [ASC | DESC] [STORE key] [STOREDIST key]",
         ),
-    read("georadiusbymember_ro", -5, georadiusbymember_ro, "", "geo")
+    read("georadiusbymember_ro", -5, |step| search_circle(step, true, false), "", "geo")
         .key("RO access")
         .docs(
             "3.2.10",
@@ -537,20 +537,8 @@ fn place_of(set: Option<&SortedSet<'_>>, member: &[u8]) -> Result<Option<Place>,
     set.score(member).map(|score| Some(Place::of(score))).ok_or(refusal)
 }
 
-fn georadius(step: &mut Step<'_, '_, '_>) -> Outcome {
-    search_circle(step, false, true)
-}
-
-fn georadius_ro(step: &mut Step<'_, '_, '_>) -> Outcome {
-    search_circle(step, false, false)
-}
-
 fn georadiusbymember(step: &mut Step<'_, '_, '_>) -> Outcome {
     search_circle(step, true, true)
-}
-
-fn georadiusbymember_ro(step: &mut Step<'_, '_, '_>) -> Outcome {
-    search_circle(step, true, false)
 }
 
 /// The older commands: the middle and the radius stand in front of the options.

@@ -13,21 +13,21 @@ use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("hexpire", -6, hexpire, "denyoom fast", "hash")
+    write("hexpire", -6, |step| expire(step, Unit::Seconds, false), "denyoom fast", "hash")
         .key("RW update")
         .docs("7.4.0", "O(N) for N fields", "Set the time to live of fields in seconds")
         .usage("key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
-    write("hpexpire", -6, hpexpire, "denyoom fast", "hash")
+    write("hpexpire", -6, |step| expire(step, Unit::Milliseconds, false), "denyoom fast", "hash")
         .notifies("hexpire")
         .key("RW update")
         .docs("7.4.0", "O(N) for N fields", "Set the time to live of fields in milliseconds")
         .usage("key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
-    write("hexpireat", -6, hexpireat, "denyoom fast", "hash")
+    write("hexpireat", -6, |step| expire(step, Unit::Seconds, true), "denyoom fast", "hash")
         .notifies("hexpire")
         .key("RW update")
         .docs("7.4.0", "O(N) for N fields", "Set the expiration of fields as a UNIX timestamp")
         .usage("key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
-    write("hpexpireat", -6, hpexpireat, "denyoom fast", "hash")
+    write("hpexpireat", -6, |step| expire(step, Unit::Milliseconds, true), "denyoom fast", "hash")
         .notifies("hexpire")
         .key("RW update")
         .docs(
@@ -45,7 +45,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .tips("nondeterministic_output")
         .docs("7.4.0", "O(N) for N fields", "Get the time to live of fields in seconds")
         .usage("key FIELDS numfields field [field ...]"),
-    read("hpttl", -5, hpttl, "fast", "hash")
+    read("hpttl", -5, |step| show(step, Clock::remaining_ms), "fast", "hash")
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("7.4.0", "O(N) for N fields", "Get the time to live of fields in milliseconds")
@@ -54,7 +54,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO access")
         .docs("7.4.0", "O(N) for N fields", "Get the expiration Unix timestamp of fields")
         .usage("key FIELDS numfields field [field ...]"),
-    read("hpexpiretime", -5, hpexpiretime, "fast", "hash")
+    read("hpexpiretime", -5, |step| show(step, Clock::date_ms), "fast", "hash")
         .key("RO access")
         .docs(
             "7.4.0",
@@ -85,23 +85,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ),
 ];
 
-fn hexpire(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_fields(step, Unit::Seconds, false)
-}
-
-fn hpexpire(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_fields(step, Unit::Milliseconds, false)
-}
-
-fn hexpireat(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_fields(step, Unit::Seconds, true)
-}
-
-fn hpexpireat(step: &mut Step<'_, '_, '_>) -> Outcome {
-    expire_fields(step, Unit::Milliseconds, true)
-}
-
-fn expire_fields(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
+fn expire(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
     let life = Life::of(&Expiry { unit, is_date, amount: step.arg(2) }, step.scope)?;
     let mut args = step.args(3);
     let options = Options::take_one(&mut args);
@@ -150,16 +134,8 @@ fn httl(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| clock.remaining_ms(deadline).div_ceil(SECOND))
 }
 
-fn hpttl(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show(step, Clock::remaining_ms)
-}
-
 fn hexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, |clock, deadline| clock.date_ms(deadline).div_ceil(SECOND))
-}
-
-fn hpexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show(step, Clock::date_ms)
 }
 
 /// Shows something about the deadline of each field.

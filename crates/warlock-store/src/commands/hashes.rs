@@ -51,17 +51,17 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO")
         .docs("3.2.0", "O(1)", "Get the length of the value of a field")
         .usage("key field"),
-    read("hkeys", 2, hkeys, "", "hash")
+    read("hkeys", 2, |step| list(step, true, false), "", "hash")
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the names of all fields")
         .usage("key"),
-    read("hvals", 2, hvals, "", "hash")
+    read("hvals", 2, |step| list(step, false, true), "", "hash")
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the values of all fields")
         .usage("key"),
-    read("hgetall", 2, hgetall, "", "hash")
+    read("hgetall", 2, |step| list(step, true, true), "", "hash")
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get all fields with their values")
@@ -167,18 +167,6 @@ fn hstrlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let hash = step.scope.view::<Hash<'_>>(key)?;
     let length = hash.and_then(|hash| hash.get(field).map(<[u8]>::len));
     step.count(length.unwrap_or(0))
-}
-
-fn hkeys(step: &mut Step<'_, '_, '_>) -> Outcome {
-    list(step, true, false)
-}
-
-fn hvals(step: &mut Step<'_, '_, '_>) -> Outcome {
-    list(step, false, true)
-}
-
-fn hgetall(step: &mut Step<'_, '_, '_>) -> Outcome {
-    list(step, true, true)
 }
 
 /// All fields, all values, or both.

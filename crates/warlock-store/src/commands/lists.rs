@@ -12,15 +12,15 @@ use crate::keyspace::clients::blocked::Wanted;
 use crate::value::list::{End, List};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("lpush", -3, lpush, "denyoom fast", "list")
+    write("lpush", -3, |step| push(step, End::Left, true), "denyoom fast", "list")
         .key("RW insert")
         .docs("1.0.0", "O(1) for each element", "Put elements in front of a list")
         .usage("key element [element ...]"),
-    write("rpush", -3, rpush, "denyoom fast", "list")
+    write("rpush", -3, |step| push(step, End::Right, true), "denyoom fast", "list")
         .key("RW insert")
         .docs("1.0.0", "O(1) for each element", "Put elements at the end of a list")
         .usage("key element [element ...]"),
-    write("lpushx", -3, lpushx, "denyoom fast", "list")
+    write("lpushx", -3, |step| push(step, End::Left, false), "denyoom fast", "list")
         .notifies("lpush")
         .key("RW insert")
         .docs(
@@ -29,7 +29,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Put elements in front of a list, only if it exists",
         )
         .usage("key element [element ...]"),
-    write("rpushx", -3, rpushx, "denyoom fast", "list")
+    write("rpushx", -3, |step| push(step, End::Right, false), "denyoom fast", "list")
         .notifies("rpush")
         .key("RW insert")
         .docs(
@@ -38,13 +38,13 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Put elements at the end of a list, only if it exists",
         )
         .usage("key element [element ...]"),
-    write("lpop", -2, lpop, "fast", "list")
+    write("lpop", -2, |step| pop(step, End::Left), "fast", "list")
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
         .docs("1.0.0", "O(N) for N elements returned", "Remove and get the first elements")
         .usage("key [count]"),
-    write("rpop", -2, rpop, "fast", "list")
+    write("rpop", -2, |step| pop(step, End::Right), "fast", "list")
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -100,7 +100,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key_at(2, "RW insert")
         .docs("6.2.0", "O(1)", "Move an element from one end of a list to one of another")
         .usage("source destination <LEFT | RIGHT> <LEFT | RIGHT>"),
-    write("rpoplpush", 3, rpoplpush, "denyoom", "list")
+    write("rpoplpush", 3, |step| move_element(step, End::Right, End::Left), "denyoom", "list")
         .light()
         .returning_value("")
         .key("RW access delete")
@@ -117,13 +117,13 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Remove and get elements of the first list that has some",
         )
         .usage("numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"),
-    write("blpop", -3, blpop, "noscript blocking", "list")
+    write("blpop", -3, |step| pop_or_wait(step, End::Left), "noscript blocking", "list")
         .light()
         .waits("")
         .keys(1, -2, 1, "RW access delete")
         .docs("2.0.0", "O(N) for N keys", "Remove and get the first element, or wait for one")
         .usage("key [key ...] timeout"),
-    write("brpop", -3, brpop, "noscript blocking", "list")
+    write("brpop", -3, |step| pop_or_wait(step, End::Right), "noscript blocking", "list")
         .light()
         .waits("")
         .keys(1, -2, 1, "RW access delete")
@@ -155,22 +155,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"),
 ];
 
-fn lpush(step: &mut Step<'_, '_, '_>) -> Outcome {
-    push(step, End::Left, true)
-}
-
-fn rpush(step: &mut Step<'_, '_, '_>) -> Outcome {
-    push(step, End::Right, true)
-}
-
-fn lpushx(step: &mut Step<'_, '_, '_>) -> Outcome {
-    push(step, End::Left, false)
-}
-
-fn rpushx(step: &mut Step<'_, '_, '_>) -> Outcome {
-    push(step, End::Right, false)
-}
-
 fn push(step: &mut Step<'_, '_, '_>, end: End, may_create: bool) -> Outcome {
     let (key, elements) = (step.key(1), step.args(2).rest());
     if !may_create && step.scope.view::<List<'_>>(key)?.is_none() {
@@ -182,14 +166,6 @@ fn push(step: &mut Step<'_, '_, '_>, end: End, may_create: bool) -> Outcome {
     })?;
     step.reply.integer(length.cast_signed());
     Ok(())
-}
-
-fn lpop(step: &mut Step<'_, '_, '_>) -> Outcome {
-    pop(step, End::Left)
-}
-
-fn rpop(step: &mut Step<'_, '_, '_>) -> Outcome {
-    pop(step, End::Right)
 }
 
 fn pop(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {
@@ -453,10 +429,6 @@ fn parse_end(args: &mut Args<'_>) -> Result<End, CommandError> {
     }
 }
 
-fn rpoplpush(step: &mut Step<'_, '_, '_>) -> Outcome {
-    move_element(step, End::Right, End::Left)
-}
-
 fn blmove(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(3);
     let (from, to) = (parse_end(&mut args)?, parse_end(&mut args)?);
@@ -493,14 +465,6 @@ fn move_element(step: &mut Step<'_, '_, '_>, from: End, to: End) -> Outcome {
     take(step, source, from, 1)?;
     step.reply.bulk(&element);
     Ok(())
-}
-
-fn blpop(step: &mut Step<'_, '_, '_>) -> Outcome {
-    pop_or_wait(step, End::Left)
-}
-
-fn brpop(step: &mut Step<'_, '_, '_>) -> Outcome {
-    pop_or_wait(step, End::Right)
 }
 
 fn pop_or_wait(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {

@@ -7,7 +7,7 @@ use crate::value::item::Item;
 use crate::value::{Kind, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("incr", 2, incr, "denyoom fast", "string")
+    write("incr", 2, |step| add(step, 1), "denyoom fast", "string")
         .notifies("incrby")
         .key("RW access update")
         .docs("1.0.0", "O(1)", "Increment the integer value of a key by one")
@@ -16,7 +16,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RW access update")
         .docs("1.0.0", "O(1)", "Increment the integer value of a key by the given amount")
         .usage("key increment"),
-    write("decr", 2, decr, "denyoom fast", "string")
+    write("decr", 2, |step| add(step, -1), "denyoom fast", "string")
         .notifies("incrby")
         .key("RW access update")
         .docs("1.0.0", "O(1)", "Decrement the integer value of a key by one")
@@ -33,17 +33,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key increment"),
 ];
 
-fn incr(step: &mut Step<'_, '_, '_>) -> Outcome {
-    add(step, 1)
-}
-
 fn incrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     let amount = step.integer(2)?;
     add(step, amount)
-}
-
-fn decr(step: &mut Step<'_, '_, '_>) -> Outcome {
-    add(step, -1)
 }
 
 fn decrby(step: &mut Step<'_, '_, '_>) -> Outcome {

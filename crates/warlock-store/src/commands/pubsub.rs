@@ -14,24 +14,36 @@ const PUBLISHING: &str = "pubsub loading stale may_replicate fast";
 const ASKING: &str = "pubsub loading stale";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("subscribe", -2, subscribe, SUBSCRIBING, "pubsub")
+    write("subscribe", -2, |step| begin(step, Topic::Channel, "subscribe"), SUBSCRIBING, "pubsub")
         .subscribes()
         .docs("2.0.0", "O(N) for N channels", "Listen for messages published to channels")
         .usage("channel [channel ...]"),
-    write("psubscribe", -2, psubscribe, SUBSCRIBING, "pubsub")
-        .subscribes()
-        .docs("2.0.0", "O(N) for N patterns", "Listen on all channels that match patterns")
-        .usage("pattern [pattern ...]"),
+    write(
+        "psubscribe",
+        -2,
+        |step| begin(step, Topic::Pattern, "psubscribe"),
+        SUBSCRIBING,
+        "pubsub",
+    )
+    .subscribes()
+    .docs("2.0.0", "O(N) for N patterns", "Listen on all channels that match patterns")
+    .usage("pattern [pattern ...]"),
     write("ssubscribe", -2, ssubscribe, SUBSCRIBING, "pubsub")
         .subscribes()
         .keys(1, -1, 1, "not_key")
         .docs("7.0.0", "O(N) for N channels", "Listen for messages published to shard channels")
         .usage("shardchannel [shardchannel ...]"),
-    write("unsubscribe", -1, unsubscribe, SUBSCRIBING, "pubsub")
-        .subscribes()
-        .heavy()
-        .docs("2.0.0", "O(N) for N channels", "Stop listening to channels")
-        .usage("[channel [channel ...]]"),
+    write(
+        "unsubscribe",
+        -1,
+        |step| end(step, Topic::Channel, "unsubscribe"),
+        SUBSCRIBING,
+        "pubsub",
+    )
+    .subscribes()
+    .heavy()
+    .docs("2.0.0", "O(N) for N channels", "Stop listening to channels")
+    .usage("[channel [channel ...]]"),
     write("punsubscribe", -1, punsubscribe, SUBSCRIBING, "pubsub")
         .subscribes()
         .heavy()
@@ -43,11 +55,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .keys(1, -1, 1, "not_key")
         .docs("7.0.0", "O(N) for N channels", "Stop listening to shard channels")
         .usage("[shardchannel [shardchannel ...]]"),
-    write("publish", 3, publish, PUBLISHING, "pubsub")
+    write("publish", 3, |step| send(step, Topic::Channel), PUBLISHING, "pubsub")
         .light_below(1, 1024)
         .docs("2.0.0", "O(N+M) for N subscribers and M patterns", "Send a message to a channel")
         .usage("channel message"),
-    write("spublish", 3, spublish, PUBLISHING, "pubsub")
+    write("spublish", 3, |step| send(step, Topic::ShardChannel), PUBLISHING, "pubsub")
         .key("not_key")
         .docs("7.0.0", "O(N) for N subscribers", "Send a message to a shard channel")
         .usage("shardchannel message"),
@@ -79,14 +91,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ]),
 ];
 
-fn subscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
-    begin(step, Topic::Channel, "subscribe")
-}
-
-fn psubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
-    begin(step, Topic::Pattern, "psubscribe")
-}
-
 fn ssubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
     begin(step, Topic::ShardChannel, "ssubscribe")
 }
@@ -100,10 +104,6 @@ fn begin(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     }
     subscriptions::report_counts(step.scope, caller);
     Ok(())
-}
-
-fn unsubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
-    end(step, Topic::Channel, "unsubscribe")
 }
 
 fn punsubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -146,14 +146,6 @@ fn confirm(
     step.reply.bulk(word.as_bytes());
     super::reply_bytes(name, step.reply);
     step.reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
-}
-
-fn publish(step: &mut Step<'_, '_, '_>) -> Outcome {
-    send(step, Topic::Channel)
-}
-
-fn spublish(step: &mut Step<'_, '_, '_>) -> Outcome {
-    send(step, Topic::ShardChannel)
 }
 
 fn send(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {

@@ -27,14 +27,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("OW insert")
         .docs("1.0.0", "O(1)", "Set the value of a key, only if the key does not exist")
         .usage("key value"),
-    write("setex", 4, setex, "denyoom", "string")
+    write("setex", 4, |step| set_for(step, Unit::Seconds), "denyoom", "string")
         .notifies("set")
         .light()
         .blind()
         .key("OW update")
         .docs("2.0.0", "O(1)", "Set the value and expiration of a key")
         .usage("key seconds value"),
-    write("psetex", 4, psetex, "denyoom", "string")
+    write("psetex", 4, |step| set_for(step, Unit::Milliseconds), "denyoom", "string")
         .notifies("set")
         .light()
         .blind()
@@ -112,14 +112,6 @@ fn setnx(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.scope.pin(key);
     }
     step.count(usize::from(is_free))
-}
-
-fn setex(step: &mut Step<'_, '_, '_>) -> Outcome {
-    set_for(step, Unit::Seconds)
-}
-
-fn psetex(step: &mut Step<'_, '_, '_>) -> Outcome {
-    set_for(step, Unit::Milliseconds)
 }
 
 fn set_for(step: &mut Step<'_, '_, '_>, unit: Unit) -> Outcome {

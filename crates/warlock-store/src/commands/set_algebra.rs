@@ -8,7 +8,7 @@ use crate::value::set::Set;
 use crate::value::{Value, View};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    read("sinter", -2, sinter, "", "set")
+    read("sinter", -2, |step| reply(step, Operation::Intersection), "", "set")
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
         .docs(
@@ -25,7 +25,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Count the members that all sets share",
         )
         .usage("numkeys key [key ...] [LIMIT limit]"),
-    write("sinterstore", -3, sinterstore, "denyoom", "set")
+    write("sinterstore", -3, |step| store(step, Operation::Intersection), "denyoom", "set")
         .key("RW update")
         .keys(2, -1, 1, "RO access")
         .docs(
@@ -34,17 +34,17 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Store the members that all sets share",
         )
         .usage("destination key [key ...]"),
-    read("sunion", -2, sunion, "", "set")
+    read("sunion", -2, |step| reply(step, Operation::Union), "", "set")
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
         .docs("1.0.0", "O(N) for N members of all sets", "Get the members of any of the sets")
         .usage("key [key ...]"),
-    write("sunionstore", -3, sunionstore, "denyoom", "set")
+    write("sunionstore", -3, |step| store(step, Operation::Union), "denyoom", "set")
         .key("OW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", "O(N) for N members of all sets", "Store the members of any of the sets")
         .usage("destination key [key ...]"),
-    read("sdiff", -2, sdiff, "", "set")
+    read("sdiff", -2, |step| reply(step, Operation::Difference), "", "set")
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
         .docs(
@@ -53,7 +53,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Get the members of the first set that no other one has",
         )
         .usage("key [key ...]"),
-    write("sdiffstore", -3, sdiffstore, "denyoom", "set")
+    write("sdiffstore", -3, |step| store(step, Operation::Difference), "denyoom", "set")
         .key("OW update")
         .keys(2, -1, 1, "RO access")
         .docs(
@@ -104,18 +104,6 @@ pub(super) fn cost(operation: Operation, mut sizes: impl ExactSizeIterator<Item 
     looked_up.map_or(0, Size::work).saturating_mul(sets)
 }
 
-fn sunion(step: &mut Step<'_, '_, '_>) -> Outcome {
-    reply(step, Operation::Union)
-}
-
-fn sinter(step: &mut Step<'_, '_, '_>) -> Outcome {
-    reply(step, Operation::Intersection)
-}
-
-fn sdiff(step: &mut Step<'_, '_, '_>) -> Outcome {
-    reply(step, Operation::Difference)
-}
-
 fn reply(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let sets = copies(step, step.keys(1), operation)?;
     let members = members(&sets, operation, usize::MAX, step.scope.hasher);
@@ -127,18 +115,6 @@ fn reply(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
         }
     }
     Ok(())
-}
-
-fn sunionstore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    store(step, Operation::Union)
-}
-
-fn sinterstore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    store(step, Operation::Intersection)
-}
-
-fn sdiffstore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    store(step, Operation::Difference)
 }
 
 fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {

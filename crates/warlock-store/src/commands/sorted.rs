@@ -44,15 +44,15 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO access")
         .docs("6.2.0", "O(N) for N members", "Get the scores of several members")
         .usage("key member [member ...]"),
-    read("zrank", -3, zrank, "fast", "sorted-set")
+    read("zrank", -3, |step| rank(step, false), "fast", "sorted-set")
         .key("RO access")
         .docs("2.0.0", "O(log(N))", "Get the position of a member, the lowest score first")
         .usage("key member [WITHSCORE]"),
-    read("zrevrank", -3, zrevrank, "fast", "sorted-set")
+    read("zrevrank", -3, |step| rank(step, true), "fast", "sorted-set")
         .key("RO access")
         .docs("2.0.0", "O(log(N))", "Get the position of a member, the highest score first")
         .usage("key member [WITHSCORE]"),
-    write("zpopmin", -2, zpopmin, "fast", "sorted-set")
+    write("zpopmin", -2, |step| pop(step, Extreme::Min), "fast", "sorted-set")
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -62,7 +62,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Remove and get the members with the lowest scores",
         )
         .usage("key [count]"),
-    write("zpopmax", -2, zpopmax, "fast", "sorted-set")
+    write("zpopmax", -2, |step| pop(step, Extreme::Max), "fast", "sorted-set")
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -278,14 +278,6 @@ fn reply_score(score: Option<f64>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-fn zrank(step: &mut Step<'_, '_, '_>) -> Outcome {
-    rank(step, false)
-}
-
-fn zrevrank(step: &mut Step<'_, '_, '_>) -> Outcome {
-    rank(step, true)
-}
-
 fn rank(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     let (key, member, mut args) = (step.key(1), step.arg(2), step.args(3));
     let with_score = args.takes("WITHSCORE");
@@ -314,14 +306,6 @@ fn rank(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
 enum Extreme {
     Min,
     Max,
-}
-
-fn zpopmin(step: &mut Step<'_, '_, '_>) -> Outcome {
-    pop(step, Extreme::Min)
-}
-
-fn zpopmax(step: &mut Step<'_, '_, '_>) -> Outcome {
-    pop(step, Extreme::Max)
 }
 
 fn pop(step: &mut Step<'_, '_, '_>, extreme: Extreme) -> Outcome {

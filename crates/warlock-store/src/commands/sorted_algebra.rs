@@ -3,6 +3,7 @@
 
 use super::args::Args;
 use super::distinct::Distinct;
+use super::set_algebra::Operation::{Difference, Intersection, Union};
 use super::set_algebra::{Operation, Size, cost};
 use super::sorted::reply_members;
 use super::{CommandError, Outcome, SYNTAX, Step};
@@ -14,7 +15,7 @@ use crate::value::set::Set;
 use crate::value::sorted::{SortedSet, collected};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    read("zunion", -3, zunion, "movablekeys", "sorted-set")
+    read("zunion", -3, |step| show(step, Union), "movablekeys", "sorted-set")
         .keys_counted(1, "RO access")
         .docs(
             "6.2.0",
@@ -25,7 +26,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] \
              [WITHSCORES]",
         ),
-    write("zunionstore", -4, zunionstore, "denyoom movablekeys", "sorted-set")
+    write("zunionstore", -4, |step| store(step, Union), "denyoom movablekeys", "sorted-set")
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs(
@@ -37,7 +38,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | \
              MIN | MAX>]",
         ),
-    read("zinter", -3, zinter, "movablekeys", "sorted-set")
+    read("zinter", -3, |step| show(step, Intersection), "movablekeys", "sorted-set")
         .keys_counted(1, "RO access")
         .docs(
             "6.2.0",
@@ -48,7 +49,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] \
              [WITHSCORES]",
         ),
-    write("zinterstore", -4, zinterstore, "denyoom movablekeys", "sorted-set")
+    write("zinterstore", -4, |step| store(step, Intersection), "denyoom movablekeys", "sorted-set")
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs(
@@ -68,7 +69,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Count the members that all sorted sets share",
         )
         .usage("numkeys key [key ...] [LIMIT limit]"),
-    read("zdiff", -3, zdiff, "movablekeys", "sorted-set")
+    read("zdiff", -3, |step| show(step, Difference), "movablekeys", "sorted-set")
         .keys_counted(1, "RO access")
         .docs(
             "6.2.0",
@@ -76,7 +77,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Get the members of the first sorted set that no other one has",
         )
         .usage("numkeys key [key ...] [WITHSCORES]"),
-    write("zdiffstore", -4, zdiffstore, "denyoom movablekeys", "sorted-set")
+    write("zdiffstore", -4, |step| store(step, Difference), "denyoom movablekeys", "sorted-set")
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs(
@@ -167,7 +168,7 @@ impl Work {
             sources.push((source(step, name)?, 1.0));
         }
         let mut work = Self { operation, sources, aggregate: Aggregate::Sum, with_scores: false };
-        let is_weighted = operation != Operation::Difference;
+        let is_weighted = operation != Difference;
         while !args.is_empty() {
             match () {
                 () if is_weighted && args.len() > keys.len() && args.takes("WEIGHTS") => {
@@ -198,7 +199,7 @@ impl Work {
 
     /// The members that come of it, with their scores.
     fn result(mut self, hasher: Hasher) -> Vec<(Vec<u8>, f64)> {
-        if self.operation != Operation::Difference {
+        if self.operation != Difference {
             // Sums depend on the order: that of Redis is from the smallest to the largest.
             self.sources.sort_by_key(|(source, _)| source.as_ref().map_or(0, Source::len));
         }
@@ -208,13 +209,13 @@ impl Work {
         let members = first.into_iter().flat_map(Source::iter);
         let members = members.map(|(member, score)| (member, numeric(score * weight)));
         match self.operation {
-            Operation::Difference => {
+            Difference => {
                 let is_alone = |member: &[u8]| {
                     !others.iter().flat_map(|(it, _)| *it).any(|it| it.score(member).is_some())
                 };
                 members.filter(|(name, _)| is_alone(name)).map(owned).collect()
             }
-            Operation::Intersection => {
+            Intersection => {
                 let with_others = |(member, score): (&[u8], f64)| {
                     let sum = others.iter().try_fold(score, |sum, (source, weight)| {
                         let score = source.as_ref()?.score(member)?;
@@ -225,7 +226,7 @@ impl Work {
                 };
                 members.filter_map(with_others).collect()
             }
-            Operation::Union => {
+            Union => {
                 let others = others.iter().flat_map(|(source, weight)| {
                     let members = source.iter().flat_map(|source| source.iter());
                     members.map(move |(member, score)| (member, numeric(score * weight)))
@@ -271,18 +272,6 @@ fn source(step: &mut Step<'_, '_, '_>, name: &[u8]) -> Result<Option<Source>, Co
     })
 }
 
-fn zunion(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show(step, Operation::Union)
-}
-
-fn zinter(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show(step, Operation::Intersection)
-}
-
-fn zdiff(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show(step, Operation::Difference)
-}
-
 fn show(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let work = Work::parse(step, operation, step.args(1), true)?;
     step.scope.release()?;
@@ -292,18 +281,6 @@ fn show(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let members: Vec<_> = set.iter_from(0).collect();
     reply_members(&members, with_scores, true, step.reply);
     Ok(())
-}
-
-fn zunionstore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    store(step, Operation::Union)
-}
-
-fn zinterstore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    store(step, Operation::Intersection)
-}
-
-fn zdiffstore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    store(step, Operation::Difference)
 }
 
 fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
@@ -332,7 +309,7 @@ fn zintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let sizes = sources.iter().map(|source| size(source.as_ref()));
     step.scope.release()?;
-    step.scope.work(cost(Operation::Intersection, sizes))?;
+    step.scope.work(cost(Intersection, sizes))?;
     sources.sort_by_key(|source| source.as_ref().map_or(0, Source::len));
     let most = if limit == 0 { usize::MAX } else { limit };
     let is_common = |(member, _): &(&[u8], f64)| {

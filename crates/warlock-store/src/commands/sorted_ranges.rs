@@ -27,11 +27,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Store members chosen by position, score or name",
         )
         .usage("dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"),
-    read("zrangebyscore", -4, zrangebyscore, "", "sorted-set")
+    read("zrangebyscore", -4, |step| show_by(step, By::Score, false), "", "sorted-set")
         .key("RO access")
         .docs("1.0.5", "O(log(N)+M) for M members returned", "Get members by score")
         .usage("key min max [WITHSCORES] [LIMIT offset count]"),
-    read("zrevrangebyscore", -4, zrevrangebyscore, "", "sorted-set")
+    read("zrevrangebyscore", -4, |step| show_by(step, By::Score, true), "", "sorted-set")
         .key("RO access")
         .docs(
             "2.2.0",
@@ -39,15 +39,15 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Get members by score, the highest first",
         )
         .usage("key max min [WITHSCORES] [LIMIT offset count]"),
-    read("zrangebylex", -4, zrangebylex, "", "sorted-set")
+    read("zrangebylex", -4, |step| show_by(step, By::Name, false), "", "sorted-set")
         .key("RO access")
         .docs("2.8.9", "O(log(N)+M) for M members returned", "Get members by name")
         .usage("key min max [LIMIT offset count]"),
-    read("zrevrangebylex", -4, zrevrangebylex, "", "sorted-set")
+    read("zrevrangebylex", -4, |step| show_by(step, By::Name, true), "", "sorted-set")
         .key("RO access")
         .docs("2.8.9", "O(log(N)+M) for M members returned", "Get members by name, the last first")
         .usage("key max min [LIMIT offset count]"),
-    read("zrevrange", -4, zrevrange, "", "sorted-set")
+    read("zrevrange", -4, |step| show_by(step, By::Rank, true), "", "sorted-set")
         .key("RO access")
         .docs(
             "1.2.0",
@@ -55,23 +55,23 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "Get members by position, the highest score first",
         )
         .usage("key start stop [WITHSCORES]"),
-    write("zremrangebyrank", 4, zremrangebyrank, "", "sorted-set")
+    write("zremrangebyrank", 4, |step| remove(step, By::Rank), "", "sorted-set")
         .key("RW delete")
         .docs("2.0.0", "O(log(N)+M) for M members removed", "Remove members by position")
         .usage("key start stop"),
-    write("zremrangebyscore", 4, zremrangebyscore, "", "sorted-set")
+    write("zremrangebyscore", 4, |step| remove(step, By::Score), "", "sorted-set")
         .key("RW delete")
         .docs("1.2.0", "O(log(N)+M) for M members removed", "Remove members by score")
         .usage("key min max"),
-    write("zremrangebylex", 4, zremrangebylex, "", "sorted-set")
+    write("zremrangebylex", 4, |step| remove(step, By::Name), "", "sorted-set")
         .key("RW delete")
         .docs("2.8.9", "O(log(N)+M) for M members removed", "Remove members by name")
         .usage("key min max"),
-    read("zcount", 4, zcount, "fast", "sorted-set")
+    read("zcount", 4, |step| count(step, By::Score), "fast", "sorted-set")
         .key("RO access")
         .docs("2.0.0", "O(log(N))", "Count the members with scores in a range")
         .usage("key min max"),
-    read("zlexcount", 4, zlexcount, "fast", "sorted-set")
+    read("zlexcount", 4, |step| count(step, By::Name), "fast", "sorted-set")
         .key("RO access")
         .docs("2.8.9", "O(log(N))", "Count the members in a range of names")
         .usage("key min max"),
@@ -254,26 +254,6 @@ fn zrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     show(step, &selection)
 }
 
-fn zrevrange(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show_by(step, By::Rank, true)
-}
-
-fn zrangebyscore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show_by(step, By::Score, false)
-}
-
-fn zrevrangebyscore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show_by(step, By::Score, true)
-}
-
-fn zrangebylex(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show_by(step, By::Name, false)
-}
-
-fn zrevrangebylex(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show_by(step, By::Name, true)
-}
-
 fn show_by(step: &mut Step<'_, '_, '_>, by: By, is_reversed: bool) -> Outcome {
     let mut args = step.args(2);
     let selection = Selection::new(by, is_reversed, &mut args)?.with_options(args, false)?;
@@ -322,14 +302,6 @@ fn zrangestore(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.count(count)
 }
 
-fn zcount(step: &mut Step<'_, '_, '_>) -> Outcome {
-    count(step, By::Score)
-}
-
-fn zlexcount(step: &mut Step<'_, '_, '_>) -> Outcome {
-    count(step, By::Name)
-}
-
 fn count(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
     let (key, selection) = (step.key(1), Selection::new(by, false, &mut step.args(2))?);
     let ends = selection.parse()?;
@@ -337,18 +309,6 @@ fn count(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
     let range = set.map_or(0..0, |set| selection.range(&ends, &set));
     step.reply.integer((range.end - range.start).cast_signed());
     Ok(())
-}
-
-fn zremrangebyrank(step: &mut Step<'_, '_, '_>) -> Outcome {
-    remove(step, By::Rank)
-}
-
-fn zremrangebyscore(step: &mut Step<'_, '_, '_>) -> Outcome {
-    remove(step, By::Score)
-}
-
-fn zremrangebylex(step: &mut Step<'_, '_, '_>) -> Outcome {
-    remove(step, By::Name)
 }
 
 fn remove(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {

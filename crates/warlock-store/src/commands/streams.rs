@@ -25,11 +25,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO")
         .docs("5.0.0", "O(1)", "Get the number of entries")
         .usage("key"),
-    read("xrange", -4, xrange, "", "stream")
+    read("xrange", -4, |step| show_range(step, false), "", "stream")
         .key("RO access")
         .docs("5.0.0", "O(log(N)+M) for M entries returned", "Get the entries between two IDs")
         .usage("key start end [COUNT count]"),
-    read("xrevrange", -4, xrevrange, "", "stream")
+    read("xrevrange", -4, |step| show_range(step, true), "", "stream")
         .key("RO access")
         .docs(
             "5.0.0",
@@ -308,14 +308,6 @@ fn xlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let length = step.scope.view::<Stream<'_>>(key)?.map_or(0, |stream| stream.len());
     step.reply.integer(length.cast_signed());
     Ok(())
-}
-
-fn xrange(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show_range(step, false)
-}
-
-fn xrevrange(step: &mut Step<'_, '_, '_>) -> Outcome {
-    show_range(step, true)
 }
 
 fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {

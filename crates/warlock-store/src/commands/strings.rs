@@ -90,7 +90,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO access")
         .docs("8.4.0", "O(N) for N bytes", "Get the XXH3 digest of a string")
         .usage("key"),
-    write("delifeq", 3, delifeq, "fast", "string")
+    write("delifeq", 3, |step| delete_if(step, Some((step.arg(2), true))), "fast", "string")
         .key("RM delete")
         .docs("9.0.0", "O(N) for N bytes", "Delete a key if its value is the one given")
         .usage("key value"),
@@ -214,10 +214,6 @@ fn delex(step: &mut Step<'_, '_, '_>) -> Outcome {
     };
     args.end()?;
     delete_if(step, condition)
-}
-
-fn delifeq(step: &mut Step<'_, '_, '_>) -> Outcome {
-    delete_if(step, Some((step.arg(2), true)))
 }
 
 /// Deletes a key if its string is, or is not, the one given: what releases a lock only if it is
