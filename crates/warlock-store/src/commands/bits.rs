@@ -81,8 +81,7 @@ fn byte(string: Option<&Text<'_>>, index: usize) -> u8 {
 fn getbit(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, offset) = (step.key(1), parse_offset(step.arg(2))?);
     let byte = byte(step.scope.string(key)?.as_ref(), offset / BYTE);
-    step.reply.integer(i64::from(byte >> (BYTE - 1 - offset % BYTE) & 1));
-    Ok(())
+    step.reply_integer(i64::from(byte >> (BYTE - 1 - offset % BYTE) & 1))
 }
 
 fn setbit(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -180,8 +179,7 @@ fn bitpos(step: &mut Step<'_, '_, '_>) -> Outcome {
         _ => return Err(CommandError::refused("ERR The bit argument must be 1 or 0.")),
     };
     let Some(string) = step.scope.copy::<Text<'_>>(key)? else {
-        step.reply.integer(if wanted { -1 } else { 0 });
-        return Ok(());
+        return step.reply_integer(if wanted { -1 } else { 0 });
     };
     step.scope.release()?;
     let start = if args.is_empty() { 0 } else { args.next_integer()? };

@@ -1,7 +1,5 @@
 //! Commands on whole databases, and on the clock that they share.
 
-use warlock_resp::decimal;
-
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
 use crate::base::limits::DATABASES;
 use crate::commands::table::{CommandSpec, read, write};
@@ -35,8 +33,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 /// The keys that are there.
 fn dbsize(step: &mut Step<'_, '_, '_>) -> Outcome {
     let keys = step.scope.keys()?;
-    step.reply.integer(i64::try_from(keys).unwrap_or(i64::MAX));
-    Ok(())
+    step.reply_integer(i64::try_from(keys).unwrap_or(i64::MAX))
 }
 
 /// `ASYNC` and `SYNC` are accepted; both are atomic, and freeing the memory keeps nobody waiting.
@@ -76,9 +73,7 @@ fn time(step: &mut Step<'_, '_, '_>) -> Outcome {
     let date_us = step.scope.decided_clock().ok_or(CommandError::Undecided)?.date_us();
     step.reply.array(2);
     for part in [date_us / MICROSECONDS, date_us % MICROSECONDS] {
-        let mut digits = Vec::new();
-        decimal::append_unsigned(part, &mut digits);
-        step.reply.bulk(&digits);
+        step.reply.bulk(itoa::Buffer::new().format(part).as_bytes());
     }
     Ok(())
 }

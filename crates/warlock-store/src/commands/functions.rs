@@ -12,7 +12,7 @@ use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS, refused};
-use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, reply_bytes};
+use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, reply_bytes, reply_numbers};
 use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::script_host::{Call, Sha};
@@ -136,14 +136,12 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
         b"list" => list(step, &all),
         b"kill" => Err(NOT_BUSY),
-        other => {
-            match other {
-                b"dump" => step.reply.bulk(&warlock_rdb::write::libraries(all.sources.values())),
-                b"stats" => count(&all, step.reply),
-                _ => step.help("function"),
-            }
+        b"dump" => step.reply_bulk(&warlock_rdb::write::libraries(all.sources.values())),
+        b"stats" => {
+            count(&all, step.reply);
             Ok(())
         }
+        _ => step.help("function"),
     }
 }
 
@@ -156,8 +154,7 @@ fn load(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
     }
     let name = all.add(step, source, replaces)?;
     all.write(step.scope)?;
-    step.reply.bulk(&name);
-    Ok(())
+    step.reply_bulk(&name)
 }
 
 fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
@@ -232,12 +229,8 @@ fn count(all: &Libraries, reply: &mut ReplyWriter<'_>) {
     reply.map(1);
     reply.bulk(b"LUA");
     reply.map(2);
-    for (name, count) in
-        [("libraries_count", all.sources.len()), ("functions_count", all.functions.len())]
-    {
-        reply.bulk(name.as_bytes());
-        reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
-    }
+    let (libraries, functions) = (all.sources.len() as u64, all.functions.len() as u64);
+    reply_numbers(&[("libraries_count", libraries), ("functions_count", functions)], reply);
 }
 
 impl Libraries {

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use super::args::Args;
 use super::sorted::{Rules, put_all};
 use super::sorted_ranges::STORED;
-use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step};
+use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, refuse};
 use crate::base::number::{LongDouble, parse_double};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;

@@ -127,7 +127,7 @@ fn each(
         })?,
         false => vec![NO_FIELD; fields.len()],
     };
-    reply_numbers(step, &said)
+    reply_codes(step, &said)
 }
 
 fn httl(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -152,7 +152,7 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> 
         })
     };
     let said: Vec<i64> = fields.iter().map(of_field).collect();
-    reply_numbers(step, &said)
+    reply_codes(step, &said)
 }
 
 fn hgetdel(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -315,7 +315,7 @@ fn fields<'a>(
     Ok(args.rest().collect())
 }
 
-fn reply_numbers(step: &mut Step<'_, '_, '_>, numbers: &[i64]) -> Outcome {
+fn reply_codes(step: &mut Step<'_, '_, '_>, numbers: &[i64]) -> Outcome {
     step.reply.array(numbers.len());
     numbers.iter().for_each(|number| step.reply.integer(*number));
     Ok(())

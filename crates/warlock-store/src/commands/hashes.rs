@@ -151,8 +151,7 @@ fn hdel(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn hlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<Hash<'_>>(key)?.map_or(0, |hash| hash.len());
-    step.reply.integer(length.cast_signed());
-    Ok(())
+    step.reply_integer(length.cast_signed())
 }
 
 fn hexists(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -205,8 +204,7 @@ fn hincrby(step: &mut Step<'_, '_, '_>) -> Outcome {
         hash.update(field, sum.to_string().as_bytes());
         Ok(sum)
     })?;
-    step.reply.integer(sum);
-    Ok(())
+    step.reply_integer(sum)
 }
 
 fn hincrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -223,8 +221,7 @@ fn hincrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
         hash.update(field, text.as_bytes());
         Ok(text)
     })?;
-    step.reply.bulk(text.as_bytes());
-    Ok(())
+    step.reply_bulk(text.as_bytes())
 }
 
 const INFINITE: CommandError = CommandError::refused("ERR value is NaN or Infinity");

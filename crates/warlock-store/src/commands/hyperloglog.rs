@@ -111,8 +111,7 @@ fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn pfcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     let all = union(step)?;
     step.scope.release()?;
-    step.reply.integer(all.count().cast_signed());
-    Ok(())
+    step.reply_integer(all.count().cast_signed())
 }
 
 fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {

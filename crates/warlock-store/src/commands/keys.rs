@@ -181,14 +181,10 @@ const SAME_OBJECT: CommandError =
 fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        step.help("object");
-        return Ok(());
+        return step.help("object");
     }
     let (key, hasher) = (step.key(2), step.scope.hasher);
-    let Some(item) = step.scope.get(key)? else {
-        step.reply.null();
-        return Ok(());
-    };
+    let Some(item) = step.scope.get(key)? else { return step.null() };
     match &word[..] {
         b"encoding" => {
             let name = encoding(item, hasher);

@@ -4,6 +4,7 @@ use super::args::Args;
 use super::blocking::parse_seconds;
 use super::{
     CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_count, positions, reply_bytes,
+    reply_number,
 };
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -164,8 +165,7 @@ fn push(step: &mut Step<'_, '_, '_>, end: End, may_create: bool) -> Outcome {
         elements.for_each(|element| list.push(end, element));
         Ok(list.len())
     })?;
-    step.reply.integer(length.cast_signed());
-    Ok(())
+    step.reply_integer(length.cast_signed())
 }
 
 fn pop(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {
@@ -187,9 +187,7 @@ fn pop(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {
         return Ok(());
     }
     let taken = take(step, step.key(1), end, count)?;
-    step.reply.array(taken.len());
-    taken.iter().for_each(|element| step.reply.bulk(element));
-    Ok(())
+    step.reply_array(&taken)
 }
 
 /// Takes elements out of a list, from one end on.
@@ -221,16 +219,12 @@ fn take(
 fn llen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<List<'_>>(key)?.map_or(0, |list| list.len());
-    step.reply.integer(length.cast_signed());
-    Ok(())
+    step.reply_integer(length.cast_signed())
 }
 
 fn lindex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, index) = (step.key(1), step.integer(2));
-    let Some(list) = step.scope.view::<List<'_>>(key)? else {
-        step.reply.null();
-        return Ok(());
-    };
+    let Some(list) = step.scope.view::<List<'_>>(key)? else { return step.null() };
     let place = place(index?, list.len());
     reply_bytes(place.and_then(|place| list.get(place)), step.reply);
     Ok(())
@@ -265,13 +259,7 @@ fn lrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let range = positions(start, end, list.len());
     let length = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
     step.reply.array(length);
-    for element in list.iter_from(range.start).take(length) {
-        step.reply.bulk(element);
-        if step.is_read_cut() {
-            break;
-        }
-    }
-    Ok(())
+    step.reply_elements(list.iter_from(range.start).take(length))
 }
 
 fn ltrim(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -364,8 +352,7 @@ fn linsert(step: &mut Step<'_, '_, '_>) -> Outcome {
         list.insert(if is_before { index } else { index + 1 }, element);
         Ok(list.len().cast_signed())
     })?;
-    step.reply.integer(length);
-    Ok(())
+    step.reply_integer(length)
 }
 
 fn lpos(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -396,10 +383,7 @@ fn lpos(step: &mut Step<'_, '_, '_>) -> Outcome {
         found.iter().for_each(|index| step.reply.integer(index.cast_signed()));
         return Ok(());
     }
-    match found.first() {
-        Some(index) => step.reply.integer(index.cast_signed()),
-        None => step.reply.null(),
-    }
+    reply_number(found.first().copied(), step.reply);
     Ok(())
 }
 
@@ -453,18 +437,14 @@ fn move_element(step: &mut Step<'_, '_, '_>, from: End, to: End) -> Outcome {
     let (source, target) = (step.key(1), step.key(2));
     let list = step.scope.view::<List<'_>>(source)?;
     let element = list.and_then(|list| list.get(list.ends(from, 1).start).map(<[u8]>::to_vec));
-    let Some(element) = element else {
-        step.reply.null();
-        return Ok(());
-    };
+    let Some(element) = element else { return step.null() };
     step.scope.call_it(if to == End::Left { "lpush" } else { "rpush" });
     step.scope.edit(target, |list: &mut List<'_>| {
         list.push(to, &element);
         Ok(())
     })?;
     take(step, source, from, 1)?;
-    step.reply.bulk(&element);
-    Ok(())
+    step.reply_bulk(&element)
 }
 
 fn pop_or_wait(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {
@@ -498,7 +478,5 @@ fn pop_many<'s>(
     let taken = take(step, key, end, count)?;
     step.reply.array(2);
     step.reply.bulk(key.bytes);
-    step.reply.array(taken.len());
-    taken.iter().for_each(|element| step.reply.bulk(element));
-    Ok(())
+    step.reply_array(&taken)
 }

@@ -1,11 +1,13 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
 use smallvec::SmallVec;
-use warlock_resp::{ReplyWriter, mutant};
+use warlock_resp::mutant;
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
-use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
+use super::{
+    CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, reply_bytes, reply_number,
+};
 use crate::base::limits::{
     LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
 };
@@ -324,9 +326,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut names = Locks::with(step.scope, |locks| locks.names())?;
     step.scope.work(names.iter().map(|name| 1 + pattern.cost(name)).sum())?;
     names.retain(|name| pattern.matches(name));
-    step.reply.array(names.len());
-    names.iter().for_each(|name| step.reply.bulk(name));
-    Ok(())
+    step.reply_array(&names)
 }
 
 /// The token that a command names behind a lock, with its claim, if it holds that lock.
@@ -404,8 +404,7 @@ pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> 
             reply_number(number, step.reply);
         }
         step.reply.bulk(b"names");
-        step.reply.array(claim.names.len());
-        claim.names.iter().for_each(|name| step.reply.bulk(name));
+        step.reply_array(&claim.names)?;
     }
     Ok(())
 }
@@ -416,13 +415,6 @@ fn left_ms(locks: &mut Locks<'_, '_>, claim: &Claim) -> Result<Option<u64>, Comm
 
 pub(super) fn age_ms(step: &Step<'_, '_, '_>, since_ms: u64) -> u64 {
     step.scope.moment.now_ms().saturating_sub(since_ms)
-}
-
-fn reply_number(number: Option<u64>, reply: &mut ReplyWriter<'_>) {
-    match number {
-        Some(number) => reply.integer(number.cast_signed()),
-        None => reply.null(),
-    }
 }
 
 /// A token, or the number of a session.

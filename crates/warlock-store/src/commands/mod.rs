@@ -171,9 +171,10 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     /// Replies the subcommands that the command called `name` has in the feature version in force.
-    fn help(&mut self, name: &str) {
+    fn help(&mut self, name: &str) -> Outcome {
         let spec = lookup(name.as_bytes()).expect("it is this command");
         help_in(Version(self.scope.shared.version()), spec, self.reply);
+        Ok(())
     }
 
     /// Whether its request needs memory that there is not.
@@ -210,9 +211,41 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         parse_integer(self.arg(index))
     }
 
-    /// Replies a number of things.
+    /// Replies a count.
     fn count(&mut self, count: usize) -> Outcome {
-        self.reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
+        self.reply_integer(i64::try_from(count).unwrap_or(i64::MAX))
+    }
+
+    fn reply_integer(&mut self, integer: i64) -> Outcome {
+        self.reply.integer(integer);
+        Ok(())
+    }
+
+    fn reply_bulk(&mut self, bytes: &[u8]) -> Outcome {
+        self.reply.bulk(bytes);
+        Ok(())
+    }
+
+    /// Replies an array of bulk strings.
+    fn reply_array(&mut self, strings: &[impl AsRef<[u8]>]) -> Outcome {
+        self.reply.array(strings.len());
+        strings.iter().for_each(|string| self.reply.bulk(string.as_ref()));
+        Ok(())
+    }
+
+    /// Writes the elements of an aggregate. A read stops once its reply is too long.
+    fn reply_elements<'e>(&mut self, elements: impl IntoIterator<Item = &'e [u8]>) -> Outcome {
+        for element in elements {
+            self.reply.bulk(element);
+            if self.is_read_cut() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn null(&mut self) -> Outcome {
+        self.reply.null();
         Ok(())
     }
 
@@ -311,6 +344,21 @@ fn reply_bytes(bytes: Option<&[u8]>, reply: &mut ReplyWriter<'_>) {
     match bytes {
         Some(bytes) => reply.bulk(bytes),
         None => reply.null(),
+    }
+}
+
+fn reply_number(number: Option<u64>, reply: &mut ReplyWriter<'_>) {
+    match number {
+        Some(number) => reply.integer(number.cast_signed()),
+        None => reply.null(),
+    }
+}
+
+/// Writes entries of a map whose values are integers.
+fn reply_numbers(entries: &[(&str, u64)], reply: &mut ReplyWriter<'_>) {
+    for (name, number) in entries {
+        reply.bulk(name.as_bytes());
+        reply.integer(number.cast_signed());
     }
 }
 

@@ -53,8 +53,7 @@ fn add(step: &mut Step<'_, '_, '_>, amount: i64) -> Outcome {
     };
     let (sum, deadline) = (old.checked_add(amount).ok_or(OVERFLOW)?, item.and_then(Item::deadline));
     step.scope.put_string(key, itoa::Buffer::new().format(sum).as_bytes(), deadline);
-    step.reply.integer(sum);
-    Ok(())
+    step.reply_integer(sum)
 }
 
 fn incrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -67,8 +66,7 @@ fn incrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
     let text = sum.to_decimal();
     let deadline = step.scope.deadline(key)?;
     step.scope.put_string(key, text.as_bytes(), deadline);
-    step.reply.bulk(text.as_bytes());
-    Ok(())
+    step.reply_bulk(text.as_bytes())
 }
 
 pub(super) fn parse_float(text: &[u8]) -> Result<LongDouble, CommandError> {

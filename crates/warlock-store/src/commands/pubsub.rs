@@ -150,15 +150,13 @@ fn confirm(
 
 fn send(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
     let count = subscriptions::publish(step.scope, topic, step.arg(1), step.arg(2))?;
-    step.reply.integer(count.cast_signed());
-    Ok(())
+    step.reply_integer(count.cast_signed())
 }
 
 fn pubsub(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        step.help("pubsub");
-        return Ok(());
+        return step.help("pubsub");
     }
     // Only the applier has an index of the subscriptions.
     step.scope.decided_clock().ok_or(CommandError::Undecided)?;
@@ -187,7 +185,5 @@ fn list(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
         step.scope.state().clients.topics.names(topic).cloned().collect();
     step.scope.work(names.iter().map(|name| 1 + pattern.cost(name)).sum())?;
     names.retain(|name| pattern.matches(name));
-    step.reply.array(names.len());
-    names.iter().for_each(|name| step.reply.bulk(name));
-    Ok(())
+    step.reply_array(&names)
 }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::args::Args;
-use super::{CommandError, Outcome, SYNTAX, Step, reply_string};
-use crate::base::placement::Key;
+use super::strings::reply_if_string;
+use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::commands::table::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
 use crate::value::tree::Tree;
@@ -113,18 +113,8 @@ fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outc
     for key in keys {
         step.reply.bulk(key);
         if with_values && !step.is_read_cut() {
-            reply_value(step, step.scope.key(key))?;
+            reply_if_string(step, step.scope.key(key))?;
         }
-    }
-    Ok(())
-}
-
-/// As `MGET` does: nil for what is no string.
-fn reply_value(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
-    match step.scope.string(key) {
-        Ok(string) => reply_string(string.as_ref(), step.reply),
-        Err(CommandError::WrongType) => step.reply.null(),
-        Err(error) => return Err(error),
     }
     Ok(())
 }

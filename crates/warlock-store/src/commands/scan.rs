@@ -5,11 +5,11 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use warlock_resp::{ReplyWriter, decimal};
+use warlock_resp::ReplyWriter;
 
 use super::args::Args;
 use super::ranges::{Span, present};
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
 use crate::base::limits::{MOVED_BYTES, SHORT_READ, TRANSACTION_WORK_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read};
@@ -49,8 +49,7 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.scope.work(candidates.count)?;
         let found =
             present(step.scope, candidates.keys().filter(|it| wanted.matches(it)), usize::MAX)?;
-        reply_keys(found.into_iter(), step.reply);
-        return Ok(());
+        return step.reply_array(&found);
     }
     step.scope.lock_all()?;
     let (mut found, mut looked_at) = (Vec::new(), 0);
@@ -63,15 +62,11 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
             });
         }
     }
-    reply_keys(found.iter().map(|key| &key[..]), step.reply);
+    step.reply.array(found.len());
+    found.iter().for_each(|key| step.reply.bulk(key));
     drop(found);
     step.scope.note_work(looked_at);
     Ok(())
-}
-
-fn reply_keys<'k>(keys: impl ExactSizeIterator<Item = &'k [u8]>, reply: &mut ReplyWriter<'_>) {
-    reply.array(keys.len());
-    keys.for_each(|key| reply.bulk(key));
 }
 
 /// The keys that begin as a pattern does, in an index.
@@ -118,8 +113,7 @@ impl Candidates {
             found.extend(is_wanted.then_some(key));
         }
         reply_cursor(next, step.reply);
-        reply_keys(found.into_iter(), step.reply);
-        Ok(())
+        step.reply_array(&found)
     }
 }
 
@@ -153,7 +147,7 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let next = if page.is_full { page.last + 1 } else { CURSOR_END };
     reply_cursor(if next > CURSOR_MAX { CURSOR_END } else { next }, step.reply);
-    reply_keys(page.keys.iter().map(Vec::as_slice), step.reply);
+    step.reply_array(&page.keys)?;
     step.scope.note_work(page.looked_at + page.options.spent.get());
     Ok(())
 }
@@ -169,10 +163,7 @@ fn randomkey(step: &mut Step<'_, '_, '_>) -> Outcome {
         index %= keys;
         found = key_behind(step.scope, place, index)?;
     }
-    match found {
-        Ok(key) => step.reply.bulk(&key),
-        Err(_) => step.reply.null(),
-    }
+    reply_bytes(found.ok().as_deref(), step.reply);
     Ok(())
 }
 
@@ -334,10 +325,8 @@ pub(super) fn look<V: View<'static>>(
 
 /// Begins the reply to a scan, which has two parts.
 pub(super) fn reply_cursor(next: u64, reply: &mut ReplyWriter<'_>) {
-    let mut cursor = Vec::new();
-    decimal::append_unsigned(next, &mut cursor);
     reply.array(2);
-    reply.bulk(&cursor);
+    reply.bulk(itoa::Buffer::new().format(next).as_bytes());
 }
 
 /// What begins a scan ends it.

@@ -158,7 +158,7 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
         b"kill" => return Err(NOT_BUSY),
         b"debug" if step.arg(2).eq_ignore_ascii_case(b"NO") => step.reply.simple("OK"),
         b"debug" => return Err(CommandError::refused("ERR scripts cannot be debugged here")),
-        _ => step.help("script"),
+        _ => return step.help("script"),
     }
     Ok(())
 }

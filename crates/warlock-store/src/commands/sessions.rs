@@ -1,7 +1,7 @@
 //! Commands on sessions.
 
 use super::locks::{LOGARITHMIC, SINCE, age_ms, describe, lasting, parse_number, parse_ttl};
-use super::{CommandError, Outcome, Step};
+use super::{CommandError, Outcome, Step, reply_numbers};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::locks::{Locks, NO_SESSION, Session};
@@ -38,8 +38,7 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Err(CommandError::Refused(text.into()));
     }
     let id = Locks::with(step.scope, |locks| locks.open(name, ttl_ms))?;
-    step.reply.integer(id.cast_signed());
-    Ok(())
+    step.reply_integer(id.cast_signed())
 }
 
 fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -67,12 +66,8 @@ fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.map(5);
     step.reply.bulk(b"name");
     step.reply.bulk(&session.name);
-    for (name, ms) in
-        [("timeout", session.ttl_ms), ("age", age_ms(step, session.since_ms)), ("ttl", left_ms)]
-    {
-        step.reply.bulk(name.as_bytes());
-        step.reply.integer(ms.cast_signed());
-    }
+    let age = age_ms(step, session.since_ms);
+    reply_numbers(&[("timeout", session.ttl_ms), ("age", age), ("ttl", left_ms)], step.reply);
     step.reply.bulk(b"locks");
     describe(step, &claims)
 }

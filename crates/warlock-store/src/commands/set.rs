@@ -136,10 +136,7 @@ fn getex(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
     }
     let key = step.key(1);
-    let Some(string) = step.scope.string(key)? else {
-        step.reply.null();
-        return Ok(());
-    };
+    let Some(string) = step.scope.string(key)? else { return step.null() };
     let length = string.len();
     reply_string(Some(&string), step.reply);
     step.scope.note_work((length / COPIED_BYTES) as u64);

@@ -108,13 +108,7 @@ fn reply(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let sets = copies(step, step.keys(1), operation)?;
     let members = members(&sets, operation, usize::MAX, step.scope.hasher);
     step.reply.set(members.len());
-    for member in members {
-        step.reply.bulk(member);
-        if step.is_read_cut() {
-            break;
-        }
-    }
-    Ok(())
+    step.reply_elements(members)
 }
 
 fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {

@@ -79,8 +79,7 @@ fn srem(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn scard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<Set<'_>>(key)?.map_or(0, |set| set.members().len());
-    step.reply.integer(length.cast_signed());
-    Ok(())
+    step.reply_integer(length.cast_signed())
 }
 
 fn sismember(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -104,13 +103,7 @@ fn smembers(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<Set<'_>>(step.key(1))?;
     step.scope.release()?;
     step.reply.set(length(set.as_ref()));
-    for member in set.iter().flat_map(|set| set.iter_from(0)) {
-        step.reply.bulk(member);
-        if step.is_read_cut() {
-            break;
-        }
-    }
-    Ok(())
+    step.reply_elements(set.iter().flat_map(|set| set.iter_from(0)))
 }
 
 fn length(set: Option<&Set<'_>>) -> usize {
@@ -165,13 +158,7 @@ fn srandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Ok(());
     }
     step.reply.array(chosen.len());
-    for member in members {
-        step.reply.bulk(member);
-        if step.is_read_cut() {
-            break;
-        }
-    }
-    Ok(())
+    step.reply_elements(members)
 }
 
 fn smove(step: &mut Step<'_, '_, '_>) -> Outcome {

@@ -250,8 +250,7 @@ fn zrem(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn zcard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<SortedSet<'_>>(key)?.map_or(0, |set| set.len());
-    step.reply.integer(length.cast_signed());
-    Ok(())
+    step.reply_integer(length.cast_signed())
 }
 
 fn zscore(step: &mut Step<'_, '_, '_>) -> Outcome {

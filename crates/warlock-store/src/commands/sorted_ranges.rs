@@ -307,8 +307,7 @@ fn count(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
     let ends = selection.parse()?;
     let set = step.scope.view::<SortedSet<'_>>(key)?;
     let range = set.map_or(0..0, |set| selection.range(&ends, &set));
-    step.reply.integer((range.end - range.start).cast_signed());
-    Ok(())
+    step.reply_integer((range.end - range.start).cast_signed())
 }
 
 fn remove(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
@@ -321,6 +320,5 @@ fn remove(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
         set.remove_range(range.clone());
         Ok(range.end - range.start)
     })?;
-    step.reply.integer(removed.cast_signed());
-    Ok(())
+    step.reply_integer(removed.cast_signed())
 }

@@ -6,7 +6,7 @@ use super::args::Args;
 use super::streams::{
     Reading, parse_end, parse_id, reply_entry, reply_id, reply_stream, reply_streams,
 };
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_number};
 use crate::base::limits::CONSUMER_NAME_MAX;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -123,8 +123,7 @@ fn checked(name: &[u8]) -> Result<&[u8], CommandError> {
 fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        step.help("xgroup");
-        return Ok(());
+        return step.help("xgroup");
     }
     let (key, name) = (step.key(2), checked(step.arg(3))?);
     let (creates, read) = match &word[..] {
@@ -179,8 +178,7 @@ fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
                 .scope
                 .edit(key, |stream: &mut Stream<'_>| Ok(stream.remove_consumer(name, consumer)))?;
             step.scope.note_work(pending.saturating_mul(given(name, consumer)));
-            step.reply.integer(pending.cast_signed());
-            Ok(())
+            step.reply_integer(pending.cast_signed())
         }
     }
 }
@@ -681,10 +679,7 @@ fn reply_progress(stream: &Stream<'_>, group: Group, reply: &mut ReplyWriter<'_>
     reply_id(group.delivered, reply);
     for (name, number) in [("entries-read", group.read), ("lag", stream.lag(group))] {
         reply.bulk(name.as_bytes());
-        match number {
-            Some(number) => reply.integer(number.cast_signed()),
-            None => reply.null(),
-        }
+        reply_number(number, reply);
     }
 }
 

@@ -4,7 +4,7 @@ use warlock_resp::{Protocol, ReplyWriter};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
-use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer};
+use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer, reply_numbers};
 use crate::base::deadline::MICROSECONDS;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::clients::blocked::Wait;
@@ -278,8 +278,7 @@ fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let (key, now_ms) = (step.key(1), step.date_ms()?);
     if !creates && step.scope.view::<Stream<'_>>(key)?.is_none() {
-        step.reply.null();
-        return Ok(());
+        return step.null();
     }
     let (id, trimmed) = step.scope.edit(key, |stream: &mut Stream<'_>| {
         let id = wish.id(stream.head().last, now_ms)?;
@@ -306,8 +305,7 @@ impl Step<'_, '_, '_> {
 fn xlen(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let length = step.scope.view::<Stream<'_>>(key)?.map_or(0, |stream| stream.len());
-    step.reply.integer(length.cast_signed());
-    Ok(())
+    step.reply_integer(length.cast_signed())
 }
 
 fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
@@ -498,8 +496,7 @@ fn xtrim(step: &mut Step<'_, '_, '_>) -> Outcome {
         return step.count(0);
     }
     let removed = step.scope.edit(key, |stream: &mut Stream<'_>| Ok(trim.run(stream)))?;
-    step.reply.integer(removed.cast_signed());
-    Ok(())
+    step.reply_integer(removed.cast_signed())
 }
 
 fn xsetid(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -554,8 +551,7 @@ const TOO_LOW_FOR_DELETED: CommandError = CommandError::refused(
 fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        step.help("xinfo");
-        return Ok(());
+        return step.help("xinfo");
     }
     let stream = step.scope.copy::<Stream<'_>>(step.key(2))?.ok_or(NO_SUCH_KEY)?;
     step.scope.release()?;
@@ -579,12 +575,8 @@ fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     // Redis keeps entries in nodes of a hundred, and some ask how many there are.
     let nodes = stream.len().div_ceil(NODE);
     reply.map(if is_full { 9 } else { 10 });
-    for (name, number) in
-        [("length", stream.len()), ("radix-tree-keys", nodes), ("radix-tree-nodes", nodes + 1)]
-    {
-        reply.bulk(name.as_bytes());
-        reply.integer(number.cast_signed());
-    }
+    reply_numbers(&[("length", stream.len())], reply);
+    reply_numbers(&[("radix-tree-keys", nodes), ("radix-tree-nodes", nodes + 1)], reply);
     reply.bulk(b"last-generated-id");
     reply_id(head.last, reply);
     reply.bulk(b"max-deleted-entry-id");

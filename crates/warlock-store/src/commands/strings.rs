@@ -6,6 +6,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, reply_string};
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
+use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::keyspace::prefetch;
 use crate::value::string::Text;
@@ -105,13 +106,20 @@ fn get(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn mget(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.array(step.request.len() - 1);
     for key in step.keys(1) {
-        match step.scope.string(key) {
-            Err(CommandError::WrongType) => step.reply.null(),
-            found => reply_string(found?.as_ref(), step.reply),
-        }
+        reply_if_string(step, key)?;
         if step.is_read_cut() {
             break;
         }
+    }
+    Ok(())
+}
+
+/// Replies the string of a key, or nil if the key holds none.
+#[inline]
+pub(super) fn reply_if_string(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
+    match step.scope.string(key) {
+        Err(CommandError::WrongType) => step.reply.null(),
+        found => reply_string(found?.as_ref(), step.reply),
     }
     Ok(())
 }
@@ -138,10 +146,7 @@ fn getdel(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn getrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (start, end) = (step.integer(2)?, step.integer(3)?);
     let key = step.key(1);
-    let Some(string) = step.scope.string(key)? else {
-        step.reply.bulk(b"");
-        return Ok(());
-    };
+    let Some(string) = step.scope.string(key)? else { return step.reply_bulk(b"") };
     let range = part(start, end, string.len());
     step.reply.bulk_of(range.len(), string.parts(range));
     Ok(())
@@ -231,16 +236,12 @@ fn delete_if(step: &mut Step<'_, '_, '_>, condition: Option<(&[u8], bool)>) -> O
 }
 
 fn digest(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let Some(string) = step.scope.copy::<Text<'_>>(step.key(1))? else {
-        step.reply.null();
-        return Ok(());
-    };
+    let Some(string) = step.scope.copy::<Text<'_>>(step.key(1))? else { return step.null() };
     step.scope.release()?;
     step.scope.work(string.len() as u64 / MOVED_BYTES)?;
     let mut hasher = Xxh3Default::new();
     string.parts(0..string.len()).for_each(|part| hasher.update(part));
-    step.reply.bulk(format!("{:016x}", hasher.digest()).as_bytes());
-    Ok(())
+    step.reply_bulk(format!("{:016x}", hasher.digest()).as_bytes())
 }
 
 fn mset(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -303,8 +304,7 @@ fn lcs(step: &mut Step<'_, '_, '_>) -> Outcome {
     if !options.wants_places {
         let common: Vec<u8> =
             matches.iter().rev().flat_map(|it| &a[it.a..it.a + it.length]).copied().collect();
-        step.reply.bulk(&common);
-        return Ok(());
+        return step.reply_bulk(&common);
     }
     let shown: Vec<&Match> = matches.iter().filter(|it| it.length >= options.length_min).collect();
     let reply = &mut *step.reply;
