@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::args::Args;
 use super::strings::{checked_length, clamped_part, part};
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::limits::BIT_OFFSET_MAX;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -66,7 +66,7 @@ const SEEN_BYTES: usize = 1024;
 const MADE_BYTES: usize = 128;
 
 /// The position of a bit, which may be behind the longest string.
-fn parse_offset(text: &[u8]) -> Result<usize, CommandError> {
+fn parse_offset(text: &[u8]) -> Outcome<usize> {
     let offset = parse_integer(text).ok().and_then(|offset| usize::try_from(offset).ok());
     let offset = offset.filter(|offset| *offset <= BIT_OFFSET_MAX);
     offset.ok_or(CommandError::refused("ERR bit offset is not an integer or out of range"))
@@ -89,7 +89,7 @@ fn setbit(step: &mut Step<'_, '_, '_>) -> Outcome {
     let is_set = match step.arg(3) {
         b"0" => false,
         b"1" => true,
-        _ => return Err(CommandError::refused("ERR bit is not an integer or out of range")),
+        _ => return refuse("ERR bit is not an integer or out of range"),
     };
     grow(step, key, checked_length(offset / BYTE, 1)?)?;
     let string = step.scope.string(key)?;
@@ -114,7 +114,7 @@ pub(super) fn grow(step: &mut Step<'_, '_, '_>, key: Key<'_>, length: usize) -> 
 }
 
 /// Whether positions are those of bits, and not of bytes.
-fn counts_bits(args: &mut Args<'_>) -> Result<bool, CommandError> {
+fn counts_bits(args: &mut Args<'_>) -> Outcome<bool> {
     let counts_bits = args.takes("BIT");
     if !counts_bits && !args.is_empty() && !args.takes("BYTE") {
         return Err(SYNTAX);
@@ -176,7 +176,7 @@ fn bitpos(step: &mut Step<'_, '_, '_>) -> Outcome {
     let wanted = match args.next_integer()? {
         0 => false,
         1 => true,
-        _ => return Err(CommandError::refused("ERR The bit argument must be 1 or 0.")),
+        _ => return refuse("ERR The bit argument must be 1 or 0."),
     };
     let Some(string) = step.scope.copy::<Text<'_>>(key)? else {
         return step.reply_integer(if wanted { -1 } else { 0 });
@@ -233,9 +233,7 @@ fn bitop(step: &mut Step<'_, '_, '_>) -> Outcome {
     };
     let (mut sources, mut length) = (Vec::from_iter(step.keys(3)), 0);
     if is_not && sources.len() > 1 {
-        return Err(CommandError::refused(
-            "ERR BITOP NOT must be called with a single source key.",
-        ));
+        return refuse("ERR BITOP NOT must be called with a single source key.");
     }
     sources.sort_unstable_by_key(|key| key.bytes);
     let mut all = 0;
@@ -276,7 +274,7 @@ struct Width {
 }
 
 impl Width {
-    fn parse(text: &[u8]) -> Result<Self, CommandError> {
+    fn parse(text: &[u8]) -> Outcome<Self> {
         let (is_signed, most) = match text.first() {
             Some(b'i') => (true, 64),
             Some(b'u') => (false, 63),
@@ -384,7 +382,7 @@ fn reply_fields(step: &mut Step<'_, '_, '_>, values: &[Option<i128>]) -> Outcome
     Ok(())
 }
 
-fn parse_steps(mut args: Args<'_>, is_read: bool) -> Result<Vec<FieldStep>, CommandError> {
+fn parse_steps(mut args: Args<'_>, is_read: bool) -> Outcome<Vec<FieldStep>> {
     let (mut steps, mut overflow) = (Vec::new(), Overflow::Wrap);
     while !args.is_empty() {
         let kind = match () {
@@ -397,7 +395,7 @@ fn parse_steps(mut args: Args<'_>, is_read: bool) -> Result<Vec<FieldStep>, Comm
                     () if args.takes("SAT") => Overflow::Saturate,
                     () if args.takes("FAIL") => Overflow::Fail,
                     () => {
-                        return Err(CommandError::refused("ERR Invalid OVERFLOW type specified"));
+                        return refuse("ERR Invalid OVERFLOW type specified");
                     }
                 };
                 continue;
@@ -407,7 +405,7 @@ fn parse_steps(mut args: Args<'_>, is_read: bool) -> Result<Vec<FieldStep>, Comm
         let width = Width::parse(args.next()?)?;
         let offset = parse_field_offset(args.next()?, width)?;
         if kind > 0 && is_read {
-            return Err(CommandError::refused("ERR BITFIELD_RO only supports the GET subcommand"));
+            return refuse("ERR BITFIELD_RO only supports the GET subcommand");
         }
         let change = match kind {
             0 => Change::Get,
@@ -420,7 +418,7 @@ fn parse_steps(mut args: Args<'_>, is_read: bool) -> Result<Vec<FieldStep>, Comm
 }
 
 /// With a `#` in front it counts fields, not bits.
-fn parse_field_offset(text: &[u8], width: Width) -> Result<usize, CommandError> {
+fn parse_field_offset(text: &[u8], width: Width) -> Outcome<usize> {
     let (text, factor) = match text {
         [b'#', rest @ ..] => (rest, width.bits as usize),
         rest => (rest, 1),

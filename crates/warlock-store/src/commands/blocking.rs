@@ -2,7 +2,7 @@
 
 use warlock_resp::mutant;
 
-use super::{CommandError, Outcome, Step};
+use super::{CommandError, Outcome, Step, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
 use crate::features::clients::blocked::{BlockMode, Wait};
@@ -15,7 +15,7 @@ impl<'s> Step<'s, '_, '_> {
         &mut self,
         names: &[&'s [u8]],
         wanted: Wanted,
-    ) -> Result<Option<Key<'s>>, CommandError> {
+    ) -> Outcome<Option<Key<'s>>> {
         let kind = if wanted == Wanted::Element { Kind::List } else { Kind::SortedSet };
         for name in names {
             if matches!(self.block_mode, BlockMode::Retry(key) if key != *name) {
@@ -59,7 +59,7 @@ impl<'s> Step<'s, '_, '_> {
     }
 
     /// All words between the name and the last one, and the timeout that this is, in milliseconds.
-    pub(super) fn keys_and_timeout(&self) -> Result<(Vec<&'s [u8]>, u64), CommandError> {
+    pub(super) fn keys_and_timeout(&self) -> Outcome<(Vec<&'s [u8]>, u64)> {
         let mut words: Vec<&[u8]> = self.args(1).rest().collect();
         let timeout_ms = parse_seconds(words.pop().unwrap_or_default())?;
         Ok((words, timeout_ms))
@@ -67,7 +67,7 @@ impl<'s> Step<'s, '_, '_> {
 }
 
 /// A timeout in seconds, as milliseconds. What is less than one does not become for ever.
-pub(super) fn parse_seconds(text: &[u8]) -> Result<u64, CommandError> {
+pub(super) fn parse_seconds(text: &[u8]) -> Outcome<u64> {
     let refusal = CommandError::refused("ERR timeout is not a float or out of range");
     let ms = (parse_double(text).ok_or(refusal)? * 1000.0).ceil();
     #[expect(clippy::cast_possible_truncation, reason = "what is too large stays so")]
@@ -75,14 +75,14 @@ pub(super) fn parse_seconds(text: &[u8]) -> Result<u64, CommandError> {
 }
 
 /// A timeout in milliseconds.
-pub(super) fn parse_milliseconds(text: &[u8]) -> Result<u64, CommandError> {
+pub(super) fn parse_milliseconds(text: &[u8]) -> Outcome<u64> {
     let refusal = CommandError::refused("ERR timeout is not an integer or out of range");
     checked(super::parse_integer(text).map_err(|_| refusal)?)
 }
 
-fn checked(ms: i64) -> Result<u64, CommandError> {
+fn checked(ms: i64) -> Outcome<u64> {
     if ms > TIMEOUT_MS_MAX {
-        return Err(CommandError::refused("ERR timeout is out of range"));
+        return refuse("ERR timeout is out of range");
     }
     u64::try_from(ms).map_err(|_| CommandError::refused("ERR timeout is negative"))
 }

@@ -48,7 +48,7 @@ fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
 }
 
 /// The number of a database.
-pub(super) fn parse(text: &[u8]) -> Result<usize, CommandError> {
+pub(super) fn parse(text: &[u8]) -> Outcome<usize> {
     let number = usize::try_from(parse_integer(text)?).ok();
     let is_one = |number: &usize| *number < DATABASES;
     number.filter(is_one).ok_or(CommandError::refused("ERR DB index is out of range"))

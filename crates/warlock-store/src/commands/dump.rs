@@ -2,7 +2,7 @@
 
 use warlock_rdb::{Budget, Error};
 
-use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH};
+use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH, refuse, to_usize};
 use crate::base::deadline::Deadline;
 use crate::commands::proxy::catalog::Catalog;
 use crate::commands::table::{CommandSpec, read, write};
@@ -54,7 +54,7 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
             () if args.len() > 1 && args.takes("FREQ") => {
                 let refusal = "ERR Invalid FREQ value, must be >= 0 and <= 255";
                 if args.next_natural(refusal)? > usize::from(u8::MAX) {
-                    return Err(CommandError::refused(refusal));
+                    return refuse(refusal);
                 }
             }
             () => return Err(SYNTAX),
@@ -62,7 +62,7 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let key = step.key(1);
     if !replaces && step.scope.get(key)?.is_some() {
-        return Err(CommandError::refused("BUSYKEY Target key name already exists."));
+        return refuse("BUSYKEY Target key name already exists.");
     }
     let refusal = CommandError::refused("ERR Invalid TTL value, must be >= 0");
     let ms = u64::try_from(step.integer(2)?).map_err(|_| refusal)?;
@@ -82,10 +82,7 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The payload of `RESTORE`, validated and encoded again in its plain form. A backing Redis would
 /// accept payloads that crash it later, and again at every start.
-pub(super) fn rewritten(
-    step: &mut Step<'_, '_, '_>,
-    spec: &CommandSpec,
-) -> Result<Vec<u8>, CommandError> {
+pub(super) fn rewritten(step: &mut Step<'_, '_, '_>, spec: &CommandSpec) -> Outcome<Vec<u8>> {
     let (encoding, value) = unpack(step)?;
     let item = Item::new(b"", encoding, value, None);
     match item.first_field_deadline() {
@@ -95,9 +92,9 @@ pub(super) fn rewritten(
 }
 
 /// Decodes the payload of `RESTORE`, and counts that as work.
-fn unpack(step: &mut Step<'_, '_, '_>) -> Result<(Encoding, Value<'static>), CommandError> {
+fn unpack(step: &mut Step<'_, '_, '_>) -> Outcome<(Encoding, Value<'static>)> {
     let (bytes, scope) = (step.arg(3), &mut step.scope);
-    let elements = usize::try_from(scope.shared.work_max()).unwrap_or(usize::MAX);
+    let elements = to_usize(scope.shared.work_max());
     let elements = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE));
     let granted = elements * Budget::ELEMENT_OVERHEAD;
     let budget = Budget::new(granted);

@@ -1,7 +1,7 @@
 //! Deadlines: giving, taking and asking for them.
 
 use super::args::Args;
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::deadline::{Clock, Deadline};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::locks::{Locks, Session};
@@ -66,7 +66,7 @@ pub(super) enum Unit {
 impl<'a> Expiry<'a> {
     /// Takes one of the options that give a time. As in Redis, the last of several `EX` counts, but
     /// `EX` and `PX` contradict each other.
-    pub(super) fn take(args: &mut Args<'a>, expiry: &mut Option<Self>) -> Result<(), CommandError> {
+    pub(super) fn take(args: &mut Args<'a>, expiry: &mut Option<Self>) -> Outcome {
         let (unit, is_date) = match () {
             () if args.takes("EX") => (Unit::Seconds, false),
             () if args.takes("PX") => (Unit::Milliseconds, false),
@@ -82,7 +82,7 @@ impl<'a> Expiry<'a> {
     }
 
     /// The deadline; an error if it is before 1970 or out of range.
-    pub(super) fn deadline(&self, scope: &Scope<'_>) -> Result<Deadline, CommandError> {
+    pub(super) fn deadline(&self, scope: &Scope<'_>) -> Outcome<Deadline> {
         let ms = self.ms(scope)?;
         let amount = parse_integer(self.amount)?;
         let ms = u64::try_from(ms).ok().filter(|_| amount > 0);
@@ -90,7 +90,7 @@ impl<'a> Expiry<'a> {
     }
 
     /// The deadline, unless it is past. One before 1970 is as past as any other, and so is now.
-    pub(super) fn future(&self, scope: &Scope<'_>) -> Result<Option<Deadline>, CommandError> {
+    pub(super) fn future(&self, scope: &Scope<'_>) -> Outcome<Option<Deadline>> {
         let ms = u64::try_from(self.ms(scope)?).ok();
         let is_past = !self.is_date && parse_integer(self.amount)? <= 0;
         let deadline = ms.filter(|_| !is_past).map(|ms| Deadline::new(ms, self.is_date));
@@ -98,7 +98,7 @@ impl<'a> Expiry<'a> {
     }
 
     /// The same in milliseconds, in the past as well.
-    pub(super) fn ms(&self, scope: &Scope<'_>) -> Result<i64, CommandError> {
+    pub(super) fn ms(&self, scope: &Scope<'_>) -> Outcome<i64> {
         let amount = parse_integer(self.amount)?;
         let factor = if self.unit == Unit::Seconds { MILLISECONDS } else { 1 };
         let start = if self.is_date { 0 } else { scope.now_ms() };
@@ -155,10 +155,7 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64)
 }
 
 /// When the session ends that a key with this deadline belongs to, if there is one.
-pub(super) fn of_session(
-    deadline: Deadline,
-    scope: &mut Scope<'_>,
-) -> Result<Option<Deadline>, CommandError> {
+pub(super) fn of_session(deadline: Deadline, scope: &mut Scope<'_>) -> Outcome<Option<Deadline>> {
     let Some(id) = Session::marked(deadline) else { return Ok(None) };
     let session = Locks::with(scope, |locks| locks.session_record(id))?;
     Ok(session.map(|session| Deadline::new(session.deadline_ms, false)))
@@ -183,23 +180,19 @@ pub(super) struct Options {
 }
 
 impl Options {
-    pub(super) fn parse(mut args: Args<'_>) -> Result<Self, CommandError> {
+    pub(super) fn parse(mut args: Args<'_>) -> Outcome<Self> {
         let mut options = Self::default();
         while !args.is_empty() {
             if !options.take(&mut args) {
                 let word = String::from_utf8_lossy(args.next()?);
-                return Err(CommandError::Refused(format!("ERR Unsupported option {word}").into()));
+                return refuse(format!("ERR Unsupported option {word}"));
             }
         }
         if options.absent && (options.present || options.later || options.earlier) {
-            return Err(CommandError::refused(
-                "ERR NX and XX, GT or LT options at the same time are not compatible",
-            ));
+            return refuse("ERR NX and XX, GT or LT options at the same time are not compatible");
         }
         if options.later && options.earlier {
-            return Err(CommandError::refused(
-                "ERR GT and LT options at the same time are not compatible",
-            ));
+            return refuse("ERR GT and LT options at the same time are not compatible");
         }
         Ok(options)
     }

@@ -12,7 +12,7 @@ use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS, refused};
-use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, reply_bytes, reply_numbers};
+use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, refuse, reply_bytes, reply_numbers};
 use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::script_host::{Call, Sha};
@@ -119,12 +119,10 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     let mut all = Libraries::read(step.scope)?;
     match &word[..] {
-        b"load" | b"restore" if step.scope.lacks_room() => Err(CommandError::refused(NO_ROOM)),
+        b"load" | b"restore" if step.scope.lacks_room() => refuse(NO_ROOM),
         b"load" => load(step, all),
         b"restore" => restore(step, all),
-        b"delete" if !all.remove(step.arg(2)) => {
-            Err(CommandError::refused("ERR Library not found"))
-        }
+        b"delete" if !all.remove(step.arg(2)) => refuse("ERR Library not found"),
         b"delete" => all.write(step.scope).and_then(|()| step.ok()),
         b"flush" if step.request.len() > 3 => Err(wrong_length("flush")),
         b"flush" => {
@@ -150,7 +148,7 @@ fn load(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
     let replaces = args.len() > 1 && args.takes("REPLACE");
     let source = args.next()?;
     if !args.is_empty() {
-        return Err(refused(format!("ERR Unknown option given: {}", shown(source))));
+        return refuse(format!("ERR Unknown option given: {}", shown(source)));
     }
     let name = all.add(step, source, replaces)?;
     all.write(step.scope)?;
@@ -164,9 +162,9 @@ fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
         b"FLUSH" => all = Libraries::default(),
         b"APPEND" | b"REPLACE" => {}
         _ => {
-            return Err(CommandError::refused(
+            return refuse(
                 "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
-            ));
+            );
         }
     }
     let sources = warlock_rdb::read_libraries(step.arg(2), &Budget::new(RESTORED_MAX));
@@ -186,7 +184,7 @@ fn list(step: &mut Step<'_, '_, '_>, all: &Libraries) -> Outcome {
             let given = args.next().map_err(|_| missing)?.to_ascii_lowercase();
             pattern = Some(Pattern::parse(&given).ok_or(SYNTAX)?);
         } else {
-            return Err(refused(format!("ERR Unknown argument {}", shown(args.next()?))));
+            return refuse(format!("ERR Unknown argument {}", shown(args.next()?)));
         }
     }
     let is_meant =
@@ -234,8 +232,8 @@ fn count(all: &Libraries, reply: &mut ReplyWriter<'_>) {
 }
 
 impl Libraries {
-    fn read(scope: &mut Scope<'_>) -> Result<Self, CommandError> {
-        let mut pairs = |key| -> Result<_, CommandError> {
+    fn read(scope: &mut Scope<'_>) -> Outcome<Self> {
+        let mut pairs = |key| -> Outcome<_> {
             let hash = scope.within(PARTS, |scope| scope.copy::<Hash<'_>>(scope.key(key)))?;
             let pairs = || hash.iter().flat_map(Hash::iter);
             scope.work_on(pairs().map(|(_, value)| value), 4)?;
@@ -252,17 +250,17 @@ impl Libraries {
         step: &mut Step<'_, '_, '_>,
         source: &[u8],
         replaces: bool,
-    ) -> Result<Vec<u8>, CommandError> {
+    ) -> Outcome<Vec<u8>> {
         let (sha, library) = (scripting::name_of(source)?, parse_name(source)?.to_vec());
         if self.remove(&library) && !replaces {
-            return Err(refused(format!("ERR Library '{}' already exists", shown(&library))));
+            return refuse(format!("ERR Library '{}' already exists", shown(&library)));
         }
         let chunk = step.compiled(sha, source.len())?;
         let chunk = chunk.map_or_else(|| compile(step, sha, source), Ok)?;
         let registered = step.register(&chunk)?;
         step.scope.work(self.functions.len() as u64)?;
         if registered.is_empty() {
-            return Err(CommandError::refused("ERR No functions registered"));
+            return refuse("ERR No functions registered");
         }
         let length = source.len();
         for it in registered {
@@ -271,16 +269,16 @@ impl Libraries {
             let function =
                 Function { name, description, flags, library: library.clone(), sha: sha.0, length };
             if let Some(Function { name, .. }) = self.functions.insert(key, function) {
-                return Err(refused(format!("ERR Function {name} already exists")));
+                return refuse(format!("ERR Function {name} already exists"));
             }
         }
         self.sources.insert(library.clone(), source.to_vec());
         let bytes = self.sources.values().map(Vec::len).sum::<usize>();
         if bytes > RESTORED_MAX / 2 || self.functions.len() > FUNCTIONS_MAX {
             let most = RESTORED_MAX / 2;
-            return Err(refused(format!(
+            return refuse(format!(
                 "ERR all libraries together have at most {FUNCTIONS_MAX} functions and {most} bytes"
-            )));
+            ));
         }
         Ok(library)
     }
@@ -309,9 +307,9 @@ impl Libraries {
 }
 
 /// The name that a library gives itself in its first line: `#!lua name=...`.
-fn parse_name(source: &[u8]) -> Result<&[u8], CommandError> {
+fn parse_name(source: &[u8]) -> Outcome<&[u8]> {
     if !source.starts_with(b"#!") {
-        return Err(CommandError::refused("ERR Missing library metadata"));
+        return refuse("ERR Missing library metadata");
     }
     let words = scripting::first_words(source);
     let mut words = words.ok_or(CommandError::refused("ERR Invalid library metadata"))?;
@@ -322,32 +320,26 @@ fn parse_name(source: &[u8]) -> Result<&[u8], CommandError> {
         let given = given.ok_or_else(wrong)?.1;
         let unquoted = given.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\""));
         if name.replace(unquoted.unwrap_or(given)).is_some() {
-            return Err(CommandError::refused(
-                "ERR Invalid metadata value, name argument was given multiple times",
-            ));
+            return refuse("ERR Invalid metadata value, name argument was given multiple times");
         }
     }
     match name {
-        None => Err(CommandError::refused("ERR Library name was not given")),
-        Some(name) if !is_name(name) => Err(CommandError::refused(
+        None => refuse("ERR Library name was not given"),
+        Some(name) if !is_name(name) => refuse(
             "ERR Library names can only contain letters, numbers, or underscores(_) and must be at \
              least one character long",
-        )),
+        ),
         Some(name) if engine.eq_ignore_ascii_case(b"lua") => Ok(name),
-        Some(_) => Err(refused(format!("ERR Engine '{}' not found", shown(engine)))),
+        Some(_) => refuse(format!("ERR Engine '{}' not found", shown(engine))),
     }
 }
 
-fn compile(
-    step: &mut Step<'_, '_, '_>,
-    sha: Sha,
-    source: &[u8],
-) -> Result<Arc<Chunk>, CommandError> {
+fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
     let chunk = step.compile(sha, "user_function", source);
     chunk.map_err(|text| refused(format!("ERR Error compiling function: {text}")))
 }
 
-fn field(scope: &mut Scope<'_>, key: &[u8], name: &[u8]) -> Result<Option<Vec<u8>>, CommandError> {
+fn field(scope: &mut Scope<'_>, key: &[u8], name: &[u8]) -> Outcome<Option<Vec<u8>>> {
     scope.within(PARTS, |scope| {
         let hash = scope.view::<Hash<'_>>(scope.key(key))?;
         Ok(hash.as_ref().and_then(|hash| hash.get(name)).map(<[u8]>::to_vec))

@@ -116,14 +116,13 @@ struct Place {
 }
 
 impl Place {
-    fn parse(args: &mut Args<'_>) -> Result<Self, CommandError> {
+    fn parse(args: &mut Args<'_>) -> Outcome<Self> {
         let mut number = || parse_double(args.next()?).ok_or(NOT_FLOAT);
         let (longitude, latitude) = (number()?, number()?);
         if LONGITUDES.contains(&longitude) && LATITUDES.contains(&latitude) {
             return Ok(Self { longitude, latitude });
         }
-        let text = format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}");
-        Err(CommandError::Refused(text.into()))
+        refuse(format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}"))
     }
 
     fn bits(self, latitudes: &RangeInclusive<f64>) -> u64 {
@@ -198,13 +197,13 @@ fn separate(bits: u64) -> u32 {
 }
 
 /// Metres in a unit.
-fn parse_unit(args: &mut Args<'_>) -> Result<f64, CommandError> {
+fn parse_unit(args: &mut Args<'_>) -> Outcome<f64> {
     match () {
         () if args.takes("M") => Ok(1.0),
         () if args.takes("KM") => Ok(1000.0),
         () if args.takes("FT") => Ok(0.3048),
         () if args.takes("MI") => Ok(1609.34),
-        () => Err(CommandError::refused("ERR unsupported unit provided. please use M, KM, FT, MI")),
+        () => refuse("ERR unsupported unit provided. please use M, KM, FT, MI"),
     }
 }
 
@@ -229,7 +228,7 @@ fn geoadd(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The place of each member that the request names.
-fn places(step: &mut Step<'_, '_, '_>) -> Result<Vec<Option<Place>>, CommandError> {
+fn places(step: &mut Step<'_, '_, '_>) -> Outcome<Vec<Option<Place>>> {
     let (key, members) = (step.key(1), step.args(2).rest());
     let set = step.scope.view::<SortedSet<'_>>(key)?;
     Ok(members.map(|member| set.as_ref()?.score(member).map(Place::of)).collect())
@@ -380,7 +379,7 @@ struct Found {
 
 impl<'a> Search<'a> {
     /// The options that all commands have; says whether there was one.
-    fn option(&mut self, args: &mut Args<'a>) -> Result<bool, CommandError> {
+    fn option(&mut self, args: &mut Args<'a>) -> Outcome<bool> {
         match () {
             () if args.takes("WITHDIST") => self.with_distance = true,
             () if args.takes("WITHHASH") => self.with_score = true,
@@ -402,7 +401,7 @@ impl<'a> Search<'a> {
         let refusal = CommandError::refused("ERR need numeric radius");
         let radius = parse_double(args.next()?).ok_or(refusal)?;
         if radius < 0.0 {
-            return Err(CommandError::refused("ERR radius cannot be negative"));
+            return refuse("ERR radius cannot be negative");
         }
         self.unit = parse_unit(args)?;
         self.shape = Some(Shape::Circle(radius * self.unit));
@@ -417,7 +416,7 @@ impl<'a> Search<'a> {
         let refusal = CommandError::refused("ERR need numeric height");
         let height = parse_double(height).ok_or(refusal)?;
         if width < 0.0 || height < 0.0 {
-            return Err(CommandError::refused("ERR height or width cannot be negative"));
+            return refuse("ERR height or width cannot be negative");
         }
         self.unit = parse_unit(args)?;
         self.shape = Some(Shape::Box(width * self.unit, height * self.unit));
@@ -427,18 +426,18 @@ impl<'a> Search<'a> {
     fn check(&self) -> Outcome {
         let is_shown = self.with_place || self.with_distance || self.with_score;
         if self.target.is_some() && is_shown {
-            return Err(CommandError::refused(
+            return refuse(
                 "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and \
                  WITHCOORD options",
-            ));
+            );
         }
         if self.is_any && self.count.is_none() {
-            return Err(CommandError::refused("ERR the ANY argument requires COUNT argument"));
+            return refuse("ERR the ANY argument requires COUNT argument");
         }
         Ok(())
     }
 
-    fn run(&self, set: &SortedSet<'_>, scope: &mut Scope<'_>) -> Result<Vec<Found>, CommandError> {
+    fn run(&self, set: &SortedSet<'_>, scope: &mut Scope<'_>) -> Outcome<Vec<Found>> {
         let (Some(middle), Some(shape)) = (self.middle, self.shape) else { return Ok(Vec::new()) };
         let mut found = Vec::new();
         let enough = self.count.filter(|_| self.is_any).unwrap_or(usize::MAX);
@@ -485,9 +484,9 @@ fn geosearchstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut search = parse_search(step.args(3), set.as_ref(), true)?;
     search.target = Some(step.arg(1));
     if search.with_place || search.with_distance || search.with_score {
-        return Err(CommandError::refused(
+        return refuse(
             "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
-        ));
+        );
     }
     answer(step, set.as_ref(), &search)
 }
@@ -496,7 +495,7 @@ fn parse_search<'a>(
     mut args: Args<'a>,
     set: Option<&SortedSet<'_>>,
     may_store: bool,
-) -> Result<Search<'a>, CommandError> {
+) -> Outcome<Search<'a>> {
     let mut search = Search { unit: 1.0, ..Search::default() };
     let mut has_middle = false;
     while !args.is_empty() {
@@ -519,19 +518,16 @@ fn parse_search<'a>(
         }
     }
     let name = if may_store { "geosearchstore" } else { "geosearch" };
-    let refuse = |what: &str| {
-        let text = format!("ERR exactly one of {what} can be specified for {name}");
-        Err(CommandError::Refused(text.into()))
-    };
+    let needs = |what| format!("ERR exactly one of {what} can be specified for {name}");
     match (has_middle, search.shape) {
-        (false, _) => refuse("FROMMEMBER or FROMLONLAT"),
-        (_, None) => refuse("BYRADIUS and BYBOX"),
+        (false, _) => refuse(needs("FROMMEMBER or FROMLONLAT")),
+        (_, None) => refuse(needs("BYRADIUS and BYBOX")),
         _ => search.check().map(|()| search),
     }
 }
 
 /// Where a member is; nowhere if there is no set.
-fn place_of(set: Option<&SortedSet<'_>>, member: &[u8]) -> Result<Option<Place>, CommandError> {
+fn place_of(set: Option<&SortedSet<'_>>, member: &[u8]) -> Outcome<Option<Place>> {
     let Some(set) = set else { return Ok(None) };
     let refusal = CommandError::refused("ERR could not decode requested zset member");
     set.score(member).map(|score| Some(Place::of(score))).ok_or(refusal)

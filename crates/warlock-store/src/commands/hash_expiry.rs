@@ -5,7 +5,7 @@
 
 use super::args::Args;
 use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
-use super::{CommandError, Outcome, Step, parse_integer, reply_bytes};
+use super::{CommandError, Outcome, Step, parse_integer, refuse, reply_bytes};
 use crate::base::deadline::{Clock, Deadline};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::keyspace::events::Notification;
@@ -247,7 +247,7 @@ impl Life {
         scope: &Scope<'_>,
         unsaid: Self,
         (word, meaning): (&str, Self),
-    ) -> Result<Self, CommandError> {
+    ) -> Outcome<Self> {
         if args.takes(word) {
             return Ok(meaning);
         }
@@ -259,10 +259,10 @@ impl Life {
         expiry.map_or(Ok(unsaid), |expiry| Self::of(&expiry, scope))
     }
 
-    fn of(expiry: &Expiry<'_>, scope: &Scope<'_>) -> Result<Self, CommandError> {
+    fn of(expiry: &Expiry<'_>, scope: &Scope<'_>) -> Outcome<Self> {
         let amount = parse_integer(expiry.amount)?;
         if amount < 0 {
-            return Err(CommandError::refused("ERR invalid expire time, must be >= 0"));
+            return refuse("ERR invalid expire time, must be >= 0");
         }
         let clock = scope.moment.log;
         let ms = expiry.ms(scope)?;
@@ -293,24 +293,16 @@ impl Life {
 }
 
 /// The words behind `FIELDS` and their number, which `refusal` is about: so many for each field.
-fn fields<'a>(
-    args: &mut Args<'a>,
-    width: usize,
-    refusal: &'static str,
-) -> Result<Vec<&'a [u8]>, CommandError> {
+fn fields<'a>(args: &mut Args<'a>, width: usize, refusal: &'static str) -> Outcome<Vec<&'a [u8]>> {
     if !args.takes("FIELDS") {
-        return Err(CommandError::refused(
-            "ERR Mandatory argument FIELDS is missing or not at the right position",
-        ));
+        return refuse("ERR Mandatory argument FIELDS is missing or not at the right position");
     }
     let count = args.next_natural(refusal)?;
     if count == 0 {
-        return Err(CommandError::refused(refusal));
+        return refuse(refusal);
     }
     if count.checked_mul(width) != Some(args.len()) {
-        return Err(CommandError::refused(
-            "ERR The `numfields` parameter must match the number of arguments",
-        ));
+        return refuse("ERR The `numfields` parameter must match the number of arguments");
     }
     Ok(args.rest().collect())
 }

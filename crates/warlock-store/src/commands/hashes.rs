@@ -5,7 +5,7 @@ use warlock_resp::{Protocol, decimal};
 use super::numbers::parse_float;
 use super::random::Sample;
 use super::scan::{self, reply_cursor};
-use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, SYNTAX, Step, reply_bytes};
+use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, SYNTAX, Step, reply_bytes, to_usize};
 use crate::base::number::LongDouble;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -104,7 +104,7 @@ fn hmset(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// Sets the fields that the request names; says how many are new.
-fn set_fields(step: &mut Step<'_, '_, '_>) -> Result<usize, CommandError> {
+fn set_fields(step: &mut Step<'_, '_, '_>) -> Outcome<usize> {
     if !step.request.len().is_multiple_of(2) {
         return Err(CommandError::Arity);
     }
@@ -173,7 +173,7 @@ fn list(step: &mut Step<'_, '_, '_>, names: bool, values: bool) -> Outcome {
     let hash = step.scope.copy::<Hash<'_>>(step.key(1))?;
     step.scope.release()?;
     let length = hash.as_ref().map_or(0, |hash| hash.len());
-    let length = usize::try_from(length).unwrap_or(usize::MAX);
+    let length = to_usize(length);
     match names && values {
         true => step.reply.map(length),
         false => step.reply.array(length),
@@ -268,10 +268,7 @@ fn hrandfield(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// A copy of the hash in which every field has a place among those that are there.
-fn copy_to_draw_from(
-    step: &mut Step<'_, '_, '_>,
-    key: Key<'_>,
-) -> Result<Option<Hash<'static>>, CommandError> {
+fn copy_to_draw_from(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<Hash<'static>>> {
     let mut hash = step.scope.copy::<Hash<'_>>(key)?;
     if let Some(hash) = hash.as_mut().filter(|hash| hash.due() > 0) {
         step.scope.work(hash.due())?;

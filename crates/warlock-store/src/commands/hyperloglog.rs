@@ -121,7 +121,7 @@ fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The registers of all keys together.
-fn union(step: &mut Step<'_, '_, '_>) -> Result<Registers, CommandError> {
+fn union(step: &mut Step<'_, '_, '_>) -> Outcome<Registers> {
     step.scope.work(LOAD_WORK * step.keys(1).count() as u64)?;
     let mut all = Registers::new();
     for key in step.keys(1) {
@@ -135,7 +135,7 @@ fn union(step: &mut Step<'_, '_, '_>) -> Result<Registers, CommandError> {
 /// What it costs to unpack the registers, in elements that one could look at instead.
 const LOAD_WORK: u64 = 200;
 
-fn load(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Result<Option<Registers>, CommandError> {
+fn load(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<Registers>> {
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
     // No register takes more than two bytes, however it is written.
     let bytes = string.bytes_within(HEADER + 2 * REGISTERS);

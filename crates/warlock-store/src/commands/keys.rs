@@ -2,7 +2,7 @@
 
 use warlock_resp::decimal;
 
-use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases};
+use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse};
 use crate::base::placement::Hasher;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::item::Item;
@@ -193,11 +193,11 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
         b"refcount" => step.reply.integer(1),
         b"idletime" => step.reply.integer(0),
         _ => {
-            return Err(CommandError::refused(
+            return refuse(
                 "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
                  note that when switching between policies at runtime LRU and LFU data will take \
                  some time to adjust.",
-            ));
+            );
         }
     }
     Ok(())

@@ -3,8 +3,8 @@
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::{
-    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_count, positions, reply_bytes,
-    reply_number,
+    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_count, positions, refuse, reply_bytes,
+    reply_number, to_usize,
 };
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -191,21 +191,16 @@ fn pop(step: &mut Step<'_, '_, '_>, end: End) -> Outcome {
 }
 
 /// Takes elements out of a list, from one end on.
-fn take(
-    step: &mut Step<'_, '_, '_>,
-    key: Key<'_>,
-    end: End,
-    count: u64,
-) -> Result<Vec<Vec<u8>>, CommandError> {
+fn take(step: &mut Step<'_, '_, '_>, key: Key<'_>, end: End, count: u64) -> Outcome<Vec<Vec<u8>>> {
     if count > 1
         && let Some(list) = step.scope.copy::<List<'_>>(key)?
     {
-        step.scope.work_on(list.iter_from(list.ends(end, count).start).take(limit(count)), 1)?;
+        step.scope.work_on(list.iter_from(list.ends(end, count).start).take(to_usize(count)), 1)?;
     }
     step.scope.call_it(if end == End::Left { "lpop" } else { "rpop" });
     step.scope.edit(key, |list: &mut List<'_>| {
         let range = list.ends(end, count);
-        let length = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
+        let length = to_usize(range.end - range.start);
         let elements = list.iter_from(range.start).take(length);
         let mut taken: Vec<Vec<u8>> = elements.map(<[u8]>::to_vec).collect();
         if end == End::Right {
@@ -257,7 +252,7 @@ fn lrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     };
     step.scope.release()?;
     let range = positions(start, end, list.len());
-    let length = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
+    let length = to_usize(range.end - range.start);
     step.reply.array(length);
     step.reply_elements(list.iter_from(range.start).take(length))
 }
@@ -276,7 +271,7 @@ fn ltrim(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// Removes from the end if the number is negative, and all if it is 0.
 fn lrem(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (count, element) = (step.integer(2)?, step.arg(3));
-    let most = if count == 0 { usize::MAX } else { limit(count.unsigned_abs()) };
+    let most = if count == 0 { usize::MAX } else { to_usize(count.unsigned_abs()) };
     note_search(step, step.key(1))?;
     let list = step.scope.copy::<List<'_>>(step.key(1))?;
     let found = list.iter().flat_map(|list| find(list, element, count < 0, usize::MAX));
@@ -294,7 +289,7 @@ fn lrem(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn gathered(
     step: &mut Step<'_, '_, '_>,
     positions: impl Iterator<Item = u64>,
-) -> Result<Vec<u64>, CommandError> {
+) -> Outcome<Vec<u64>> {
     positions.map(|position| step.scope.work(1).map(|()| position)).collect()
 }
 
@@ -306,10 +301,6 @@ fn note_search(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
 
 /// So many elements of a list are compared in the time that it takes to look one up.
 const SEARCHED: u64 = 16;
-
-fn limit(count: u64) -> usize {
-    usize::try_from(count).unwrap_or(usize::MAX)
-}
 
 /// The positions of elements that are this one, among the first `most` from one end.
 fn find<'l>(
@@ -374,7 +365,7 @@ fn lpos(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.note_work(list.as_ref().map_or(0, |list| list.len()) / SEARCHED);
     step.scope.release()?;
     let wanted = if count == Some(0) { usize::MAX } else { count.unwrap_or(1) };
-    let skipped = limit(rank.unsigned_abs() - 1);
+    let skipped = to_usize(rank.unsigned_abs() - 1);
     let most = if most == 0 { usize::MAX } else { most };
     let found = list.iter().flat_map(|list| find(list, element, rank < 0, most));
     let found = gathered(step, found.skip(skipped).take(wanted))?;
@@ -388,13 +379,13 @@ fn lpos(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// Which match is the first to be returned, from the start or, if negative, from the end.
-fn parse_rank(args: &mut Args<'_>) -> Result<i64, CommandError> {
+fn parse_rank(args: &mut Args<'_>) -> Outcome<i64> {
     match args.next_integer()? {
-        0 => Err(CommandError::refused(
+        0 => refuse(
             "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or \
              use negative to start from the end of the list",
-        )),
-        i64::MIN => Err(CommandError::refused("ERR value is out of range")),
+        ),
+        i64::MIN => refuse("ERR value is out of range"),
         rank => Ok(rank),
     }
 }
@@ -405,7 +396,7 @@ fn lmove(step: &mut Step<'_, '_, '_>) -> Outcome {
     move_element(step, from, to)
 }
 
-fn parse_end(args: &mut Args<'_>) -> Result<End, CommandError> {
+fn parse_end(args: &mut Args<'_>) -> Outcome<End> {
     match () {
         () if args.takes("LEFT") => Ok(End::Left),
         () if args.takes("RIGHT") => Ok(End::Right),

@@ -6,7 +6,7 @@ use warlock_resp::mutant;
 use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::{
-    CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, reply_bytes, reply_number,
+    CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, refuse, reply_bytes, reply_number,
 };
 use crate::base::limits::{
     LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
@@ -103,7 +103,7 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     Ok(())
 }
 
-fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Result<Acquired, CommandError> {
+fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acquired> {
     if let Some(id) = claim.session {
         locks.session(id)?.ok_or(CommandError::refused(NO_SESSION))?;
     }
@@ -123,7 +123,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Result<Acqui
     }
     // Not by the flag of the command: who only asks again needs no room.
     if locks.scope.lacks_room() {
-        return Err(CommandError::refused(NO_ROOM));
+        return refuse(NO_ROOM);
     }
     locks.has_room(&claim)?;
     Ok(match locks.take(&claim)? {
@@ -140,12 +140,12 @@ fn repeat(
     (number, old): (u64, Claim),
     new: Claim,
     may_wait: bool,
-) -> Result<Acquired, CommandError> {
+) -> Outcome<Acquired> {
     let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
     if old.names != new.names || terms(&old) != terms(&new) {
-        return Err(CommandError::refused(
+        return refuse(
             "ERR this owner holds the lock, or waits for it, on other terms: end that first",
-        ));
+        );
     }
     let (client, missing, since_ms) = (old.client, old.missing, old.since_ms);
     if missing.is_none() {
@@ -167,7 +167,7 @@ const USAGE: &str = "ERR syntax error: LOCK.ACQUIRE name owner [PX milliseconds]
                      [SHARED | PERMITS count] [BLOCK milliseconds | QUEUE milliseconds] [NOTIFY \
                      channel] [ALSO name ...]";
 
-fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
+fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
     let (mut names, owner) = (SmallVec::from_buf([args.next()?]), args.next()?);
     let (mut ttl_ms, mut session, mut permits, mut channel) = (None, None, None, None);
     let mut waiting = None;
@@ -198,7 +198,7 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
             () => true,
         };
         if is_wrong {
-            return Err(CommandError::refused(USAGE));
+            return refuse(USAGE);
         }
     }
     let is_option =
@@ -231,7 +231,7 @@ fn parse_claim(mut args: Args<'_>) -> Result<(Claim, Waiting), CommandError> {
         };
         return Ok((claim, waiting.unwrap_or(Waiting::None)));
     };
-    Err(CommandError::Refused(refusal.into()))
+    refuse(refusal)
 }
 
 fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -260,8 +260,7 @@ fn cancel(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (name, reason) = (step.arg(1), step.arg(2));
     if reason.is_empty() || reason.len() > LOGGED_LENGTH {
-        let text = format!("ERR say why, in 1 to {LOGGED_LENGTH} bytes: the log will have it");
-        return Err(CommandError::Refused(text.into()));
+        return refuse(format!("ERR say why, in 1 to {LOGGED_LENGTH} bytes: the log will have it"));
     }
     let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
     Locks::with(step.scope, |locks| {
@@ -289,9 +288,7 @@ fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let spec = spec.map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
     if !is_on_data || spec.is_subscription() || spec.guarded(&request).is_some() {
-        return Err(CommandError::refused(
-            "ERR only a command on data, or a script, can be guarded",
-        ));
+        return refuse("ERR only a command on data, or a script, can be guarded");
     }
     if !mutant!(GuardAsksNothing) {
         held(step)?;
@@ -330,11 +327,11 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The token that a command names behind a lock, with its claim, if it holds that lock.
-fn held(step: &mut Step<'_, '_, '_>) -> Result<(u64, Claim), CommandError> {
+fn held(step: &mut Step<'_, '_, '_>) -> Outcome<(u64, Claim)> {
     let (name, token) = (step.arg(1), parse_number(step.arg(2))?);
     step.scope.work(WORK_PER_NAME)?;
     Locks::with(step.scope, |locks| {
-        let holding = |locks: &mut Locks<'_, '_>, token| -> Result<Option<Claim>, CommandError> {
+        let holding = |locks: &mut Locks<'_, '_>, token| -> Outcome<Option<Claim>> {
             let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
             let claim = claim.filter(|it| it.names.iter().any(|it| **it == *name));
             Ok(match claim {
@@ -361,7 +358,7 @@ fn fenced(token: u64, holder: &str) -> CommandError {
 }
 
 /// Those who hold a lock and those who wait for it, each with their numbers and in that order.
-fn claims(locks: &mut Locks<'_, '_>, name: &[u8]) -> Result<[Vec<(u64, Claim)>; 2], CommandError> {
+fn claims(locks: &mut Locks<'_, '_>, name: &[u8]) -> Outcome<[Vec<(u64, Claim)>; 2]> {
     let mut numbers = locks.numbers(name, usize::MAX)?;
     numbers.sort_unstable();
     let (holders, waiters) =
@@ -370,10 +367,7 @@ fn claims(locks: &mut Locks<'_, '_>, name: &[u8]) -> Result<[Vec<(u64, Claim)>; 
 }
 
 /// The claims with these numbers whose time is not up.
-pub(super) fn lasting(
-    locks: &mut Locks<'_, '_>,
-    numbers: Vec<u64>,
-) -> Result<Vec<(u64, Claim)>, CommandError> {
+pub(super) fn lasting(locks: &mut Locks<'_, '_>, numbers: Vec<u64>) -> Outcome<Vec<(u64, Claim)>> {
     let mut claims = Vec::new();
     for number in numbers {
         let Some(claim) = locks.claim(number)? else { continue };
@@ -409,7 +403,7 @@ pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> 
     Ok(())
 }
 
-fn left_ms(locks: &mut Locks<'_, '_>, claim: &Claim) -> Result<Option<u64>, CommandError> {
+fn left_ms(locks: &mut Locks<'_, '_>, claim: &Claim) -> Outcome<Option<u64>> {
     Ok(locks.end_ms(claim)?.map(|end_ms| end_ms.saturating_sub(locks.scope.moment.now_ms())))
 }
 
@@ -418,14 +412,14 @@ pub(super) fn age_ms(step: &Step<'_, '_, '_>, since_ms: u64) -> u64 {
 }
 
 /// A token, or the number of a session.
-pub(super) fn parse_number(word: &[u8]) -> Result<u64, CommandError> {
+pub(super) fn parse_number(word: &[u8]) -> Outcome<u64> {
     const NO_NUMBER: &str = "ERR a token is the number that LOCK.ACQUIRE has returned, and a \
                              session that of SESSION.OPEN";
     super::parse_count(word).map_err(|_| CommandError::refused(NO_NUMBER))
 }
 
 /// A time to live in milliseconds.
-pub(super) fn parse_ttl(word: &[u8]) -> Result<u64, CommandError> {
+pub(super) fn parse_ttl(word: &[u8]) -> Outcome<u64> {
     let ms = u64::try_from(parse_integer(word)?).ok();
     ms.filter(|ms| (1..=LOCK_TTL_MS_MAX).contains(ms)).ok_or(CommandError::ExpireTime)
 }

@@ -1,6 +1,6 @@
 //! `MEMORY USAGE`. The other subcommands are connection commands.
 
-use super::{CommandError, Outcome, SYNTAX, Step};
+use super::{Outcome, SYNTAX, Step, refuse};
 use crate::commands::table::{CommandSpec, read, reserved};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "server")
@@ -20,7 +20,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "ser
 /// The account is exact, so that there is nothing to estimate from samples.
 fn usage(step: &mut Step<'_, '_, '_>) -> Outcome {
     if !step.arg(1).eq_ignore_ascii_case(b"USAGE") {
-        return Err(CommandError::refused("ERR only a node can answer this, and not the log"));
+        return refuse("ERR only a node can answer this, and not the log");
     }
     let mut args = step.args(3);
     while !args.is_empty() {

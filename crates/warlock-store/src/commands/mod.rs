@@ -42,6 +42,7 @@ pub(crate) mod streams;
 pub(crate) mod strings;
 pub(crate) mod table;
 
+use std::borrow::Cow;
 use std::mem;
 
 use warlock_resp::{ReplyWriter, Request, decimal, mutant};
@@ -60,7 +61,8 @@ use crate::value::string::Text;
 /// What executes a command.
 pub(crate) type Function = fn(&mut Step<'_, '_, '_>) -> Outcome;
 
-pub(crate) type Outcome = Result<(), CommandError>;
+/// The result of a command, or of a part of one.
+pub(crate) type Outcome<T = ()> = Result<T, CommandError>;
 
 /// A command being executed: the keys in its reach, its words, and where the reply goes.
 #[derive(Debug)]
@@ -207,7 +209,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         Args::new(self.request, first)
     }
 
-    fn integer(&self, index: usize) -> Result<i64, CommandError> {
+    fn integer(&self, index: usize) -> Outcome<i64> {
         parse_integer(self.arg(index))
     }
 
@@ -321,12 +323,22 @@ const TOO_MANY_KEYS: CommandError =
     CommandError::refused("ERR Number of keys can't be greater than number of args");
 const NO_KEYS: CommandError = CommandError::refused("ERR numkeys should be greater than 0");
 
-fn parse_integer(text: &[u8]) -> Result<i64, CommandError> {
+/// Fails with this error reply, which has no leading `-`.
+fn refuse<T>(text: impl Into<Cow<'static, str>>) -> Outcome<T> {
+    Err(CommandError::Refused(text.into()))
+}
+
+/// A count as a `usize`, saturating.
+fn to_usize(count: u64) -> usize {
+    usize::try_from(count).unwrap_or(usize::MAX)
+}
+
+fn parse_integer(text: &[u8]) -> Outcome<i64> {
     decimal::parse(text).ok_or(NOT_INTEGER)
 }
 
 /// A number of things to be returned; not negative.
-fn parse_count(text: &[u8]) -> Result<u64, CommandError> {
+fn parse_count(text: &[u8]) -> Outcome<u64> {
     decimal::parse(text).and_then(|count| u64::try_from(count).ok()).ok_or(NOT_POSITIVE)
 }
 

@@ -69,7 +69,7 @@ fn incrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply_bulk(text.as_bytes())
 }
 
-pub(super) fn parse_float(text: &[u8]) -> Result<LongDouble, CommandError> {
+pub(super) fn parse_float(text: &[u8]) -> Outcome<LongDouble> {
     LongDouble::parse(text).ok_or(if is_infinite(text) { NOT_FINITE } else { NOT_FLOAT })
 }
 

@@ -130,7 +130,7 @@ fn end(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     Ok(())
 }
 
-fn subscriber(step: &Step<'_, '_, '_>) -> Result<Caller, CommandError> {
+fn subscriber(step: &Step<'_, '_, '_>) -> Outcome<Caller> {
     step.caller().ok_or(CommandError::refused("ERR Command not allowed inside a transaction"))
 }
 

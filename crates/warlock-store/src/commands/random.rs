@@ -1,6 +1,6 @@
 //! What clients want at random: some of the elements of a value.
 
-use super::{CommandError, Step, parse_integer};
+use super::{CommandError, Outcome, Step, parse_integer};
 
 /// How many elements a client wants.
 #[derive(Clone, Copy, Debug)]
@@ -13,7 +13,7 @@ pub(super) enum Sample {
 
 impl Sample {
     /// A negative number asks for repetitions.
-    pub(super) fn parse(text: &[u8]) -> Result<Self, CommandError> {
+    pub(super) fn parse(text: &[u8]) -> Outcome<Self> {
         let count = parse_integer(text)?;
         match u64::try_from(count) {
             Ok(count) => Ok(Self::Different(count)),
@@ -25,7 +25,7 @@ impl Sample {
 
 impl Step<'_, '_, '_> {
     /// Positions among so many elements, at random.
-    pub(super) fn sample(&mut self, sample: Sample, length: u64) -> Result<Vec<u64>, CommandError> {
+    pub(super) fn sample(&mut self, sample: Sample, length: u64) -> Outcome<Vec<u64>> {
         if length == 0 {
             return Ok(Vec::new());
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::args::Args;
 use super::strings::reply_if_string;
-use super::{CommandError, Outcome, SYNTAX, Step};
+use super::{Outcome, SYNTAX, Step, refuse, to_usize};
 use crate::commands::table::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
 use crate::value::tree::Tree;
@@ -75,13 +75,13 @@ fn range(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The first key behind a bound, if any is. With the mark `behind` that is not the key it names.
-fn boundary(word: &[u8], behind: u8) -> Result<Option<Vec<u8>>, CommandError> {
+fn boundary(word: &[u8], behind: u8) -> Outcome<Option<Vec<u8>>> {
     match word {
         b"-" => Ok(Some(Vec::new())),
         b"+" => Ok(None),
         [mark, key @ ..] if *mark == behind => Ok(Some(successor(key))),
         [b'[' | b'(', key @ ..] => Ok(Some(key.to_vec())),
-        _ => Err(CommandError::refused("ERR a bound is [key, or (key without that key, or - or +")),
+        _ => refuse("ERR a bound is [key, or (key without that key, or - or +"),
     }
 }
 
@@ -104,7 +104,7 @@ fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outc
         None => index_of(step.scope, &span, is_reversed, limit)?,
     };
     let positions = span.positions(&index);
-    let count = usize::try_from(positions.end - positions.start).unwrap_or(usize::MAX);
+    let count = to_usize(positions.end - positions.start);
     let keys = match is_reversed {
         true => present(step.scope, index.iter_back(positions.end).take(count), limit)?,
         false => present(step.scope, index.iter_from(positions.start).take(count), limit)?,
@@ -121,12 +121,7 @@ fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outc
 
 /// For a backend that has no index, as much of one as leads to the first keys of a span, or the
 /// last. Keys that are due stay in it, so that the work is the same on all backends.
-fn index_of(
-    scope: &mut Scope<'_>,
-    span: &Span,
-    is_reversed: bool,
-    most: usize,
-) -> Result<Tree, CommandError> {
+fn index_of(scope: &mut Scope<'_>, span: &Span, is_reversed: bool, most: usize) -> Outcome<Tree> {
     scope.lock_all()?;
     let (mut keys, mut seen) = (BTreeMap::new(), 0);
     for item in scope.all_items().filter(|item| span.contains(item.key())) {
@@ -146,7 +141,7 @@ pub(super) fn present<'k>(
     scope: &mut Scope<'_>,
     mut keys: impl Iterator<Item = &'k [u8]>,
     most: usize,
-) -> Result<Vec<&'k [u8]>, CommandError> {
+) -> Outcome<Vec<&'k [u8]>> {
     let (mut found, is_any_due) = (Vec::new(), scope.is_any_due());
     while found.len() < most
         && let Some(key) = keys.next()

@@ -9,7 +9,7 @@ use warlock_resp::ReplyWriter;
 
 use super::args::Args;
 use super::ranges::{Span, present};
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes};
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes, to_usize};
 use crate::base::limits::{MOVED_BYTES, SHORT_READ, TRANSACTION_WORK_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read};
@@ -79,7 +79,7 @@ struct Candidates {
 
 impl Candidates {
     /// Those of a pattern, if they are much fewer than all keys and the command may use them.
-    fn of(scope: &mut Scope<'_>, pattern: &Pattern) -> Result<Option<Self>, CommandError> {
+    fn of(scope: &mut Scope<'_>, pattern: &Pattern) -> Outcome<Option<Self>> {
         let index = if scope.is_outside_log() { scope.index()? } else { None };
         Ok(index.and_then(|index| {
             let positions = Span::of_prefix(&pattern.prefix()).positions(&index);
@@ -90,7 +90,7 @@ impl Candidates {
     }
 
     fn keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.index.iter_from(self.first).take(usize::try_from(self.count).unwrap_or(usize::MAX))
+        self.index.iter_from(self.first).take(to_usize(self.count))
     }
 
     /// Replies a page of a scan. Each looks at all candidates, so there are few pages.
@@ -171,11 +171,7 @@ fn randomkey(step: &mut Step<'_, '_, '_>) -> Outcome {
 const NEAR: u64 = 16;
 
 /// The key with this index behind a place, round to the place again; else how many there are.
-fn key_behind(
-    scope: &mut Scope<'_>,
-    place: u64,
-    index: u64,
-) -> Result<Result<Vec<u8>, u64>, CommandError> {
+fn key_behind(scope: &mut Scope<'_>, place: u64, index: u64) -> Outcome<Result<Vec<u8>, u64>> {
     let start = scope.hasher.shard(place);
     let mut keys = 0;
     for (turn, shard) in (start..scope.shared.shards()).chain(0..=start).enumerate() {
@@ -210,7 +206,7 @@ struct Page<'a> {
 
 impl Page<'_> {
     /// Takes the keys of a shard with a hash of at least `from`.
-    fn take(&mut self, scope: &mut Scope<'_>, shard: usize, from: u64) -> Result<(), CommandError> {
+    fn take(&mut self, scope: &mut Scope<'_>, shard: usize, from: u64) -> Outcome {
         scope.lock(shard)?;
         for (hash, item) in scope.items(shard, from) {
             let cursor = hash >> CURSOR_SHIFT;
@@ -242,7 +238,7 @@ pub(super) struct ScanOptions<'a> {
 }
 
 impl<'a> ScanOptions<'a> {
-    pub(super) fn parse(cursor: u64, mut args: Args<'a>) -> Result<Self, CommandError> {
+    pub(super) fn parse(cursor: u64, mut args: Args<'a>) -> Outcome<Self> {
         let spent = Cell::new(0);
         let mut options =
             Self { cursor, count: COUNT, wanted: None, kind: None, spent, is_bare: false };
@@ -298,7 +294,7 @@ impl<'a> ScanOptions<'a> {
 }
 
 /// Reads a cursor as Redis does: any unsigned number of 64 bits.
-fn parse_cursor(text: &[u8]) -> Result<u64, CommandError> {
+fn parse_cursor(text: &[u8]) -> Outcome<u64> {
     let plain = text.iter().all(u8::is_ascii_digit);
     let cursor = std::str::from_utf8(text).ok().filter(|_| plain).and_then(|it| it.parse().ok());
     cursor.ok_or(CommandError::refused("ERR invalid cursor"))

@@ -23,7 +23,7 @@ use crate::base::limits::{
 };
 use crate::base::placement::ODD;
 use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check, check_version};
-use crate::commands::{CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step};
+use crate::commands::{CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step, refuse, to_usize};
 use crate::features::scripts::{Dispatcher, Failure, Flags, Interpreter, Invocation, Registered};
 use crate::keyspace::events::Event;
 use crate::keyspace::scope::{Budget, Scope};
@@ -93,16 +93,12 @@ impl Scripts {
 
 impl Step<'_, '_, '_> {
     /// The code of a source that has so many bytes, if it need not be compiled.
-    pub(crate) fn compiled(
-        &mut self,
-        sha: Sha,
-        length: usize,
-    ) -> Result<Option<Arc<Chunk>>, CommandError> {
+    pub(crate) fn compiled(&mut self, sha: Sha, length: usize) -> Outcome<Option<Arc<Chunk>>> {
         let scripts = &mut self.executor().scripts;
         // Another replica may have to compile what this one has.
         scripts.spent = scripts.spent.saturating_add(length as u64);
         if scripts.spent > BATCH_FUEL && length as u64 > FUEL_ALWAYS {
-            return Err(CommandError::refused(BUSY));
+            return refuse(BUSY);
         }
         let chunk = scripts.compiled.get(&sha).cloned();
         if let Some(trial) = scripts.trial.as_mut().filter(|_| chunk.is_none()) {
@@ -138,9 +134,9 @@ impl Step<'_, '_, '_> {
         let Call { invocation, name, flags, only_reads } = call;
         let only_reads = match flags {
             Some(flags) if flags.only_reads() => true,
-            Some(_) if only_reads => return Err(CommandError::refused(NOT_READ_ONLY)),
+            Some(_) if only_reads => return refuse(NOT_READ_ONLY),
             Some(flags) if !flags.ignores_memory() && self.scope.lacks_room() => {
-                return Err(CommandError::refused(NO_ROOM));
+                return refuse(NO_ROOM);
             }
             Some(_) | None => only_reads,
         };
@@ -170,7 +166,7 @@ impl Step<'_, '_, '_> {
     }
 
     /// Runs the top level of a library; gives the functions that it registers.
-    pub(crate) fn register(&mut self, chunk: &Arc<Chunk>) -> Result<Vec<Registered>, CommandError> {
+    pub(crate) fn register(&mut self, chunk: &Arc<Chunk>) -> Outcome<Vec<Registered>> {
         let result = self.interpret(true, true, |interpreter, allowance, host, _| {
             interpreter.register(chunk, allowance, host)
         });
@@ -199,8 +195,7 @@ impl Step<'_, '_, '_> {
         let scripts = &mut executor.scripts;
         let full = BATCH_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
         let (is_tried, fuel) = (scripts.trial.is_some(), scripts.trial.unwrap_or(full).min(full));
-        let mut allowance =
-            Allowance { fuel, memory: usize::try_from(memory).unwrap_or(usize::MAX) };
+        let mut allowance = Allowance { fuel, memory: to_usize(memory) };
         let mut interpreter =
             scripts.interpreter.take().unwrap_or_else(|| Box::new(Interpreter::new()));
         #[expect(clippy::disallowed_methods, reason = "it decides which node logs, not the result")]

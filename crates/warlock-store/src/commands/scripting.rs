@@ -8,7 +8,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use warlock_lua::Chunk;
 
-use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS};
+use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS, refuse};
 use crate::base::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
 use crate::commands::script_host::{Call, Known, Sha};
 use crate::commands::table::{CommandSpec, write};
@@ -95,7 +95,7 @@ fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     run(step, (sha, &chunk, flags), &words, only_reads)
 }
 
-fn look_up(step: &mut Step<'_, '_, '_>, sha: Sha) -> Result<Known, CommandError> {
+fn look_up(step: &mut Step<'_, '_, '_>, sha: Sha) -> Outcome<Known> {
     let (executor, scope) = step.executor_and_scope();
     let (last, digest) = (executor.scripts.last, scope.state().stats.databases[PARTS].digest);
     if let Some(known) = last.filter(|last| last.sha == sha && last.digest == digest) {
@@ -120,20 +120,18 @@ fn run(
 type Words<'s> = SmallVec<[&'s [u8]; 8]>;
 
 /// The words behind the number of keys, and that number.
-pub(super) fn keys_and_arguments<'s>(
-    step: &Step<'s, '_, '_>,
-) -> Result<(Words<'s>, usize), CommandError> {
+pub(super) fn keys_and_arguments<'s>(step: &Step<'s, '_, '_>) -> Outcome<(Words<'s>, usize)> {
     let words: Words<'s> = step.args(3).rest().collect();
     match usize::try_from(step.integer(2)?) {
         Ok(keys) if keys <= words.len() => Ok((words, keys)),
         Ok(_) => Err(TOO_MANY_KEYS),
-        Err(_) => Err(CommandError::refused("ERR Number of keys can't be negative")),
+        Err(_) => refuse("ERR Number of keys can't be negative"),
     }
 }
 
 fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
     match &step.arg(1).to_ascii_lowercase()[..] {
-        b"load" if step.scope.is_overfull() => return Err(CommandError::refused(OVERFULL)),
+        b"load" if step.scope.is_overfull() => return refuse(OVERFULL),
         b"load" => {
             let source = step.arg(2);
             let (sha, ..) = prepare(step, source)?;
@@ -157,7 +155,7 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
         b"kill" => return Err(NOT_BUSY),
         b"debug" if step.arg(2).eq_ignore_ascii_case(b"NO") => step.reply.simple("OK"),
-        b"debug" => return Err(CommandError::refused("ERR scripts cannot be debugged here")),
+        b"debug" => return refuse("ERR scripts cannot be debugged here"),
         _ => return step.help("script"),
     }
     Ok(())
@@ -167,24 +165,20 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn prepare(
     step: &mut Step<'_, '_, '_>,
     source: &[u8],
-) -> Result<(Sha, Arc<Chunk>, Option<Flags>), CommandError> {
+) -> Outcome<(Sha, Arc<Chunk>, Option<Flags>)> {
     let (sha, flags) = (name_of(source)?, parse_flags(source)?);
     let chunk = step.compiled(sha, source.len())?;
     Ok((sha, chunk.map_or_else(|| compile(step, sha, source), Ok)?, flags))
 }
 
-pub(super) fn name_of(source: &[u8]) -> Result<Sha, CommandError> {
+pub(super) fn name_of(source: &[u8]) -> Outcome<Sha> {
     match source.len() > SCRIPT_LENGTH_MAX {
-        true => Err(refused(format!("ERR a script has at most {SCRIPT_LENGTH_MAX} bytes"))),
+        true => refuse(format!("ERR a script has at most {SCRIPT_LENGTH_MAX} bytes")),
         false => Ok(Sha(sha1_hex(source))),
     }
 }
 
-fn compile(
-    step: &mut Step<'_, '_, '_>,
-    sha: Sha,
-    source: &[u8],
-) -> Result<Arc<Chunk>, CommandError> {
+fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
     let chunk = step.compile(sha, "user_script", source);
     chunk.map_err(|text| refused(format!("ERR Error compiling script (new function): {text}")))
 }
@@ -221,7 +215,7 @@ fn with_source<T>(
     scope: &mut Scope<'_>,
     sha: Sha,
     look: impl FnOnce(&[u8]) -> T,
-) -> Result<Option<T>, CommandError> {
+) -> Outcome<Option<T>> {
     scope.within(PARTS, |scope| {
         let scripts = scope.view::<Hash<'_>>(scope.key(SCRIPTS))?;
         Ok(scripts.as_ref().and_then(|scripts| scripts.get(&sha.0)).map(look))
@@ -234,7 +228,7 @@ fn parse_sha(word: &[u8]) -> Option<Sha> {
 }
 
 /// What a first line such as `#!lua flags=no-writes` says, if there is one.
-fn parse_flags(source: &[u8]) -> Result<Option<Flags>, CommandError> {
+fn parse_flags(source: &[u8]) -> Outcome<Option<Flags>> {
     if !source.starts_with(b"#!") {
         return Ok(None);
     }

@@ -1,7 +1,7 @@
 //! Commands on sessions.
 
 use super::locks::{LOGARITHMIC, SINCE, age_ms, describe, lasting, parse_number, parse_ttl};
-use super::{CommandError, Outcome, Step, reply_numbers};
+use super::{CommandError, Outcome, Step, refuse, reply_numbers};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::locks::{Locks, NO_SESSION, Session};
@@ -34,8 +34,7 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
     let name = if args.takes("NAME") { args.next()? } else { b"" };
     args.end()?;
     if name.len() > OWNER_MAX {
-        let text = format!("ERR the name of a session has at most {OWNER_MAX} bytes");
-        return Err(CommandError::Refused(text.into()));
+        return refuse(format!("ERR the name of a session has at most {OWNER_MAX} bytes"));
     }
     let id = Locks::with(step.scope, |locks| locks.open(name, ttl_ms))?;
     step.reply_integer(id.cast_signed())
@@ -80,10 +79,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The session that a word names, with its number, unless it is over.
-pub(super) fn named(
-    step: &mut Step<'_, '_, '_>,
-    word: &[u8],
-) -> Result<(u64, Session), CommandError> {
+pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, Session)> {
     let id = parse_number(word)?;
     let session = Locks::with(step.scope, |locks| locks.session(id))?;
     Ok((id, session.ok_or(CommandError::refused(NO_SESSION))?))

@@ -4,7 +4,7 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
-use super::{CommandError, Outcome, SYNTAX, Step, reply_string, sessions};
+use super::{Outcome, SYNTAX, Step, reply_string, sessions};
 use crate::commands::table::{CommandSpec, write};
 use crate::features::locks::Session;
 use crate::keyspace::events::Notification;
@@ -193,7 +193,7 @@ impl Condition<'_> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(mut args: Args<'a>) -> Result<Self, CommandError> {
+    fn parse(mut args: Args<'a>) -> Outcome<Self> {
         let mut options = Self { condition: Condition::Always, get: false, life: Life::Unsaid };
         while !args.is_empty() {
             match () {
@@ -224,7 +224,7 @@ impl<'a> Options<'a> {
     }
 
     /// Saying `NX` or `XX` twice is harmless; any other second condition is a contradiction.
-    fn only(&mut self, condition: Condition<'a>) -> Result<(), CommandError> {
+    fn only(&mut self, condition: Condition<'a>) -> Outcome {
         let is_free = matches!(
             (&self.condition, &condition),
             (Condition::Always, _)

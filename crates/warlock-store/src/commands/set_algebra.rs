@@ -1,7 +1,7 @@
 //! What several sets have in common, together, or apart.
 
 use super::distinct::Distinct;
-use super::{CommandError, Outcome, SYNTAX, Step};
+use super::{Outcome, SYNTAX, Step};
 use crate::base::placement::{Hasher, Key};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::set::Set;
@@ -142,7 +142,7 @@ fn copies<'k>(
     step: &mut Step<'_, '_, '_>,
     mut keys: impl Iterator<Item = Key<'k>>,
     operation: Operation,
-) -> Result<Vec<Set<'static>>, CommandError> {
+) -> Outcome<Vec<Set<'static>>> {
     let hasher = step.scope.hasher;
     let empty = || Set::of(Set::NEW, Value::EMPTY, hasher);
     let first = keys.next();

@@ -53,7 +53,7 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(mut args: Args<'a>, may_store: bool) -> Result<Self, CommandError> {
+    fn parse(mut args: Args<'a>, may_store: bool) -> Outcome<Self> {
         let mut options = Self::default();
         while !args.is_empty() {
             match () {
@@ -127,10 +127,7 @@ fn sort(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The elements in the order that they have.
-fn elements(
-    step: &mut Step<'_, '_, '_>,
-    options: &Options<'_>,
-) -> Result<Vec<Vec<u8>>, CommandError> {
+fn elements(step: &mut Step<'_, '_, '_>, options: &Options<'_>) -> Outcome<Vec<Vec<u8>>> {
     let key = step.key(1);
     let kind = step.scope.get(key)?.map(|item| item.kind());
     let scope = &mut step.scope;
@@ -170,7 +167,7 @@ fn elements(
 fn copied<'e>(
     scope: &mut Scope<'_>,
     elements: impl Iterator<Item = &'e [u8]>,
-) -> Result<Vec<Vec<u8>>, CommandError> {
+) -> Outcome<Vec<Vec<u8>>> {
     let copy = |it: &[u8]| scope.work_on([it].into_iter(), 1 + COMPARED).map(|()| it.to_vec());
     elements.map(copy).collect()
 }
@@ -179,7 +176,7 @@ fn sorted(
     step: &mut Step<'_, '_, '_>,
     options: &Options<'_>,
     elements: Vec<Vec<u8>>,
-) -> Result<Vec<Vec<u8>>, CommandError> {
+) -> Outcome<Vec<Vec<u8>>> {
     let mut weighed = Vec::with_capacity(elements.len());
     for element in elements {
         let text = match options.by {
@@ -233,7 +230,7 @@ fn look_up(
     step: &mut Step<'_, '_, '_>,
     pattern: &[u8],
     element: &[u8],
-) -> Result<Option<Vec<u8>>, CommandError> {
+) -> Outcome<Option<Vec<u8>>> {
     if pattern == b"#" {
         return Ok(Some(element.to_vec()));
     }

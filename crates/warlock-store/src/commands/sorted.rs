@@ -8,7 +8,7 @@ use super::blocking::parse_seconds;
 use super::random::Sample;
 use super::scan::{self, CURSOR_END, reply_cursor};
 use super::sets::REMOVED;
-use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, parse_count};
+use super::{NOT_FLOAT, Outcome, SYNTAX, Step, parse_count, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -134,7 +134,7 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    fn parse(args: &mut Args<'_>) -> Result<Self, CommandError> {
+    fn parse(args: &mut Args<'_>) -> Outcome<Self> {
         let mut rules = Self::default();
         loop {
             match () {
@@ -166,7 +166,7 @@ impl Rules {
             }
             () => return Ok(rules),
         };
-        Err(CommandError::refused(error))
+        refuse(error)
     }
 
     const fn need_old_score(&self) -> bool {
@@ -174,13 +174,13 @@ impl Rules {
     }
 
     /// The score that a member gets, if it gets one.
-    fn next(&self, old: Option<f64>, score: f64) -> Result<Option<f64>, CommandError> {
+    fn next(&self, old: Option<f64>, score: f64) -> Outcome<Option<f64>> {
         let new = match old {
             Some(old) if self.is_increment => old + score,
             _ => score,
         };
         if new.is_nan() {
-            return Err(CommandError::refused("ERR resulting score is not a number (NaN)"));
+            return refuse("ERR resulting score is not a number (NaN)");
         }
         let is_allowed = match old {
             None => !self.present,
@@ -322,7 +322,7 @@ fn take(
     key: Key<'_>,
     extreme: Extreme,
     count: u64,
-) -> Result<Vec<(Vec<u8>, f64)>, CommandError> {
+) -> Outcome<Vec<(Vec<u8>, f64)>> {
     if count > 1
         && let Some(set) = step.scope.copy::<SortedSet<'_>>(key)?
     {
@@ -403,7 +403,7 @@ fn bzmpop(step: &mut Step<'_, '_, '_>) -> Outcome {
     pop_many(step, step.args(2).pops(parse_extreme)?, parse_seconds(step.arg(1))?)
 }
 
-fn parse_extreme(args: &mut Args<'_>) -> Result<Extreme, CommandError> {
+fn parse_extreme(args: &mut Args<'_>) -> Outcome<Extreme> {
     match () {
         () if args.takes("MIN") => Ok(Extreme::Min),
         () if args.takes("MAX") => Ok(Extreme::Max),

@@ -6,7 +6,7 @@ use super::distinct::Distinct;
 use super::set_algebra::Operation::{Difference, Intersection, Union};
 use super::set_algebra::{Operation, Size, cost};
 use super::sorted::reply_members;
-use super::{CommandError, Outcome, SYNTAX, Step};
+use super::{CommandError, Outcome, SYNTAX, Step, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Hasher;
 use crate::commands::table::{CommandSpec, read, write};
@@ -161,7 +161,7 @@ impl Work {
         operation: Operation,
         mut args: Args<'_>,
         may_show: bool,
-    ) -> Result<Self, CommandError> {
+    ) -> Outcome<Self> {
         let keys = counted(step, &mut args)?;
         let mut sources = Vec::new();
         for name in &keys {
@@ -250,20 +250,16 @@ fn size(source: Option<&Source>) -> Size {
 }
 
 /// The keys behind their number.
-fn counted<'a>(
-    step: &Step<'_, '_, '_>,
-    args: &mut Args<'a>,
-) -> Result<Vec<&'a [u8]>, CommandError> {
+fn counted<'a>(step: &Step<'_, '_, '_>, args: &mut Args<'a>) -> Outcome<Vec<&'a [u8]>> {
     let count = args.clone().next_integer()?;
     if count < 1 {
         let name = String::from_utf8_lossy(step.request.name()).to_ascii_lowercase();
-        let text = format!("ERR at least 1 input key is needed for '{name}' command");
-        return Err(CommandError::Refused(text.into()));
+        return refuse(format!("ERR at least 1 input key is needed for '{name}' command"));
     }
     args.counted_before_more()
 }
 
-fn source(step: &mut Step<'_, '_, '_>, name: &[u8]) -> Result<Option<Source>, CommandError> {
+fn source(step: &mut Step<'_, '_, '_>, name: &[u8]) -> Outcome<Option<Source>> {
     let key = step.scope.hasher.key(name);
     let kind = step.scope.get(key)?.map(|item| item.kind());
     Ok(match kind {

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::args::Args;
 use super::sorted::reply_members;
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, positions};
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, positions, refuse};
 use crate::base::number::parse_double;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::sorted::{SortedSet, collected};
@@ -99,14 +99,14 @@ struct Selection<'a> {
 
 impl<'a> Selection<'a> {
     /// `args` begins with the two ends.
-    fn new(by: By, is_reversed: bool, args: &mut Args<'a>) -> Result<Self, CommandError> {
+    fn new(by: By, is_reversed: bool, args: &mut Args<'a>) -> Outcome<Self> {
         let ends = [args.next()?, args.next()?];
         Ok(Self { by, is_reversed, limit: None, with_scores: false, ends })
     }
 
     /// The same with the options behind the ends. Those that choose what the ends are may stand
     /// there only if the name of the command does not say it.
-    fn with_options(mut self, mut args: Args<'a>, is_open: bool) -> Result<Self, CommandError> {
+    fn with_options(mut self, mut args: Args<'a>, is_open: bool) -> Outcome<Self> {
         while !args.is_empty() {
             match () {
                 () if args.takes("WITHSCORES") => self.with_scores = true,
@@ -120,15 +120,13 @@ impl<'a> Selection<'a> {
             }
         }
         if self.limit.is_some_and(|(_, count)| count != -1) && self.by == By::Rank {
-            return Err(CommandError::refused(
+            return refuse(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or \
                  BYLEX",
-            ));
+            );
         }
         if self.with_scores && self.by == By::Name {
-            return Err(CommandError::refused(
-                "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
-            ));
+            return refuse("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
         }
         if self.by == By::Rank {
             self.limit = None;
@@ -137,7 +135,7 @@ impl<'a> Selection<'a> {
     }
 
     /// What finds the range in a set: the ends are checked before anybody looks for the key.
-    fn parse(&self) -> Result<Ends<'a>, CommandError> {
+    fn parse(&self) -> Outcome<Ends<'a>> {
         let [first, last] = self.ends;
         let [min, max] = if self.is_reversed { [last, first] } else { [first, last] };
         Ok(match self.by {
@@ -196,7 +194,7 @@ struct Score {
     is_open: bool,
 }
 
-fn parse_score(text: &[u8]) -> Result<Score, CommandError> {
+fn parse_score(text: &[u8]) -> Outcome<Score> {
     let (is_open, number) = match text {
         [b'(', rest @ ..] => (true, rest),
         rest => (false, rest),
@@ -216,13 +214,13 @@ enum Name<'a> {
     Without(&'a [u8]),
 }
 
-fn parse_name(text: &[u8]) -> Result<Name<'_>, CommandError> {
+fn parse_name(text: &[u8]) -> Outcome<Name<'_>> {
     match text {
         b"-" => Ok(Name::First),
         b"+" => Ok(Name::Last),
         [b'[', name @ ..] => Ok(Name::With(name)),
         [b'(', name @ ..] => Ok(Name::Without(name)),
-        _ => Err(CommandError::refused("ERR min or max not valid string range item")),
+        _ => refuse("ERR min or max not valid string range item"),
     }
 }
 

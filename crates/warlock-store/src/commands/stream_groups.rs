@@ -6,7 +6,7 @@ use super::args::Args;
 use super::streams::{
     Reading, parse_end, parse_id, reply_entry, reply_id, reply_stream, reply_streams,
 };
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_number};
+use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse, reply_number};
 use crate::base::limits::CONSUMER_NAME_MAX;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -111,11 +111,11 @@ fn given(group: &[u8], consumer: &[u8]) -> u64 {
 }
 
 /// The name of a group or of a consumer that may be new.
-fn checked(name: &[u8]) -> Result<&[u8], CommandError> {
+fn checked(name: &[u8]) -> Outcome<&[u8]> {
     if name.len() > CONSUMER_NAME_MAX {
         let text =
             format!("ERR names of groups and consumers have at most {CONSUMER_NAME_MAX} bytes");
-        return Err(CommandError::Refused(text.into()));
+        return refuse(text);
     }
     Ok(name)
 }
@@ -132,10 +132,10 @@ fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     };
     let stream = step.scope.copy::<Stream<'_>>(key)?;
     if stream.is_none() && !creates {
-        return Err(CommandError::refused(
+        return refuse(
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may \
              want to use the MKSTREAM option to create an empty stream automatically.",
-        ));
+        );
     }
     let known = stream.as_ref().and_then(|stream| stream.group(name));
     if known.is_none() && word != b"create" && word != b"destroy" {
@@ -152,7 +152,7 @@ fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
                 text => parse_id(text, 0)?,
             };
             if word == b"create" && known.is_some() {
-                return Err(CommandError::refused("BUSYGROUP Consumer Group name already exists"));
+                return refuse("BUSYGROUP Consumer Group name already exists");
             }
             put_group(step, key, name, Group { delivered, read })
         }
@@ -205,10 +205,7 @@ fn introduce(step: &mut Step<'_, '_, '_>, key: Key<'_>, group: &[u8], consumer: 
 }
 
 /// Whether `XGROUP CREATE` or `XGROUP SETID` makes the stream, and how much the group has read.
-fn group_options(
-    step: &Step<'_, '_, '_>,
-    word: &[u8],
-) -> Result<(bool, Option<u64>), CommandError> {
+fn group_options(step: &Step<'_, '_, '_>, word: &[u8]) -> Outcome<(bool, Option<u64>)> {
     let (mut args, mut creates, mut read) = (step.args(5), false, None);
     while !args.is_empty() {
         match () {
@@ -217,7 +214,7 @@ fn group_options(
                 let count = args.next_integer()?;
                 let refusal = "ERR value for ENTRIESREAD must be positive or -1";
                 if count < -1 {
-                    return Err(CommandError::refused(refusal));
+                    return refuse(refusal);
                 }
                 read = u64::try_from(count).ok();
             }
@@ -227,7 +224,7 @@ fn group_options(
                     "ERR unknown subcommand or wrong number of arguments for '{word}'. Try XGROUP \
                      HELP."
                 );
-                return Err(CommandError::Refused(text.into()));
+                return refuse(text);
             }
         }
     }
@@ -266,8 +263,7 @@ fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
         let known = stream.as_ref().and_then(|stream| Some((stream, stream.group(group)?)));
         let Some((stream, Group { delivered, .. })) = known else {
             let CommandError::Refused(text) = no_group(name, group) else { return Err(SYNTAX) };
-            let text = format!("{text} in XREADGROUP with GROUP option");
-            return Err(CommandError::Refused(text.into()));
+            return refuse(format!("{text} in XREADGROUP with GROUP option"));
         };
         let entries = match *text {
             b">" => stream.len() - delivered.next().map_or(stream.len(), |id| stream.before(id)),
@@ -279,11 +275,11 @@ fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
         let id = match *text {
             b">" => None,
             b"$" => {
-                return Err(CommandError::refused(
+                return refuse(
                     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read \
                      the history of this consumer by specifying a proper ID, or use the > ID to \
                      get new messages. The $ ID would just return an empty result set.",
-                ));
+                );
             }
             text => Some(parse_id(text, 0)?),
         };
@@ -291,7 +287,7 @@ fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     // It goes on when the memory is full, as that empties streams; but what is pending grows.
     if new > 0 && !reading.needs_no_confirmation && step.scope.is_overfull() {
-        return Err(CommandError::refused(super::OVERFULL));
+        return refuse(super::OVERFULL);
     }
     give(step, &reading, wanted, now_ms)
 }
@@ -489,7 +485,7 @@ struct Claim {
 }
 
 impl Claim {
-    fn parse(mut args: Args<'_>, now_ms: i64) -> Result<Self, CommandError> {
+    fn parse(mut args: Args<'_>, now_ms: i64) -> Outcome<Self> {
         let mut claim = Self::default();
         while !args.is_empty() {
             match () {
@@ -516,8 +512,7 @@ impl Claim {
                 }
                 () => {
                     let word = text(args.next()?);
-                    let text = format!("ERR Unrecognized XCLAIM option '{word}'");
-                    return Err(CommandError::Refused(text.into()));
+                    return refuse(format!("ERR Unrecognized XCLAIM option '{word}'"));
                 }
             }
         }
@@ -525,7 +520,7 @@ impl Claim {
     }
 }
 
-fn min_idle(text: &[u8], refusal: &'static str) -> Result<u64, CommandError> {
+fn min_idle(text: &[u8], refusal: &'static str) -> Outcome<u64> {
     let idle = parse_integer(text).map_err(|_| CommandError::refused(refusal))?;
     Ok(u64::try_from(idle).unwrap_or(0))
 }

@@ -4,7 +4,10 @@ use warlock_resp::{Protocol, ReplyWriter};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
-use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer, reply_numbers};
+use super::{
+    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer, refuse, reply_numbers,
+    to_usize,
+};
 use crate::base::deadline::MICROSECONDS;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::clients::blocked::Wait;
@@ -88,7 +91,7 @@ const INVALID_ID: CommandError =
     CommandError::refused("ERR Invalid stream ID specified as stream command argument");
 
 /// An id; what is missing of it is `sequence`.
-pub(super) fn parse_id(text: &[u8], sequence: u64) -> Result<Id, CommandError> {
+pub(super) fn parse_id(text: &[u8], sequence: u64) -> Outcome<Id> {
     let text = std::str::from_utf8(text).map_err(|_| INVALID_ID)?;
     let number = |text: &str| {
         let is_plain = text.bytes().all(|byte| byte.is_ascii_digit());
@@ -101,7 +104,7 @@ pub(super) fn parse_id(text: &[u8], sequence: u64) -> Result<Id, CommandError> {
 }
 
 /// One end of a range of ids.
-pub(super) fn parse_end(text: &[u8], is_start: bool) -> Result<Id, CommandError> {
+pub(super) fn parse_end(text: &[u8], is_start: bool) -> Outcome<Id> {
     let (text, is_open) = match text {
         [b'(', rest @ ..] => (rest, true),
         rest => (rest, false),
@@ -157,7 +160,7 @@ enum Keep {
 
 impl Trim {
     /// Takes `MAXLEN` or `MINID` with what belongs to it, if it comes next.
-    fn parse(args: &mut Args<'_>) -> Result<Option<Self>, CommandError> {
+    fn parse(args: &mut Args<'_>) -> Outcome<Option<Self>> {
         let by_length = args.len() > 1 && args.takes("MAXLEN");
         let by_id = !by_length && args.len() > 1 && args.takes("MINID");
         if !by_length && !by_id {
@@ -187,11 +190,9 @@ impl Trim {
         Ok(Some(Self { keep, is_rough, limit }))
     }
 
-    fn check(self) -> Result<Self, CommandError> {
+    fn check(self) -> Outcome<Self> {
         match self.limit.is_some() && !self.is_rough {
-            true => Err(CommandError::refused(
-                "ERR syntax error, LIMIT cannot be used without the special ~ option",
-            )),
+            true => refuse("ERR syntax error, LIMIT cannot be used without the special ~ option"),
             false => Ok(self),
         }
     }
@@ -224,7 +225,7 @@ enum Wish {
 }
 
 impl Wish {
-    fn parse(text: &[u8]) -> Result<Self, CommandError> {
+    fn parse(text: &[u8]) -> Outcome<Self> {
         match text {
             b"*" => Ok(Self::Any),
             [ms @ .., b'-', b'*'] => parse_id(ms, 0).map(|id| Self::In(id.ms)),
@@ -233,7 +234,7 @@ impl Wish {
     }
 
     /// The id that the entry gets behind `last`.
-    fn id(self, last: Id, now_ms: u64) -> Result<Id, CommandError> {
+    fn id(self, last: Id, now_ms: u64) -> Outcome<Id> {
         let not_higher = CommandError::refused(
             "ERR The ID specified in XADD is equal or smaller than the target stream top item",
         );
@@ -258,10 +259,10 @@ fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     loop {
         match Trim::parse(&mut args)? {
             Some(_) if trim.is_some() => {
-                return Err(CommandError::refused(
+                return refuse(
                     "ERR syntax error, MAXLEN and MINID options at the same time are not \
                      compatible",
-                ));
+                );
             }
             Some(found) => trim = Some(found),
             None if args.takes("NOMKSTREAM") => creates = false,
@@ -274,7 +275,7 @@ fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Err(CommandError::Arity);
     }
     if matches!(wish, Wish::Exactly(Id::MIN)) {
-        return Err(CommandError::refused("ERR The ID specified in XADD must be greater than 0-0"));
+        return refuse("ERR The ID specified in XADD must be greater than 0-0");
     }
     let (key, now_ms) = (step.key(1), step.date_ms()?);
     if !creates && step.scope.view::<Stream<'_>>(key)?.is_none() {
@@ -294,7 +295,7 @@ fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 impl Step<'_, '_, '_> {
     /// The date of the log, in milliseconds since the Unix epoch.
-    pub(super) fn date_ms(&self) -> Result<u64, CommandError> {
+    pub(super) fn date_ms(&self) -> Outcome<u64> {
         let now = self.scope.moment.now;
         // Whoever has just started may not know it.
         let is_known = now.log_time_us < u64::MAX;
@@ -329,7 +330,7 @@ fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     if let Some(stream) = &stream {
         let from = stream.before(start);
         let to = end.next().map_or(stream.len(), |end| stream.before(end)).max(from);
-        let count = usize::try_from(to - from).unwrap_or(usize::MAX);
+        let count = to_usize(to - from);
         let wanted = count.min(most.unwrap_or(usize::MAX));
         let skipped = if is_reversed { count - wanted } else { 0 };
         entries.extend(stream.iter_from(from + skipped as u64).take(wanted));
@@ -361,7 +362,7 @@ pub(super) struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    pub(super) fn parse(mut args: Args<'a>, in_group: bool) -> Result<Self, CommandError> {
+    pub(super) fn parse(mut args: Args<'a>, in_group: bool) -> Outcome<Self> {
         let mut reading = Self::default();
         loop {
             match () {
@@ -380,13 +381,13 @@ impl<'a> Reading<'a> {
             }
         }
         if !args.len().is_multiple_of(2) {
-            return Err(CommandError::refused(if in_group {
+            return refuse(if in_group {
                 "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' \
                  must be specified."
             } else {
                 "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be \
                  specified."
-            }));
+            });
         }
         let count = args.len() / 2;
         reading.streams = args.rest().zip(args.rest().skip(count)).collect();
@@ -439,10 +440,10 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
         let id = match *text {
             b"$" => last,
             b">" => {
-                return Err(CommandError::refused(
+                return refuse(
                     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP \
                      <group> <consumer> option.",
-                ));
+                );
             }
             text => parse_id(text, 0)?,
         };
@@ -524,15 +525,15 @@ fn xsetid(step: &mut Step<'_, '_, '_>) -> Outcome {
         let head = stream.head();
         let highest = stream.len().checked_sub(1).and_then(|end| stream.iter_from(end).next());
         if highest.is_some_and(|(id, _)| last < id) {
-            return Err(CommandError::refused(
+            return refuse(
                 "ERR The ID specified in XSETID is smaller than the target stream top item",
-            ));
+            );
         }
         if added.is_some_and(|added| added < stream.len()) {
-            return Err(CommandError::refused(
+            return refuse(
                 "ERR The entries_added specified in XSETID is smaller than the target stream \
                  length",
-            ));
+            );
         }
         if last < head.deleted {
             return Err(TOO_LOW_FOR_DELETED);

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, reply_string};
+use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, refuse, reply_string};
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -173,7 +173,7 @@ fn index(position: u64) -> usize {
 fn setrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let offset = step.integer(2)?;
     let Ok(offset) = usize::try_from(offset) else {
-        return Err(CommandError::refused("ERR offset is out of range"));
+        return refuse("ERR offset is out of range");
     };
     let (key, new) = (step.key(1), step.arg(3));
     let length = step.scope.string(key)?.map_or(0, |string| string.len());
@@ -190,7 +190,7 @@ fn setrange(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The length of a string that has so many bytes behind an offset.
-pub(super) fn checked_length(offset: usize, bytes: usize) -> Result<usize, CommandError> {
+pub(super) fn checked_length(offset: usize, bytes: usize) -> Outcome<usize> {
     let length = offset.checked_add(bytes).filter(|length| *length <= STRING_LENGTH_MAX);
     length.ok_or(TOO_LONG)
 }
@@ -292,10 +292,10 @@ fn lcs(step: &mut Step<'_, '_, '_>) -> Outcome {
     let [a, b] = strings;
     step.scope.note_work(a.len().saturating_mul(b.len()) as u64 / COMPARED);
     let Some(lengths) = Lengths::new(&a, &b) else {
-        return Err(CommandError::refused(
+        return refuse(
             "ERR the strings are too long to be compared: the product of their lengths is above \
              16000000",
-        ));
+        );
     };
     if options.wants_length {
         return step.count(lengths.at(a.len(), b.len()) as usize);
@@ -339,7 +339,7 @@ struct LcsOptions {
 }
 
 impl LcsOptions {
-    fn parse(step: &Step<'_, '_, '_>) -> Result<Self, CommandError> {
+    fn parse(step: &Step<'_, '_, '_>) -> Outcome<Self> {
         let (mut options, mut args) = (Self::default(), step.args(3));
         while !args.is_empty() {
             match () {
@@ -353,9 +353,7 @@ impl LcsOptions {
             }
         }
         if options.wants_length && options.wants_places {
-            return Err(CommandError::refused(
-                "ERR If you want both the length and indexes, please just use IDX.",
-            ));
+            return refuse("ERR If you want both the length and indexes, please just use IDX.");
         }
         Ok(options)
     }

@@ -15,7 +15,7 @@ use crate::commands::blocking::parse_seconds;
 use crate::commands::expiry::{self, Expiry, Unit};
 use crate::commands::streams::Reading;
 use crate::commands::table::CommandSpec;
-use crate::commands::{CommandError, TOO_MUCH, databases, parse_integer};
+use crate::commands::{CommandError, Outcome, TOO_MUCH, databases, parse_integer};
 use crate::features::shadows::FAR_MS;
 use crate::keyspace::scope::Scope;
 
@@ -34,7 +34,7 @@ pub(crate) fn rewrite<'r>(
     spec: &CommandSpec,
     request: &Request<'r>,
     scope: &Scope<'_>,
-) -> Result<Rewritten<'r>, CommandError> {
+) -> Outcome<Rewritten<'r>> {
     let mut it = Rewritten {
         words: request.args().map(Cow::Borrowed).collect(),
         has_deadline: false,
@@ -199,11 +199,7 @@ impl Rewritten<'_> {
     }
 
     /// It is this store that has a reader of streams wait.
-    fn never_block(
-        &mut self,
-        spec: &CommandSpec,
-        request: &Request<'_>,
-    ) -> Result<(), CommandError> {
+    fn never_block(&mut self, spec: &CommandSpec, request: &Request<'_>) -> Outcome {
         let reading = Reading::parse(Args::new(*request, 1), spec.name == "xreadgroup")?;
         let streams = self.words.len() - 2 * reading.streams.len() - 1;
         let mut place = 1;
@@ -227,7 +223,7 @@ impl Rewritten<'_> {
         mut place: usize,
         request: &Request<'_>,
         scope: &Scope<'_>,
-    ) -> Result<(), CommandError> {
+    ) -> Outcome {
         let (mut expiry, mut places) = (None, SmallVec::<[usize; 2]>::new());
         while place + 1 < request.len() {
             place += match &option(&request[place])[..] {
@@ -258,11 +254,7 @@ impl Rewritten<'_> {
         Ok(())
     }
 
-    fn time_of_restore(
-        &mut self,
-        request: &Request<'_>,
-        scope: &Scope<'_>,
-    ) -> Result<(), CommandError> {
+    fn time_of_restore(&mut self, request: &Request<'_>, scope: &Scope<'_>) -> Outcome {
         if parse_integer(&request[2]).is_ok_and(|ms| ms > 0) {
             let is_date = (4..request.len()).any(|place| self.is(place, "ABSTTL"));
             let expiry = Expiry { unit: Unit::Milliseconds, is_date, amount: &request[2] };
