@@ -43,17 +43,23 @@ impl<'a> Args<'a> {
         parse_integer(self.next()?)
     }
 
-    /// The next word as a number of things, 0 included; the text is the answer to anything else.
-    pub(super) fn next_natural(&mut self, refusal: &'static str) -> Result<usize, CommandError> {
-        let number = parse_integer(self.next()?).ok().and_then(|it| usize::try_from(it).ok());
-        number.ok_or(CommandError::refused(refusal))
+    /// The next word as an integer. Any other word gets the error `refusal`.
+    pub(super) fn next_integer_or(&mut self, refusal: &'static str) -> Result<i64, CommandError> {
+        parse_integer(self.next()?).map_err(|_| refusal.into())
     }
 
-    /// The next word as a number of things to be returned, at least one.
+    /// The next word as a count, 0 included. Any other word gets the error `refusal`.
+    pub(super) fn next_natural(&mut self, refusal: &'static str) -> Result<usize, CommandError> {
+        usize::try_from(self.next_integer_or(refusal)?).map_err(|_| refusal.into())
+    }
+
+    /// The next word as a count of at least one.
     pub(super) fn next_positive(&mut self) -> Result<u64, CommandError> {
-        let number = parse_integer(self.next()?).ok().and_then(|it| u64::try_from(it).ok());
-        let refused = CommandError::refused("ERR count should be greater than 0");
-        number.filter(|number| *number > 0).ok_or(refused)
+        let refusal = "ERR count should be greater than 0";
+        u64::try_from(self.next_integer_or(refusal)?)
+            .ok()
+            .filter(|it| *it > 0)
+            .ok_or(refusal.into())
     }
 
     /// Goes past the next word if it is this one, in any case.
@@ -64,7 +70,26 @@ impl<'a> Args<'a> {
         is_it
     }
 
-    /// As many words as the next one says: at least one.
+    /// Goes past the next word if it is this option, and a value follows it.
+    pub(super) fn takes_option(&mut self, option: &str) -> bool {
+        self.len() > 1 && self.takes(option)
+    }
+
+    /// Goes past the next word if it is one of these, and returns what it stands for.
+    pub(super) fn choice<T: Copy>(&mut self, choices: &[(&str, T)]) -> Option<T> {
+        choices.iter().find(|(word, _)| self.takes(word)).map(|(_, meaning)| *meaning)
+    }
+
+    /// Reads the `LIMIT` options that end `SINTERCARD` and `ZINTERCARD`. 0 means no limit.
+    pub(super) fn limit(&mut self) -> Result<usize, CommandError> {
+        let mut limit = 0;
+        while self.takes("LIMIT") {
+            limit = self.next_natural("ERR LIMIT can't be negative")?;
+        }
+        self.end().map(|()| if limit == 0 { usize::MAX } else { limit })
+    }
+
+    /// Reads a count of at least one, and then that many words.
     pub(super) fn counted(&mut self) -> Result<Vec<&'a [u8]>, CommandError> {
         let count = self.next_integer().ok().and_then(|count| usize::try_from(count).ok());
         let count = count.filter(|count| *count > 0).ok_or(NO_KEYS)?;
@@ -76,7 +101,7 @@ impl<'a> Args<'a> {
         Ok(words)
     }
 
-    /// The same where something has to follow.
+    /// Like [`counted`](Self::counted), for commands that call too high a count a syntax error.
     pub(super) fn counted_before_more(&mut self) -> Result<Vec<&'a [u8]>, CommandError> {
         let counted = self.counted();
         counted.map_err(|error| if error == TOO_MANY_KEYS { SYNTAX } else { error })

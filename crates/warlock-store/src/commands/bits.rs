@@ -69,8 +69,11 @@ const MADE_BYTES: usize = 128;
 fn parse_offset(text: &[u8]) -> Outcome<usize> {
     let offset = parse_integer(text).ok().and_then(|offset| usize::try_from(offset).ok());
     let offset = offset.filter(|offset| *offset <= BIT_OFFSET_MAX);
-    offset.ok_or(CommandError::refused("ERR bit offset is not an integer or out of range"))
+    offset.ok_or(WRONG_OFFSET)
 }
+
+const WRONG_OFFSET: CommandError =
+    CommandError::refused("ERR bit offset is not an integer or out of range");
 
 fn byte(string: Option<&Text<'_>>, index: usize) -> u8 {
     let string = string.filter(|string| index < string.len());
@@ -313,6 +316,9 @@ enum Overflow {
     Fail,
 }
 
+const OVERFLOWS: [(&str, Overflow); 3] =
+    [("WRAP", Overflow::Wrap), ("SAT", Overflow::Saturate), ("FAIL", Overflow::Fail)];
+
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Get,
@@ -389,15 +395,8 @@ fn parse_steps(mut args: Args<'_>, is_read: bool) -> Outcome<Vec<FieldStep>> {
             () if args.len() > 2 && args.takes("GET") => 0,
             () if args.len() > 3 && args.takes("SET") => 1,
             () if args.len() > 3 && args.takes("INCRBY") => 2,
-            () if args.len() > 1 && args.takes("OVERFLOW") => {
-                overflow = match () {
-                    () if args.takes("WRAP") => Overflow::Wrap,
-                    () if args.takes("SAT") => Overflow::Saturate,
-                    () if args.takes("FAIL") => Overflow::Fail,
-                    () => {
-                        return refuse("ERR Invalid OVERFLOW type specified");
-                    }
-                };
+            () if args.takes_option("OVERFLOW") => {
+                overflow = args.choice(&OVERFLOWS).ok_or("ERR Invalid OVERFLOW type specified")?;
                 continue;
             }
             () => return Err(SYNTAX),
@@ -424,9 +423,7 @@ fn parse_field_offset(text: &[u8], width: Width) -> Outcome<usize> {
         rest => (rest, 1),
     };
     let offset = parse_offset(text)?.checked_mul(factor);
-    offset
-        .filter(|offset| *offset <= BIT_OFFSET_MAX)
-        .ok_or(CommandError::refused("ERR bit offset is not an integer or out of range"))
+    offset.filter(|offset| *offset <= BIT_OFFSET_MAX).ok_or(WRONG_OFFSET)
 }
 
 /// The bytes that a field is in, as one number, and how many of its bits are behind the field.

@@ -38,15 +38,7 @@ impl<'s> Step<'s, '_, '_> {
 
     /// Has the client wait for an element or a member at any of these keys.
     pub(super) fn wait_at(&mut self, names: &[&[u8]], wanted: Wanted, timeout_ms: u64) -> Outcome {
-        let keys = names.iter().map(|name| name.to_vec()).collect();
-        self.block(Wait {
-            wanted,
-            keys,
-            timeout_ms,
-            group: Vec::new(),
-            seen: Vec::new(),
-            words: None,
-        })
+        self.block(Wait::new(wanted, names.iter().copied(), timeout_ms))
     }
 
     /// Has the client wait. One that may not is told that there is nothing.

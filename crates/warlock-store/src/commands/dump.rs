@@ -48,10 +48,10 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
             () if args.takes("REPLACE") => replaces = true,
             () if args.takes("ABSTTL") => is_date = true,
             // Warlock tracks neither idle time nor access frequency.
-            () if args.len() > 1 && args.takes("IDLETIME") => {
+            () if args.takes_option("IDLETIME") => {
                 args.next_natural("ERR Invalid IDLETIME value, must be >= 0")?;
             }
-            () if args.len() > 1 && args.takes("FREQ") => {
+            () if args.takes_option("FREQ") => {
                 let refusal = "ERR Invalid FREQ value, must be >= 0 and <= 255";
                 if args.next_natural(refusal)? > usize::from(u8::MAX) {
                     return refuse(refusal);

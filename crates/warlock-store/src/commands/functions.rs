@@ -11,8 +11,11 @@ use warlock_rdb::Budget;
 use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS, refused};
-use super::{CommandError, NO_ROOM, Outcome, SYNTAX, Step, refuse, reply_bytes, reply_numbers};
+use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS};
+use super::{
+    CommandError, NO_ROOM, Outcome, SYNTAX, Step, refuse, reply_bytes, reply_entry_number,
+    wrong_subcommand,
+};
 use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::script_host::{Call, Sha};
@@ -99,8 +102,8 @@ struct Libraries {
 fn call(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     let name = step.arg(1).to_ascii_lowercase();
     let found = field(step.scope, FUNCTIONS, &name)?.as_deref().and_then(decode);
-    let function = found.ok_or(CommandError::refused("ERR Function not found"))?;
-    step.integer(2).map_err(|_| CommandError::refused("ERR Bad number of keys provided"))?;
+    let function = found.ok_or("ERR Function not found")?;
+    step.integer(2).map_err(|_| "ERR Bad number of keys provided")?;
     let (words, keys) = scripting::keys_and_arguments(step)?;
     let chunk = match step.compiled(Sha(function.sha), function.length)? {
         Some(chunk) => chunk,
@@ -124,12 +127,12 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
         b"restore" => restore(step, all),
         b"delete" if !all.remove(step.arg(2)) => refuse("ERR Library not found"),
         b"delete" => all.write(step.scope).and_then(|()| step.ok()),
-        b"flush" if step.request.len() > 3 => Err(wrong_length("flush")),
+        b"flush" if step.request.len() > 3 => refuse(wrong_subcommand("FUNCTION", "flush")),
         b"flush" => {
             let mut args = step.args(2);
             let _ = args.takes("ASYNC") || args.takes("SYNC");
             let refusal = "ERR FUNCTION FLUSH only supports SYNC|ASYNC option";
-            args.end().map_err(|_| CommandError::refused(refusal))?;
+            args.end().map_err(|_| refusal)?;
             Libraries::default().write(step.scope).and_then(|()| step.ok())
         }
         b"list" => list(step, &all),
@@ -145,7 +148,7 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn load(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
     let mut args = step.args(2);
-    let replaces = args.len() > 1 && args.takes("REPLACE");
+    let replaces = args.takes_option("REPLACE");
     let source = args.next()?;
     if !args.is_empty() {
         return refuse(format!("ERR Unknown option given: {}", shown(source)));
@@ -158,7 +161,7 @@ fn load(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
 fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
     let policy = step.request.arg(3).unwrap_or(b"APPEND").to_ascii_uppercase();
     match &policy[..] {
-        _ if step.request.len() > 4 => return Err(wrong_length("restore")),
+        _ if step.request.len() > 4 => return refuse(wrong_subcommand("FUNCTION", "restore")),
         b"FLUSH" => all = Libraries::default(),
         b"APPEND" | b"REPLACE" => {}
         _ => {
@@ -227,8 +230,8 @@ fn count(all: &Libraries, reply: &mut ReplyWriter<'_>) {
     reply.map(1);
     reply.bulk(b"LUA");
     reply.map(2);
-    let (libraries, functions) = (all.sources.len() as u64, all.functions.len() as u64);
-    reply_numbers(&[("libraries_count", libraries), ("functions_count", functions)], reply);
+    reply_entry_number("libraries_count", all.sources.len() as u64, reply);
+    reply_entry_number("functions_count", all.functions.len() as u64, reply);
 }
 
 impl Libraries {
@@ -312,11 +315,11 @@ fn parse_name(source: &[u8]) -> Outcome<&[u8]> {
         return refuse("ERR Missing library metadata");
     }
     let words = scripting::first_words(source);
-    let mut words = words.ok_or(CommandError::refused("ERR Invalid library metadata"))?;
+    let mut words = words.ok_or("ERR Invalid library metadata")?;
     let (engine, mut name) = (words.next().map_or(&[][..], |word| &word[2..]), None);
     for word in words {
         let given = word.split_at_checked(5).filter(|(key, _)| key.eq_ignore_ascii_case(b"name="));
-        let wrong = || refused(format!("ERR Invalid metadata value given: {}", shown(word)));
+        let wrong = || format!("ERR Invalid metadata value given: {}", shown(word));
         let given = given.ok_or_else(wrong)?.1;
         let unquoted = given.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\""));
         if name.replace(unquoted.unwrap_or(given)).is_some() {
@@ -336,7 +339,7 @@ fn parse_name(source: &[u8]) -> Outcome<&[u8]> {
 
 fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
     let chunk = step.compile(sha, "user_function", source);
-    chunk.map_err(|text| refused(format!("ERR Error compiling function: {text}")))
+    Ok(chunk.map_err(|text| format!("ERR Error compiling function: {text}"))?)
 }
 
 fn field(scope: &mut Scope<'_>, key: &[u8], name: &[u8]) -> Outcome<Option<Vec<u8>>> {
@@ -348,12 +351,6 @@ fn field(scope: &mut Scope<'_>, key: &[u8], name: &[u8]) -> Outcome<Option<Vec<u
 
 fn decode(bytes: &[u8]) -> Option<Function> {
     wincode::deserialize_exact(bytes).ok()
-}
-
-fn wrong_length(word: &str) -> CommandError {
-    refused(format!(
-        "ERR unknown subcommand or wrong number of arguments for '{word}'. Try FUNCTION HELP."
-    ))
 }
 
 fn shown(word: &[u8]) -> impl std::fmt::Display {

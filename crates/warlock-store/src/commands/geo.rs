@@ -198,13 +198,8 @@ fn separate(bits: u64) -> u32 {
 
 /// Metres in a unit.
 fn parse_unit(args: &mut Args<'_>) -> Outcome<f64> {
-    match () {
-        () if args.takes("M") => Ok(1.0),
-        () if args.takes("KM") => Ok(1000.0),
-        () if args.takes("FT") => Ok(0.3048),
-        () if args.takes("MI") => Ok(1609.34),
-        () => refuse("ERR unsupported unit provided. please use M, KM, FT, MI"),
-    }
+    let unit = args.choice(&[("M", 1.0), ("KM", 1000.0), ("FT", 0.3048), ("MI", 1609.34)]);
+    Ok(unit.ok_or("ERR unsupported unit provided. please use M, KM, FT, MI")?)
 }
 
 fn geoadd(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -387,9 +382,9 @@ impl<'a> Search<'a> {
             () if args.takes("ANY") => self.is_any = true,
             () if args.takes("ASC") => self.is_ascending = Some(true),
             () if args.takes("DESC") => self.is_ascending = Some(false),
-            () if args.len() > 1 && args.takes("COUNT") => {
+            () if args.takes_option("COUNT") => {
                 let count = usize::try_from(args.next_integer()?).ok().filter(|count| *count > 0);
-                self.count = Some(count.ok_or(CommandError::refused("ERR COUNT must be > 0"))?);
+                self.count = Some(count.ok_or("ERR COUNT must be > 0")?);
             }
             () => return Ok(false),
         }
@@ -398,8 +393,7 @@ impl<'a> Search<'a> {
 
     /// Takes the radius, and its unit.
     fn circle(&mut self, args: &mut Args<'_>) -> Outcome {
-        let refusal = CommandError::refused("ERR need numeric radius");
-        let radius = parse_double(args.next()?).ok_or(refusal)?;
+        let radius = parse_double(args.next()?).ok_or("ERR need numeric radius")?;
         if radius < 0.0 {
             return refuse("ERR radius cannot be negative");
         }
@@ -411,10 +405,8 @@ impl<'a> Search<'a> {
     /// Takes width and height, and their unit.
     fn rectangle(&mut self, args: &mut Args<'_>) -> Outcome {
         let (width, height) = (args.next()?, args.next()?);
-        let refusal = CommandError::refused("ERR need numeric width");
-        let width = parse_double(width).ok_or(refusal)?;
-        let refusal = CommandError::refused("ERR need numeric height");
-        let height = parse_double(height).ok_or(refusal)?;
+        let width = parse_double(width).ok_or("ERR need numeric width")?;
+        let height = parse_double(height).ok_or("ERR need numeric height")?;
         if width < 0.0 || height < 0.0 {
             return refuse("ERR height or width cannot be negative");
         }
@@ -502,7 +494,7 @@ fn parse_search<'a>(
         match () {
             () if search.option(&mut args)? => {}
             () if may_store && args.takes("STOREDIST") => search.stores_distance = true,
-            () if !has_middle && args.len() > 1 && args.takes("FROMMEMBER") => {
+            () if !has_middle && args.takes_option("FROMMEMBER") => {
                 (search.middle, has_middle) = (place_of(set, args.next()?)?, true);
             }
             () if !has_middle && args.len() > 2 && args.takes("FROMLONLAT") => {
@@ -553,10 +545,10 @@ fn search_circle(step: &mut Step<'_, '_, '_>, by_member: bool, may_store: bool) 
     while !args.is_empty() {
         match () {
             () if search.option(&mut args)? => {}
-            () if may_store && args.len() > 1 && args.takes("STORE") => {
+            () if may_store && args.takes_option("STORE") => {
                 (search.target, search.stores_distance) = (Some(args.next()?), false);
             }
-            () if may_store && args.len() > 1 && args.takes("STOREDIST") => {
+            () if may_store && args.takes_option("STOREDIST") => {
                 (search.target, search.stores_distance) = (Some(args.next()?), true);
             }
             () => return Err(SYNTAX),

@@ -193,11 +193,7 @@ fn get_and(step: &mut Step<'_, '_, '_>, fields: &[&[u8]], life: Life) -> Outcome
 
 fn hsetex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
-    let wanted = match () {
-        () if args.takes("FNX") => Some(false),
-        () if args.takes("FXX") => Some(true),
-        () => None,
-    };
+    let wanted = args.choice(&[("FNX", false), ("FXX", true)]);
     let life = Life::take(&mut args, step.scope, Life::Endless, ("KEEPTTL", Life::Kept))?;
     let words = fields(&mut args, 2, NOT_POSITIVE)?;
     let is_set = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {

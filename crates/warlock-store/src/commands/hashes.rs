@@ -196,8 +196,7 @@ fn hincrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (field, amount) = (step.arg(2), step.integer(3)?);
     let sum = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
         let old = match hash.get(field) {
-            Some(value) => decimal::parse(value)
-                .ok_or(CommandError::refused("ERR hash value is not an integer"))?,
+            Some(value) => decimal::parse(value).ok_or("ERR hash value is not an integer")?,
             None => 0,
         };
         let sum = old.checked_add(amount).ok_or(OVERFLOW)?;
@@ -213,8 +212,7 @@ fn hincrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
     let amount = amount.map_err(|error| if is_infinite { INFINITE } else { error })?;
     let text = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
         let old = match hash.get(field) {
-            Some(value) => LongDouble::parse(value)
-                .ok_or(CommandError::refused("ERR hash value is not a float"))?,
+            Some(value) => LongDouble::parse(value).ok_or("ERR hash value is not a float")?,
             None => LongDouble::ZERO,
         };
         let text = old.plus(amount).ok_or(NOT_FINITE)?.to_decimal();

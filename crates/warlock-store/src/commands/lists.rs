@@ -236,7 +236,7 @@ fn place(index: i64, length: u64) -> Option<u64> {
 fn lset(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, index, element) = (step.key(1), step.integer(2), step.arg(3));
     let length = step.scope.view::<List<'_>>(key)?.ok_or(NO_SUCH_KEY)?.len();
-    let place = place(index?, length).ok_or(CommandError::refused("ERR index out of range"))?;
+    let place = place(index?, length).ok_or("ERR index out of range")?;
     step.scope.edit(key, |list: &mut List<'_>| {
         list.replace(place, element);
         Ok(())
@@ -329,10 +329,7 @@ fn find<'l>(
 
 fn linsert(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
-    let is_before = args.takes("BEFORE");
-    if !is_before && !args.takes("AFTER") {
-        return Err(SYNTAX);
-    }
+    let is_before = args.choice(&[("BEFORE", true), ("AFTER", false)]).ok_or(SYNTAX)?;
     let (pivot, element) = (step.arg(3), step.arg(4));
     note_search(step, step.key(1))?;
     let length = step.scope.edit(step.key(1), |list: &mut List<'_>| {
@@ -397,11 +394,7 @@ fn lmove(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn parse_end(args: &mut Args<'_>) -> Outcome<End> {
-    match () {
-        () if args.takes("LEFT") => Ok(End::Left),
-        () if args.takes("RIGHT") => Ok(End::Right),
-        () => Err(SYNTAX),
-    }
+    args.choice(&[("LEFT", End::Left), ("RIGHT", End::Right)]).ok_or(SYNTAX)
 }
 
 fn blmove(step: &mut Step<'_, '_, '_>) -> Outcome {

@@ -105,7 +105,7 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acquired> {
     if let Some(id) = claim.session {
-        locks.session(id)?.ok_or(CommandError::refused(NO_SESSION))?;
+        locks.session(id)?.ok_or(NO_SESSION)?;
     }
     if let [name] = &claim.names[..]
         && !locks.has_line(name)?
@@ -268,10 +268,9 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
     })?;
     if let Some((token, claim)) = holders.first() {
         let [name, owner, reason] = [name, &claim.owner, reason].map(<[u8]>::escape_ascii);
-        let others = if holders.len() > 1 {
-            format!(" and {} others", holders.len() - 1)
-        } else {
-            String::new()
+        let others = match holders.len() - 1 {
+            0 => String::new(),
+            others => format!(" and {others} others"),
         };
         let line =
             format!("lock \"{name}\" was taken from {owner} (token {token}){others}: {reason}");
@@ -317,13 +316,10 @@ fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
-    let pattern =
-        Pattern::parse(if args.is_empty() { b"*" } else { args.next()? }).ok_or(SYNTAX)?;
+    let pattern = Pattern::parse(args.next().unwrap_or(b"*")).ok_or(SYNTAX)?;
     args.end()?;
-    let mut names = Locks::with(step.scope, |locks| locks.names())?;
-    step.scope.work(names.iter().map(|name| 1 + pattern.cost(name)).sum())?;
-    names.retain(|name| pattern.matches(name));
-    step.reply_array(&names)
+    let names = Locks::with(step.scope, |locks| locks.names())?;
+    step.reply_matching(names, &pattern)
 }
 
 /// The token that a command names behind a lock, with its claim, if it holds that lock.
@@ -334,10 +330,8 @@ fn held(step: &mut Step<'_, '_, '_>) -> Outcome<(u64, Claim)> {
         let holding = |locks: &mut Locks<'_, '_>, token| -> Outcome<Option<Claim>> {
             let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
             let claim = claim.filter(|it| it.names.iter().any(|it| **it == *name));
-            Ok(match claim {
-                Some(claim) if locks.lasts(&claim)? => Some(claim),
-                Some(_) | None => None,
-            })
+            let Some(claim) = claim else { return Ok(None) };
+            Ok(locks.lasts(&claim)?.then_some(claim))
         };
         if let Some(claim) = holding(locks, token)? {
             return Ok((token, claim));

@@ -51,6 +51,7 @@ pub use self::args::Args;
 use self::executor::Executor;
 use self::legacy::Version;
 use crate::base::error::{CommandError, OVERFULL, TOO_MUCH};
+use crate::base::pattern::Pattern;
 use crate::base::placement::Key;
 use crate::commands::table::{Class, CommandSpec, help_in, lookup};
 use crate::features::clients::blocked::{BlockMode, Wait};
@@ -235,6 +236,13 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         Ok(())
     }
 
+    /// Replies the names that match `pattern`, and counts the work.
+    fn reply_matching(&mut self, mut names: Vec<impl AsRef<[u8]>>, pattern: &Pattern) -> Outcome {
+        self.scope.work(names.iter().map(|name| 1 + pattern.cost(name.as_ref())).sum())?;
+        names.retain(|name| pattern.matches(name.as_ref()));
+        self.reply_array(&names)
+    }
+
     /// Writes the elements of an aggregate. A read stops once its reply is too long.
     fn reply_elements<'e>(&mut self, elements: impl IntoIterator<Item = &'e [u8]>) -> Outcome {
         for element in elements {
@@ -366,12 +374,15 @@ fn reply_number(number: Option<u64>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// Writes entries of a map whose values are integers.
-fn reply_numbers(entries: &[(&str, u64)], reply: &mut ReplyWriter<'_>) {
-    for (name, number) in entries {
-        reply.bulk(name.as_bytes());
-        reply.integer(number.cast_signed());
-    }
+/// Writes one entry of a map, whose value is an integer.
+fn reply_entry_number(name: &str, number: u64, reply: &mut ReplyWriter<'_>) {
+    reply.bulk(name.as_bytes());
+    reply.integer(number.cast_signed());
+}
+
+/// The error for a subcommand of `family` with arguments that it does not take.
+fn wrong_subcommand(family: &str, word: &str) -> String {
+    format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try {family} HELP.")
 }
 
 /// The positions that a client means by a first and a last one; both may count from the end.

@@ -1,6 +1,6 @@
 //! Commands that count.
 
-use super::{CommandError, NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, Step, parse_integer};
+use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, Step, parse_integer};
 use crate::base::number::LongDouble;
 use crate::commands::table::{CommandSpec, write};
 use crate::value::item::Item;
@@ -40,7 +40,7 @@ fn incrby(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn decrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     let amount = step.integer(2)?.checked_neg();
-    add(step, amount.ok_or(CommandError::refused("ERR decrement would overflow"))?)
+    add(step, amount.ok_or("ERR decrement would overflow")?)
 }
 
 fn add(step: &mut Step<'_, '_, '_>, amount: i64) -> Outcome {

@@ -1,7 +1,5 @@
 //! Commands on channels.
 
-use std::sync::Arc;
-
 use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read, write};
@@ -178,12 +176,8 @@ fn pubsub(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn list(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
     let mut args = step.args(2);
-    let pattern = Pattern::parse(if args.is_empty() { b"*" } else { args.next()? });
-    let pattern = pattern.ok_or(SYNTAX)?;
+    let pattern = Pattern::parse(args.next().unwrap_or(b"*")).ok_or(SYNTAX)?;
     args.end()?;
-    let mut names: Vec<Arc<[u8]>> =
-        step.scope.state().clients.topics.names(topic).cloned().collect();
-    step.scope.work(names.iter().map(|name| 1 + pattern.cost(name)).sum())?;
-    names.retain(|name| pattern.matches(name));
-    step.reply_array(&names)
+    let names = step.scope.state().clients.topics.names(topic).cloned().collect();
+    step.reply_matching(names, &pattern)
 }

@@ -148,8 +148,7 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
         b"flush" => {
             let mut args = step.args(2);
             let _ = args.takes("ASYNC") || args.takes("SYNC");
-            let refusal = CommandError::refused("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-            args.end().map_err(|_| refusal)?;
+            args.end().map_err(|_| "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
             forget(step.scope, [SCRIPTS, EVALUATED]);
             step.reply.simple("OK");
         }
@@ -180,7 +179,7 @@ pub(super) fn name_of(source: &[u8]) -> Outcome<Sha> {
 
 fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
     let chunk = step.compile(sha, "user_script", source);
-    chunk.map_err(|text| refused(format!("ERR Error compiling script (new function): {text}")))
+    Ok(chunk.map_err(|text| format!("ERR Error compiling script (new function): {text}"))?)
 }
 
 /// Makes a script known: until it is flushed if it `is_loaded`.
@@ -232,11 +231,10 @@ fn parse_flags(source: &[u8]) -> Outcome<Option<Flags>> {
     if !source.starts_with(b"#!") {
         return Ok(None);
     }
-    let mut words =
-        first_words(source).ok_or(CommandError::refused("ERR Invalid script shebang"))?;
-    let refusal = |text: &str, word: &[u8]| refused(format!("ERR {text}: {}", word.escape_ascii()));
+    let mut words = first_words(source).ok_or("ERR Invalid script shebang")?;
+    let refusal = |text: &str, word: &[u8]| format!("ERR {text}: {}", word.escape_ascii());
     if let Some(engine) = words.next().filter(|engine| *engine != b"#!lua") {
-        return Err(refusal("Unexpected engine in script shebang", engine));
+        return refuse(refusal("Unexpected engine in script shebang", engine));
     }
     let mut flags = Flags::default();
     for word in words {
@@ -255,10 +253,6 @@ pub(super) fn first_words(source: &[u8]) -> Option<impl Iterator<Item = &[u8]>> 
     const LENGTH_MAX: usize = 1024;
     let line = &source[..source.iter().take(LENGTH_MAX).position(|byte| *byte == b'\n')?];
     Some(line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()))
-}
-
-pub(super) fn refused(text: String) -> CommandError {
-    CommandError::Refused(text.into())
 }
 
 /// This has passed the log, so every script before it has ended.

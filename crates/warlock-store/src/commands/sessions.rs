@@ -1,7 +1,7 @@
 //! Commands on sessions.
 
 use super::locks::{LOGARITHMIC, SINCE, age_ms, describe, lasting, parse_number, parse_ttl};
-use super::{CommandError, Outcome, Step, refuse, reply_numbers};
+use super::{Outcome, Step, refuse, reply_entry_number};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::locks::{Locks, NO_SESSION, Session};
@@ -65,8 +65,9 @@ fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.map(5);
     step.reply.bulk(b"name");
     step.reply.bulk(&session.name);
-    let age = age_ms(step, session.since_ms);
-    reply_numbers(&[("timeout", session.ttl_ms), ("age", age), ("ttl", left_ms)], step.reply);
+    reply_entry_number("timeout", session.ttl_ms, step.reply);
+    reply_entry_number("age", age_ms(step, session.since_ms), step.reply);
+    reply_entry_number("ttl", left_ms, step.reply);
     step.reply.bulk(b"locks");
     describe(step, &claims)
 }
@@ -82,5 +83,5 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, Session)> {
     let id = parse_number(word)?;
     let session = Locks::with(step.scope, |locks| locks.session(id))?;
-    Ok((id, session.ok_or(CommandError::refused(NO_SESSION))?))
+    Ok((id, session.ok_or(NO_SESSION)?))
 }

@@ -1,7 +1,7 @@
 //! What several sets have in common, together, or apart.
 
 use super::distinct::Distinct;
-use super::{Outcome, SYNTAX, Step};
+use super::{Outcome, Step};
 use crate::base::placement::{Hasher, Key};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::set::Set;
@@ -122,17 +122,10 @@ fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
 fn sintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
     let keys = args.counted()?;
-    let mut limit = 0;
-    while !args.is_empty() {
-        if !args.takes("LIMIT") {
-            return Err(SYNTAX);
-        }
-        limit = args.next_natural("ERR LIMIT can't be negative")?;
-    }
+    let most = args.limit()?;
     let hasher = step.scope.hasher;
     let keys = keys.into_iter().map(|key| hasher.key(key));
     let sets = copies(step, keys, Operation::Intersection)?;
-    let most = if limit == 0 { usize::MAX } else { limit };
     step.count(members(&sets, Operation::Intersection, most, hasher).len())
 }
 

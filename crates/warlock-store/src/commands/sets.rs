@@ -116,7 +116,7 @@ pub(super) const REMOVED: u64 = 4;
 
 fn spop(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut args, key) = (step.args(2), step.key(1));
-    let count = if args.is_empty() { None } else { Some(parse_count(args.next()?)?) };
+    let count = args.next().ok().map(parse_count).transpose()?;
     if !args.is_empty() {
         return Err(CommandError::Arity);
     }
@@ -147,7 +147,7 @@ fn spop(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn srandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut args, key) = (step.args(2), step.key(1));
-    let sample = if args.is_empty() { None } else { Some(Sample::parse(args.next()?)?) };
+    let sample = args.next().ok().map(Sample::parse).transpose()?;
     args.end()?;
     let set = step.scope.copy::<Set<'_>>(key)?;
     step.scope.release()?;

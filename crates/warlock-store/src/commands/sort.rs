@@ -63,11 +63,11 @@ impl<'a> Options<'a> {
                 () if args.len() > 2 && args.takes("LIMIT") => {
                     options.limit = Some((args.next_integer()?, args.next_integer()?));
                 }
-                () if may_store && args.len() > 1 && args.takes("STORE") => {
+                () if may_store && args.takes_option("STORE") => {
                     options.target = Some(args.next()?);
                 }
-                () if args.len() > 1 && args.takes("BY") => options.by = Some(args.next()?),
-                () if args.len() > 1 && args.takes("GET") => options.get.push(args.next()?),
+                () if args.takes_option("BY") => options.by = Some(args.next()?),
+                () if args.takes_option("GET") => options.get.push(args.next()?),
                 () => return Err(SYNTAX),
             }
         }
@@ -188,9 +188,8 @@ fn sorted(
             (false, None) => Weight::Number(0.0),
             (false, Some(text)) if text.is_empty() => Weight::Number(0.0),
             (false, Some(text)) => {
-                let number = parse_double(&text).ok_or(CommandError::refused(
-                    "ERR One or more scores can't be converted into double",
-                ))?;
+                let number = parse_double(&text)
+                    .ok_or("ERR One or more scores can't be converted into double")?;
                 Weight::Number(number)
             }
         };

@@ -309,7 +309,7 @@ enum Extreme {
 
 fn pop(step: &mut Step<'_, '_, '_>, extreme: Extreme) -> Outcome {
     let mut args = step.args(2);
-    let count = if args.is_empty() { None } else { Some(parse_count(args.next()?)?) };
+    let count = args.next().ok().map(parse_count).transpose()?;
     args.end()?;
     let taken = take(step, step.key(1), extreme, count.unwrap_or(1))?;
     reply_members(&taken, true, count.is_some(), step.reply);
@@ -404,11 +404,7 @@ fn bzmpop(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn parse_extreme(args: &mut Args<'_>) -> Outcome<Extreme> {
-    match () {
-        () if args.takes("MIN") => Ok(Extreme::Min),
-        () if args.takes("MAX") => Ok(Extreme::Max),
-        () => Err(SYNTAX),
-    }
+    args.choice(&[("MIN", Extreme::Min), ("MAX", Extreme::Max)]).ok_or(SYNTAX)
 }
 
 fn pop_many<'s>(
@@ -433,7 +429,7 @@ fn pop_many<'s>(
 
 fn zrandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
-    let sample = if args.is_empty() { None } else { Some(Sample::parse(args.next()?)?) };
+    let sample = args.next().ok().map(Sample::parse).transpose()?;
     let with_scores = args.takes("WITHSCORES");
     args.end()?;
     let set = step.scope.copy::<SortedSet<'_>>(step.key(1))?;

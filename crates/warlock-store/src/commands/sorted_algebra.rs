@@ -6,7 +6,7 @@ use super::distinct::Distinct;
 use super::set_algebra::Operation::{Difference, Intersection, Union};
 use super::set_algebra::{Operation, Size, cost};
 use super::sorted::reply_members;
-use super::{CommandError, Outcome, SYNTAX, Step, refuse};
+use super::{Outcome, SYNTAX, Step, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Hasher;
 use crate::commands::table::{CommandSpec, read, write};
@@ -97,6 +97,8 @@ enum Aggregate {
 }
 
 impl Aggregate {
+    const NAMED: [(&str, Self); 3] = [("SUM", Self::Sum), ("MIN", Self::Min), ("MAX", Self::Max)];
+
     fn of(self, a: f64, b: f64) -> f64 {
         match self {
             // An infinite score and its opposite make none.
@@ -173,18 +175,12 @@ impl Work {
             match () {
                 () if is_weighted && args.len() > keys.len() && args.takes("WEIGHTS") => {
                     for (_, weight) in &mut work.sources {
-                        let number = parse_double(args.next()?);
-                        *weight = number
-                            .ok_or(CommandError::refused("ERR weight value is not a float"))?;
+                        *weight =
+                            parse_double(args.next()?).ok_or("ERR weight value is not a float")?;
                     }
                 }
-                () if is_weighted && args.len() > 1 && args.takes("AGGREGATE") => {
-                    work.aggregate = match () {
-                        () if args.takes("SUM") => Aggregate::Sum,
-                        () if args.takes("MIN") => Aggregate::Min,
-                        () if args.takes("MAX") => Aggregate::Max,
-                        () => return Err(SYNTAX),
-                    };
+                () if is_weighted && args.takes_option("AGGREGATE") => {
+                    work.aggregate = args.choice(&Aggregate::NAMED).ok_or(SYNTAX)?;
                 }
                 () if may_show && args.takes("WITHSCORES") => work.with_scores = true,
                 () => return Err(SYNTAX),
@@ -292,22 +288,12 @@ fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
 fn zintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
     let keys = counted(step, &mut args)?;
-    let mut sources = Vec::new();
-    for name in keys {
-        sources.push(source(step, name)?);
-    }
-    let mut limit = 0;
-    while !args.is_empty() {
-        if !args.takes("LIMIT") {
-            return Err(SYNTAX);
-        }
-        limit = args.next_natural("ERR LIMIT can't be negative")?;
-    }
+    let mut sources = keys.iter().map(|name| source(step, name)).collect::<Outcome<Vec<_>>>()?;
+    let most = args.limit()?;
     let sizes = sources.iter().map(|source| size(source.as_ref()));
     step.scope.release()?;
     step.scope.work(cost(Intersection, sizes))?;
     sources.sort_by_key(|source| source.as_ref().map_or(0, Source::len));
-    let most = if limit == 0 { usize::MAX } else { limit };
     let is_common = |(member, _): &(&[u8], f64)| {
         sources.iter().all(|it| it.as_ref().is_some_and(|it| it.score(member).is_some()))
     };

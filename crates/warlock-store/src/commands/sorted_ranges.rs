@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::args::Args;
 use super::sorted::reply_members;
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, positions, refuse};
+use super::{Outcome, SYNTAX, Step, parse_integer, positions, refuse};
 use crate::base::number::parse_double;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::sorted::{SortedSet, collected};
@@ -201,7 +201,7 @@ fn parse_score(text: &[u8]) -> Outcome<Score> {
     };
     // As in Redis, no digits are 0.
     let value = if number.is_empty() { Some(0.0) } else { parse_double(number) };
-    let value = value.ok_or(CommandError::refused("ERR min or max is not a float"))?;
+    let value = value.ok_or("ERR min or max is not a float")?;
     Ok(Score { value, is_open })
 }
 

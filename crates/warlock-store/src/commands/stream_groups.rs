@@ -4,9 +4,12 @@ use warlock_resp::ReplyWriter;
 
 use super::args::Args;
 use super::streams::{
-    Reading, parse_end, parse_id, reply_entry, reply_id, reply_stream, reply_streams,
+    Reading, parse_end, parse_id, parse_ids, reply_entry, reply_id, reply_stream, reply_streams,
 };
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse, reply_number};
+use super::{
+    Outcome, SYNTAX, Step, parse_integer, refuse, reply_entry_number, reply_number,
+    wrong_subcommand,
+};
 use crate::base::limits::CONSUMER_NAME_MAX;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -94,15 +97,12 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn no_group(key: &[u8], group: &[u8]) -> CommandError {
-    let (key, group) = (text(key), text(group));
-    CommandError::Refused(format!("NOGROUP No such key '{key}' or consumer group '{group}'").into())
+fn no_group(key: &[u8], group: &[u8]) -> String {
+    format!("NOGROUP No such key '{}' or consumer group '{}'", text(key), text(group))
 }
 
-fn no_group_in(stream: &[u8], group: &[u8]) -> CommandError {
-    let (stream, group) = (text(stream), text(group));
-    let text = format!("NOGROUP No such consumer group '{group}' for key name '{stream}'");
-    CommandError::Refused(text.into())
+fn no_group_in(key: &[u8], group: &[u8]) -> String {
+    format!("NOGROUP No such consumer group '{}' for key name '{}'", text(group), text(key))
 }
 
 /// What it costs to note who has an entry, in elements that one could look at instead.
@@ -139,7 +139,7 @@ fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let known = stream.as_ref().and_then(|stream| stream.group(name));
     if known.is_none() && word != b"create" && word != b"destroy" {
-        return Err(no_group_in(key.bytes, name));
+        return refuse(no_group_in(key.bytes, name));
     }
     step.scope.notification = group_notification(&word);
     match &word[..] {
@@ -174,9 +174,8 @@ fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
         _ => {
             let consumer = step.arg(4);
-            let pending = step
-                .scope
-                .edit(key, |stream: &mut Stream<'_>| Ok(stream.remove_consumer(name, consumer)))?;
+            let remove = |stream: &mut Stream<'_>| Ok(stream.remove_consumer(name, consumer));
+            let pending = step.scope.edit(key, remove)?;
             step.scope.note_work(pending.saturating_mul(given(name, consumer)));
             step.reply_integer(pending.cast_signed())
         }
@@ -210,22 +209,14 @@ fn group_options(step: &Step<'_, '_, '_>, word: &[u8]) -> Outcome<(bool, Option<
     while !args.is_empty() {
         match () {
             () if word == b"create" && args.takes("MKSTREAM") => creates = true,
-            () if args.len() > 1 && args.takes("ENTRIESREAD") => {
+            () if args.takes_option("ENTRIESREAD") => {
                 let count = args.next_integer()?;
-                let refusal = "ERR value for ENTRIESREAD must be positive or -1";
                 if count < -1 {
-                    return refuse(refusal);
+                    return refuse("ERR value for ENTRIESREAD must be positive or -1");
                 }
                 read = u64::try_from(count).ok();
             }
-            () => {
-                let word = text(step.arg(1));
-                let text = format!(
-                    "ERR unknown subcommand or wrong number of arguments for '{word}'. Try XGROUP \
-                     HELP."
-                );
-                return refuse(text);
-            }
+            () => return refuse(wrong_subcommand("XGROUP", &text(step.arg(1)))),
         }
     }
     Ok((creates, read))
@@ -251,8 +242,7 @@ fn see(stream: &mut Stream<'_>, group: &[u8], name: &[u8], now_ms: u64, is_activ
 
 fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let reading = Reading::parse(step.args(1), true)?;
-    let (group, consumer) =
-        reading.group.ok_or(CommandError::refused("ERR Missing GROUP option for XREADGROUP"))?;
+    let (group, consumer) = reading.group.ok_or("ERR Missing GROUP option for XREADGROUP")?;
     let (hasher, now_ms) = (step.scope.hasher, step.date_ms()?);
     let cost = given(group, checked(consumer)?);
     // What is new may be given again at once, if its stream is named twice.
@@ -262,11 +252,10 @@ fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
         let stream = step.scope.view::<Stream<'_>>(key)?;
         let known = stream.as_ref().and_then(|stream| Some((stream, stream.group(group)?)));
         let Some((stream, Group { delivered, .. })) = known else {
-            let CommandError::Refused(text) = no_group(name, group) else { return Err(SYNTAX) };
-            return refuse(format!("{text} in XREADGROUP with GROUP option"));
+            return refuse(no_group(name, group) + " in XREADGROUP with GROUP option");
         };
         let entries = match *text {
-            b">" => stream.len() - delivered.next().map_or(stream.len(), |id| stream.before(id)),
+            b">" => stream.len() - stream.behind(delivered),
             _ => stream.pending_count(group, Some(consumer)) + new,
         };
         let entries = entries.min(reading.most() as u64);
@@ -354,7 +343,7 @@ fn give_new(
     holds: bool,
 ) -> Vec<Id> {
     let mut group = stream.group(name).unwrap_or_default();
-    let start = group.delivered.next().map_or(stream.len(), |id| stream.before(id));
+    let start = stream.behind(group.delivered);
     let ids: Vec<Id> = stream.iter_from(start).take(most).map(|(id, _)| id).collect();
     if ids.is_empty() {
         see(stream, name, consumer, now_ms, false);
@@ -400,8 +389,7 @@ fn xack(step: &mut Step<'_, '_, '_>) -> Outcome {
     if stream.and_then(|stream| stream.group(group)).is_none() {
         return step.count(0);
     }
-    let ids = step.args(3).rest().map(|text| parse_id(text, 0));
-    let ids: Vec<Id> = ids.collect::<Result<_, _>>()?;
+    let ids = parse_ids(&step.args(3))?;
     let confirmed = step.scope.edit(key, |stream: &mut Stream<'_>| {
         Ok(ids.into_iter().filter(|id| stream.confirm(group, *id).is_some()).count())
     })?;
@@ -412,7 +400,7 @@ fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (group, mut args) = (step.arg(2), step.args(3));
     let mut range = None;
     if !args.is_empty() {
-        let has_idle = args.len() > 1 && args.takes("IDLE");
+        let has_idle = args.takes_option("IDLE");
         let idle_ms = if has_idle { args.next_integer()? } else { 0 };
         if args.len() < 3 || args.len() > 4 {
             return Err(SYNTAX);
@@ -420,8 +408,7 @@ fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
         let (start, end) = (args.next()?, args.next()?);
         let count = usize::try_from(args.next_integer()?).unwrap_or(0);
         let ends = (parse_end(start, true)?, parse_end(end, false)?);
-        let consumer = if args.is_empty() { None } else { Some(args.next()?) };
-        range = Some((idle_ms, ends, count, consumer));
+        range = Some((idle_ms, ends, count, args.next().ok()));
     }
     let (key, now_ms) = (step.key(1), step.date_ms()?);
     let stream = step.scope.copy::<Stream<'_>>(key)?.filter(|it| it.group(group).is_some());
@@ -491,28 +478,25 @@ impl Claim {
             match () {
                 () if args.takes("FORCE") => claim.is_forced = true,
                 () if args.takes("JUSTID") => claim.only_ids = true,
-                () if args.len() > 1 && args.takes("IDLE") => {
-                    let idle = parse_integer(args.next()?).map_err(|_| {
-                        CommandError::refused("ERR Invalid IDLE option argument for XCLAIM")
-                    })?;
+                () if args.takes_option("IDLE") => {
+                    let idle =
+                        args.next_integer_or("ERR Invalid IDLE option argument for XCLAIM")?;
                     claim.delivered_ms = Some(now_ms.saturating_sub(idle));
                 }
-                () if args.len() > 1 && args.takes("TIME") => {
-                    claim.delivered_ms = Some(parse_integer(args.next()?).map_err(|_| {
-                        CommandError::refused("ERR Invalid TIME option argument for XCLAIM")
-                    })?);
+                () if args.takes_option("TIME") => {
+                    let ms = args.next_integer_or("ERR Invalid TIME option argument for XCLAIM")?;
+                    claim.delivered_ms = Some(ms);
                 }
-                () if args.len() > 1 && args.takes("RETRYCOUNT") => {
+                () if args.takes_option("RETRYCOUNT") => {
                     let refusal = "ERR Invalid RETRYCOUNT option argument for XCLAIM";
-                    let count = args.next_integer().map_err(|_| CommandError::refused(refusal))?;
-                    claim.count = u64::try_from(count).ok();
+                    claim.count = u64::try_from(args.next_integer_or(refusal)?).ok();
                 }
-                () if args.len() > 1 && args.takes("LASTID") => {
-                    claim.last = parse_id(args.next()?, 0)?;
-                }
+                () if args.takes_option("LASTID") => claim.last = parse_id(args.next()?, 0)?,
                 () => {
-                    let word = text(args.next()?);
-                    return refuse(format!("ERR Unrecognized XCLAIM option '{word}'"));
+                    return refuse(format!(
+                        "ERR Unrecognized XCLAIM option '{}'",
+                        text(args.next()?)
+                    ));
                 }
             }
         }
@@ -521,7 +505,7 @@ impl Claim {
 }
 
 fn min_idle(text: &[u8], refusal: &'static str) -> Outcome<u64> {
-    let idle = parse_integer(text).map_err(|_| CommandError::refused(refusal))?;
+    let idle = parse_integer(text).map_err(|_| refusal)?;
     Ok(u64::try_from(idle).unwrap_or(0))
 }
 
@@ -598,12 +582,12 @@ fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut count, mut only_ids) = (100, false);
     while !args.is_empty() {
         match () {
-            () if args.len() > 1 && args.takes("COUNT") => {
+            () if args.takes_option("COUNT") => {
                 let refusal = "ERR COUNT must be > 0";
                 let wanted = args.next_natural(refusal)?;
                 // Redis reserves 16 bytes for each.
                 let fits = |count: &usize| (1..=isize::MAX as usize / 16).contains(count);
-                count = Some(wanted).filter(fits).ok_or(CommandError::refused(refusal))?;
+                count = Some(wanted).filter(fits).ok_or(refusal)?;
             }
             () if args.takes("JUSTID") => only_ids = true,
             () => return Err(SYNTAX),
@@ -660,10 +644,8 @@ pub(super) fn show_groups(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> O
         reply.map(6);
         reply.bulk(b"name");
         reply.bulk(name);
-        reply.bulk(b"consumers");
-        reply.integer(stream.consumers(name).len() as i64);
-        reply.bulk(b"pending");
-        reply.integer(stream.pending_count(name, None).cast_signed());
+        reply_entry_number("consumers", stream.consumers(name).len() as u64, reply);
+        reply_entry_number("pending", stream.pending_count(name, None), reply);
         reply_progress(stream, group, reply);
     }
     Ok(())
@@ -682,7 +664,7 @@ fn reply_progress(stream: &Stream<'_>, group: Group, reply: &mut ReplyWriter<'_>
 pub(super) fn show_consumers(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     let (key, group, now_ms) = (step.arg(2), step.arg(3), step.date_ms()?);
     if stream.group(group).is_none() {
-        return Err(no_group_in(key, group));
+        return refuse(no_group_in(key, group));
     }
     let consumers = stream.consumers(group);
     step.reply.array(consumers.len());
@@ -691,10 +673,8 @@ pub(super) fn show_consumers(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -
         reply.map(4);
         reply.bulk(b"name");
         reply.bulk(name);
-        reply.bulk(b"pending");
-        reply.integer(stream.pending_count(group, Some(name)).cast_signed());
-        reply.bulk(b"idle");
-        reply.integer(now_ms.saturating_sub(consumer.seen_ms).cast_signed());
+        reply_entry_number("pending", stream.pending_count(group, Some(name)), reply);
+        reply_entry_number("idle", now_ms.saturating_sub(consumer.seen_ms), reply);
         reply.bulk(b"inactive");
         let inactive = consumer.active_ms.map(|ms| now_ms.saturating_sub(ms).cast_signed());
         reply.integer(inactive.unwrap_or(-1));
@@ -711,8 +691,7 @@ pub(super) fn describe_groups(stream: &Stream<'_>, most: usize, reply: &mut Repl
         reply.bulk(b"name");
         reply.bulk(name);
         reply_progress(stream, group, reply);
-        reply.bulk(b"pel-count");
-        reply.integer(stream.pending_count(name, None).cast_signed());
+        reply_entry_number("pel-count", stream.pending_count(name, None), reply);
         reply.bulk(b"pending");
         let pending: Vec<_> = stream.pending(name, Id::MIN).take(most).collect();
         reply.array(pending.len());
@@ -735,12 +714,10 @@ fn describe_consumers(stream: &Stream<'_>, group: &[u8], most: usize, reply: &mu
         reply.map(5);
         reply.bulk(b"name");
         reply.bulk(name);
-        reply.bulk(b"seen-time");
-        reply.integer(consumer.seen_ms.cast_signed());
+        reply_entry_number("seen-time", consumer.seen_ms, reply);
         reply.bulk(b"active-time");
         reply.integer(consumer.active_ms.map_or(-1, u64::cast_signed));
-        reply.bulk(b"pel-count");
-        reply.integer(stream.pending_count(group, Some(name)).cast_signed());
+        reply_entry_number("pel-count", stream.pending_count(group, Some(name)), reply);
         reply.bulk(b"pending");
         let held: Vec<Id> = stream.held(group, name, Id::MIN).take(most).collect();
         reply.array(held.len());

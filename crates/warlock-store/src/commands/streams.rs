@@ -5,7 +5,7 @@ use warlock_resp::{Protocol, ReplyWriter};
 use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::{
-    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer, refuse, reply_numbers,
+    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer, refuse, reply_entry_number,
     to_usize,
 };
 use crate::base::deadline::MICROSECONDS;
@@ -103,6 +103,11 @@ pub(super) fn parse_id(text: &[u8], sequence: u64) -> Outcome<Id> {
     }
 }
 
+/// Reads all remaining words as ids.
+pub(super) fn parse_ids(args: &Args<'_>) -> Outcome<Vec<Id>> {
+    args.rest().map(|text| parse_id(text, 0)).collect()
+}
+
 /// One end of a range of ids.
 pub(super) fn parse_end(text: &[u8], is_start: bool) -> Outcome<Id> {
     let (text, is_open) = match text {
@@ -161,40 +166,34 @@ enum Keep {
 impl Trim {
     /// Takes `MAXLEN` or `MINID` with what belongs to it, if it comes next.
     fn parse(args: &mut Args<'_>) -> Outcome<Option<Self>> {
-        let by_length = args.len() > 1 && args.takes("MAXLEN");
-        let by_id = !by_length && args.len() > 1 && args.takes("MINID");
+        let by_length = args.takes_option("MAXLEN");
+        let by_id = !by_length && args.takes_option("MINID");
         if !by_length && !by_id {
             return Ok(None);
         }
-        let is_rough = args.len() > 1 && args.takes("~");
+        let is_rough = args.takes_option("~");
         if !is_rough && args.len() > 1 {
             args.takes("=");
         }
         let threshold = args.next()?;
-        let keep =
-            match by_length {
-                true => {
-                    let length = u64::try_from(parse_integer(threshold)?);
-                    Keep::Entries(length.map_err(|_| {
-                        CommandError::refused("ERR The MAXLEN argument must be >= 0.")
-                    })?)
-                }
-                false => Keep::From(parse_id(threshold, 0)?),
-            };
+        let refusal = "ERR The MAXLEN argument must be >= 0.";
+        let keep = match by_length {
+            true => Keep::Entries(u64::try_from(parse_integer(threshold)?).map_err(|_| refusal)?),
+            false => Keep::From(parse_id(threshold, 0)?),
+        };
         let mut limit = None;
-        if args.len() > 1 && args.takes("LIMIT") {
-            let count = args.next_integer()?;
-            let refusal = CommandError::refused("ERR The LIMIT argument must be >= 0.");
-            limit = Some(u64::try_from(count).map_err(|_| refusal)?);
+        if args.takes_option("LIMIT") {
+            let refusal = "ERR The LIMIT argument must be >= 0.";
+            limit = Some(u64::try_from(args.next_integer()?).map_err(|_| refusal)?);
         }
         Ok(Some(Self { keep, is_rough, limit }))
     }
 
     fn check(self) -> Outcome<Self> {
-        match self.limit.is_some() && !self.is_rough {
-            true => refuse("ERR syntax error, LIMIT cannot be used without the special ~ option"),
-            false => Ok(self),
+        if self.limit.is_some() && !self.is_rough {
+            return refuse("ERR syntax error, LIMIT cannot be used without the special ~ option");
         }
+        Ok(self)
     }
 
     /// Removes the first entries; says how many.
@@ -315,7 +314,7 @@ fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     let end = parse_end(step.arg(last), false)?;
     let (mut args, mut most) = (step.args(4), None);
     while !args.is_empty() {
-        if args.len() < 2 || !args.takes("COUNT") {
+        if !args.takes_option("COUNT") {
             return Err(SYNTAX);
         }
         most = Some(usize::try_from(args.next_integer()?).unwrap_or(0));
@@ -329,7 +328,7 @@ fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     let mut entries: Vec<(Id, Words<'_>)> = Vec::new();
     if let Some(stream) = &stream {
         let from = stream.before(start);
-        let to = end.next().map_or(stream.len(), |end| stream.before(end)).max(from);
+        let to = stream.behind(end).max(from);
         let count = to_usize(to - from);
         let wanted = count.min(most.unwrap_or(usize::MAX));
         let skipped = if is_reversed { count - wanted } else { 0 };
@@ -366,17 +365,17 @@ impl<'a> Reading<'a> {
         let mut reading = Self::default();
         loop {
             match () {
-                () if args.len() > 1 && args.takes("COUNT") => {
+                () if args.takes_option("COUNT") => {
                     reading.count = usize::try_from(args.next_integer()?).unwrap_or(0);
                 }
-                () if args.len() > 1 && args.takes("BLOCK") => {
+                () if args.takes_option("BLOCK") => {
                     reading.timeout_ms = Some(parse_milliseconds(args.next()?)?);
                 }
                 () if in_group && args.len() > 2 && args.takes("GROUP") => {
                     reading.group = Some((args.next()?, args.next()?));
                 }
                 () if in_group && args.takes("NOACK") => reading.needs_no_confirmation = true,
-                () if args.len() > 1 && args.takes("STREAMS") => break,
+                () if args.takes_option("STREAMS") => break,
                 () => return Err(SYNTAX),
             }
         }
@@ -396,13 +395,13 @@ impl<'a> Reading<'a> {
 
     /// What the command waits for if there is nothing, if it does.
     pub(super) fn wait(&self) -> Option<Wait> {
-        let keys = self.streams.iter().map(|(key, _)| key.to_vec()).collect();
-        let (wanted, group) = match self.group {
-            Some((group, _)) => (Wanted::Delivery, group.to_vec()),
-            None => (Wanted::Entry, Vec::new()),
-        };
-        let timeout_ms = self.timeout_ms?;
-        Some(Wait { wanted, keys, timeout_ms, group, seen: Vec::new(), words: None })
+        let wait = |wanted, ms| Wait::new(wanted, self.streams.iter().map(|(key, _)| *key), ms);
+        Some(match self.group {
+            Some((group, _)) => {
+                Wait { group: group.to_vec(), ..wait(Wanted::Delivery, self.timeout_ms?) }
+            }
+            None => wait(Wanted::Entry, self.timeout_ms?),
+        })
     }
 
     pub(super) fn most(&self) -> usize {
@@ -451,9 +450,7 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
         found.extend(stream.map(|stream| (*name, stream, id)));
     }
     step.scope.release()?;
-    let start =
-        |stream: &Stream<'_>, id: Id| id.next().map_or(stream.len(), |id| stream.before(id));
-    found.retain(|(_, stream, id)| start(stream, *id) < stream.len());
+    found.retain(|(_, stream, id)| stream.behind(*id) < stream.len());
     if found.is_empty()
         && let Some(wait) = reading.wait()
     {
@@ -464,7 +461,7 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     reply_streams(found.len(), step.reply);
     for (name, stream, id) in &found {
-        let entries: Vec<_> = stream.iter_from(start(stream, *id)).take(reading.most()).collect();
+        let entries: Vec<_> = stream.iter_from(stream.behind(*id)).take(reading.most()).collect();
         reply_stream(name, entries.len(), step.reply);
         entries.into_iter().for_each(|(id, words)| reply_entry(id, words, step.reply));
         if step.is_read_cut() {
@@ -479,8 +476,7 @@ fn xdel(step: &mut Step<'_, '_, '_>) -> Outcome {
     if step.scope.view::<Stream<'_>>(key)?.is_none() {
         return step.count(0);
     }
-    let ids = step.args(2).rest().map(|text| parse_id(text, 0));
-    let ids: Vec<Id> = ids.collect::<Result<_, _>>()?;
+    let ids = parse_ids(&step.args(2))?;
     let removed = step.scope.edit(key, |stream: &mut Stream<'_>| {
         Ok(ids.into_iter().filter(|id| stream.remove(*id)).count())
     })?;
@@ -505,14 +501,11 @@ fn xsetid(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut added, mut deleted) = (None, None);
     while !args.is_empty() {
         match () {
-            () if args.len() > 1 && args.takes("ENTRIESADDED") => {
+            () if args.takes_option("ENTRIESADDED") => {
                 let count = u64::try_from(args.next_integer()?);
-                let refusal = CommandError::refused("ERR entries_added must be positive");
-                added = Some(count.map_err(|_| refusal)?);
+                added = Some(count.map_err(|_| "ERR entries_added must be positive")?);
             }
-            () if args.len() > 1 && args.takes("MAXDELETEDID") => {
-                deleted = Some(parse_id(args.next()?, 0)?);
-            }
+            () if args.takes_option("MAXDELETEDID") => deleted = Some(parse_id(args.next()?, 0)?),
             () => return Err(SYNTAX),
         }
     }
@@ -567,7 +560,7 @@ fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     let (mut args, mut most) = (step.args(3), 10);
     let is_full = args.takes("FULL");
-    if is_full && args.len() > 1 && args.takes("COUNT") {
+    if is_full && args.takes_option("COUNT") {
         most = usize::try_from(args.next_integer()?).unwrap_or(10);
     }
     args.end()?;
@@ -576,14 +569,14 @@ fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     // Redis keeps entries in nodes of a hundred, and some ask how many there are.
     let nodes = stream.len().div_ceil(NODE);
     reply.map(if is_full { 9 } else { 10 });
-    reply_numbers(&[("length", stream.len())], reply);
-    reply_numbers(&[("radix-tree-keys", nodes), ("radix-tree-nodes", nodes + 1)], reply);
+    reply_entry_number("length", stream.len(), reply);
+    reply_entry_number("radix-tree-keys", nodes, reply);
+    reply_entry_number("radix-tree-nodes", nodes + 1, reply);
     reply.bulk(b"last-generated-id");
     reply_id(head.last, reply);
     reply.bulk(b"max-deleted-entry-id");
     reply_id(head.deleted, reply);
-    reply.bulk(b"entries-added");
-    reply.integer(head.added.cast_signed());
+    reply_entry_number("entries-added", head.added, reply);
     reply.bulk(b"recorded-first-entry-id");
     reply_id(stream.first().unwrap_or_default(), reply);
     if is_full {
@@ -595,8 +588,7 @@ fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
         super::stream_groups::describe_groups(stream, most, reply);
         return Ok(());
     }
-    reply.bulk(b"groups");
-    reply.integer(stream.groups().len() as i64);
+    reply_entry_number("groups", stream.groups().len() as u64, reply);
     for (name, index) in [("first-entry", 0), ("last-entry", stream.len().saturating_sub(1))] {
         reply.bulk(name.as_bytes());
         match stream.iter_from(index).next() {

@@ -188,6 +188,11 @@ impl Stream<'_> {
         place(self.tree(ENTRIES), &id.to_bytes())
     }
 
+    /// The position of the first entry behind `id`.
+    pub(crate) fn behind(&self, id: Id) -> u64 {
+        id.next().map_or(self.len(), |id| self.before(id))
+    }
+
     /// The entries from the one at `index` on, each with its fields and values.
     pub(crate) fn iter_from(&self, index: u64) -> impl Iterator<Item = (Id, Words<'_>)> {
         self.tree(ENTRIES).iter_from(index).map(|entry| {

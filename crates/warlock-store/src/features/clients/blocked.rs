@@ -55,6 +55,13 @@ pub(crate) struct Wait {
     pub(crate) words: Option<Vec<Vec<u8>>>,
 }
 
+impl Wait {
+    pub(crate) fn new<'k>(wanted: Wanted, keys: impl Iterator<Item = &'k [u8]>, ms: u64) -> Self {
+        let keys = keys.map(<[u8]>::to_vec).collect();
+        Self { wanted, keys, timeout_ms: ms, group: Vec::new(), seen: Vec::new(), words: None }
+    }
+}
+
 /// Whether a command may block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum BlockMode<'a> {
@@ -160,11 +167,8 @@ impl<D: Dispatcher> Queues<'_, D> {
     fn preferred<'k>(&self, waiter: &'k Waiter, key: Key<'k>) -> Key<'k> {
         let Waiter { db, wanted, place, .. } = *waiter;
         let is_its_turn = |other: &Key<'_>| {
-            let first = self.keyspace.state.clients.blocked.behind(QueueEntry::front(
-                db.into(),
-                other.hash,
-                wanted,
-            ));
+            let front = QueueEntry::front(db.into(), other.hash, wanted);
+            let first = self.keyspace.state.clients.blocked.behind(front);
             first.is_some_and(|(queued, _)| queued.place == place)
                 && self.may_have(db.into(), *other, wanted)
         };
@@ -205,11 +209,11 @@ impl<D: Dispatcher> Queues<'_, D> {
         let mut bytes = Vec::new();
         let mut reply = ReplyWriter::new(&mut bytes, caller.protocol);
         reply.bound(self.keyspace.state.events.room_for_reply());
-        if !self.keyspace.state.clients.is_own(client) {
+        let is_own = self.keyspace.state.clients.is_own(client);
+        if !is_own {
             reply.limit(0);
         }
-        self.keyspace.state.author =
-            self.keyspace.state.clients.is_own(client).then_some(client.connection);
+        self.keyspace.state.author = is_own.then_some(client.connection);
         let has_replied =
             self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
         self.keyspace.state.author = None;

@@ -17,15 +17,9 @@ use crate::keyspace::scope::Scope;
 impl Wait {
     /// For the claim with this number, of this session.
     pub(crate) fn for_grant(number: u64, session: Option<u64>, timeout_ms: u64) -> Self {
-        Self {
-            wanted: Wanted::Grant { number, session },
-            keys: Vec::new(),
-            timeout_ms,
-            group: Vec::new(),
-            seen: Vec::new(),
-            // It is never executed again.
-            words: Some(vec![Vec::new()]),
-        }
+        let wait = Self::new(Wanted::Grant { number, session }, std::iter::empty(), timeout_ms);
+        // Its command is never executed again.
+        Self { words: Some(vec![Vec::new()]), ..wait }
     }
 }
 
