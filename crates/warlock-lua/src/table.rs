@@ -41,7 +41,7 @@ impl Table {
             Some(index) if index == self.array.len() && !value.is_nil() => {
                 self.set_list(index, &[value], strings);
             }
-            Some(_) | None => match self.find(key, strings) {
+            Some(_) | None => match self.place_of(key, strings) {
                 Some(place) => self.entries[place].value = value,
                 None if value.is_nil() => {}
                 None => self.insert(key, value, strings),
@@ -64,11 +64,6 @@ impl Table {
         }
     }
 
-    /// The place of the entry of `key`, which stays the same while no key is added.
-    pub(crate) fn place_of(&self, key: Value, strings: &Strings) -> Option<usize> {
-        self.find(key, strings)
-    }
-
     /// The value of the entry that is there.
     pub(crate) fn at(&self, place: usize) -> Value {
         self.entries[place].value
@@ -84,7 +79,7 @@ impl Table {
         if let Some(value) = index_of(key).and_then(|index| self.array.get(index)) {
             return *value;
         }
-        self.find(key, strings).map_or(Value::Nil, |place| self.entries[place].value)
+        self.place_of(key, strings).map_or(Value::Nil, |place| self.entries[place].value)
     }
 
     /// The value of the key that is this string.
@@ -112,7 +107,7 @@ impl Table {
         match index_of(key) {
             _ if key.is_nil() => Some(0),
             Some(index) if index < self.array.len() => Some(index + 1),
-            Some(_) | None => Some(self.array.len() + self.find(key, strings)? + 1),
+            Some(_) | None => Some(self.array.len() + self.place_of(key, strings)? + 1),
         }
     }
 
@@ -133,7 +128,7 @@ impl Table {
 
     /// Takes the value for an index of the array out of the entries.
     fn take(&mut self, index: usize, strings: &Strings) -> Option<Value> {
-        let place = self.find(Value::count(index + 1), strings)?;
+        let place = self.place_of(Value::count(index + 1), strings)?;
         Some(std::mem::take(&mut self.entries[place].value)).filter(|value| !value.is_nil())
     }
 
@@ -160,8 +155,9 @@ impl Table {
         (hash >> u32::BITS) as usize & (self.chains.len() - 1)
     }
 
+    /// The place of the entry of `key`, which stays the same while no key is added.
     #[inline]
-    fn find(&self, key: Value, strings: &Strings) -> Option<usize> {
+    pub(crate) fn place_of(&self, key: Value, strings: &Strings) -> Option<usize> {
         if self.entries.is_empty() {
             return None;
         }

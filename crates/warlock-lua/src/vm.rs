@@ -420,7 +420,7 @@ impl<'a> Vm<'a> {
             }
             Body::None => unreachable!("what is on the stack is not collected"),
         }
-        if self.heap.wants_collection() { self.collect() } else { Ok(()) }
+        self.tidy()
     }
 
     /// Ends the innermost call, whose results are on the stack from `first` on.

@@ -31,8 +31,7 @@ impl Expression {
 impl Compiler<'_> {
     /// One expression, onto the stack; gives the variable that it is.
     pub(super) fn value(&mut self) -> Result<Option<Name>, SyntaxError> {
-        let expression = self.expression(0)?;
-        Ok(self.push(expression))
+        self.operand(0)
     }
 
     /// A list of expressions that is made to have so many values.

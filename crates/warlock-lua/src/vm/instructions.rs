@@ -85,7 +85,7 @@ impl Vm<'_> {
     }
 
     /// Collects garbage if it is time; all that is needed is on the stack.
-    fn tidy(&mut self) -> Result<(), Fault> {
+    pub(super) fn tidy(&mut self) -> Result<(), Fault> {
         if self.heap.wants_collection() { self.collect() } else { Ok(()) }
     }
 

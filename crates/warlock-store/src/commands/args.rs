@@ -56,10 +56,8 @@ impl<'a> Args<'a> {
     /// The next word as a count of at least one.
     pub(super) fn next_positive(&mut self) -> Result<u64, CommandError> {
         let refusal = "ERR count should be greater than 0";
-        u64::try_from(self.next_integer_or(refusal)?)
-            .ok()
-            .filter(|it| *it > 0)
-            .ok_or(refusal.into())
+        let count = u64::try_from(self.next_integer_or(refusal)?).ok();
+        count.filter(|count| *count > 0).ok_or(refusal.into())
     }
 
     /// Goes past the next word if it is this one, in any case.

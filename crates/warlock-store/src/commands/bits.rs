@@ -118,12 +118,8 @@ pub(super) fn grow(step: &mut Step<'_, '_, '_>, key: Key<'_>, length: usize) -> 
 
 /// Whether positions are those of bits, and not of bytes.
 fn counts_bits(args: &mut Args<'_>) -> Outcome<bool> {
-    let counts_bits = args.takes("BIT");
-    if !counts_bits && !args.is_empty() && !args.takes("BYTE") {
-        return Err(SYNTAX);
-    }
-    args.end()?;
-    Ok(counts_bits)
+    let counts_bits = args.choice(&[("BIT", true), ("BYTE", false)]).unwrap_or(false);
+    args.end().map(|()| counts_bits)
 }
 
 /// The bits between two positions.
@@ -370,8 +366,7 @@ fn bitfield_ro(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn show_fields(step: &mut Step<'_, '_, '_>, steps: &[FieldStep]) -> Outcome {
-    let key = step.key(1);
-    let string = step.scope.string(key)?;
+    let string = step.scope.string(step.key(1))?;
     let values = steps.iter().map(|field| Some(number(string.as_ref(), field)));
     let values: Vec<_> = values.collect();
     reply_fields(step, &values)

@@ -1,6 +1,6 @@
 //! Commands on whole databases, and on the clock that they share.
 
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer};
+use super::{CommandError, Outcome, Step, parse_integer};
 use crate::base::limits::DATABASES;
 use crate::commands::table::{CommandSpec, read, write};
 
@@ -39,9 +39,7 @@ fn dbsize(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// `ASYNC` and `SYNC` are accepted; both are atomic, and freeing the memory keeps nobody waiting.
 fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
     let mut args = step.args(1);
-    if !args.is_empty() && !args.takes("ASYNC") && !args.takes("SYNC") {
-        return Err(SYNTAX);
-    }
+    let _ = args.takes("ASYNC") || args.takes("SYNC");
     args.end()?;
     step.scope.clear(first, last);
     step.ok()

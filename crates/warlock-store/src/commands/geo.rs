@@ -415,9 +415,13 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    /// How many facts are replied beside each member.
+    fn extras(&self) -> usize {
+        [self.with_place, self.with_distance, self.with_score].map(usize::from).iter().sum()
+    }
+
     fn check(&self) -> Outcome {
-        let is_shown = self.with_place || self.with_distance || self.with_score;
-        if self.target.is_some() && is_shown {
+        if self.target.is_some() && self.extras() > 0 {
             return refuse(
                 "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and \
                  WITHCOORD options",
@@ -475,7 +479,7 @@ fn geosearchstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<SortedSet<'_>>(step.key(2))?;
     let mut search = parse_search(step.args(3), set.as_ref(), true)?;
     search.target = Some(step.arg(1));
-    if search.with_place || search.with_distance || search.with_score {
+    if search.extras() > 0 {
         return refuse(
             "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
         );
@@ -578,8 +582,7 @@ fn answer(
         return step.count(count);
     }
     step.scope.release()?;
-    let extras = [search.with_distance, search.with_score, search.with_place];
-    let extras = extras.into_iter().filter(|is_wanted| *is_wanted).count();
+    let extras = search.extras();
     step.reply.array(found.len());
     for Found { member, score, distance } in found {
         if extras > 0 {

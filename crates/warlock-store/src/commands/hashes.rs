@@ -5,7 +5,7 @@ use warlock_resp::{Protocol, decimal};
 use super::numbers::parse_float;
 use super::random::Sample;
 use super::scan::{self, reply_cursor};
-use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, SYNTAX, Step, reply_bytes, to_usize};
+use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, Step, reply_bytes, to_usize};
 use crate::base::number::LongDouble;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
@@ -123,16 +123,14 @@ fn hsetnx(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn hget(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let hash = step.scope.view::<Hash<'_>>(key)?;
+    let hash = step.scope.view::<Hash<'_>>(step.key(1))?;
     let value = hash.as_ref().and_then(|hash| hash.get(&step.request[2]));
     reply_bytes(value, step.reply);
     Ok(())
 }
 
 fn hmget(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let hash = step.scope.view::<Hash<'_>>(key)?;
+    let hash = step.scope.view::<Hash<'_>>(step.key(1))?;
     step.reply.array(step.request.len() - 2);
     for field in step.request.args().skip(2) {
         reply_bytes(hash.as_ref().and_then(|hash| hash.get(field)), step.reply);
@@ -149,8 +147,7 @@ fn hdel(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn hlen(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let length = step.scope.view::<Hash<'_>>(key)?.map_or(0, |hash| hash.len());
+    let length = step.scope.view::<Hash<'_>>(step.key(1))?.map_or(0, |hash| hash.len());
     step.reply_integer(length.cast_signed())
 }
 
@@ -172,8 +169,7 @@ fn hstrlen(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn list(step: &mut Step<'_, '_, '_>, names: bool, values: bool) -> Outcome {
     let hash = step.scope.copy::<Hash<'_>>(step.key(1))?;
     step.scope.release()?;
-    let length = hash.as_ref().map_or(0, |hash| hash.len());
-    let length = to_usize(length);
+    let length = to_usize(hash.as_ref().map_or(0, |hash| hash.len()));
     match names && values {
         true => step.reply.map(length),
         false => step.reply.array(length),
@@ -195,10 +191,8 @@ fn list(step: &mut Step<'_, '_, '_>, names: bool, values: bool) -> Outcome {
 fn hincrby(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (field, amount) = (step.arg(2), step.integer(3)?);
     let sum = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
-        let old = match hash.get(field) {
-            Some(value) => decimal::parse(value).ok_or("ERR hash value is not an integer")?,
-            None => 0,
-        };
+        let old = hash.get(field).map_or(Some(0), decimal::parse);
+        let old = old.ok_or("ERR hash value is not an integer")?;
         let sum = old.checked_add(amount).ok_or(OVERFLOW)?;
         hash.update(field, sum.to_string().as_bytes());
         Ok(sum)
@@ -211,10 +205,8 @@ fn hincrbyfloat(step: &mut Step<'_, '_, '_>) -> Outcome {
     let is_infinite = amount == Err(NOT_FINITE);
     let amount = amount.map_err(|error| if is_infinite { INFINITE } else { error })?;
     let text = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
-        let old = match hash.get(field) {
-            Some(value) => LongDouble::parse(value).ok_or("ERR hash value is not a float")?,
-            None => LongDouble::ZERO,
-        };
+        let old = hash.get(field).map_or(Some(LongDouble::ZERO), LongDouble::parse);
+        let old = old.ok_or("ERR hash value is not a float")?;
         let text = old.plus(amount).ok_or(NOT_FINITE)?.to_decimal();
         hash.update(field, text.as_bytes());
         Ok(text)
@@ -237,14 +229,9 @@ fn hrandfield(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Ok(());
     }
     let sample = Sample::parse(args.next()?)?;
-    let with_values = !args.is_empty();
-    if with_values && !(args.takes("WITHVALUES") && args.is_empty()) {
-        return Err(SYNTAX);
-    }
-    let Some(hash) = copy_to_draw_from(step, key)? else {
-        step.reply.array(0);
-        return Ok(());
-    };
+    let with_values = args.takes("WITHVALUES");
+    args.end()?;
+    let Some(hash) = copy_to_draw_from(step, key)? else { return step.empty_array() };
     step.scope.release()?;
     let chosen = step.sample(sample, hash.len())?;
     #[expect(clippy::disallowed_methods, reason = "a read")]

@@ -104,8 +104,7 @@ fn exists(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn kind(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let kind = step.scope.get(key)?.map_or("none", |item| item.kind().name());
+    let kind = step.scope.get(step.key(1))?.map_or("none", |item| item.kind().name());
     step.reply.simple(kind);
     Ok(())
 }
@@ -186,10 +185,7 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, hasher) = (step.key(2), step.scope.hasher);
     let Some(item) = step.scope.get(key)? else { return step.null() };
     match &word[..] {
-        b"encoding" => {
-            let name = encoding(item, hasher);
-            step.reply.bulk(name.as_bytes());
-        }
+        b"encoding" => step.reply.bulk(encoding(item, hasher).as_bytes()),
         b"refcount" => step.reply.integer(1),
         b"idletime" => step.reply.integer(0),
         _ => {

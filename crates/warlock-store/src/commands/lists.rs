@@ -212,8 +212,7 @@ fn take(step: &mut Step<'_, '_, '_>, key: Key<'_>, end: End, count: u64) -> Outc
 }
 
 fn llen(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let length = step.scope.view::<List<'_>>(key)?.map_or(0, |list| list.len());
+    let length = step.scope.view::<List<'_>>(step.key(1))?.map_or(0, |list| list.len());
     step.reply_integer(length.cast_signed())
 }
 
@@ -246,10 +245,7 @@ fn lset(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn lrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (start, end) = (step.integer(2)?, step.integer(3)?);
-    let Some(list) = step.scope.copy::<List<'_>>(step.key(1))? else {
-        step.reply.array(0);
-        return Ok(());
-    };
+    let Some(list) = step.scope.copy::<List<'_>>(step.key(1))? else { return step.empty_array() };
     step.scope.release()?;
     let range = positions(start, end, list.len());
     let length = to_usize(range.end - range.start);
@@ -309,21 +305,11 @@ fn find<'l>(
     is_back: bool,
     most: usize,
 ) -> Box<dyn Iterator<Item = u64> + 'l> {
-    let length = list.len();
+    let is_it = move |(index, element): (u64, &[u8])| (element == wanted).then_some(index);
+    let indexes = 0..list.len();
     match is_back {
-        true => Box::new(
-            (0..length)
-                .rev()
-                .zip(list.iter_back())
-                .take(most)
-                .filter_map(move |(index, element)| (element == wanted).then_some(index)),
-        ),
-        false => Box::new(
-            (0..length)
-                .zip(list.iter_from(0))
-                .take(most)
-                .filter_map(move |(index, element)| (element == wanted).then_some(index)),
-        ),
+        true => Box::new(indexes.rev().zip(list.iter_back()).take(most).filter_map(is_it)),
+        false => Box::new(indexes.zip(list.iter_from(0)).take(most).filter_map(is_it)),
     }
 }
 

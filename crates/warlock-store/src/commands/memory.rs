@@ -1,6 +1,6 @@
 //! `MEMORY USAGE`. The other subcommands are connection commands.
 
-use super::{Outcome, SYNTAX, Step, refuse};
+use super::{Outcome, SYNTAX, Step, refuse, reply_number};
 use crate::commands::table::{CommandSpec, read, reserved};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "server")
@@ -28,11 +28,6 @@ fn usage(step: &mut Step<'_, '_, '_>) -> Outcome {
             return Err(SYNTAX);
         }
     }
-    let key = step.key(2);
-    let bytes = step.scope.get(key)?.map(|item| item.footprint());
-    match bytes {
-        Some(bytes) => step.reply.integer(i64::try_from(bytes).unwrap_or(i64::MAX)),
-        None => step.reply.null(),
-    }
+    reply_number(step.scope.get(step.key(2))?.map(|item| item.footprint()), step.reply);
     Ok(())
 }

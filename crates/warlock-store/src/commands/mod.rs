@@ -254,6 +254,11 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         Ok(())
     }
 
+    fn empty_array(&mut self) -> Outcome {
+        self.reply.array(0);
+        Ok(())
+    }
+
     fn null(&mut self) -> Outcome {
         self.reply.null();
         Ok(())

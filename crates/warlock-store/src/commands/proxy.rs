@@ -105,18 +105,14 @@ pub(crate) fn show(
     let now = scope.moment.now;
     match spec.name {
         "ttl" | "pttl" | "expiretime" | "pexpiretime" => {
-            match integer(answer).and_then(deadline_of) {
-                Some(deadline) => {
-                    let deadline =
-                        expiry::of_session(deadline, scope).ok().flatten().unwrap_or(deadline);
-                    let is_left = spec.name.ends_with("ttl");
-                    let ms =
-                        if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
-                    let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
-                    reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
-                }
-                None => reply.encoded(answer),
-            }
+            let Some(deadline) = integer(answer).and_then(deadline_of) else {
+                return reply.encoded(answer);
+            };
+            let deadline = expiry::of_session(deadline, scope).ok().flatten().unwrap_or(deadline);
+            let is_left = spec.name.ends_with("ttl");
+            let ms = if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
+            let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
+            reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
         }
         _ if !scope.is_scripted || gist(answer) != b"+" => reply.encoded(answer),
         "keys" | "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
@@ -214,12 +210,8 @@ impl Step<'_, '_, '_> {
             let pair = self.ask(&[b"ZRANGE", key, rank, rank, b"WITHSCORES"]);
             Frames::split(Frames::body(&pair)).nth(1).and_then(|it| parse_double(string(it)))
         });
-        match first == last {
-            true => Ok(()),
-            false => {
-                Err(Catalog::refused(spec, "names have an order only if all scores are equal"))
-            }
-        }
+        let why = "names have an order only if all scores are equal";
+        if first == last { Ok(()) } else { Err(Catalog::refused(spec, why)) }
     }
 
     /// What happens to whole databases happens to their shadows too.

@@ -129,8 +129,7 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
     if options.cursor > CURSOR_MAX {
         // Not one of ours. Redis, too, ends such a scan instead of complaining.
         reply_cursor(CURSOR_END, step.reply);
-        step.reply.array(0);
-        return Ok(());
+        return step.empty_array();
     }
     if let Some(pattern) = &options.wanted
         && let Some(candidates) = Candidates::of(step.scope, pattern)?
@@ -250,8 +249,7 @@ impl<'a> ScanOptions<'a> {
                         count.filter(|n| *n > 0).ok_or(SYNTAX)?.min(TRANSACTION_WORK_MAX);
                 }
                 () if args.takes("MATCH") => {
-                    let pattern = Pattern::parse(args.next()?);
-                    options.wanted = Some(pattern.ok_or(PATTERN_TOO_LONG)?);
+                    options.wanted = Some(Pattern::parse(args.next()?).ok_or(PATTERN_TOO_LONG)?);
                 }
                 () if args.takes("TYPE") => options.kind = Some(args.next()?),
                 () if args.takes("NOVALUES") => options.is_bare = true,
@@ -309,8 +307,7 @@ pub(super) fn look<V: View<'static>>(
     let cursor = parse_cursor(step.arg(2))?;
     let Some(value) = step.scope.copy::<V>(step.key(1))? else {
         reply_cursor(CURSOR_END, step.reply);
-        step.reply.array(0);
-        return Ok(());
+        return step.empty_array();
     };
     step.scope.release()?;
     let options = ScanOptions::parse(cursor, step.args(3))?;

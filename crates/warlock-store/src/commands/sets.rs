@@ -77,8 +77,7 @@ fn srem(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn scard(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let length = step.scope.view::<Set<'_>>(key)?.map_or(0, |set| set.members().len());
+    let length = step.scope.view::<Set<'_>>(step.key(1))?.map_or(0, |set| set.members().len());
     step.reply_integer(length.cast_signed())
 }
 

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 
 use super::args::Args;
-use super::{CommandError, Outcome, SYNTAX, Step, positions};
+use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::base::number::parse_double;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;
@@ -187,11 +187,7 @@ fn sorted(
             (true, text) => Weight::Text(text),
             (false, None) => Weight::Number(0.0),
             (false, Some(text)) if text.is_empty() => Weight::Number(0.0),
-            (false, Some(text)) => {
-                let number = parse_double(&text)
-                    .ok_or("ERR One or more scores can't be converted into double")?;
-                Weight::Number(number)
-            }
+            (false, Some(text)) => Weight::Number(parse_double(&text).ok_or(NOT_DOUBLE)?),
         };
         weighed.push((weight, element));
     }
@@ -206,22 +202,15 @@ fn compare(one: &(Weight, Vec<u8>), two: &(Weight, Vec<u8>)) -> Ordering {
     match (&one.0, &two.0) {
         (Weight::Number(a), Weight::Number(b)) => a.total_cmp(b).then_with(|| one.1.cmp(&two.1)),
         (Weight::Text(a), Weight::Text(b)) => a.cmp(b),
-        (Weight::Number(_), Weight::Text(_)) | (Weight::Text(_), Weight::Number(_)) => {
-            Ordering::Equal
-        }
+        _ => Ordering::Equal,
     }
 }
 
 fn limited(options: &Options<'_>, elements: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
     let Some((offset, count)) = options.limit else { return elements };
-    let offset = offset.max(0);
-    let last = if count < 0 { -1 } else { offset.saturating_add(count).saturating_sub(1) };
-    if count == 0 {
-        return Vec::new();
-    }
-    let range = positions(offset, last, elements.len() as u64);
-    let index = |position| usize::try_from(position).expect("a position in memory");
-    elements.into_iter().skip(index(range.start)).take(index(range.end - range.start)).collect()
+    // A negative offset is 0, and a negative count is no limit.
+    let (offset, count) = (usize::try_from(offset).unwrap_or(0), usize::try_from(count));
+    elements.into_iter().skip(offset).take(count.unwrap_or(usize::MAX)).collect()
 }
 
 /// What a pattern means for an element: itself, the string of a key, or a field of a hash.
@@ -259,6 +248,7 @@ fn look_up(
     Ok(found)
 }
 
+const NOT_DOUBLE: &str = "ERR One or more scores can't be converted into double";
 const ARROW: &[u8] = b"->";
 
 /// To copy so many bytes costs as much as to look at an element.

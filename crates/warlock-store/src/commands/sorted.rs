@@ -248,8 +248,7 @@ fn zrem(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn zcard(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let length = step.scope.view::<SortedSet<'_>>(key)?.map_or(0, |set| set.len());
+    let length = step.scope.view::<SortedSet<'_>>(step.key(1))?.map_or(0, |set| set.len());
     step.reply_integer(length.cast_signed())
 }
 

@@ -161,8 +161,8 @@ impl<'a> Selection<'a> {
                 set.before_score(|score| score < max.value || !max.is_open && score == max.value),
             ),
             Ends::Name(min, max) => (
-                set.before_member(|name| min.is_above(name)),
-                set.before_member(|name| max.reaches(name)),
+                set.before_member(|name| min.is_above(name, false)),
+                set.before_member(|name| max.is_above(name, true)),
             ),
         };
         self.limited(start..end.max(start))
@@ -225,23 +225,13 @@ fn parse_name(text: &[u8]) -> Outcome<Name<'_>> {
 }
 
 impl Name<'_> {
-    /// Whether a range that begins here leaves `name` out.
-    fn is_above(&self, name: &[u8]) -> bool {
+    /// Whether `name` comes before this end of a range, which is the upper one if `is_max`.
+    fn is_above(&self, name: &[u8], is_max: bool) -> bool {
         match self {
             Self::First => false,
             Self::Last => true,
-            Self::With(end) => name < *end,
-            Self::Without(end) => name <= *end,
-        }
-    }
-
-    /// Whether a range that ends here goes as far as `name`.
-    fn reaches(&self, name: &[u8]) -> bool {
-        match self {
-            Self::First => false,
-            Self::Last => true,
-            Self::With(end) => name <= *end,
-            Self::Without(end) => name < *end,
+            Self::With(end) => name < *end || (is_max && name == *end),
+            Self::Without(end) => name < *end || (!is_max && name == *end),
         }
     }
 }

@@ -479,9 +479,8 @@ impl Claim {
                 () if args.takes("FORCE") => claim.is_forced = true,
                 () if args.takes("JUSTID") => claim.only_ids = true,
                 () if args.takes_option("IDLE") => {
-                    let idle =
-                        args.next_integer_or("ERR Invalid IDLE option argument for XCLAIM")?;
-                    claim.delivered_ms = Some(now_ms.saturating_sub(idle));
+                    let ms = args.next_integer_or("ERR Invalid IDLE option argument for XCLAIM")?;
+                    claim.delivered_ms = Some(now_ms.saturating_sub(ms));
                 }
                 () if args.takes_option("TIME") => {
                     let ms = args.next_integer_or("ERR Invalid TIME option argument for XCLAIM")?;
@@ -493,10 +492,8 @@ impl Claim {
                 }
                 () if args.takes_option("LASTID") => claim.last = parse_id(args.next()?, 0)?,
                 () => {
-                    return refuse(format!(
-                        "ERR Unrecognized XCLAIM option '{}'",
-                        text(args.next()?)
-                    ));
+                    let word = text(args.next()?);
+                    return refuse(format!("ERR Unrecognized XCLAIM option '{word}'"));
                 }
             }
         }

@@ -303,8 +303,7 @@ impl Step<'_, '_, '_> {
 }
 
 fn xlen(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let length = step.scope.view::<Stream<'_>>(key)?.map_or(0, |stream| stream.len());
+    let length = step.scope.view::<Stream<'_>>(step.key(1))?.map_or(0, |stream| stream.len());
     step.reply_integer(length.cast_signed())
 }
 
@@ -395,12 +394,11 @@ impl<'a> Reading<'a> {
 
     /// What the command waits for if there is nothing, if it does.
     pub(super) fn wait(&self) -> Option<Wait> {
-        let wait = |wanted, ms| Wait::new(wanted, self.streams.iter().map(|(key, _)| *key), ms);
+        let keys = self.streams.iter().map(|(key, _)| *key);
+        let wait = Wait::new(Wanted::Entry, keys, self.timeout_ms?);
         Some(match self.group {
-            Some((group, _)) => {
-                Wait { group: group.to_vec(), ..wait(Wanted::Delivery, self.timeout_ms?) }
-            }
-            None => wait(Wanted::Entry, self.timeout_ms?),
+            Some((group, _)) => Wait { wanted: Wanted::Delivery, group: group.to_vec(), ..wait },
+            None => wait,
         })
     }
 

@@ -98,8 +98,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 fn get(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    reply_string(step.scope.string(key)?.as_ref(), step.reply);
+    reply_string(step.scope.string(step.key(1))?.as_ref(), step.reply);
     Ok(())
 }
 
@@ -125,8 +124,7 @@ pub(super) fn reply_if_string(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outc
 }
 
 fn strlen(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let key = step.key(1);
-    let length = step.scope.string(key)?.map_or(0, |string| string.len());
+    let length = step.scope.string(step.key(1))?.map_or(0, |string| string.len());
     step.count(length)
 }
 
@@ -145,8 +143,7 @@ fn getdel(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// `SUBSTR` has the same words.
 fn getrange(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (start, end) = (step.integer(2)?, step.integer(3)?);
-    let key = step.key(1);
-    let Some(string) = step.scope.string(key)? else { return step.reply_bulk(b"") };
+    let Some(string) = step.scope.string(step.key(1))? else { return step.reply_bulk(b"") };
     let range = part(start, end, string.len());
     step.reply.bulk_of(range.len(), string.parts(range));
     Ok(())

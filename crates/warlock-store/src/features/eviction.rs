@@ -14,7 +14,6 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::events::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::Policy;
-use crate::value::item::Item;
 
 /// Evicts at the end of a batch of so many commands. Returns whether the next batch must go on.
 pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64) -> bool {
@@ -78,7 +77,7 @@ fn any_volatile(scope: &mut Scope<'_>) -> Option<Vec<u8>> {
 
 fn volatile(scope: &mut Scope<'_>, table: usize, deadline: Deadline, hash: u64) -> Option<Vec<u8>> {
     scope.select_table(table);
-    scope.key_with_hash(hash, &|item| item.deadline() == Some(deadline) && may_go(item))
+    scope.key_with_hash(hash, &|item| item.deadline() == Some(deadline) && !item.is_pinned())
 }
 
 /// Some that follow a random hash: to find several costs as much as to find one.
@@ -110,9 +109,9 @@ fn neighbours(scope: &mut Scope<'_>, passed_max: u64) -> (Vec<Vec<u8>>, u64) {
     for (turn, shard) in (start..shards).chain(0..=start).enumerate() {
         scope.lock(shard).expect("the applier waits for any lock");
         for (_, item) in scope.items(shard, if turn == 0 { place } else { 0 }) {
-            match may_go(&item) {
-                true => found.push(item.key().to_vec()),
-                false => passed += 1,
+            match item.is_pinned() {
+                true => passed += 1,
+                false => found.push(item.key().to_vec()),
             }
             if found.len() == NEIGHBOURS || passed >= passed_max {
                 break;
@@ -134,10 +133,6 @@ fn weighted(scope: &mut Scope<'_>, weights: &[u64]) -> Option<usize> {
         rest = rest.saturating_sub(*weight);
         is_it
     })
-}
-
-fn may_go(item: &Item) -> bool {
-    !item.is_pinned()
 }
 
 /// Keys that are evicted together at most.

@@ -162,10 +162,7 @@ impl<'a> Scope<'a> {
 
     /// The clock of the log, if this command is in the log.
     pub(crate) const fn decided_clock(&self) -> Option<Clock> {
-        match self.role {
-            Role::Reader => None,
-            Role::LogReader(_) | Role::Writer(_) => Some(self.moment.log),
-        }
+        if self.is_outside_log() { None } else { Some(self.moment.log) }
     }
 
     /// Log time in milliseconds, rounded up: what a relative time to live starts from, so that
@@ -189,7 +186,7 @@ impl<'a> Scope<'a> {
 
     /// How many keys are there.
     pub(crate) fn keys(&self) -> Result<u64, CommandError> {
-        if matches!(self.role, Role::Reader) {
+        if self.is_outside_log() {
             let keys = self.shared.keys(self.table);
             let is_due = self.moment.now.log_time_us >= self.shared.first_due_us(self.table);
             return if is_due { Err(CommandError::Undecided) } else { Ok(keys) };
@@ -221,9 +218,7 @@ impl<'a> Scope<'a> {
         };
         let is_there = self.sees(item.deadline())?;
         let expires_first = |deadline| self.moment.now.is_due(deadline);
-        if matches!(self.role, Role::Reader)
-            && item.first_field_deadline().is_some_and(expires_first)
-        {
+        if self.is_outside_log() && item.first_field_deadline().is_some_and(expires_first) {
             return Err(CommandError::Undecided);
         }
         Ok(Some(item).filter(|_| is_there && !item.is_over(self.moment.log)))
@@ -304,7 +299,7 @@ impl<'a> Scope<'a> {
 
     /// A reader is about to hold up the applier.
     fn take_long(&self) -> Result<(), CommandError> {
-        let is_announced = self.may_take_long || !matches!(self.role, Role::Reader);
+        let is_announced = self.may_take_long || !self.is_outside_log();
         if is_announced { Ok(()) } else { Err(CommandError::Long) }
     }
 
@@ -319,7 +314,7 @@ impl<'a> Scope<'a> {
 
     /// Where the next random choice comes from.
     pub(crate) fn chance(&mut self) -> u64 {
-        if matches!(self.role, Role::Reader) {
+        if self.is_outside_log() {
             // Many commands come at one time.
             let draw = self.shared.draws.fetch_add(1, Ordering::Relaxed);
             self.seed ^= draw.wrapping_mul(ODD).rotate_left(u64::BITS / 2);
@@ -427,7 +422,7 @@ impl<'a> Scope<'a> {
     /// Whether all that was seen was there at one moment. Log time does not wait for readers: a
     /// key may have expired before another one, that was locked later, became what was seen.
     pub(crate) fn is_consistent(&self) -> bool {
-        if !matches!(self.role, Role::Reader) {
+        if !self.is_outside_log() {
             return true;
         }
         let first = self.first_due_us.get();

@@ -171,9 +171,7 @@ impl SnapshotStream {
         if std::mem::replace(&mut self.is_finished, true) {
             return SnapshotStep::End;
         }
-        let mut chunk = vec![END];
-        chunk.extend_from_slice(&self.given.0.to_le_bytes());
-        SnapshotStep::Chunk(chunk)
+        SnapshotStep::Chunk([&[END][..], &self.given.0.to_le_bytes()].concat())
     }
 
     /// The next chunk; `None` after the last.
@@ -203,7 +201,8 @@ impl SnapshotStream {
                 Some((db, Item::Small(item))) => self.chunks.push(to_byte(db), &[&item]),
                 Some((db, Item::Large(large))) => {
                     self.large_count += 1;
-                    self.large = Some(Elements::new(self.large_count, db, *large));
+                    self.large =
+                        Some(Elements { number: self.large_count, db, item: *large, next: (0, 0) });
                 }
                 None => return,
             }
@@ -312,10 +311,6 @@ struct Elements {
 }
 
 impl Elements {
-    const fn new(number: u64, db: usize, item: Large) -> Self {
-        Self { number, db, item, next: (0, 0) }
-    }
-
     /// Adds some elements to the chunks and says how many bytes, or at the end the item itself.
     fn pour(&mut self, chunks: &mut Chunks) -> Option<usize> {
         let number = self.number.to_le_bytes();
@@ -391,10 +386,8 @@ impl Chunks {
 }
 
 fn encode_header(header: &Header) -> Vec<u8> {
-    let mut chunk = vec![HEADER];
-    chunk.extend_from_slice(&SNAPSHOT_VERSION.to_le_bytes());
-    chunk.extend(wincode::serialize(header).expect("every header has an encoding"));
-    chunk
+    let header = wincode::serialize(header).expect("every header has an encoding");
+    [&[HEADER][..], &SNAPSHOT_VERSION.to_le_bytes(), &header].concat()
 }
 
 pub(crate) const HEADER: u8 = b'H';

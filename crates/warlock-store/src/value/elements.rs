@@ -25,14 +25,11 @@ impl<'a> Elements<'a> {
     pub(crate) fn of(value: Value<'a>) -> Self {
         match value {
             Value::Packed(packed) => Self::Packed(packed),
-            Value::Trees(Cow::Borrowed(trees)) => match trees.first() {
-                Some(tree) => Self::Tree(Cow::Borrowed(tree)),
-                None => Self::default(),
-            },
-            Value::Trees(Cow::Owned(trees)) => match trees.into_iter().next() {
-                Some(tree) => Self::Tree(Cow::Owned(tree)),
-                None => Self::default(),
-            },
+            Value::Trees(Cow::Borrowed([tree, ..])) => Self::Tree(Cow::Borrowed(tree)),
+            Value::Trees(trees) => {
+                let first = trees.into_owned().into_iter().next();
+                first.map_or_else(Self::default, |tree| Self::Tree(Cow::Owned(tree)))
+            }
         }
     }
 
@@ -209,14 +206,10 @@ impl<'a> Elements<'a> {
     /// Makes a tree of packed elements once they have become too many.
     pub(crate) fn unpack_long(&mut self, sequence: Sequence) {
         if matches!(self, Self::Packed(packed) if packed.len() > PACKED_MAX) {
-            self.unpack(sequence);
+            let mut leaves = Leaves::new(sequence);
+            self.iter_from(0).for_each(|element| leaves.push(element));
+            *self = Self::Tree(Cow::Owned(leaves.into_tree()));
         }
-    }
-
-    fn unpack(&mut self, sequence: Sequence) {
-        let mut leaves = Leaves::new(sequence);
-        self.iter_from(0).for_each(|element| leaves.push(element));
-        *self = Self::Tree(Cow::Owned(leaves.into_tree()));
     }
 }
 

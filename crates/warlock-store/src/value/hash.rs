@@ -6,7 +6,6 @@ use std::borrow::Cow;
 
 use warlock_resp::mutant;
 
-use super::elements::Elements;
 use super::fields::Fields;
 use super::tree::Tree;
 use super::{Encoding, Value, View};
@@ -28,7 +27,7 @@ pub(crate) struct Hash<'a> {
 #[derive(Clone, Debug)]
 struct Timetable<'a> {
     /// Of each the time, the highest byte first, and the field.
-    by_time: Elements<'a>,
+    by_time: Cow<'a, Tree>,
     by_field: Fields<'a>,
 }
 
@@ -37,7 +36,7 @@ impl<'a> View<'a> for Hash<'a> {
 
     fn of(encoding: Encoding, value: Value<'a>, hasher: Hasher) -> Self {
         let table = |by_time: Cow<'a, Tree>, by_field: Cow<'a, Tree>| Timetable {
-            by_time: Elements::Tree(by_time),
+            by_time,
             by_field: Fields::of_tree(by_field, hasher),
         };
         let (value, timetable) = match value {
@@ -98,7 +97,7 @@ impl<'a> Hash<'a> {
 
     /// How many fields are due and not removed yet.
     pub(crate) fn due(&self) -> u64 {
-        self.timetable.as_ref().map_or(0, |timetable| timetable.due(self.now_ms))
+        self.timetable.as_ref().map_or(0, |timetable| due(&timetable.by_time, self.now_ms))
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
@@ -187,24 +186,12 @@ fn due(by_time: &Tree, ms: u64) -> u64 {
 
 impl Timetable<'_> {
     fn new(hasher: Hasher) -> Self {
-        Self {
-            by_time: Elements::Tree(Cow::Owned(Tree::default())),
-            by_field: Fields::of_tree(Cow::Owned(Tree::default()), hasher),
-        }
+        let empty = || Cow::Owned(Tree::default());
+        Self { by_time: empty(), by_field: Fields::of_tree(empty(), hasher) }
     }
 
     fn into_trees(self) -> Option<[Tree; 2]> {
-        match (self.by_time, self.by_field.into_tree()) {
-            (Elements::Tree(by_time), Some(by_field)) => Some([by_time.into_owned(), by_field]),
-            _ => None,
-        }
-    }
-
-    fn due(&self, ms: u64) -> u64 {
-        match &self.by_time {
-            Elements::Tree(by_time) => due(by_time, ms),
-            Elements::Packed(_) => 0,
-        }
+        Some([self.by_time.into_owned(), self.by_field.into_tree()?])
     }
 
     fn get(&self, field: &[u8]) -> Option<u64> {
@@ -213,12 +200,11 @@ impl Timetable<'_> {
 
     fn set(&mut self, field: &[u8], ms: Option<u64>) {
         if let Some(old) = self.get(field) {
-            self.by_time.delete(&element(old, field));
+            self.by_time.to_mut().delete(&element(old, field), true);
             self.by_field.remove(field);
         }
         if let Some(ms) = ms {
-            let element = element(ms, field);
-            self.by_time.put(&element);
+            self.by_time.to_mut().add(&element(ms, field));
             self.by_field.put(field, &ms.to_be_bytes());
         }
     }

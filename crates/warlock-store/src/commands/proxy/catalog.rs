@@ -122,9 +122,7 @@ impl Catalog {
 
     /// The error for a command that is refused for this reason.
     pub(crate) fn refused(spec: &CommandSpec, why: &str) -> CommandError {
-        CommandError::Refused(
-            format!("ERR the back end redis refuses '{}': {why}", spec.name).into(),
-        )
+        format!("ERR the back end redis refuses '{}': {why}", spec.name).into()
     }
 }
 

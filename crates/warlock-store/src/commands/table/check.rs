@@ -60,29 +60,22 @@ pub(crate) fn wrong_arity(spec: &CommandSpec) -> String {
 }
 
 fn unknown_command(request: &Request<'_>) -> String {
-    let mut text = b"ERR unknown command '".to_vec();
-    text.extend_from_slice(printed(request.name(), SHOWN_LENGTH));
-    text.extend_from_slice(b"', with args beginning with: ");
+    let name = printed(request.name(), SHOWN_LENGTH);
+    let mut text = [b"ERR unknown command '", name, b"', with args beginning with: "].concat();
     let start = text.len();
     for arg in request.args().skip(1) {
         let shown = text.len() - start;
         if shown >= SHOWN_LENGTH {
             break;
         }
-        text.push(b'\'');
-        text.extend_from_slice(printed(arg, SHOWN_LENGTH - shown));
-        text.extend_from_slice(b"' ");
+        text.extend([b"'", printed(arg, SHOWN_LENGTH - shown), b"' "].concat());
     }
     one_line(&text)
 }
 
 fn unknown_subcommand(command: &[u8], word: &[u8]) -> String {
-    let mut text = b"ERR unknown subcommand '".to_vec();
-    text.extend_from_slice(printed(word, SHOWN_LENGTH));
-    text.extend_from_slice(b"'. Try ");
-    text.extend_from_slice(&command.to_ascii_uppercase());
-    text.extend_from_slice(b" HELP.");
-    one_line(&text)
+    let (word, command) = (printed(word, SHOWN_LENGTH), command.to_ascii_uppercase());
+    one_line(&[b"ERR unknown subcommand '", word, b"'. Try ", &command, b" HELP."].concat())
 }
 
 /// What `printf("%.*s")` shows of `text`: Redis stops at a NUL, and so clients may expect.

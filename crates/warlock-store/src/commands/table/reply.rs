@@ -11,35 +11,23 @@ use crate::commands::legacy::Version;
 /// Answers `COMMAND` and its subcommands but `HELP`, for the commands in `table`. The request must
 /// have passed [`CommandSpec::check`].
 pub fn command_reply(table: &[CommandSpec], request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
-    let named = || request.args().skip(2);
-    if named().len() > NAMED_MAX {
+    if request.len() > 2 + NAMED_MAX {
         return reply.error("ERR too many commands are named at once");
     }
     match request.arg(1).map(<[u8]>::to_ascii_lowercase).as_deref() {
-        Some(b"count") => reply.integer(length(table.len())),
-        None | Some(b"info") if request.len() <= 2 => {
-            reply.array(table.len());
-            for spec in table {
-                info(spec, reply);
-            }
-        }
-        Some(b"info") => {
-            reply.array(request.len() - 2);
-            for name in named() {
-                match lookup_full(table, name) {
+        Some(b"count") => reply.integer(table.len() as i64),
+        None | Some(b"info") => {
+            let found = described(table, request);
+            reply.array(found.len());
+            for spec in found {
+                match spec {
                     Some(spec) => info(spec, reply),
                     None => reply.null(),
                 }
             }
         }
-        Some(b"docs") if request.len() == 2 => {
-            reply.map(table.len());
-            for spec in table {
-                docs(spec, reply);
-            }
-        }
         Some(b"docs") => {
-            let found: Vec<_> = named().filter_map(|name| lookup_full(table, name)).collect();
+            let found: Vec<_> = described(table, request).into_iter().flatten().collect();
             reply.map(found.len());
             for spec in found {
                 docs(spec, reply);
@@ -49,6 +37,14 @@ pub fn command_reply(table: &[CommandSpec], request: &Request<'_>, reply: &mut R
         Some(b"getkeys") => get_keys(table, request, false, reply),
         Some(b"getkeysandflags") => get_keys(table, request, true, reply),
         _ => reply.error("ERR syntax error"),
+    }
+}
+
+/// The commands that `COMMAND INFO` or `COMMAND DOCS` names, or all if it names none.
+fn described<'t>(table: &'t [CommandSpec], request: &Request<'_>) -> Vec<Option<&'t CommandSpec>> {
+    match request.len() {
+        ..=2 => table.iter().map(Some).collect(),
+        _ => request.args().skip(2).map(|name| lookup_full(table, name)).collect(),
     }
 }
 
@@ -309,26 +305,23 @@ fn key_spec(keys: &KeySpec, reply: &mut ReplyWriter<'_>) {
     words_as_set(&keys.flags.split(' ').collect::<Vec<_>>(), reply);
     reply.bulk(b"begin_search");
     reply.map(2);
-    reply.bulk(b"type");
     match keys.place {
         Place::Range { first: index, .. } | Place::Counted(index) => {
-            reply.bulk(b"index");
+            text_entry("type", "index", reply);
             reply.bulk(b"spec");
             numbers(&[("index", index)], reply);
         }
         Place::Behind(word) => {
-            reply.bulk(b"keyword");
+            text_entry("type", "keyword", reply);
             reply.bulk(b"spec");
             reply.map(2);
-            reply.bulk(b"keyword");
-            reply.bulk(word.as_bytes());
+            text_entry("keyword", word, reply);
             reply.bulk(b"startfrom");
             reply.integer(1);
         }
     }
     reply.bulk(b"find_keys");
     reply.map(2);
-    reply.bulk(b"type");
     let (kind, numbers) = match keys.place {
         Place::Range { first, last, step } => {
             let last = if last < 0 { last } else { last - first };
@@ -337,9 +330,15 @@ fn key_spec(keys: &KeySpec, reply: &mut ReplyWriter<'_>) {
         Place::Counted(_) => ("keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]),
         Place::Behind(_) => ("range", [("lastkey", -1), ("keystep", 1), ("limit", 2)]),
     };
-    reply.bulk(kind.as_bytes());
+    text_entry("type", kind, reply);
     reply.bulk(b"spec");
     self::numbers(&numbers, reply);
+}
+
+/// Writes one entry of a map, whose value is a string.
+fn text_entry(name: &str, text: &str, reply: &mut ReplyWriter<'_>) {
+    reply.bulk(name.as_bytes());
+    reply.bulk(text.as_bytes());
 }
 
 fn numbers(pairs: &[(&str, i8)], reply: &mut ReplyWriter<'_>) {
@@ -363,8 +362,7 @@ fn docs(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
         + usize::from(!spec.subcommands.is_empty());
     reply.map(pairs);
     for (name, text) in facts {
-        reply.bulk(name.as_bytes());
-        reply.bulk(text.as_bytes());
+        text_entry(name, text, reply);
     }
     if !spec.usage.is_empty() {
         reply.bulk(b"arguments");
@@ -389,31 +387,23 @@ fn arguments(arguments: &[Argument], keys: &mut i64, reply: &mut ReplyWriter<'_>
 
 fn argument_docs(argument: &Argument, keys: &mut i64, reply: &mut ReplyWriter<'_>) {
     let is_key = argument.kind() == "key";
-    let mut flags = Vec::new();
-    if argument.is_optional {
-        flags.push("optional");
-    }
-    if argument.is_multiple {
-        flags.push("multiple");
-    }
+    let flags = [("optional", argument.is_optional), ("multiple", argument.is_multiple)];
+    let flags: Vec<&str> = flags.iter().filter(|(_, is_set)| *is_set).map(|it| it.0).collect();
     let pairs = 2
         + usize::from(is_key)
         + usize::from(argument.token.is_some())
         + usize::from(!flags.is_empty())
         + usize::from(!argument.members.is_empty());
     reply.map(pairs);
-    reply.bulk(b"name");
-    reply.bulk(argument.name.as_bytes());
-    reply.bulk(b"type");
-    reply.bulk(argument.kind().as_bytes());
+    text_entry("name", &argument.name, reply);
+    text_entry("type", argument.kind(), reply);
     if is_key {
         reply.bulk(b"key_spec_index");
         reply.integer(*keys);
         *keys += 1;
     }
     if let Some(token) = argument.token {
-        reply.bulk(b"token");
-        reply.bulk(token.as_bytes());
+        text_entry("token", token, reply);
     }
     if !flags.is_empty() {
         reply.bulk(b"flags");
@@ -430,8 +420,4 @@ fn words_as_set(words: &[impl AsRef<str>], reply: &mut ReplyWriter<'_>) {
     for word in words {
         reply.simple(word.as_ref());
     }
-}
-
-fn length(count: usize) -> i64 {
-    i64::try_from(count).expect("few commands")
 }

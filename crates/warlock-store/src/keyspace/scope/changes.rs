@@ -148,15 +148,13 @@ impl Scope<'_> {
         (db, target): (usize, Key<'_>),
         [from, to]: [&'static str; 2],
     ) {
-        let (own, item) = (self.db, self.take(source).expect(SEEN).renamed(target.bytes));
-        self.select(db);
-        self.change(target, |_| Some(item));
-        self.notify(target, Notification::NEW);
-        self.select(own);
+        let item = self.take(source).expect(SEEN).renamed(target.bytes);
+        self.within(db, |scope| {
+            scope.change(target, |_| Some(item));
+            scope.notify(target, Notification::NEW);
+        });
         self.announce(source, Change::OTHER, Notification::generic(from));
-        self.select(db);
-        self.announce(target, Change::OTHER, Notification::generic(to));
-        self.select(own);
+        self.within(db, |scope| scope.announce(target, Change::OTHER, Notification::generic(to)));
     }
 
     /// Removes `key`, and says whether it was there.
