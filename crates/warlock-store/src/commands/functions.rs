@@ -54,11 +54,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .tips(EVERYWHERE)
                 .docs("7.0.0", ALL, "Delete all libraries")
                 .usage("[ASYNC | SYNC]"),
-            write("function|help", 2, function, "loading stale", "scripting").docs(
-                "7.0.0",
-                "O(1)",
-                "Show helpful text about the different subcommands",
-            ),
+            write("function|help", 2, function, "loading stale", "scripting").help_docs("7.0.0"),
             write("function|kill", 2, function, "noscript allow_busy", "scripting")
                 .tips("request_policy:all_shards response_policy:one_succeeded")
                 .docs("7.0.0", "O(1)", "Wait for the function that runs: each ends by itself"),

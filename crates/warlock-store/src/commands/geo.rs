@@ -16,6 +16,9 @@ use crate::commands::table::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;
 use crate::value::sorted::{SortedSet, collected};
 
+const CIRCLE_COST: &str = "O(N+log(M)) for N places around the circle";
+const AREA_COST: &str = "O(N+log(M)) for N places around the area";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("geoadd", -5, geoadd, "denyoom", "geo")
         .notifies("zadd")
@@ -37,7 +40,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key [member [member ...]]"),
     read("geosearch", -7, geosearch, "", "geo")
         .key("RO access")
-        .docs("6.2.0", "O(N+log(M)) for N places around the area", "Find places in an area")
+        .docs("6.2.0", AREA_COST, "Find places in an area")
         .usage(
             "key <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | \
              FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]] \
@@ -46,11 +49,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("geosearchstore", -8, geosearchstore, "denyoom", "geo")
         .key("OW update")
         .key_at(2, "RO access")
-        .docs(
-            "6.2.0",
-            "O(N+log(M)) for N places around the area",
-            "Find places in an area, and store them",
-        )
+        .docs("6.2.0", AREA_COST, "Find places in an area, and store them")
         .usage(
             "destination source <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS \
              radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] \
@@ -59,18 +58,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("georadius", -6, |step| search_circle(step, false, true), "denyoom movablekeys", "geo")
         .notifies("georadiusstore")
         .key("RO access")
-        .docs(
-            "3.2.0",
-            "O(N+log(M)) for N places around the circle",
-            "Find places in a circle, and perhaps store them",
-        )
+        .docs("3.2.0", CIRCLE_COST, "Find places in a circle, and perhaps store them")
         .usage(
             "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] \
              [COUNT count [ANY]] [ASC | DESC] [STORE key] [STOREDIST key]",
         ),
     read("georadius_ro", -6, |step| search_circle(step, false, false), "", "geo")
         .key("RO access")
-        .docs("3.2.10", "O(N+log(M)) for N places around the circle", "Find places in a circle")
+        .docs("3.2.10", CIRCLE_COST, "Find places in a circle")
         .usage(
             "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] \
              [COUNT count [ANY]] [ASC | DESC]",
@@ -80,7 +75,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO access")
         .docs(
             "3.2.0",
-            "O(N+log(M)) for N places around the circle",
+            CIRCLE_COST,
             "Find places in a circle around another one, and perhaps store them",
         )
         .usage(
@@ -89,11 +84,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ),
     read("georadiusbymember_ro", -5, |step| search_circle(step, true, false), "", "geo")
         .key("RO access")
-        .docs(
-            "3.2.10",
-            "O(N+log(M)) for N places around the circle",
-            "Find places in a circle around another one",
-        )
+        .docs("3.2.10", CIRCLE_COST, "Find places in a circle around another one")
         .usage(
             "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT \
              count [ANY]] [ASC | DESC]",

@@ -12,65 +12,63 @@ use crate::keyspace::events::Notification;
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
 
+const FIELDS_COST: &str = "O(N) for N fields";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("hexpire", -6, |step| expire(step, Unit::Seconds, false), "denyoom fast", "hash")
         .key("RW update")
-        .docs("7.4.0", "O(N) for N fields", "Set the time to live of fields in seconds")
+        .docs("7.4.0", FIELDS_COST, "Set the time to live of fields in seconds")
         .usage("key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hpexpire", -6, |step| expire(step, Unit::Milliseconds, false), "denyoom fast", "hash")
         .notifies("hexpire")
         .key("RW update")
-        .docs("7.4.0", "O(N) for N fields", "Set the time to live of fields in milliseconds")
+        .docs("7.4.0", FIELDS_COST, "Set the time to live of fields in milliseconds")
         .usage("key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hexpireat", -6, |step| expire(step, Unit::Seconds, true), "denyoom fast", "hash")
         .notifies("hexpire")
         .key("RW update")
-        .docs("7.4.0", "O(N) for N fields", "Set the expiration of fields as a UNIX timestamp")
+        .docs("7.4.0", FIELDS_COST, "Set the expiration of fields as a UNIX timestamp")
         .usage("key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hpexpireat", -6, |step| expire(step, Unit::Milliseconds, true), "denyoom fast", "hash")
         .notifies("hexpire")
         .key("RW update")
         .docs(
             "7.4.0",
-            "O(N) for N fields",
+            FIELDS_COST,
             "Set the expiration of fields as a UNIX timestamp in milliseconds",
         )
         .usage("key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hpersist", -5, hpersist, "fast", "hash")
         .key("RW update")
-        .docs("7.4.0", "O(N) for N fields", "Remove the expiration of fields")
+        .docs("7.4.0", FIELDS_COST, "Remove the expiration of fields")
         .usage("key FIELDS numfields field [field ...]"),
     read("httl", -5, httl, "fast", "hash")
         .key("RO access")
         .tips("nondeterministic_output")
-        .docs("7.4.0", "O(N) for N fields", "Get the time to live of fields in seconds")
+        .docs("7.4.0", FIELDS_COST, "Get the time to live of fields in seconds")
         .usage("key FIELDS numfields field [field ...]"),
     read("hpttl", -5, |step| show(step, Clock::remaining_ms), "fast", "hash")
         .key("RO access")
         .tips("nondeterministic_output")
-        .docs("7.4.0", "O(N) for N fields", "Get the time to live of fields in milliseconds")
+        .docs("7.4.0", FIELDS_COST, "Get the time to live of fields in milliseconds")
         .usage("key FIELDS numfields field [field ...]"),
     read("hexpiretime", -5, hexpiretime, "fast", "hash")
         .key("RO access")
-        .docs("7.4.0", "O(N) for N fields", "Get the expiration Unix timestamp of fields")
+        .docs("7.4.0", FIELDS_COST, "Get the expiration Unix timestamp of fields")
         .usage("key FIELDS numfields field [field ...]"),
     read("hpexpiretime", -5, |step| show(step, Clock::date_ms), "fast", "hash")
         .key("RO access")
-        .docs(
-            "7.4.0",
-            "O(N) for N fields",
-            "Get the expiration Unix timestamp of fields in milliseconds",
-        )
+        .docs("7.4.0", FIELDS_COST, "Get the expiration Unix timestamp of fields in milliseconds")
         .usage("key FIELDS numfields field [field ...]"),
     write("hgetdel", -5, hgetdel, "fast", "hash")
         .returning_value("")
         .key("RW access delete")
-        .docs("8.0.0", "O(N) for N fields", "Get the values of fields, and delete these")
+        .docs("8.0.0", FIELDS_COST, "Get the values of fields, and delete these")
         .usage("key FIELDS numfields field [field ...]"),
     write("hgetex", -5, hgetex, "fast", "hash")
         .returning_value("")
         .key("RW access update")
-        .docs("8.0.0", "O(N) for N fields", "Get the values of fields, and set when these expire")
+        .docs("8.0.0", FIELDS_COST, "Get the values of fields, and set when these expire")
         .usage(
             "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
              unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
@@ -78,7 +76,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("hsetex", -6, hsetex, "denyoom fast", "hash")
         .notifies("hset")
         .key("RW update")
-        .docs("8.0.0", "O(N) for N fields", "Set fields, and when they expire")
+        .docs("8.0.0", FIELDS_COST, "Set fields, and when they expire")
         .usage(
             "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
              unix-time-milliseconds | KEEPTTL] FIELDS numfields field value [field value ...]",

@@ -71,11 +71,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .tips("nondeterministic_output")
                 .docs("4.0.0", "O(1)", "Get how often a key is used; never known here")
                 .usage("key"),
-            read("object|help", 2, object, "loading stale", "generic").docs(
-                "6.2.0",
-                "O(1)",
-                "Show helpful text about the different subcommands",
-            ),
+            read("object|help", 2, object, "loading stale", "generic").help_docs("6.2.0"),
             read("object|idletime", 3, object, "", "generic")
                 .key_at(2, "RO")
                 .tips("nondeterministic_output")

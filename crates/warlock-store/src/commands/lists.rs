@@ -12,32 +12,26 @@ use crate::features::clients::blocked::BlockMode;
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::list::{End, List};
 
+const EACH_COST: &str = "O(1) for each element";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("lpush", -3, |step| push(step, End::Left, true), "denyoom fast", "list")
         .key("RW insert")
-        .docs("1.0.0", "O(1) for each element", "Put elements in front of a list")
+        .docs("1.0.0", EACH_COST, "Put elements in front of a list")
         .usage("key element [element ...]"),
     write("rpush", -3, |step| push(step, End::Right, true), "denyoom fast", "list")
         .key("RW insert")
-        .docs("1.0.0", "O(1) for each element", "Put elements at the end of a list")
+        .docs("1.0.0", EACH_COST, "Put elements at the end of a list")
         .usage("key element [element ...]"),
     write("lpushx", -3, |step| push(step, End::Left, false), "denyoom fast", "list")
         .notifies("lpush")
         .key("RW insert")
-        .docs(
-            "2.2.0",
-            "O(1) for each element",
-            "Put elements in front of a list, only if it exists",
-        )
+        .docs("2.2.0", EACH_COST, "Put elements in front of a list, only if it exists")
         .usage("key element [element ...]"),
     write("rpushx", -3, |step| push(step, End::Right, false), "denyoom fast", "list")
         .notifies("rpush")
         .key("RW insert")
-        .docs(
-            "2.2.0",
-            "O(1) for each element",
-            "Put elements at the end of a list, only if it exists",
-        )
+        .docs("2.2.0", EACH_COST, "Put elements at the end of a list, only if it exists")
         .usage("key element [element ...]"),
     write("lpop", -2, |step| pop(step, End::Left), "fast", "list")
         .heavy_from(3)

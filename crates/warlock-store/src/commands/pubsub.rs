@@ -67,11 +67,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             read("pubsub|channels", -2, pubsub, ASKING, "pubsub")
                 .docs("2.8.0", "O(N) for N channels", "List the channels that have subscribers")
                 .usage("[pattern]"),
-            read("pubsub|help", 2, pubsub, "loading stale", "pubsub").docs(
-                "6.2.0",
-                "O(1)",
-                "Show helpful text about the different subcommands",
-            ),
+            read("pubsub|help", 2, pubsub, "loading stale", "pubsub").help_docs("6.2.0"),
             read("pubsub|numpat", 2, pubsub, ASKING, "pubsub").docs(
                 "2.8.0",
                 "O(1)",

@@ -57,11 +57,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .tips(EVERYWHERE)
                 .docs("2.6.0", "O(N) for N scripts", "Forget all scripts")
                 .usage("[ASYNC | SYNC]"),
-            write("script|help", 2, script, "loading stale", "scripting").docs(
-                "5.0.0",
-                "O(1)",
-                "Show helpful text about the different subcommands",
-            ),
+            write("script|help", 2, script, "loading stale", "scripting").help_docs("5.0.0"),
             write("script|kill", 2, script, "noscript allow_busy", "scripting")
                 .tips("request_policy:all_shards response_policy:one_succeeded")
                 .docs("2.6.0", "O(1)", "Wait for the script that runs: each ends by itself"),

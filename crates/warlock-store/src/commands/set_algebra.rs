@@ -7,60 +7,43 @@ use crate::commands::table::{CommandSpec, read, write};
 use crate::value::set::Set;
 use crate::value::{Value, View};
 
+const ALL_COST: &str = "O(N) for N members of all sets";
+const SMALLEST_COST: &str = "O(N*M) for N members of the smallest of M sets";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("sinter", -2, |step| reply(step, Operation::Intersection), "", "set")
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
-        .docs(
-            "1.0.0",
-            "O(N*M) for N members of the smallest of M sets",
-            "Get the members that all sets share",
-        )
+        .docs("1.0.0", SMALLEST_COST, "Get the members that all sets share")
         .usage("key [key ...]"),
     read("sintercard", -3, sintercard, "movablekeys", "set")
         .keys_counted(1, "RO access")
-        .docs(
-            "7.0.0",
-            "O(N*M) for N members of the smallest of M sets",
-            "Count the members that all sets share",
-        )
+        .docs("7.0.0", SMALLEST_COST, "Count the members that all sets share")
         .usage("numkeys key [key ...] [LIMIT limit]"),
     write("sinterstore", -3, |step| store(step, Operation::Intersection), "denyoom", "set")
         .key("RW update")
         .keys(2, -1, 1, "RO access")
-        .docs(
-            "1.0.0",
-            "O(N*M) for N members of the smallest of M sets",
-            "Store the members that all sets share",
-        )
+        .docs("1.0.0", SMALLEST_COST, "Store the members that all sets share")
         .usage("destination key [key ...]"),
     read("sunion", -2, |step| reply(step, Operation::Union), "", "set")
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
-        .docs("1.0.0", "O(N) for N members of all sets", "Get the members of any of the sets")
+        .docs("1.0.0", ALL_COST, "Get the members of any of the sets")
         .usage("key [key ...]"),
     write("sunionstore", -3, |step| store(step, Operation::Union), "denyoom", "set")
         .key("OW update")
         .keys(2, -1, 1, "RO access")
-        .docs("1.0.0", "O(N) for N members of all sets", "Store the members of any of the sets")
+        .docs("1.0.0", ALL_COST, "Store the members of any of the sets")
         .usage("destination key [key ...]"),
     read("sdiff", -2, |step| reply(step, Operation::Difference), "", "set")
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
-        .docs(
-            "1.0.0",
-            "O(N) for N members of all sets",
-            "Get the members of the first set that no other one has",
-        )
+        .docs("1.0.0", ALL_COST, "Get the members of the first set that no other one has")
         .usage("key [key ...]"),
     write("sdiffstore", -3, |step| store(step, Operation::Difference), "denyoom", "set")
         .key("OW update")
         .keys(2, -1, 1, "RO access")
-        .docs(
-            "1.0.0",
-            "O(N) for N members of all sets",
-            "Store the members of the first set that no other one has",
-        )
+        .docs("1.0.0", ALL_COST, "Store the members of the first set that no other one has")
         .usage("destination key [key ...]"),
 ];
 

@@ -15,14 +15,14 @@ use crate::commands::table::{CommandSpec, read, write};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::sorted::{SortedSet, score_of};
 
+const EACH_COST: &str = "O(log(N)) for each member";
+const POPPED_COST: &str = "O(M*log(N)) for M members returned";
+const FIRST_POPPED_COST: &str = "O(K+M*log(N)) for K keys and M members returned";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("zadd", -4, zadd, "denyoom fast", "sorted-set")
         .key("RW update")
-        .docs(
-            "1.2.0",
-            "O(log(N)) for each member",
-            "Add members to a sorted set, or change their scores",
-        )
+        .docs("1.2.0", EACH_COST, "Add members to a sorted set, or change their scores")
         .usage("key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]"),
     write("zincrby", 4, zincrby, "denyoom fast", "sorted-set")
         .key("RW access update")
@@ -30,7 +30,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key increment member"),
     write("zrem", -3, zrem, "fast", "sorted-set")
         .key("RW delete")
-        .docs("1.2.0", "O(log(N)) for each member", "Remove members, and with the last one the key")
+        .docs("1.2.0", EACH_COST, "Remove members, and with the last one the key")
         .usage("key member [member ...]"),
     read("zcard", 2, zcard, "fast", "sorted-set")
         .key("RO")
@@ -56,21 +56,13 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
-        .docs(
-            "5.0.0",
-            "O(M*log(N)) for M members returned",
-            "Remove and get the members with the lowest scores",
-        )
+        .docs("5.0.0", POPPED_COST, "Remove and get the members with the lowest scores")
         .usage("key [count]"),
     write("zpopmax", -2, |step| pop(step, Extreme::Max), "fast", "sorted-set")
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
-        .docs(
-            "5.0.0",
-            "O(M*log(N)) for M members returned",
-            "Remove and get the members with the highest scores",
-        )
+        .docs("5.0.0", POPPED_COST, "Remove and get the members with the highest scores")
         .usage("key [count]"),
     write("zmpop", -4, zmpop, "movablekeys", "sorted-set")
         .heavy_from(5)
@@ -78,7 +70,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .keys_counted(1, "RW access delete")
         .docs(
             "7.0.0",
-            "O(K+M*log(N)) for K keys and M members returned",
+            FIRST_POPPED_COST,
             "Remove and get members of the first sorted set that has some",
         )
         .usage("numkeys key [key ...] <MIN | MAX> [COUNT count]"),
@@ -98,7 +90,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .keys_counted(2, "RW access delete")
         .docs(
             "7.0.0",
-            "O(K+M*log(N)) for K keys and M members returned",
+            FIRST_POPPED_COST,
             "Remove and get members of the first sorted set that has some, or wait for one",
         )
         .usage("timeout numkeys key [key ...] <MIN | MAX> [COUNT count]"),

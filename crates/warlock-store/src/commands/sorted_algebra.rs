@@ -14,14 +14,12 @@ use crate::value::Kind;
 use crate::value::set::Set;
 use crate::value::sorted::{SortedSet, collected};
 
+const ALL_SORTED_COST: &str = "O(N*log(N)) for N members of all sets";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("zunion", -3, |step| show(step, Union), "movablekeys", "sorted-set")
         .keys_counted(1, "RO access")
-        .docs(
-            "6.2.0",
-            "O(N*log(N)) for N members of all sets",
-            "Get the members of any of the sorted sets",
-        )
+        .docs("6.2.0", ALL_SORTED_COST, "Get the members of any of the sorted sets")
         .usage(
             "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] \
              [WITHSCORES]",
@@ -29,22 +27,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("zunionstore", -4, |step| store(step, Union), "denyoom movablekeys", "sorted-set")
         .key("OW update")
         .keys_counted(2, "RO access")
-        .docs(
-            "2.0.0",
-            "O(N*log(N)) for N members of all sets",
-            "Store the members of any of the sorted sets",
-        )
+        .docs("2.0.0", ALL_SORTED_COST, "Store the members of any of the sorted sets")
         .usage(
             "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | \
              MIN | MAX>]",
         ),
     read("zinter", -3, |step| show(step, Intersection), "movablekeys", "sorted-set")
         .keys_counted(1, "RO access")
-        .docs(
-            "6.2.0",
-            "O(N*log(N)) for N members of all sets",
-            "Get the members that all sorted sets share",
-        )
+        .docs("6.2.0", ALL_SORTED_COST, "Get the members that all sorted sets share")
         .usage(
             "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] \
              [WITHSCORES]",
@@ -52,11 +42,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("zinterstore", -4, |step| store(step, Intersection), "denyoom movablekeys", "sorted-set")
         .key("OW update")
         .keys_counted(2, "RO access")
-        .docs(
-            "2.0.0",
-            "O(N*log(N)) for N members of all sets",
-            "Store the members that all sorted sets share",
-        )
+        .docs("2.0.0", ALL_SORTED_COST, "Store the members that all sorted sets share")
         .usage(
             "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | \
              MIN | MAX>]",
@@ -73,7 +59,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .keys_counted(1, "RO access")
         .docs(
             "6.2.0",
-            "O(N*log(N)) for N members of all sets",
+            ALL_SORTED_COST,
             "Get the members of the first sorted set that no other one has",
         )
         .usage("numkeys key [key ...] [WITHSCORES]"),
@@ -82,7 +68,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .keys_counted(2, "RO access")
         .docs(
             "6.2.0",
-            "O(N*log(N)) for N members of all sets",
+            ALL_SORTED_COST,
             "Store the members of the first sorted set that no other one has",
         )
         .usage("destination numkeys key [key ...]"),

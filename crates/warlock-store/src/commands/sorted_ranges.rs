@@ -9,14 +9,13 @@ use crate::base::number::parse_double;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::sorted::{SortedSet, collected};
 
+const RETURNED_COST: &str = "O(log(N)+M) for M members returned";
+const REMOVED_COST: &str = "O(log(N)+M) for M members removed";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("zrange", -4, zrange, "", "sorted-set")
         .key("RO access")
-        .docs(
-            "1.2.0",
-            "O(log(N)+M) for M members returned",
-            "Get members by position, score or name",
-        )
+        .docs("1.2.0", RETURNED_COST, "Get members by position, score or name")
         .usage("key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]"),
     write("zrangestore", -5, zrangestore, "denyoom", "sorted-set")
         .key("OW update")
@@ -29,43 +28,35 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"),
     read("zrangebyscore", -4, |step| show_by(step, By::Score, false), "", "sorted-set")
         .key("RO access")
-        .docs("1.0.5", "O(log(N)+M) for M members returned", "Get members by score")
+        .docs("1.0.5", RETURNED_COST, "Get members by score")
         .usage("key min max [WITHSCORES] [LIMIT offset count]"),
     read("zrevrangebyscore", -4, |step| show_by(step, By::Score, true), "", "sorted-set")
         .key("RO access")
-        .docs(
-            "2.2.0",
-            "O(log(N)+M) for M members returned",
-            "Get members by score, the highest first",
-        )
+        .docs("2.2.0", RETURNED_COST, "Get members by score, the highest first")
         .usage("key max min [WITHSCORES] [LIMIT offset count]"),
     read("zrangebylex", -4, |step| show_by(step, By::Name, false), "", "sorted-set")
         .key("RO access")
-        .docs("2.8.9", "O(log(N)+M) for M members returned", "Get members by name")
+        .docs("2.8.9", RETURNED_COST, "Get members by name")
         .usage("key min max [LIMIT offset count]"),
     read("zrevrangebylex", -4, |step| show_by(step, By::Name, true), "", "sorted-set")
         .key("RO access")
-        .docs("2.8.9", "O(log(N)+M) for M members returned", "Get members by name, the last first")
+        .docs("2.8.9", RETURNED_COST, "Get members by name, the last first")
         .usage("key max min [LIMIT offset count]"),
     read("zrevrange", -4, |step| show_by(step, By::Rank, true), "", "sorted-set")
         .key("RO access")
-        .docs(
-            "1.2.0",
-            "O(log(N)+M) for M members returned",
-            "Get members by position, the highest score first",
-        )
+        .docs("1.2.0", RETURNED_COST, "Get members by position, the highest score first")
         .usage("key start stop [WITHSCORES]"),
     write("zremrangebyrank", 4, |step| remove(step, By::Rank), "", "sorted-set")
         .key("RW delete")
-        .docs("2.0.0", "O(log(N)+M) for M members removed", "Remove members by position")
+        .docs("2.0.0", REMOVED_COST, "Remove members by position")
         .usage("key start stop"),
     write("zremrangebyscore", 4, |step| remove(step, By::Score), "", "sorted-set")
         .key("RW delete")
-        .docs("1.2.0", "O(log(N)+M) for M members removed", "Remove members by score")
+        .docs("1.2.0", REMOVED_COST, "Remove members by score")
         .usage("key min max"),
     write("zremrangebylex", 4, |step| remove(step, By::Name), "", "sorted-set")
         .key("RW delete")
-        .docs("2.8.9", "O(log(N)+M) for M members removed", "Remove members by name")
+        .docs("2.8.9", REMOVED_COST, "Remove members by name")
         .usage("key min max"),
     read("zcount", 4, |step| count(step, By::Score), "fast", "sorted-set")
         .key("RO access")

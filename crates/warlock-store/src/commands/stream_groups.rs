@@ -36,11 +36,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .key_at(2, "RW delete")
                 .docs("5.0.0", "O(1)", "Delete a consumer group")
                 .usage("key groupname"),
-            write("xgroup|help", 2, xgroup, "loading stale", "stream").docs(
-                "5.0.0",
-                "O(1)",
-                "Show helpful text about the different subcommands",
-            ),
+            write("xgroup|help", 2, xgroup, "loading stale", "stream").help_docs("5.0.0"),
             write("xgroup|setid", -5, xgroup, "", "stream")
                 .key_at(2, "RW update")
                 .docs("5.0.0", "O(1)", "Set the last ID that a group was given")

@@ -15,6 +15,8 @@ use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::events::Notification;
 use crate::value::stream::{Head, Id, Stream, Words};
 
+const RETURNED_COST: &str = "O(log(N)+M) for M entries returned";
+
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xadd", -5, xadd, "denyoom fast", "stream")
         .key("RW update")
@@ -30,15 +32,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key"),
     read("xrange", -4, |step| show_range(step, false), "", "stream")
         .key("RO access")
-        .docs("5.0.0", "O(log(N)+M) for M entries returned", "Get the entries between two IDs")
+        .docs("5.0.0", RETURNED_COST, "Get the entries between two IDs")
         .usage("key start end [COUNT count]"),
     read("xrevrange", -4, |step| show_range(step, true), "", "stream")
         .key("RO access")
-        .docs(
-            "5.0.0",
-            "O(log(N)+M) for M entries returned",
-            "Get the entries between two IDs, the last first",
-        )
+        .docs("5.0.0", RETURNED_COST, "Get the entries between two IDs, the last first")
         .usage("key end start [COUNT count]"),
     read("xread", -4, xread, "blocking movablekeys", "stream")
         .keys_behind("STREAMS", "RO access")
@@ -75,11 +73,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .key_at(2, "RO access")
                 .docs("5.0.0", "O(1)", "List the consumer groups of a stream")
                 .usage("key"),
-            read("xinfo|help", 2, xinfo, "loading stale", "stream").docs(
-                "5.0.0",
-                "O(1)",
-                "Show helpful text about the different subcommands",
-            ),
+            read("xinfo|help", 2, xinfo, "loading stale", "stream").help_docs("5.0.0"),
             read("xinfo|stream", -3, xinfo, "", "stream")
                 .key_at(2, "RO access")
                 .docs("5.0.0", "O(1)", "Describe a stream")

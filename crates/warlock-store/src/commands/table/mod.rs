@@ -236,6 +236,11 @@ impl CommandSpec {
         self
     }
 
+    /// Documents a `HELP` subcommand that exists since this version.
+    pub(crate) const fn help_docs(self, since: &'static str) -> Self {
+        self.docs(since, "O(1)", "Show helpful text about the different subcommands")
+    }
+
     /// Sets the syntax of the arguments.
     #[must_use]
     pub const fn usage(mut self, usage: &'static str) -> Self {
