@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+/// The result of a command, or of a part of one.
+pub(crate) type Outcome<T = ()> = Result<T, CommandError>;
+
 /// Why a command did nothing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CommandError {

@@ -7,7 +7,6 @@ mod args;
 pub(crate) mod bits;
 mod blocking;
 pub(crate) mod databases;
-mod distinct;
 pub(crate) mod dump;
 pub(crate) mod executor;
 pub(crate) mod expiry;
@@ -50,7 +49,7 @@ use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 pub use self::args::Args;
 use self::executor::Executor;
 use self::legacy::Version;
-use crate::base::error::{CommandError, OVERFULL, TOO_MUCH};
+use crate::base::error::{CommandError, OVERFULL, Outcome, TOO_MUCH};
 use crate::base::pattern::Pattern;
 use crate::base::placement::Key;
 use crate::commands::table::{Class, CommandSpec, help_in, lookup};
@@ -61,9 +60,6 @@ use crate::value::string::Text;
 
 /// What executes a command.
 pub(crate) type Function = fn(&mut Step<'_, '_, '_>) -> Outcome;
-
-/// The result of a command, or of a part of one.
-pub(crate) type Outcome<T = ()> = Result<T, CommandError>;
 
 /// A command being executed: the keys in its reach, its words, and where the reply goes.
 #[derive(Debug)]

@@ -2,9 +2,8 @@
 //! of 1 for every member.
 
 use super::args::Args;
-use super::distinct::Distinct;
 use super::set_algebra::Operation::{Difference, Intersection, Union};
-use super::set_algebra::{Operation, Size, cost};
+use super::set_algebra::{Distinct, Operation, Size, cost};
 use super::sorted::reply_members;
 use super::{Outcome, SYNTAX, Step, refuse};
 use crate::base::number::parse_double;

@@ -33,7 +33,7 @@ use wincode::{SchemaRead, SchemaWrite};
 use self::records::{line_of, number_of, numbered};
 pub(crate) use self::sessions::{NO_SESSION, Session};
 use crate::base::deadline::{Deadline, MICROSECONDS};
-use crate::base::error::CommandError;
+use crate::base::error::Outcome;
 use crate::base::limits::{ADMISSION_WORK_MAX, CLAIMS_PER_NAME, LOCKS};
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
@@ -119,7 +119,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Grants a claim that has to wait for nobody; gives its token.
-    pub(crate) fn take(&mut self, claim: &Claim) -> Result<Option<u64>, CommandError> {
+    pub(crate) fn take(&mut self, claim: &Claim) -> Outcome<Option<u64>> {
         for name in &claim.names {
             let is_queued = self.first_waiting(name)?.is_some() && !mutant!(LineJumped);
             if is_queued || !self.is_compatible(name, claim.permits)? {
@@ -130,7 +130,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Puts a claim that could not be [taken](Self::take) in line; gives its number.
-    pub(crate) fn enqueue(&mut self, mut claim: Claim) -> Result<u64, CommandError> {
+    pub(crate) fn enqueue(&mut self, mut claim: Claim) -> Outcome<u64> {
         let (number, mut missing) = (self.next_number()?, 0);
         for name in &claim.names {
             let is_next =
@@ -145,11 +145,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Grants a claim that is admitted everywhere, or a new one that would be; gives its token.
-    pub(crate) fn grant(
-        &mut self,
-        number: Option<u64>,
-        mut claim: Claim,
-    ) -> Result<u64, CommandError> {
+    pub(crate) fn grant(&mut self, number: Option<u64>, mut claim: Claim) -> Outcome<u64> {
         let token = match number {
             Some(number) if mutant!(TokenOfRequest) => number,
             Some(_) | None => self.next_number()?,
@@ -169,60 +165,46 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Has a grant last for at least so long from now.
-    pub(crate) fn extend(
-        &mut self,
-        token: u64,
-        mut claim: Claim,
-        ms: u64,
-    ) -> Result<(), CommandError> {
+    pub(crate) fn extend(&mut self, token: u64, mut claim: Claim, ms: u64) -> Outcome {
         claim.deadline_ms = claim.deadline_ms.map(|old| old.max(self.scope.now_ms() + ms));
         self.put_claim(token, &claim)
     }
 
     /// Ends a claim, which subscribers are told by this word if it was granted, and serves the
     /// next.
-    pub(crate) fn end(
-        &mut self,
-        number: u64,
-        claim: &Claim,
-        word: &str,
-    ) -> Result<(), CommandError> {
+    pub(crate) fn end(&mut self, number: u64, claim: &Claim, word: &str) -> Outcome {
         self.leave(number, claim, word)?;
         self.serve_pending()
     }
 
-    pub(crate) fn put_claim(&mut self, number: u64, claim: &Claim) -> Result<(), CommandError> {
+    pub(crate) fn put_claim(&mut self, number: u64, claim: &Claim) -> Outcome {
         let key = numbered(CLAIM, number);
         self.put(&key, claim);
         self.schedule(&key, claim.deadline_ms)
     }
 
     /// Refuses a claim for a name that has as many as it may.
-    pub(crate) fn has_room(&mut self, claim: &Claim) -> Result<(), CommandError> {
+    pub(crate) fn has_room(&mut self, claim: &Claim) -> Outcome {
         for name in &claim.names {
             if self.line(name, |line| Some(line.len()))? >= Some(CLAIMS_PER_NAME) {
                 let text = format!("ERR a lock has at most {CLAIMS_PER_NAME} holders and waiters");
-                return Err(CommandError::Refused(text.into()));
+                return Err(text.into());
             }
         }
         Ok(())
     }
 
-    pub(crate) fn claim(&mut self, number: u64) -> Result<Option<Claim>, CommandError> {
+    pub(crate) fn claim(&mut self, number: u64) -> Outcome<Option<Claim>> {
         self.get(&numbered(CLAIM, number))
     }
 
     /// Whether anybody holds a name, or waits for it.
-    pub(crate) fn has_line(&mut self, name: &[u8]) -> Result<bool, CommandError> {
+    pub(crate) fn has_line(&mut self, name: &[u8]) -> Outcome<bool> {
         Ok(self.line(name, |_| Some(()))?.is_some())
     }
 
     /// The claim that an owner has at a name, with its number.
-    pub(crate) fn claim_of(
-        &mut self,
-        name: &[u8],
-        owner: &[u8],
-    ) -> Result<Option<(u64, Claim)>, CommandError> {
+    pub(crate) fn claim_of(&mut self, name: &[u8], owner: &[u8]) -> Outcome<Option<(u64, Claim)>> {
         let Some(number) = self.line(name, |line| line.score(owner).map(number_of))? else {
             return Ok(None);
         };
@@ -231,7 +213,7 @@ impl<'a> Locks<'_, 'a> {
 
     /// The numbers of the first claims at a name: those that are admitted, the newest first, and
     /// then those that wait, in their order.
-    pub(crate) fn numbers(&mut self, name: &[u8], most: usize) -> Result<Vec<u64>, CommandError> {
+    pub(crate) fn numbers(&mut self, name: &[u8], most: usize) -> Outcome<Vec<u64>> {
         let numbers = |line: &SortedSet<'_>| {
             Some(line.iter_from(0).take(most).map(|(_, score)| number_of(score)).collect())
         };
@@ -239,20 +221,20 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// The log time at which a claim ends unless something is done, in milliseconds.
-    pub(crate) fn end_ms(&mut self, claim: &Claim) -> Result<Option<u64>, CommandError> {
+    pub(crate) fn end_ms(&mut self, claim: &Claim) -> Outcome<Option<u64>> {
         let Some(id) = claim.session else { return Ok(claim.deadline_ms) };
         let session_ms = self.session_record(id)?.map_or(0, |session| session.deadline_ms);
         Ok(Some(session_ms.min(claim.deadline_ms.unwrap_or(u64::MAX))))
     }
 
     /// Whether the time of a claim is not up. Many may end at once, and not all are removed then.
-    pub(crate) fn lasts(&mut self, claim: &Claim) -> Result<bool, CommandError> {
+    pub(crate) fn lasts(&mut self, claim: &Claim) -> Outcome<bool> {
         let end_ms = self.end_ms(claim)?;
         self.scope.sees(end_ms.map(|ms| Deadline::new(ms, false)))
     }
 
     /// The names that have claims.
-    pub(crate) fn names(&mut self) -> Result<Vec<Vec<u8>>, CommandError> {
+    pub(crate) fn names(&mut self) -> Outcome<Vec<Vec<u8>>> {
         // A read leaves it to the log to say who is left of those whose time may be up.
         let first_due = self.first_of(DEADLINES)?.map(|(_, ms)| Deadline::new(ms, false));
         self.scope.sees(first_due)?;
@@ -260,7 +242,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Admits those whose turn it is, and leaves to later batches what is too much for one step.
-    fn serve_pending(&mut self) -> Result<(), CommandError> {
+    fn serve_pending(&mut self) -> Outcome {
         while let Some(name) = self.pending.pop_first() {
             // Or a batch of many steps at one name would do it all.
             if self.ranking(&[POSTPONED], |names| names.score(&name))?.is_some() {
@@ -277,7 +259,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Goes on with that, at the names that have waited longest.
-    fn serve_postponed(&mut self) -> Result<(), CommandError> {
+    fn serve_postponed(&mut self) -> Outcome {
         while self.work < ADMISSION_WORK_MAX
             && let Some((name, _)) = self.first_of(POSTPONED)?
         {
@@ -289,7 +271,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Admits the claim that is first in line at a name, if it is its turn; says whether it was.
-    fn admit_next(&mut self, name: &[u8]) -> Result<bool, CommandError> {
+    fn admit_next(&mut self, name: &[u8]) -> Outcome<bool> {
         let Some(number) = self.first_waiting(name)? else { return Ok(false) };
         let Some(mut claim) = self.claim(number)? else { return Ok(false) };
         if !self.is_compatible(name, claim.permits)? {
@@ -312,7 +294,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Whether there is room at a name, beside those that are admitted.
-    fn is_compatible(&mut self, name: &[u8], permits: u32) -> Result<bool, CommandError> {
+    fn is_compatible(&mut self, name: &[u8], permits: u32) -> Outcome<bool> {
         let admitted = |line: &SortedSet<'_>| {
             let count = line.before_score(|score| score < 0.0);
             line.iter_from(0).next().filter(|_| count > 0).map(|(_, it)| (count, number_of(it)))
@@ -322,7 +304,7 @@ impl<'a> Locks<'_, 'a> {
         Ok(has_room && self.claim(first)?.is_some_and(|claim| claim.permits == permits))
     }
 
-    fn first_waiting(&mut self, name: &[u8]) -> Result<Option<u64>, CommandError> {
+    fn first_waiting(&mut self, name: &[u8]) -> Outcome<Option<u64>> {
         self.line(name, |line| {
             let first = line.iter_from(line.before_score(|score| score < 0.0)).next();
             first.map(|(_, score)| number_of(score))
@@ -330,7 +312,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Takes a claim out of its lines.
-    fn leave(&mut self, number: u64, claim: &Claim, word: &str) -> Result<(), CommandError> {
+    fn leave(&mut self, number: u64, claim: &Claim, word: &str) -> Outcome {
         self.forget(number, claim)?;
         for name in &claim.names {
             self.stand(name, &claim.owner, None)?;
@@ -347,7 +329,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Removes what is kept under the number of a claim.
-    fn forget(&mut self, number: u64, claim: &Claim) -> Result<(), CommandError> {
+    fn forget(&mut self, number: u64, claim: &Claim) -> Outcome {
         let key = numbered(CLAIM, number);
         self.scope.remove(self.scope.key(&key));
         if claim.missing.is_some() {
@@ -358,12 +340,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Gives an owner a place in the line of a name, by a number and as admitted or not, or none.
-    fn stand(
-        &mut self,
-        name: &[u8],
-        owner: &[u8],
-        place: Option<(u64, bool)>,
-    ) -> Result<(), CommandError> {
+    fn stand(&mut self, name: &[u8], owner: &[u8], place: Option<(u64, bool)>) -> Outcome {
         let score =
             place.map(|(it, is_admitted)| if is_admitted { -(it as f64) } else { it as f64 });
         self.rank(&line_of(name), owner, score)
@@ -394,7 +371,7 @@ impl<'a> Locks<'_, 'a> {
     ///
     /// Numbers keep the lead of a date that was ahead once. If they only counted on from there,
     /// they would say nothing of time, and a restore would give the same ones again.
-    fn next_number(&mut self) -> Result<u64, CommandError> {
+    fn next_number(&mut self) -> Outcome<u64> {
         /// A clock that shows the next century is wrong, and must leave numbers of 53 bits.
         const BELIEVED: u64 = 1 << 52;
         let (mut counters, clock) = (self.counters()?, self.scope.moment.log);
@@ -410,18 +387,18 @@ impl<'a> Locks<'_, 'a> {
         Ok(counters.last_number)
     }
 
-    fn count_waiting(&mut self, more: usize, fewer: usize) -> Result<(), CommandError> {
+    fn count_waiting(&mut self, more: usize, fewer: usize) -> Outcome {
         let mut counters = self.counters()?;
         counters.waiting = (counters.waiting + more as u64).saturating_sub(fewer as u64);
         self.put(&[COUNTERS], &counters);
         Ok(())
     }
 
-    fn counters(&mut self) -> Result<Counters, CommandError> {
+    fn counters(&mut self) -> Outcome<Counters> {
         Ok(self.get(&[COUNTERS])?.unwrap_or_default())
     }
 
-    fn expire(&mut self, mut most: usize) -> Result<(), CommandError> {
+    fn expire(&mut self, mut most: usize) -> Outcome {
         while most > 0
             && let Some((key, ms)) = self.first_of(DEADLINES)?
             && self.scope.moment.log.is_due(Deadline::new(ms, false))
@@ -439,7 +416,7 @@ impl<'a> Locks<'_, 'a> {
         Ok(())
     }
 
-    fn summary(&mut self) -> Result<LockSummary, CommandError> {
+    fn summary(&mut self) -> Outcome<LockSummary> {
         let firsts = [self.first_of(DEADLINES)?, self.first_of(POSTPONED)?].into_iter().flatten();
         let first_due_us = firsts.map(|(_, ms)| ms.saturating_mul(MICROSECONDS)).min();
         Ok(LockSummary { first_due_us, waiting: self.counters()?.waiting })

@@ -19,7 +19,7 @@ use warlock_resp::mutant;
 
 use self::guard::Guard;
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
-use crate::base::error::{CommandError, TOO_MUCH};
+use crate::base::error::{CommandError, Outcome, TOO_MUCH};
 use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
 use crate::base::placement::{Hasher, Key, ODD, Order};
 use crate::keyspace::events::Notification;
@@ -185,7 +185,7 @@ impl<'a> Scope<'a> {
     }
 
     /// How many keys are there.
-    pub(crate) fn keys(&self) -> Result<u64, CommandError> {
+    pub(crate) fn keys(&self) -> Outcome<u64> {
         if self.is_outside_log() {
             let keys = self.shared.keys(self.table);
             let is_due = self.moment.now.log_time_us >= self.shared.first_due_us(self.table);
@@ -206,7 +206,7 @@ impl<'a> Scope<'a> {
 
     /// The item of `key`, if it is there.
     #[inline]
-    pub(crate) fn get(&mut self, key: Key<'_>) -> Result<Option<&Item>, CommandError> {
+    pub(crate) fn get(&mut self, key: Key<'_>) -> Outcome<Option<&Item>> {
         let shard = self.lock(self.hasher.shard(key.hash))?;
         let item = match self.locks[shard].1.tables[self.table].find(self.hasher, key) {
             Some(Cow::Borrowed(item)) => item,
@@ -226,20 +226,14 @@ impl<'a> Scope<'a> {
 
     /// What `key` holds, if it is there; an error if that is of another type.
     #[inline]
-    pub(crate) fn view<'s, V: View<'s>>(
-        &'s mut self,
-        key: Key<'_>,
-    ) -> Result<Option<V>, CommandError> {
+    pub(crate) fn view<'s, V: View<'s>>(&'s mut self, key: Key<'_>) -> Outcome<Option<V>> {
         let (hasher, log) = (self.hasher, self.moment.log);
         let item = self.of_kind(key, V::NEW.kind())?;
         Ok(item.map(|item| V::of(item.encoding(), item.value(), hasher).at(log)))
     }
 
     /// The same for who needs it for longer than it is locked. What is large costs no more.
-    pub(crate) fn copy<V: View<'static>>(
-        &mut self,
-        key: Key<'_>,
-    ) -> Result<Option<V>, CommandError> {
+    pub(crate) fn copy<V: View<'static>>(&mut self, key: Key<'_>) -> Outcome<Option<V>> {
         let (hasher, log) = (self.hasher, self.moment.log);
         let item = self.of_kind(key, V::NEW.kind())?;
         Ok(item.map(|item| V::of(item.encoding(), item.value().into_owned(), hasher).at(log)))
@@ -247,17 +241,13 @@ impl<'a> Scope<'a> {
 
     /// The string that `key` holds, if it is there.
     #[inline]
-    pub(crate) fn string(&mut self, key: Key<'_>) -> Result<Option<Text<'_>>, CommandError> {
+    pub(crate) fn string(&mut self, key: Key<'_>) -> Outcome<Option<Text<'_>>> {
         self.view(key)
     }
 
     /// The item of `key`, if it is there; an error if it is of another type.
     #[inline]
-    pub(crate) fn of_kind(
-        &mut self,
-        key: Key<'_>,
-        kind: Kind,
-    ) -> Result<Option<&Item>, CommandError> {
+    pub(crate) fn of_kind(&mut self, key: Key<'_>, kind: Kind) -> Outcome<Option<&Item>> {
         match self.get(key)? {
             Some(item) if item.kind() != kind => Err(CommandError::WrongType),
             item => Ok(item),
@@ -266,7 +256,7 @@ impl<'a> Scope<'a> {
 
     /// Has a command hold up nobody any more, once it has copies of all that it needs. Nobody but
     /// the applier changes anything meanwhile.
-    pub(crate) fn release(&mut self) -> Result<(), CommandError> {
+    pub(crate) fn release(&mut self) -> Outcome {
         if !self.is_consistent() {
             return Err(CommandError::Contended(self.first_lock()));
         }
@@ -278,7 +268,7 @@ impl<'a> Scope<'a> {
 
     /// Takes into account that the command is about to look at so many elements, or does what costs
     /// as much. That depends on the state and the words only, so all replicas refuse the same.
-    pub(crate) fn work(&mut self, amount: u64) -> Result<(), CommandError> {
+    pub(crate) fn work(&mut self, amount: u64) -> Outcome {
         self.note_work(amount);
         if self.is_exhausted() && !mutant!(AnyAmountOfWork) {
             return Err(TOO_MUCH);
@@ -293,12 +283,12 @@ impl<'a> Scope<'a> {
         &mut self,
         mut elements: impl Iterator<Item = &'e [u8]>,
         each: u64,
-    ) -> Result<(), CommandError> {
+    ) -> Outcome {
         elements.try_for_each(|element| self.work(each.max(element.len() as u64 / ELEMENT_BYTES)))
     }
 
     /// A reader is about to hold up the applier.
-    fn take_long(&self) -> Result<(), CommandError> {
+    fn take_long(&self) -> Outcome {
         let is_announced = self.may_take_long || !self.is_outside_log();
         if is_announced { Ok(()) } else { Err(CommandError::Long) }
     }
@@ -351,7 +341,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether a key with this deadline is there.
-    pub(crate) fn sees(&self, deadline: Option<Deadline>) -> Result<bool, CommandError> {
+    pub(crate) fn sees(&self, deadline: Option<Deadline>) -> Outcome<bool> {
         match self.moment.presence(deadline) {
             Presence::Absent => Ok(false),
             Presence::Undecided => Err(CommandError::Undecided),
@@ -364,12 +354,12 @@ impl<'a> Scope<'a> {
     }
 
     /// The deadline of `key`, if it is there and has one.
-    pub(crate) fn deadline(&mut self, key: Key<'_>) -> Result<Option<Deadline>, CommandError> {
+    pub(crate) fn deadline(&mut self, key: Key<'_>) -> Outcome<Option<Deadline>> {
         Ok(self.get(key)?.and_then(Item::deadline))
     }
 
     /// Locks every shard, which takes a while also if there is nothing in them.
-    pub(crate) fn lock_all(&mut self) -> Result<(), CommandError> {
+    pub(crate) fn lock_all(&mut self) -> Outcome {
         self.take_long()?;
         self.note_work(self.shared.shards() as u64);
         (0..self.shared.shards()).try_for_each(|shard| self.lock(shard).map(|_| ()))
@@ -377,7 +367,7 @@ impl<'a> Scope<'a> {
 
     /// All keys, there or due, in the order of their bytes, if the backend has them so. None comes
     /// or goes for the rest of the command.
-    pub(crate) fn index(&mut self) -> Result<Option<Tree>, CommandError> {
+    pub(crate) fn index(&mut self) -> Outcome<Option<Tree>> {
         if !self.shared.has_index {
             return Ok(None);
         }
@@ -441,7 +431,7 @@ impl<'a> Scope<'a> {
 
     /// Locks a shard, unless it is locked; says where the lock is.
     #[inline]
-    pub(crate) fn lock(&mut self, shard: usize) -> Result<usize, CommandError> {
+    pub(crate) fn lock(&mut self, shard: usize) -> Outcome<usize> {
         // Most commands touch one shard.
         let guard = match (&self.locks[..], &self.role) {
             ([(only, _)], _) if *only == shard => return Ok(0),
@@ -453,7 +443,7 @@ impl<'a> Scope<'a> {
         Ok(0)
     }
 
-    fn lock_another(&mut self, shard: usize) -> Result<usize, CommandError> {
+    fn lock_another(&mut self, shard: usize) -> Outcome<usize> {
         let place = match self.locks.binary_search_by_key(&shard, |(locked, _)| *locked) {
             Ok(place) => return Ok(place),
             Err(place) => place,

@@ -10,7 +10,7 @@ use std::mem;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::base::error::CommandError;
+use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
 use crate::commands::executor::Executor;
 use crate::commands::proxy::{self, Rewritten};
@@ -187,7 +187,7 @@ impl Pipeline {
         run: &mut Run,
         (spec, request): (&CommandSpec, &Request<'_>),
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<(), CommandError> {
+    ) -> Outcome {
         let outcome = match run.calls.pop_front().expect("each command of a run has a call") {
             Call::Sent { index, is_probed } => {
                 if spec.class == Class::Write {

@@ -6,7 +6,7 @@
 use warlock_resp::{ReplyWriter, mutant};
 
 use super::blocked::{Wait, wake};
-use crate::base::error::CommandError;
+use crate::base::error::Outcome;
 use crate::base::limits::LOCKS;
 use crate::features::locks::{EXPIRED, Locks, NO_SESSION, WHOLE};
 use crate::keyspace::Keyspace;
@@ -44,7 +44,7 @@ fn outcome(
     client: Client,
     number: u64,
     session: Option<u64>,
-) -> Result<Option<Result<u64, &'static str>>, CommandError> {
+) -> Outcome<Option<Result<u64, &'static str>>> {
     if let Some(id) = session
         && locks.session(id)?.is_none()
         && !mutant!(DeadWaiterGranted)

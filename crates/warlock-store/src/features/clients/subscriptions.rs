@@ -8,7 +8,7 @@ use std::sync::Arc;
 use warlock_resp::mutant;
 
 use super::{enter, put_record, tell};
-use crate::base::error::CommandError;
+use crate::base::error::Outcome;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::clients::{Client, SUBSCRIPTION};
 use crate::keyspace::events::Event;
@@ -22,7 +22,7 @@ pub(crate) fn publish(
     topic: Topic,
     channel: &[u8],
     message: &[u8],
-) -> Result<u64, CommandError> {
+) -> Outcome<u64> {
     let tries_patterns = topic == Topic::Channel;
     if tries_patterns {
         scope.work(scope.state().clients.topics.cost(channel.len()))?;

@@ -5,33 +5,24 @@ use wincode::config::DefaultConfig;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::{DEADLINES, LINE, Locks};
-use crate::base::error::CommandError;
+use crate::base::error::Outcome;
 use crate::value::sorted::SortedSet;
 
 impl Locks<'_, '_> {
     /// The member of a sorted set that has the earliest time, with that.
-    pub(super) fn first_of(&mut self, set: u8) -> Result<Option<(Vec<u8>, u64)>, CommandError> {
+    pub(super) fn first_of(&mut self, set: u8) -> Outcome<Option<(Vec<u8>, u64)>> {
         self.ranking(&[set], |all| {
             all.iter_from(0).next().map(|it| (it.0.to_vec(), number_of(it.1)))
         })
     }
 
     /// Says when the claim or session with this key ends.
-    pub(super) fn schedule(
-        &mut self,
-        key: &[u8],
-        deadline_ms: Option<u64>,
-    ) -> Result<(), CommandError> {
+    pub(super) fn schedule(&mut self, key: &[u8], deadline_ms: Option<u64>) -> Outcome {
         self.rank(&[DEADLINES], key, deadline_ms.map(|ms| ms as f64))
     }
 
     /// Gives a member of a sorted set a score, or removes it.
-    pub(super) fn rank(
-        &mut self,
-        key: &[u8],
-        member: &[u8],
-        score: Option<f64>,
-    ) -> Result<(), CommandError> {
+    pub(super) fn rank(&mut self, key: &[u8], member: &[u8], score: Option<f64>) -> Outcome {
         self.note_item(key.len() + member.len());
         self.scope.edit(self.scope.key(key), |set: &mut SortedSet<'_>| {
             match score {
@@ -46,7 +37,7 @@ impl Locks<'_, '_> {
         &mut self,
         name: &[u8],
         look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
-    ) -> Result<Option<T>, CommandError> {
+    ) -> Outcome<Option<T>> {
         self.ranking(&line_of(name), look)
     }
 
@@ -54,13 +45,13 @@ impl Locks<'_, '_> {
         &mut self,
         key: &[u8],
         look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
-    ) -> Result<Option<T>, CommandError> {
+    ) -> Outcome<Option<T>> {
         self.note_item(key.len());
         Ok(self.scope.view::<SortedSet<'_>>(self.scope.key(key))?.as_ref().and_then(look))
     }
 
     /// What follows the first byte in the keys of one kind, in ascending order.
-    pub(super) fn keys_of(&mut self, kind: u8) -> Result<Vec<Vec<u8>>, CommandError> {
+    pub(super) fn keys_of(&mut self, kind: u8) -> Outcome<Vec<Vec<u8>>> {
         self.scope.lock_all()?;
         let items = self.scope.all_items();
         let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
@@ -72,7 +63,7 @@ impl Locks<'_, '_> {
         Ok(keys)
     }
 
-    pub(super) fn get<T>(&mut self, key: &[u8]) -> Result<Option<T>, CommandError>
+    pub(super) fn get<T>(&mut self, key: &[u8]) -> Outcome<Option<T>>
     where
         T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
     {

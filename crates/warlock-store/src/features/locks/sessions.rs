@@ -10,7 +10,7 @@ use wincode::{SchemaRead, SchemaWrite};
 use super::records::{number_of, numbered};
 use super::{Claim, Locks};
 use crate::base::deadline::Deadline;
-use crate::base::error::CommandError;
+use crate::base::error::Outcome;
 use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, LOCKS};
 use crate::features::shadows;
 use crate::keyspace::events::Notification;
@@ -40,14 +40,14 @@ impl Session {
 
 impl Locks<'_, '_> {
     /// Begins a session; gives its number.
-    pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Result<u64, CommandError> {
+    pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Outcome<u64> {
         let (id, since_ms) = (self.next_number()?, self.scope.now_ms());
         let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0 };
         self.renew(id, session).map(|()| id)
     }
 
     /// Has a session last for its whole time to live from now.
-    pub(crate) fn renew(&mut self, id: u64, mut session: Session) -> Result<(), CommandError> {
+    pub(crate) fn renew(&mut self, id: u64, mut session: Session) -> Outcome {
         session.deadline_ms = self.scope.now_ms() + session.ttl_ms;
         self.put(&numbered(SESSION, id), &session);
         self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
@@ -55,12 +55,7 @@ impl Locks<'_, '_> {
 
     /// Takes a session apart, as far as `most` keys and claims go. Its keys go first: who gets one
     /// of its locks finds none of them.
-    pub(crate) fn dissolve(
-        &mut self,
-        id: u64,
-        word: &str,
-        most: &mut usize,
-    ) -> Result<(), CommandError> {
+    pub(crate) fn dissolve(&mut self, id: u64, word: &str, most: &mut usize) -> Outcome {
         let key = numbered(SESSION, id);
         if let Some(session) = self.session_record(id)? {
             // None of its claims is granted from here on.
@@ -91,36 +86,31 @@ impl Locks<'_, '_> {
     }
 
     /// The session with this number, unless it is over.
-    pub(crate) fn session(&mut self, id: u64) -> Result<Option<Session>, CommandError> {
+    pub(crate) fn session(&mut self, id: u64) -> Outcome<Option<Session>> {
         let Some(session) = self.session_record(id)? else { return Ok(None) };
         Ok(self.scope.sees(Some(Deadline::new(session.deadline_ms, false)))?.then_some(session))
     }
 
     /// The numbers of all sessions, also of those that are over and not removed yet.
-    pub(crate) fn sessions(&mut self) -> Result<Vec<u64>, CommandError> {
+    pub(crate) fn sessions(&mut self) -> Outcome<Vec<u64>> {
         let keys = self.keys_of(SESSION)?.into_iter();
         Ok(keys.filter_map(|key| key.try_into().ok()).map(u64::from_be_bytes).collect())
     }
 
     /// The numbers of the first claims of a session.
-    pub(crate) fn claims_of(&mut self, id: u64, most: usize) -> Result<Vec<u64>, CommandError> {
+    pub(crate) fn claims_of(&mut self, id: u64, most: usize) -> Outcome<Vec<u64>> {
         let numbers = self.ranking(&numbered(BELONGINGS, id), |claims| {
             Some(claims.iter_from(0).take(most).map(|(_, score)| number_of(score)).collect())
         });
         Ok(numbers?.unwrap_or_default())
     }
 
-    pub(crate) fn session_record(&mut self, id: u64) -> Result<Option<Session>, CommandError> {
+    pub(crate) fn session_record(&mut self, id: u64) -> Outcome<Option<Session>> {
         self.get(&numbered(SESSION, id))
     }
 
     /// Has the session of a claim know of it under this number, or no more.
-    pub(super) fn belong(
-        &mut self,
-        claim: &Claim,
-        number: u64,
-        does: bool,
-    ) -> Result<(), CommandError> {
+    pub(super) fn belong(&mut self, claim: &Claim, number: u64, does: bool) -> Outcome {
         let Some(id) = claim.session else { return Ok(()) };
         self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), does.then_some(number as f64))
     }

@@ -7,7 +7,7 @@ use warlock_resp::mutant;
 
 use super::{Role, Scope, WRITER};
 use crate::base::deadline::Deadline;
-use crate::base::error::CommandError;
+use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, TABLES};
 use crate::base::placement::Key;
 use crate::keyspace::events::{Event, Notification};
@@ -78,8 +78,8 @@ impl Scope<'_> {
     pub(crate) fn edit<V: View<'static>, T>(
         &mut self,
         key: Key<'_>,
-        edit: impl FnOnce(&mut V) -> Result<T, CommandError>,
-    ) -> Result<T, CommandError> {
+        edit: impl FnOnce(&mut V) -> Outcome<T>,
+    ) -> Outcome<T> {
         let (hasher, clock) = (self.hasher, self.moment.log);
         let (mut result, mut is_empty, mut moved) = (None, false, 0);
         let change = self.change(key, |old| {
