@@ -101,7 +101,6 @@ impl LongDouble {
 
     /// As Redis shows it: 17 digits after the point, without trailing zeros, never an exponent.
     pub(crate) fn to_decimal(self) -> String {
-        let sign = if self.negative { "-" } else { "" };
         let text = if self.exponent >= 0 {
             let integer = Natural::from(self.mantissa).shifted_left(self.exponent.unsigned_abs());
             integer.to_decimal()
@@ -112,10 +111,7 @@ impl LongDouble {
             let text = format!("{integer}.{fraction:0width$}", width = DIGITS);
             text.trim_end_matches('0').trim_end_matches('.').to_owned()
         };
-        if text == "0" {
-            return text;
-        }
-        format!("{sign}{text}")
+        if self.negative && text != "0" { format!("-{text}") } else { text }
     }
 
     /// The quotient rounded to 64 bits, ties to even. Neither number is zero.
@@ -149,11 +145,10 @@ impl LongDouble {
             return Some(Self::ZERO);
         }
         let excess = MANTISSA_BITS - i32::try_from(value.leading_zeros()).expect("at most 128");
-        let (mut mantissa, mut exponent) = if excess > 0 {
-            let rounded = shift_right_even(value, excess.unsigned_abs());
-            (rounded, exponent + excess)
-        } else {
-            (value << excess.unsigned_abs(), exponent + excess)
+        let mut exponent = exponent + excess;
+        let mut mantissa = match excess > 0 {
+            true => shift_right_even(value, excess.unsigned_abs()),
+            false => value << excess.unsigned_abs(),
         };
         if mantissa > u128::from(u64::MAX) {
             mantissa >>= 1;
@@ -178,11 +173,7 @@ struct Decimal {
 
 impl Decimal {
     fn parse(text: &[u8]) -> Option<Self> {
-        let (negative, text) = match text {
-            [b'-', rest @ ..] => (true, rest),
-            [b'+', rest @ ..] => (false, rest),
-            rest => (false, rest),
-        };
+        let (negative, text) = split_sign(text);
         let end = text.iter().position(|byte| matches!(byte, b'e' | b'E'));
         let (number, exponent) = text.split_at(end.unwrap_or(text.len()));
         let mut exponent = match exponent {
@@ -200,11 +191,8 @@ impl Decimal {
         // As many digits at once as fit into a limb.
         let (mut power, mut group) = (1, 0);
         for byte in integer.iter().chain(fraction) {
-            let digit = byte.wrapping_sub(b'0');
-            if digit > 9 {
-                return None;
-            }
-            (power, group) = (power * 10, group * 10 + u32::from(digit));
+            let digit = char::from(*byte).to_digit(10)?;
+            (power, group) = (power * 10, group * 10 + digit);
             if u64::from(power) == GROUP {
                 digits.times_small_plus(power, group);
                 (power, group) = (1, 0);
@@ -222,24 +210,23 @@ impl Decimal {
     }
 }
 
-fn parse_exponent(text: &[u8]) -> Option<i64> {
-    let (negative, digits) = match text {
+/// Returns whether a number is negative, and its text without the sign.
+fn split_sign(text: &[u8]) -> (bool, &[u8]) {
+    match text {
         [b'-', rest @ ..] => (true, rest),
         [b'+', rest @ ..] => (false, rest),
         rest => (false, rest),
-    };
-    if digits.is_empty() {
+    }
+}
+
+fn parse_exponent(text: &[u8]) -> Option<i64> {
+    let (negative, digits) = split_sign(text);
+    if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }
-    let mut exponent: i64 = 0;
-    for byte in digits {
-        let digit = byte.wrapping_sub(b'0');
-        if digit > 9 {
-            return None;
-        }
-        // Far beyond every range already; stays far beyond when the digits are counted in.
-        exponent = (exponent * 10 + i64::from(digit)).min(EXPONENT_CEILING);
-    }
+    // The ceiling is far beyond every range, also when the digits are counted in.
+    let append = |sum: i64, digit: &u8| (sum * 10 + i64::from(digit - b'0')).min(EXPONENT_CEILING);
+    let exponent = digits.iter().fold(0, append);
     Some(if negative { -exponent } else { exponent })
 }
 
@@ -249,9 +236,7 @@ struct Natural(Vec<u32>);
 
 impl From<u64> for Natural {
     fn from(value: u64) -> Self {
-        let mut natural = Self(vec![low(value), low(value >> LIMB_BITS)]);
-        natural.trim();
-        natural
+        Self::trimmed(vec![low(value), low(value >> LIMB_BITS)])
     }
 }
 
@@ -273,6 +258,7 @@ impl Natural {
         self.0.len() * LIMB_BITS as usize - top
     }
 
+    /// Multiplies by `factor`, which is not 0, and adds `addend`.
     fn times_small_plus(&mut self, factor: u32, addend: u32) {
         let mut carry = u64::from(addend);
         for limb in &mut self.0 {
@@ -280,8 +266,9 @@ impl Natural {
             *limb = low(carry);
             carry >>= LIMB_BITS;
         }
-        self.0.push(low(carry));
-        self.trim();
+        if carry > 0 {
+            self.0.push(low(carry));
+        }
     }
 
     fn times(&self, other: &Self) -> Self {
@@ -295,9 +282,7 @@ impl Natural {
             }
             product[shift + self.0.len()] = low(carry);
         }
-        let mut product = Self(product);
-        product.trim();
-        product
+        Self::trimmed(product)
     }
 
     /// The difference, unless it is negative.
@@ -314,9 +299,7 @@ impl Natural {
             *limb = value;
             borrow = u32::from(first || second);
         }
-        let mut difference = Self(difference);
-        difference.trim();
-        (borrow == 0).then_some(difference)
+        (borrow == 0).then(|| Self::trimmed(difference))
     }
 
     fn shifted_left(&self, bits: u32) -> Self {
@@ -329,9 +312,7 @@ impl Natural {
             carry >>= LIMB_BITS;
         }
         shifted.push(low(carry));
-        let mut shifted = Self(shifted);
-        shifted.trim();
-        shifted
+        Self::trimmed(shifted)
     }
 
     fn to_decimal(&self) -> String {
@@ -353,10 +334,12 @@ impl Natural {
         text
     }
 
-    fn trim(&mut self) {
-        while self.0.last() == Some(&0) {
-            self.0.pop();
+    /// The number with these limbs, without their leading zeros.
+    fn trimmed(mut limbs: Vec<u32>) -> Self {
+        while limbs.last() == Some(&0) {
+            limbs.pop();
         }
+        Self(limbs)
     }
 }
 
@@ -370,9 +353,7 @@ fn shift_right_sticky(value: u128, bits: u32) -> u128 {
 
 /// Divides by `2^bits`, rounding to the nearest integer, ties to even.
 fn shift_right_even(value: u128, bits: u32) -> u128 {
-    let Some(shifted) = value.checked_shr(bits) else {
-        return 0;
-    };
+    let Some(shifted) = value.checked_shr(bits) else { return 0 };
     if bits == 0 {
         return shifted;
     }

@@ -91,14 +91,8 @@ impl Pattern {
         if !self.head.is_start_of(text) || !tail.is_start_of(end) {
             return false;
         }
-        let mut rest = between;
-        self.middle.iter().all(|stretch| match stretch.find(rest) {
-            Some(place) => {
-                rest = &rest[place + stretch.length()..];
-                true
-            }
-            None => false,
-        })
+        let mut middle = self.middle.iter();
+        middle.try_fold(between, |rest, it| Some(&rest[it.find(rest)? + it.length()..])).is_some()
     }
 }
 
@@ -174,34 +168,20 @@ impl Element {
             rest => (false, rest),
         };
         let mut taken = [0u64; 4];
-        let mut take = |first: u8, last: u8| {
+        loop {
+            let (first, last, after) = match rest {
+                [] | [b']', ..] => break,
+                [b'\\', escaped, after @ ..] => (*escaped, *escaped, after),
+                [first, b'-', last, after @ ..] => (*first, *last, after),
+                [literal, after @ ..] => (*literal, *literal, after),
+            };
             for byte in first.min(last)..=first.max(last) {
                 taken[usize::from(byte / 64)] |= 1 << (byte % 64);
             }
-        };
-        loop {
-            rest = match rest {
-                [] => break,
-                [b']', after @ ..] => {
-                    rest = after;
-                    break;
-                }
-                [b'\\', escaped, after @ ..] => {
-                    take(*escaped, *escaped);
-                    after
-                }
-                [first, b'-', last, after @ ..] => {
-                    take(*first, *last);
-                    after
-                }
-                [literal, after @ ..] => {
-                    take(*literal, *literal);
-                    after
-                }
-            };
+            rest = after;
         }
         let taken = if negated { taken.map(|bits| !bits) } else { taken };
-        (Self::In(Box::new(taken)), rest)
+        (Self::In(Box::new(taken)), rest.strip_prefix(b"]").unwrap_or(rest))
     }
 
     /// The one that it stands for, if there is only one.

@@ -33,8 +33,7 @@ impl Hasher {
     }
 
     pub(crate) fn key(self, bytes: &[u8]) -> Key<'_> {
-        let hash = self.hash(bytes);
-        Key { bytes, hash }
+        Key { bytes, hash: self.hash(bytes) }
     }
 
     pub(crate) fn hash(self, key: &[u8]) -> u64 {

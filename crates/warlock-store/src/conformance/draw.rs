@@ -164,11 +164,7 @@ impl Draw {
         if spec.name.contains("lex") {
             return self.one(LEXICAL).as_bytes().to_vec();
         }
-        let own = match spec.group {
-            "bitmap" => "string",
-            "geo" => "geo",
-            group => group,
-        };
+        let own = if spec.group == "bitmap" { "string" } else { spec.group };
         let groups = ["string", "hash", "list", "set", "sorted-set", "stream"];
         let group = match own {
             "generic" => self.one(&groups),

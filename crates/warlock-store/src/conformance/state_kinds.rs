@@ -62,15 +62,11 @@ pub fn state_kinds_in(
     kinds.extend((state.order != Order::default()).then(|| SWAPPED.to_owned()));
     for (number, shard) in state.shards.iter().enumerate() {
         for (db, table) in shard.tables.iter().enumerate() {
-            let mut next = Some(0);
-            while let Some(page) = next.map(|from| table.page(state.hasher, number, from)) {
-                for (_, item) in &page.items {
-                    kinds.extend(match db < DATABASES {
-                        true => kinds_of_key(item),
-                        false => kinds_of_record(db, item, state.hasher),
-                    });
-                }
-                next = page.next;
+            for (_, item) in table.walk(state.hasher, number, 0) {
+                kinds.extend(match db < DATABASES {
+                    true => kinds_of_key(&item),
+                    false => kinds_of_record(db, &item, state.hasher),
+                });
             }
         }
     }

@@ -399,14 +399,7 @@ impl<'a> Scope<'a> {
     ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
         let lock = self.locks.binary_search_by_key(&shard, |(locked, _)| *locked);
         let table = &self.locks[lock.expect("the shard is locked")].1.tables[self.table];
-        let hasher = self.hasher;
-        let mut next = Some(if hasher.shard(from) == shard { from } else { 0 });
-        let pages = std::iter::from_fn(move || {
-            let page = table.page(hasher, shard, next?);
-            next = page.next;
-            Some(page.items)
-        });
-        pages.flatten()
+        table.walk(self.hasher, shard, if self.hasher.shard(from) == shard { from } else { 0 })
     }
 
     /// Whether all that was seen was there at one moment. Log time does not wait for readers: a

@@ -349,14 +349,8 @@ fn build_index(shards: &mut [Shard], hasher: Hasher, db: usize) {
     if shards[0].tables[db].index().is_none() {
         return;
     }
-    let mut items = Vec::new();
-    for (number, shard) in shards.iter().enumerate() {
-        let mut next = Some(0);
-        while let Some(page) = next.map(|from| shard.tables[db].page(hasher, number, from)) {
-            items.extend(page.items.into_iter().map(|(_, item)| item));
-            next = page.next;
-        }
-    }
+    let walks = (0..).zip(&*shards).map(|(number, shard)| shard.tables[db].walk(hasher, number, 0));
+    let items: Vec<_> = walks.flatten().map(|(_, item)| item).collect();
     let sorted = Tree::sorted(items.iter().map(|item| item.key()).collect());
     drop(items);
     if let Some(index) = shards[0].tables[db].index_mut() {

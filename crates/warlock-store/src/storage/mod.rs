@@ -115,6 +115,24 @@ pub(crate) trait Table: Debug + Send + Sync {
     }
 }
 
+impl dyn Table {
+    /// All items with a hash of at least `from`, page by page. The table belongs to `shard`.
+    pub(crate) fn walk(
+        &self,
+        hasher: Hasher,
+        shard: usize,
+        from: u64,
+    ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
+        let mut next = Some(from);
+        let pages = std::iter::from_fn(move || {
+            let page = self.page(hasher, shard, next?);
+            next = page.next;
+            Some(page.items)
+        });
+        pages.flatten()
+    }
+}
+
 /// A predicate that selects an item.
 pub(crate) type Test<'a> = &'a dyn Fn(&Item) -> bool;
 

@@ -33,11 +33,9 @@ impl<'a> Set<'a> {
     /// The set of these members, which are all different.
     pub(crate) fn collected(members: &[&[u8]], hasher: Hasher) -> Self {
         if members.len() as u64 <= INTEGERS_MAX {
-            let new = Self::of(Self::NEW, Value::EMPTY, hasher);
-            return members.iter().fold(new, |mut set, member| {
-                set.add(member);
-                set
-            });
+            let mut set = Self::of(Self::NEW, Value::EMPTY, hasher);
+            members.iter().for_each(|member| _ = set.add(member));
+            return set;
         }
         let members = members.iter().map(|member| (*member, []));
         Self { members: Fields::collected(members, hasher, false), encoding: Encoding::Set }

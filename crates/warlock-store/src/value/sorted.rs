@@ -167,13 +167,11 @@ const REBUILT_SHARE: u64 = 4;
 
 /// Makes a sorted set of members that are all different.
 pub(crate) fn collected(mut members: Vec<(Vec<u8>, f64)>, hasher: Hasher) -> SortedSet<'static> {
-    let new = SortedSet::of(SortedSet::NEW, Value::EMPTY, hasher);
     let is_small = |(member, _): &(Vec<u8>, f64)| member.len() <= SMALL_LENGTH_MAX;
     if members.len() as u64 <= SMALL_MEMBERS_MAX && members.iter().all(is_small) {
-        return members.into_iter().fold(new, |mut set, (member, score)| {
-            set.put(&member, score);
-            set
-        });
+        let mut set = SortedSet::of(SortedSet::NEW, Value::EMPTY, hasher);
+        members.iter().for_each(|(member, score)| _ = set.put(member, *score));
+        return set;
     }
     members.sort_unstable_by(|a, b| (score_key(a.1), &a.0).cmp(&(score_key(b.1), &b.0)));
     let mut by_score = Leaves::new(Sequence::Sorted);

@@ -285,13 +285,7 @@ impl Stream<'_> {
 /// Groups, their consumers, and what these have not confirmed.
 impl Stream<'_> {
     pub(crate) fn groups(&self) -> Vec<(&[u8], Group)> {
-        let groups = self.tree(GROUPS).iter_from(0).filter_map(|it| {
-            let (name, rest) = element(it)?;
-            Some((name, read_group(rest)))
-        });
-        let mut groups: Vec<_> = groups.collect();
-        groups.sort_unstable_by_key(|(name, _)| *name);
-        groups
+        by_name(self.tree(GROUPS).iter_from(0), read_group)
     }
 
     pub(crate) fn group(&self, name: &[u8]) -> Option<Group> {
@@ -299,7 +293,7 @@ impl Stream<'_> {
     }
 
     pub(crate) fn put_group(&mut self, name: &[u8], group: Group) {
-        let read = group.read.map_or(u64::MAX, |read| read);
+        let read = group.read.unwrap_or(u64::MAX);
         let rest = [&group.delivered.to_bytes()[..], &read.to_be_bytes()].concat();
         put(self.tree_mut(GROUPS), &names(&[name]), &rest);
     }
@@ -308,19 +302,15 @@ impl Stream<'_> {
     pub(crate) fn remove_group(&mut self, name: &[u8]) -> bool {
         let key = names(&[name]);
         let was_there = find(self.tree(GROUPS), &key).is_some();
-        (GROUPS..=HELD).for_each(|tree| remove_all(self.tree_mut(tree), &key));
+        for index in GROUPS..=HELD {
+            let tree = self.tree_mut(index);
+            tree.remove_range(range_of(tree, &key));
+        }
         was_there
     }
 
     pub(crate) fn consumers(&self, group: &[u8]) -> Vec<(&[u8], Consumer)> {
-        let prefix = names(&[group]);
-        let consumers = with_prefix(self.tree(CONSUMERS), &prefix).filter_map(|it| {
-            let (name, rest) = element(it)?;
-            Some((name, read_consumer(rest)))
-        });
-        let mut consumers: Vec<_> = consumers.collect();
-        consumers.sort_unstable_by_key(|(name, _)| *name);
-        consumers
+        by_name(with_prefix(self.tree(CONSUMERS), names(&[group]), &[]), read_consumer)
     }
 
     pub(crate) fn consumer(&self, group: &[u8], name: &[u8]) -> Option<Consumer> {
@@ -343,10 +333,7 @@ impl Stream<'_> {
 
     /// What nobody of a group has confirmed, from `id` on.
     pub(crate) fn pending(&self, group: &[u8], id: Id) -> impl Iterator<Item = (Id, Pending)> {
-        let prefix = names(&[group]);
-        let start = place(self.tree(PENDING), &[&prefix[..], &id.to_bytes()].concat());
-        let elements = self.tree(PENDING).iter_from(start);
-        elements.map_while(move |it| it.strip_prefix(&prefix[..])).map(|rest| {
+        with_prefix(self.tree(PENDING), names(&[group]), &id.to_bytes()).map(|rest| {
             let (id, rest) = Id::take(rest);
             (id, read_pending(rest))
         })
@@ -380,10 +367,8 @@ impl Stream<'_> {
 
     /// What a consumer has not confirmed, from `id` on.
     pub(crate) fn held(&self, group: &[u8], consumer: &[u8], id: Id) -> impl Iterator<Item = Id> {
-        let prefix = names(&[group, consumer]);
-        let start = place(self.tree(HELD), &[&prefix[..], &id.to_bytes()].concat());
-        let elements = self.tree(HELD).iter_from(start);
-        elements.map_while(move |it| it.strip_prefix(&prefix[..])).map(|rest| Id::take(rest).0)
+        let held = with_prefix(self.tree(HELD), names(&[group, consumer]), &id.to_bytes());
+        held.map(|rest| Id::take(rest).0)
     }
 
     /// Takes note that a consumer was given an entry, whoever had it before.
@@ -466,19 +451,26 @@ fn remove(tree: &mut Tree, key: &[u8]) -> bool {
     tree.delete(key, false)
 }
 
-/// What follows a prefix, in each element that has it.
-fn with_prefix<'t>(tree: &'t Tree, prefix: &[u8]) -> impl Iterator<Item = &'t [u8]> {
-    let prefix = prefix.to_vec();
-    tree.iter_from(place(tree, &prefix)).map_while(move |it| it.strip_prefix(&prefix[..]))
+/// What follows `prefix` in each element that has it, from the first where that is at least `from`.
+fn with_prefix<'t>(
+    tree: &'t Tree,
+    prefix: Vec<u8>,
+    from: &[u8],
+) -> impl Iterator<Item = &'t [u8]> + use<'t> {
+    let start = place(tree, &[&prefix, from].concat());
+    tree.iter_from(start).map_while(move |it| it.strip_prefix(&prefix[..]))
+}
+
+/// Decodes elements that begin with a name, and sorts them by it.
+fn by_name<'t, T>(all: impl Iterator<Item = &'t [u8]>, read: fn(&[u8]) -> T) -> Vec<(&'t [u8], T)> {
+    let mut all: Vec<_> = all.filter_map(element).map(|(name, rest)| (name, read(rest))).collect();
+    all.sort_unstable_by_key(|(name, _)| *name);
+    all
 }
 
 /// The positions of the elements that have a prefix.
 fn range_of(tree: &Tree, prefix: &[u8]) -> Range<u64> {
     place(tree, prefix)..tree.partition_point(|it| it < prefix || it.starts_with(prefix))
-}
-
-fn remove_all(tree: &mut Tree, prefix: &[u8]) {
-    tree.remove_range(range_of(tree, prefix));
 }
 
 /// Bytes of an id.

@@ -21,9 +21,10 @@ pub(crate) struct Text<'a>(Value<'a>);
 
 /// The value of a string with these bytes.
 pub(crate) fn value_of(bytes: &[u8]) -> Value<'_> {
-    if bytes.len() <= PACKED_MAX {
-        return Value::Packed(Cow::Borrowed(bytes));
-    }
+    if bytes.len() <= PACKED_MAX { Value::Packed(Cow::Borrowed(bytes)) } else { in_blocks(bytes) }
+}
+
+fn in_blocks(bytes: &[u8]) -> Value<'static> {
     let mut blocks = Leaves::new(Sequence::Given);
     bytes.chunks(BLOCK).for_each(|block| blocks.push(block));
     Value::Trees(Cow::Owned(vec![blocks.into_tree()]))
@@ -116,9 +117,7 @@ impl Text<'_> {
                 own[offset..offset + bytes.len()].copy_from_slice(bytes);
                 return;
             }
-            let mut blocks = Leaves::new(Sequence::Given);
-            own.chunks(BLOCK).for_each(|block| blocks.push(block));
-            self.0 = Value::Trees(Cow::Owned(vec![blocks.into_tree()]));
+            self.0 = in_blocks(own);
         }
         if let Value::Trees(trees) = &mut self.0
             && let Some(tree) = trees.to_mut().first_mut()
