@@ -29,7 +29,7 @@ impl Expression {
 }
 
 impl Compiler<'_> {
-    /// One expression, onto the stack; gives the variable that it is.
+    /// One expression, onto the stack; returns the variable that it is.
     pub(super) fn value(&mut self) -> Result<Option<Name>, SyntaxError> {
         self.operand(0)
     }
@@ -161,7 +161,7 @@ impl Compiler<'_> {
         Ok(Expression::OPEN)
     }
 
-    /// Expressions with one value each; says whether the last one could have others.
+    /// Expressions with one value each; returns whether the last one could have others.
     fn list(&mut self) -> Result<bool, SyntaxError> {
         loop {
             let is_open = self.element()?;
@@ -292,7 +292,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// The key of an entry in a table; says whether there is one.
+    /// The key of an entry in a table; returns whether there is one.
     fn key(&mut self) -> Result<bool, SyntaxError> {
         if self.takes("[")? {
             self.value()?;
@@ -309,7 +309,7 @@ impl Compiler<'_> {
         Ok(is_key)
     }
 
-    /// Brings the value of an expression onto the stack; gives the variable that it is.
+    /// Brings the value of an expression onto the stack; returns the variable that it is.
     fn push(&mut self, Expression { place, name }: Expression) -> Option<Name> {
         match place {
             Place::Stack | Place::Open => {}

@@ -455,7 +455,7 @@ fn changed(old: i128, field: &FieldStep) -> Option<i128> {
     })
 }
 
-/// Changes a field; gives the reply.
+/// Changes a field; returns the reply.
 fn change_field(string: &mut Text<'_>, field: &FieldStep) -> Option<i128> {
     let FieldStep { width, change, .. } = *field;
     let (whole, bytes, behind) = surroundings(Some(string), field);

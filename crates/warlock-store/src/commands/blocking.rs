@@ -29,19 +29,19 @@ impl<'s> Step<'s, '_, '_> {
         Ok(None)
     }
 
-    /// Whether others came first, whose node is in doubt.
+    /// Whether clients of an unconfirmed node are queued at `key` ahead of this client.
     pub(super) fn is_reserved(&self, key: Key<'_>, wanted: Wanted) -> bool {
         matches!(self.block_mode, BlockMode::Allowed)
             && self.scope.state().clients.blocked.has_queue(self.scope.db, key, wanted)
             && !mutant!(QueueJumped)
     }
 
-    /// Has the client wait for an element or a member at any of these keys.
+    /// Blocks the client until any of these keys has an element or a member.
     pub(super) fn wait_at(&mut self, names: &[&[u8]], wanted: Wanted, timeout_ms: u64) -> Outcome {
         self.block(Wait::new(wanted, names.iter().copied(), timeout_ms))
     }
 
-    /// Has the client wait. One that may not is told that there is nothing.
+    /// Blocks the client, or replies nil if the command may not block.
     pub(super) fn block(&mut self, wait: Wait) -> Outcome {
         match self.block_mode {
             BlockMode::Never => self.reply.null_array(),
@@ -58,7 +58,7 @@ impl<'s> Step<'s, '_, '_> {
     }
 }
 
-/// A timeout in seconds, as milliseconds. What is less than one does not become for ever.
+/// Converts a timeout in seconds to milliseconds. It rounds up, because 0 means no timeout.
 pub(super) fn parse_seconds(text: &[u8]) -> Outcome<u64> {
     let refusal = CommandError::refused("ERR timeout is not a float or out of range");
     let ms = (parse_double(text).ok_or(refusal)? * 1000.0).ceil();

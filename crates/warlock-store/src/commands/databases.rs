@@ -36,7 +36,7 @@ fn dbsize(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply_integer(i64::try_from(keys).unwrap_or(i64::MAX))
 }
 
-/// `ASYNC` and `SYNC` are accepted; both are atomic, and freeing the memory keeps nobody waiting.
+/// `ASYNC` and `SYNC` are accepted; both are atomic, and the memory is freed in the background.
 fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
     let mut args = step.args(1);
     let _ = args.takes("ASYNC") || args.takes("SYNC");

@@ -97,7 +97,7 @@ impl<'a> Expiry<'a> {
         Ok(deadline.filter(|deadline| !scope.moment.log.is_due(*deadline)))
     }
 
-    /// The same in milliseconds, in the past as well.
+    /// The deadline in milliseconds, even if it is in the past.
     pub(super) fn ms(&self, scope: &Scope<'_>) -> Outcome<i64> {
         let amount = parse_integer(self.amount)?;
         let factor = if self.unit == Unit::Seconds { MILLISECONDS } else { 1 };

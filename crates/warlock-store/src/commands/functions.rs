@@ -282,7 +282,7 @@ impl Libraries {
         Ok(library)
     }
 
-    /// Says whether there was such a library.
+    /// Returns whether there was such a library.
     fn remove(&mut self, name: &[u8]) -> bool {
         self.functions.retain(|_, function| function.library != name);
         self.sources.remove(name).is_some()

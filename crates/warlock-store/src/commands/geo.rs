@@ -364,7 +364,7 @@ struct Found {
 }
 
 impl<'a> Search<'a> {
-    /// The options that all commands have; says whether there was one.
+    /// The options that all commands have; returns whether there was one.
     fn option(&mut self, args: &mut Args<'a>) -> Outcome<bool> {
         match () {
             () if args.takes("WITHDIST") => self.with_distance = true,
@@ -529,7 +529,7 @@ fn search_circle(step: &mut Step<'_, '_, '_>, by_member: bool, may_store: bool) 
     let set = step.scope.copy::<SortedSet<'_>>(step.key(1))?;
     let (mut args, mut search) = (step.args(2), Search::default());
     match by_member {
-        // Without a set nobody looks at what stands there.
+        // Without a set, the member and the radius are not checked.
         true if set.is_none() => args = step.args(5),
         true => search.middle = place_of(set.as_ref(), args.next()?)?,
         false => search.middle = Some(Place::parse(&mut args)?),

@@ -103,7 +103,7 @@ fn hmset(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.ok()
 }
 
-/// Sets the fields that the request names; says how many are new.
+/// Sets the fields that the request names; returns how many are new.
 fn set_fields(step: &mut Step<'_, '_, '_>) -> Outcome<usize> {
     if !step.request.len().is_multiple_of(2) {
         return Err(CommandError::Arity);

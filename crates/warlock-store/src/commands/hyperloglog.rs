@@ -49,7 +49,7 @@ impl Registers {
         }
     }
 
-    /// Takes an element into account; says whether that changed anything.
+    /// Takes an element into account; returns whether that changed anything.
     fn add(&mut self, element: &[u8]) -> bool {
         let hash = murmur(element);
         let index = usize::try_from(hash & (REGISTERS as u64 - 1)).expect("14 bits");

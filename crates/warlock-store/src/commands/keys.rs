@@ -90,7 +90,7 @@ fn del(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.count(removed)
 }
 
-/// Counts a key as often as it is named. `TOUCH` does no more, as nobody knows when keys were used.
+/// Counts a key as often as it is named. `TOUCH` does the same: access times are not tracked.
 fn exists(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut present = 0;
     for key in step.keys(1) {

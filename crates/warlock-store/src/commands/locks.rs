@@ -64,7 +64,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("[pattern]"),
 ];
 
-/// What a claim does that cannot be granted at once; for so many milliseconds, or for ever if 0.
+/// How a claim waits if it cannot be granted at once. Timeouts are in milliseconds; 0 is none.
 #[derive(Clone, Copy, Debug)]
 enum Waiting {
     None,
@@ -121,7 +121,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
         }
         locks.end(number, &old, EXPIRED)?;
     }
-    // Not by the flag of the command: who only asks again needs no room.
+    // The command lacks the flag `denyoom`, because a repeated claim needs no room.
     if locks.scope.lacks_room() {
         return refuse(NO_ROOM);
     }
@@ -351,7 +351,7 @@ fn fenced(token: u64, holder: &str) -> CommandError {
     CommandError::Refused(format!("FENCED token {token} does not hold the lock; {holder}").into())
 }
 
-/// Those who hold a lock and those who wait for it, each with their numbers and in that order.
+/// The holders and the waiters of a lock, each list sorted by claim number.
 fn claims(locks: &mut Locks<'_, '_>, name: &[u8]) -> Outcome<[Vec<(u64, Claim)>; 2]> {
     let mut numbers = locks.numbers(name, usize::MAX)?;
     numbers.sort_unstable();

@@ -154,7 +154,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     /// Whether this replica may leave the command out: it is a read whose reply goes to no client
-    /// of this node. A read that may block is executed everywhere, as it changes who is blocked.
+    /// of this node. A read that may block is executed everywhere, as it may block its client.
     #[expect(clippy::disallowed_methods, reason = "false for every command that writes")]
     fn skips(&self, spec: &CommandSpec) -> bool {
         spec.class == Class::Read
@@ -298,9 +298,9 @@ pub(crate) fn look<'s>(
 /// Where a read has to be tried again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Retry {
-    /// Here, and this shard is to be locked first: nobody waits for it while holding others.
+    /// On this node, locking this shard first: a reader never waits while it holds a lock.
     From(usize),
-    /// Here, once nobody waits for it who must not.
+    /// On this node, after announcing a long read.
     Long,
     InLog,
 }

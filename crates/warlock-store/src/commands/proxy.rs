@@ -70,8 +70,8 @@ pub(crate) fn keys_changed<'r>(
     keys
 }
 
-/// Whether a write with this answer may have changed its keys. Who waits for a lock tries often,
-/// and must not spoil the `WATCH` of who releases it.
+/// Whether a write with this answer may have changed its keys. A client that polls a lock fails
+/// often, and must not spoil the `WATCH` of the client that releases it.
 pub(crate) fn may_have_changed(spec: &CommandSpec, request: &Request<'_>, answer: &[u8]) -> bool {
     const COUNTING: &str = "copy del expire expireat hdel hsetnx lrem move msetnx persist pexpire \
                             pexpireat pfadd renamenx sadd setnx smove srem unlink zrem";
@@ -146,7 +146,7 @@ fn string(reply: &[u8]) -> &[u8] {
 }
 
 impl Step<'_, '_, '_> {
-    /// Has the backing Redis execute its request, unless that was sent ahead, and replies.
+    /// Sends the request to the backing Redis, unless it was sent ahead, and replies.
     pub(crate) fn proxy(&mut self, spec: &CommandSpec) {
         let is_read = spec.class == Class::Read;
         let mut run = mem::take(&mut self.executor().pipeline.run);

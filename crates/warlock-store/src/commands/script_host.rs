@@ -165,7 +165,7 @@ impl Step<'_, '_, '_> {
         })
     }
 
-    /// Runs the top level of a library; gives the functions that it registers.
+    /// Runs the top level of a library; returns the functions that it registers.
     pub(crate) fn register(&mut self, chunk: &Arc<Chunk>) -> Outcome<Vec<Registered>> {
         let result = self.interpret(true, true, |interpreter, allowance, host, _| {
             interpreter.register(chunk, allowance, host)

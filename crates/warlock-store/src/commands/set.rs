@@ -60,7 +60,7 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
         Life::Unsaid | Life::Keep => None,
     };
     if options.looks_at_old() {
-        // Whatever the type, as long as nobody asks for the old string.
+        // The key may have any type, unless an option needs the old string.
         let is_there = step.scope.get(key)?.is_some();
         let old = if options.needs_string() { step.scope.string(key)? } else { None };
         if options.get {

@@ -95,7 +95,7 @@ impl<'a> Selection<'a> {
         Ok(Self { by, is_reversed, limit: None, with_scores: false, ends })
     }
 
-    /// The same with the options behind the ends. Those that choose what the ends are may stand
+    /// Reads the options behind the ends. Those that choose what the ends are may stand
     /// there only if the name of the command does not say it.
     fn with_options(mut self, mut args: Args<'a>, is_open: bool) -> Outcome<Self> {
         while !args.is_empty() {
@@ -125,7 +125,7 @@ impl<'a> Selection<'a> {
         Ok(self)
     }
 
-    /// What finds the range in a set: the ends are checked before anybody looks for the key.
+    /// Parses the two ends. They are checked before the key is looked up.
     fn parse(&self) -> Outcome<Ends<'a>> {
         let [first, last] = self.ends;
         let [min, max] = if self.is_reversed { [last, first] } else { [first, last] };

@@ -101,7 +101,7 @@ fn no_group_in(key: &[u8], group: &[u8]) -> String {
     format!("NOGROUP No such consumer group '{}' for key name '{}'", text(group), text(key))
 }
 
-/// What it costs to note who has an entry, in elements that one could look at instead.
+/// The work of recording one pending entry, in elements.
 fn given(group: &[u8], consumer: &[u8]) -> u64 {
     (Pending::bytes(group, consumer) as u64 / 16).max(16)
 }
@@ -329,7 +329,7 @@ fn reply_given(stream: Option<&Stream<'_>>, id: Id, reply: &mut ReplyWriter<'_>)
     }
 }
 
-/// Gives a consumer what nobody of its group has been given.
+/// Delivers the entries that are new to the group to one of its consumers.
 fn give_new(
     stream: &mut Stream<'_>,
     name: &[u8],
@@ -431,7 +431,7 @@ fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     Ok(())
 }
 
-/// How much waits for confirmation, from which to which id, and who has it.
+/// Replies the number of pending entries, their first and last id, and their consumers.
 fn summarise(stream: &Stream<'_>, group: &[u8], reply: &mut ReplyWriter<'_>) {
     let count = stream.pending_count(group, None);
     reply.array(4);
@@ -461,7 +461,7 @@ struct Claim {
     /// When the entries count as given, instead of now.
     delivered_ms: Option<i64>,
     count: Option<u64>,
-    /// Also what nobody has.
+    /// Also claim entries that are not pending.
     is_forced: bool,
     only_ids: bool,
     last: Id,
@@ -527,7 +527,7 @@ fn xclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
         for id in ids {
             let known = stream.pending_entry(group, id);
             if stream.get(id).is_none() {
-                // Nobody can process what was deleted.
+                // A deleted entry cannot be processed.
                 stream.confirm(group, id);
                 continue;
             }

@@ -190,7 +190,7 @@ impl Trim {
         Ok(self)
     }
 
-    /// Removes the first entries; says how many.
+    /// Removes the first entries; returns how many.
     fn run(self, stream: &mut Stream<'_>) -> u64 {
         let excess = match self.keep {
             Keep::Entries(most) => stream.len().saturating_sub(most),
@@ -290,7 +290,7 @@ impl Step<'_, '_, '_> {
     /// The date of the log, in milliseconds since the Unix epoch.
     pub(super) fn date_ms(&self) -> Outcome<u64> {
         let now = self.scope.moment.now;
-        // Whoever has just started may not know it.
+        // A node that has just started may not know the date.
         let is_known = now.log_time_us < u64::MAX;
         is_known.then(|| now.date_us() / MICROSECONDS).ok_or(CommandError::Undecided)
     }
@@ -345,7 +345,7 @@ fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
 pub(super) struct Reading<'a> {
     /// At most so many entries of each stream; all if 0.
     pub(super) count: usize,
-    /// For how long to wait if there is nothing, in milliseconds; 0 for ever.
+    /// For how long to wait if there is nothing, in milliseconds; 0 is no timeout.
     pub(super) timeout_ms: Option<u64>,
     pub(super) needs_no_confirmation: bool,
     pub(super) group: Option<(&'a [u8], &'a [u8])>,

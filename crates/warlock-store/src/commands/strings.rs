@@ -154,7 +154,7 @@ pub(super) fn part(start: i64, end: i64, length: usize) -> Range<usize> {
     if start < 0 && end < 0 && start > end { 0..0 } else { clamped_part(start, end, length) }
 }
 
-/// The same, where two positions before the first byte mean that one in any order.
+/// Like [`part`], but two positions before the first byte select that byte, in any order.
 pub(super) fn clamped_part(start: i64, end: i64, length: usize) -> Range<usize> {
     let range = positions(start, end, length as u64);
     // A last position before the first byte means the first byte.

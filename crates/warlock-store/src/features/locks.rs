@@ -118,7 +118,7 @@ impl<'a> Locks<'_, 'a> {
         scope.within(LOCKS, |scope| act(&mut Locks { scope, pending: BTreeSet::new(), work: 0 }))
     }
 
-    /// Grants a claim that has to wait for nobody; gives its token.
+    /// Grants a claim that has to wait for nobody; returns its token.
     pub(crate) fn take(&mut self, claim: &Claim) -> Outcome<Option<u64>> {
         for name in &claim.names {
             let is_queued = self.first_waiting(name)?.is_some() && !mutant!(LineJumped);
@@ -129,7 +129,7 @@ impl<'a> Locks<'_, 'a> {
         self.grant(None, claim.clone()).map(Some)
     }
 
-    /// Puts a claim that could not be [taken](Self::take) in line; gives its number.
+    /// Puts a claim that could not be [taken](Self::take) in line; returns its number.
     pub(crate) fn enqueue(&mut self, mut claim: Claim) -> Outcome<u64> {
         let (number, mut missing) = (self.next_number()?, 0);
         for name in &claim.names {
@@ -144,7 +144,7 @@ impl<'a> Locks<'_, 'a> {
         self.put_claim(number, &claim).map(|()| number)
     }
 
-    /// Grants a claim that is admitted everywhere, or a new one that would be; gives its token.
+    /// Grants a claim that is admitted everywhere, or a new one that would be; returns its token.
     pub(crate) fn grant(&mut self, number: Option<u64>, mut claim: Claim) -> Outcome<u64> {
         let token = match number {
             Some(number) if mutant!(TokenOfRequest) => number,
@@ -270,7 +270,7 @@ impl<'a> Locks<'_, 'a> {
         Ok(())
     }
 
-    /// Admits the claim that is first in line at a name, if it is its turn; says whether it was.
+    /// Admits the claim that is first in line at a name, if it is its turn; returns whether it was.
     fn admit_next(&mut self, name: &[u8]) -> Outcome<bool> {
         let Some(number) = self.first_waiting(name)? else { return Ok(false) };
         let Some(mut claim) = self.claim(number)? else { return Ok(false) };

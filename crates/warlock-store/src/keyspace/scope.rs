@@ -422,7 +422,7 @@ impl<'a> Scope<'a> {
         self.locks.first().map_or(0, |(shard, _)| *shard)
     }
 
-    /// Locks a shard, unless it is locked; says where the lock is.
+    /// Locks a shard, unless it is locked; returns where the lock is.
     #[inline]
     pub(crate) fn lock(&mut self, shard: usize) -> Outcome<usize> {
         // Most commands touch one shard.

@@ -218,7 +218,7 @@ impl SnapshotStream {
         }
     }
 
-    /// Copies some items of the current shard, or goes on to the next one; says how many bytes.
+    /// Copies some items of the current shard, or goes on to the next one; returns how many bytes.
     fn walk(&mut self) -> usize {
         let shard = self.shared.read(self.shard);
         let mut part = self.image.part(self.shard);

@@ -104,14 +104,14 @@ impl<'a> Hash<'a> {
         self.fields.iter_from(0).filter(|(field, _)| self.shows(field))
     }
 
-    /// Gives `field` this value for as long as there is the key; says whether it is new.
+    /// Gives `field` this value for as long as there is the key; returns whether it is new.
     pub(crate) fn put(&mut self, field: &[u8], value: &[u8]) -> bool {
         let was_there = self.shows(field);
         self.set_deadline(field, None);
         self.update(field, value) || !was_there
     }
 
-    /// Gives `field` this value, and leaves it its deadline; says whether it is new.
+    /// Gives `field` this value, and leaves it its deadline; returns whether it is new.
     pub(crate) fn update(&mut self, field: &[u8], value: &[u8]) -> bool {
         if !self.shows(field) {
             self.remove(field);
@@ -123,7 +123,7 @@ impl<'a> Hash<'a> {
         is_new
     }
 
-    /// Removes `field`; says whether it was there.
+    /// Removes `field`; returns whether it was there.
     pub(crate) fn remove(&mut self, field: &[u8]) -> bool {
         let was_there = self.shows(field);
         self.set_deadline(field, None);

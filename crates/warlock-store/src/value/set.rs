@@ -54,7 +54,7 @@ impl<'a> Set<'a> {
         self.members.iter_from(index).map(|(member, _)| member)
     }
 
-    /// Adds a member; says whether it is new.
+    /// Adds a member; returns whether it is new.
     pub(crate) fn add(&mut self, member: &[u8]) -> bool {
         let is_new = self.members.put(member, &[]);
         if is_new {
@@ -63,7 +63,7 @@ impl<'a> Set<'a> {
         is_new
     }
 
-    /// Removes a member; says whether it was there.
+    /// Removes a member; returns whether it was there.
     pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         self.members.remove(member)
     }

@@ -135,7 +135,7 @@ impl SortedSet<'_> {
         old
     }
 
-    /// Removes a member; says whether it was there.
+    /// Removes a member; returns whether it was there.
     pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         let Some((rank, _)) = self.rank(member) else { return false };
         self.remove_range(rank..rank + 1);

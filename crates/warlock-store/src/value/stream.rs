@@ -216,7 +216,7 @@ impl Stream<'_> {
         self.set_head(Head { last: id, added: head.added + 1, ..head });
     }
 
-    /// Removes an entry; says whether it was there.
+    /// Removes an entry; returns whether it was there.
     pub(crate) fn remove(&mut self, id: Id) -> bool {
         let (index, found) = self.tree(ENTRIES).lower_bound(&id.to_bytes());
         let is_gone = found.is_some_and(|entry| Id::take(entry).0 == id);
@@ -298,7 +298,7 @@ impl Stream<'_> {
         put(self.tree_mut(GROUPS), &names(&[name]), &rest);
     }
 
-    /// Removes a group with all that belongs to it; says whether it was there.
+    /// Removes a group with all that belongs to it; returns whether it was there.
     pub(crate) fn remove_group(&mut self, name: &[u8]) -> bool {
         let key = names(&[name]);
         let was_there = find(self.tree(GROUPS), &key).is_some();
@@ -323,7 +323,7 @@ impl Stream<'_> {
         put(self.tree_mut(CONSUMERS), &names(&[group, name]), &rest);
     }
 
-    /// Removes a consumer with all that it has not confirmed; says how much that was.
+    /// Removes a consumer with all that it has not confirmed; returns how much that was.
     pub(crate) fn remove_consumer(&mut self, group: &[u8], name: &[u8]) -> u64 {
         let held: Vec<Id> = self.held(group, name, Id::MIN).collect();
         held.iter().for_each(|id| drop(self.confirm(group, *id)));
@@ -381,7 +381,7 @@ impl Stream<'_> {
         put(self.tree_mut(HELD), &held_key(group, &pending.consumer, id), &[]);
     }
 
-    /// Forgets that an entry was given to somebody; says to whom.
+    /// Forgets that an entry was given to somebody; returns to whom.
     pub(crate) fn confirm(&mut self, group: &[u8], id: Id) -> Option<Pending> {
         let pending = self.pending_entry(group, id)?;
         remove(self.tree_mut(PENDING), &pending_key(group, id));

@@ -54,7 +54,7 @@ enum Call {
         is_probed: bool,
     },
     Refused(CommandError),
-    /// A read for which nobody waits here.
+    /// A read whose client is on another node.
     Unheard,
 }
 
@@ -118,7 +118,7 @@ impl Run {
         self
     }
 
-    /// Has shadows, `WATCH`, blocked clients and tracked keys follow a write.
+    /// Updates shadows, `WATCH`, blocked clients and tracked keys after a write.
     fn follow(
         &mut self,
         scope: &mut Scope<'_>,
@@ -148,7 +148,7 @@ impl Run {
             });
         }
         if spec.is_of_module() {
-            // Nobody knows which keys it has changed beside those that it names.
+            // A module command may change keys that it does not name.
             let state = scope.state_mut();
             state.touched.note_all(state.slot);
         }

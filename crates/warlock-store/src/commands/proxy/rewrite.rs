@@ -136,7 +136,7 @@ impl Rewritten<'_> {
         self.words[place] = Cow::Owned(word.into());
     }
 
-    /// Has a pop name only these of its keys, which stand at `places`.
+    /// Replaces the keys of a pop, which are at `places`, by this subset of them.
     pub(super) fn keep_keys(&mut self, spec: &CommandSpec, places: Range<usize>, keys: &[&[u8]]) {
         if keys.len() < places.len() {
             self.words.drain(places.clone());

@@ -1,4 +1,4 @@
-//! What is wrong with a request before anybody looks at its arguments.
+//! Checks the name, the subcommand and the number of arguments of a request.
 
 use warlock_resp::{Request, mutant};
 

@@ -37,7 +37,7 @@ pub enum ConnectionCommand {
     Other,
 }
 
-/// Who executes a command.
+/// Where a command is executed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Class {
     /// The front end alone: it concerns the connection or the node, not the data.
@@ -84,13 +84,13 @@ pub struct CommandSpec {
     pub name: &'static str,
     /// Exact number of words, name included, or minus the least number.
     pub arity: i8,
-    /// Who executes it.
+    /// Where the command is executed.
     pub class: Class,
     /// Its place in the table; 0 for a subcommand.
     place: usize,
     /// With so many words it may look at, or change, much more than they name.
     heavy_from: usize,
-    /// The same with a word at this place that has so many bytes.
+    /// The command is also heavy if the word at this place has at least so many bytes.
     heavy_word: Option<(usize, usize)>,
     /// It changes a key and replies what that was, or does with this option.
     returns_value: Option<&'static str>,
@@ -312,7 +312,7 @@ impl CommandSpec {
         Some((lookup(inner.name())?, inner))
     }
 
-    /// Nobody minds if it takes some milliseconds longer.
+    /// Marks a command that may be delayed by some milliseconds.
     pub(crate) const fn unhurried(mut self) -> Self {
         self.is_unhurried = true;
         self
@@ -343,7 +343,7 @@ impl CommandSpec {
         self
     }
 
-    /// The same with the class of another group.
+    /// Like [`notifies`](Self::notifies), with the event class of another group.
     pub(crate) const fn notifies_as(mut self, group: &str, name: &'static str) -> Self {
         self.notification = Notification::of_group(group, name);
         self
@@ -401,8 +401,8 @@ impl CommandSpec {
         })
     }
 
-    /// Whether `request` replaces a value, if it does anything, by one that is no longer: whoever
-    /// holds a lock can keep it however little room there is.
+    /// Whether `request` can only replace a value by one that is no longer. This lets the holder of
+    /// a lock renew it, however little room there is.
     #[must_use]
     pub fn renews(&self, request: &Request<'_>) -> bool {
         let mut words = request.args().skip(3);
@@ -429,7 +429,7 @@ impl CommandSpec {
         self.subcommands.iter().find(|spec| spec.short_name().as_bytes().eq_ignore_ascii_case(name))
     }
 
-    /// Who executes `request`: not every subcommand is of the class of its family.
+    /// Where `request` is executed: not every subcommand is of the class of its family.
     #[must_use]
     pub fn class_of(&self, request: &Request<'_>) -> Class {
         self.specific(request).map_or(self.class, |spec| spec.class)

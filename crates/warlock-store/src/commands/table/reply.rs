@@ -56,7 +56,7 @@ pub fn help_reply(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     help_in(Version::NEWEST, spec, reply);
 }
 
-/// The same with the subcommands of `version`.
+/// Like [`help_reply`], with the subcommands that `version` has.
 pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     let mut lines = vec![format!(
         "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

@@ -199,7 +199,7 @@ impl<D: Dispatcher> Queues<'_, D> {
         }
     }
 
-    /// Executes the command of a blocked client again; says whether that has ended its wait.
+    /// Executes the command of a blocked client again; returns whether that has ended its wait.
     fn retry(&mut self, client: Client, waiter: &Waiter, key: Key<'_>) -> bool {
         let mut spans = RequestSpans::default();
         let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
@@ -250,7 +250,7 @@ fn has_nothing_new(keyspace: &Keyspace, waiter: &Waiter, key: Key<'_>) -> bool {
     seen.all(|(_, &[ms, sequence])| newest <= Some(Id { ms, sequence }))
 }
 
-/// Answers a blocked client with an error, or as if its time were up. Says whether it waited.
+/// Answers a blocked client with an error, or as if its time were up. Returns whether it waited.
 pub(super) fn end_wait(scope: &mut Scope<'_>, client: Client, error: Option<&str>) -> bool {
     wake(scope, client, |reply, wanted| match (error, wanted) {
         (Some(text), _) => reply.error(text),
@@ -259,7 +259,7 @@ pub(super) fn end_wait(scope: &mut Scope<'_>, client: Client, error: Option<&str
     })
 }
 
-/// Answers a blocked client, who has waited for this. Says whether it did.
+/// Answers a blocked client, who has waited for this. Returns whether it did.
 pub(super) fn wake(
     scope: &mut Scope<'_>,
     client: Client,

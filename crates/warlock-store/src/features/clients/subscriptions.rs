@@ -16,7 +16,7 @@ use crate::keyspace::scope::Scope;
 use crate::keyspace::state::State;
 use crate::log::entry::Caller;
 
-/// Publishes a message; says how many subscribers get it.
+/// Publishes a message; returns how many subscribers get it.
 pub(crate) fn publish(
     scope: &mut Scope<'_>,
     topic: Topic,
@@ -31,7 +31,7 @@ pub(crate) fn publish(
     Ok(clients.topics.publish(topic, tries_patterns, [channel, message], events))
 }
 
-/// Has the caller listen; gives its numbers of channels, patterns and shard channels.
+/// Has the caller listen; returns its numbers of channels, patterns and shard channels.
 pub(crate) fn subscribe(
     scope: &mut Scope<'_>,
     caller: Caller,
@@ -72,7 +72,7 @@ pub(crate) fn report_counts(scope: &mut Scope<'_>, caller: Caller) -> [usize; 3]
     counts
 }
 
-/// Says whether the client had any.
+/// Returns whether the client had any.
 pub(super) fn unsubscribe_all(scope: &mut Scope<'_>, client: Client) -> bool {
     let had_any = scope.state().clients.topics.has_any(client);
     for topic in Topic::ALL {

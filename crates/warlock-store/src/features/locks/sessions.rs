@@ -39,7 +39,7 @@ impl Session {
 }
 
 impl Locks<'_, '_> {
-    /// Begins a session; gives its number.
+    /// Begins a session; returns its number.
     pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Outcome<u64> {
         let (id, since_ms) = (self.next_number()?, self.scope.now_ms());
         let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0 };
@@ -115,7 +115,7 @@ impl Locks<'_, '_> {
         self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), does.then_some(number as f64))
     }
 
-    /// Removes a key of a session; says whether there was one.
+    /// Removes a key of a session; returns whether there was one.
     fn remove_key(&mut self, id: u64) -> bool {
         let (mark, stats) = (Session::mark(id), &self.scope.state().stats.databases);
         let found = (0..DATABASES).find_map(|it| Some((it, stats[it].deadlines.any_at(mark)?)));

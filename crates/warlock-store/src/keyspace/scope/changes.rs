@@ -239,7 +239,7 @@ impl Scope<'_> {
     }
 
     /// Removes the keys of a table with this hash and deadline, which is due, and fields of one
-    /// that are due. Says how many.
+    /// that are due. Returns how many.
     pub(crate) fn expire(&mut self, table: usize, hash: u64, deadline: Deadline) -> usize {
         self.select_table(table);
         let mut removed = 0;
@@ -349,7 +349,7 @@ impl Scope<'_> {
     }
 
     /// Saves reading the item of `key`, which is about to be replaced, unless that may have to be
-    /// taken back; gives its share then. A snapshot has the engine keep what it needs.
+    /// taken back; returns its share then. A snapshot has the engine keep what it needs.
     fn stub(&mut self, key: Key<'_>) -> Option<Contribution> {
         let db = self.table;
         let (table, state) = self.parts(key.hash);
