@@ -33,13 +33,9 @@ pub(crate) const PREFIX: &str = "warlock";
 /// All counters of one node.
 pub(crate) struct Metrics {
     registry: Registry,
-    /// Syncs of the WAL.
     pub(crate) wal_syncs: Counter,
-    /// Duration of the WAL's syncs in seconds.
     pub(crate) wal_fsync: Histogram,
-    /// Bytes appended to the WAL.
     pub(crate) wal_written_bytes: Counter,
-    /// Bytes that the WAL's files hold now.
     pub(crate) wal_bytes: Gauge,
     peers: PeerFamilies,
 }
@@ -47,21 +43,15 @@ pub(crate) struct Metrics {
 /// Counters of the connections with one peer.
 #[derive(Clone)]
 pub(crate) struct PeerMetrics {
-    /// One while messages can be sent to the peer, else zero.
     pub(crate) up: Gauge,
-    /// Latest heartbeat round trip.
     pub(crate) rtt_seconds: FloatGauge,
-    /// Connections made to the peer.
     pub(crate) connections: Counter,
-    /// Messages given to the operating system.
     pub(crate) sent_messages: Counter,
     /// Bytes given to the operating system, frames included.
     pub(crate) sent_bytes: Counter,
-    /// Messages received.
     pub(crate) received_messages: Counter,
     /// Bytes received, frames included.
     pub(crate) received_bytes: Counter,
-    /// Messages dropped because the queue was full or no connection stood.
     pub(crate) dropped_messages: Counter,
 }
 
@@ -103,9 +93,6 @@ impl Metrics {
     }
 
     /// Everything, and what `more` collects at this moment, in the OpenMetrics text format.
-    ///
-    /// # Errors
-    /// If a collector fails.
     pub(crate) fn encode(&self, more: &Registry) -> Result<String, fmt::Error> {
         let mut out = String::with_capacity(16 * 1024);
         text::encode_registry(&mut out, more)?;

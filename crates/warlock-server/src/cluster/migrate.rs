@@ -129,7 +129,6 @@ impl<'a> Migration<'a> {
 
     /// The log position of the directory, if it can be read, for a node that is about to give its
     /// data up.
-    #[must_use]
     pub(crate) fn position(&self, progress: &dyn Fn(&str)) -> Option<String> {
         let Contents { ballot, state, .. } = Contents::read(self.disk.path(), progress).ok()?;
         Some(format!("ballot {ballot}, slot {}", state.next_slot - 1))

@@ -130,8 +130,6 @@ fn error_of(fault: RedisFault, settings: &Settings) -> RunError {
             tracing::error!(%reason, "the backing Redis has failed: restarting to refill it");
             Restart::Recompute.into()
         }
-        RedisFault::Unfit(reason) => {
-            RunError::Redis { server: redis::called(settings), reason }
-        }
+        RedisFault::Unfit(reason) => RunError::Redis { server: redis::called(settings), reason },
     }
 }

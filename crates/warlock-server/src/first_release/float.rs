@@ -23,11 +23,8 @@ impl LongDouble {
         if decimal.digits.is_zero() {
             return Some(Self { negative: decimal.negative, ..Self::ZERO });
         }
-        // Out of range long before, and no work for numbers nobody can mean.
-        if decimal.magnitude() > DECIMAL_EXPONENT_MAX {
-            return None;
-        }
-        if decimal.magnitude() < -DECIMAL_EXPONENT_MAX {
+        // Rejected early, because the exact arithmetic below grows with the exponent.
+        if decimal.magnitude().abs() > DECIMAL_EXPONENT_MAX {
             return None;
         }
         let power = Natural::power_of_ten(decimal.exponent.unsigned_abs());
@@ -138,11 +135,7 @@ struct Decimal {
 
 impl Decimal {
     fn parse(text: &[u8]) -> Option<Self> {
-        let (negative, text) = match text {
-            [b'-', rest @ ..] => (true, rest),
-            [b'+', rest @ ..] => (false, rest),
-            rest => (false, rest),
-        };
+        let (negative, text) = split_sign(text);
         let end = text.iter().position(|byte| matches!(byte, b'e' | b'E'));
         let (number, exponent) = text.split_at(end.unwrap_or(text.len()));
         let mut exponent = match exponent {
@@ -175,12 +168,13 @@ impl Decimal {
     }
 }
 
+fn split_sign(text: &[u8]) -> (bool, &[u8]) {
+    text.strip_prefix(b"-")
+        .map_or((false, text.strip_prefix(b"+").unwrap_or(text)), |it| (true, it))
+}
+
 fn parse_exponent(text: &[u8]) -> Option<i64> {
-    let (negative, digits) = match text {
-        [b'-', rest @ ..] => (true, rest),
-        [b'+', rest @ ..] => (false, rest),
-        rest => (false, rest),
-    };
+    let (negative, digits) = split_sign(text);
     if digits.is_empty() {
         return None;
     }

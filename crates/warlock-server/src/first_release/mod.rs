@@ -98,7 +98,6 @@ impl Contents {
 }
 
 /// Whether the first release wrote the data directory at `path`. Changes nothing.
-#[must_use]
 pub(crate) fn is_first_release(path: &Path) -> bool {
     Identity::read(path).is_some()
 }

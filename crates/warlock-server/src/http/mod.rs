@@ -64,9 +64,6 @@ struct Sources {
 }
 
 /// Starts serving on `listener`, for a node that is still starting.
-///
-/// # Errors
-/// If the system refuses a thread or a runtime.
 pub(crate) fn start(listener: TcpListener) -> io::Result<HttpServer> {
     listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

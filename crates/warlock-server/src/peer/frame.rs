@@ -36,7 +36,6 @@ pub(crate) enum FrameError {
 }
 
 /// The frame of `message` in this message `version`; `None` if it is above the length limit.
-#[must_use]
 pub(crate) fn encode(message: &Message, version: u8) -> Option<Bytes> {
     let mut bytes = Vec::with_capacity(256);
     bytes.resize(HEAD_LENGTH, 0);
@@ -54,7 +53,6 @@ pub(super) fn version(frame: &[u8]) -> u8 {
 }
 
 /// A frame that says nothing, and shows that long packets get through.
-#[must_use]
 pub(crate) fn filler() -> Bytes {
     static FRAME: LazyLock<Bytes> = LazyLock::new(|| {
         headed(vec![0; HEAD_LENGTH + FILLER_LENGTH as usize], FILLER | FILLER_LENGTH)
@@ -83,7 +81,6 @@ pub(crate) struct FrameBuffer {
 
 impl FrameBuffer {
     /// A buffer for a new connection.
-    #[must_use]
     pub(crate) fn new() -> Self {
         Self { bytes: BytesMut::with_capacity(READ_BUFFER_LENGTH) }
     }
@@ -143,7 +140,6 @@ impl FrameBuffer {
     }
 
     /// Whether the received bytes end with a whole frame.
-    #[must_use]
     pub(crate) fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }

@@ -16,7 +16,6 @@ pub(super) struct SendQueue {
 impl SendQueue {
     /// Appends `frame`, unless too much waits already: roles repeat what stays unanswered. Says
     /// whether there was room.
-    #[must_use]
     pub(super) fn push(&mut self, frame: Bytes) -> bool {
         let is_full = self.bytes + frame.len() > QUEUE_BYTES_MAX;
         if self.frames.len() >= QUEUE_FRAMES_MAX || is_full {

@@ -60,9 +60,6 @@ enum Item {
 
 impl Log {
     /// Starts logging for the whole process.
-    ///
-    /// # Errors
-    /// If the system refuses a thread.
     pub(crate) fn start(settings: &LogSettings, node: NodeId) -> io::Result<Self> {
         name(node);
         let (queue, items) = sync_channel(LINES_WAITING_MAX);

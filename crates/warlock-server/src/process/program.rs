@@ -11,7 +11,6 @@ use std::process::Command;
 const OWN_FILE: &str = "/proc/self/exe";
 
 /// A command that runs the same version of this program, under the same name.
-#[must_use]
 pub(crate) fn command() -> Command {
     let mut command = Command::new(OWN_FILE);
     command.arg0(env::args_os().next().unwrap_or_else(|| "warlockd".into()));

@@ -16,9 +16,6 @@ pub(crate) struct Shutdown {
 
 impl Shutdown {
     /// Catches the signals; must be called within a runtime.
-    ///
-    /// # Errors
-    /// If the system refuses a handler.
     pub(crate) fn install() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -29,9 +26,6 @@ impl Shutdown {
     }
 
     /// Catches SIGHUP as well, unless the process was started with it ignored, as by `nohup`.
-    ///
-    /// # Errors
-    /// If the system refuses a handler.
     pub(crate) fn with_terminal(mut self) -> io::Result<Self> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -43,9 +37,6 @@ impl Shutdown {
     }
 
     /// Has SIGHUP mean nothing.
-    ///
-    /// # Errors
-    /// If the system refuses a handler.
     pub(crate) fn without_terminal(self) -> io::Result<Self> {
         Ok(Self { _outlived: Some(signal(SignalKind::hangup())?), ..self })
     }

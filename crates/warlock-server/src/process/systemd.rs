@@ -246,9 +246,6 @@ pub(crate) struct StartWatch {
 
 impl StartWatch {
     /// Looks at the progress now and then, until there is none to look at.
-    ///
-    /// # Errors
-    /// If the system refuses a thread.
     pub(crate) fn start(
         manager: &Manager,
         look: impl Fn() -> Option<Progress> + Send + 'static,

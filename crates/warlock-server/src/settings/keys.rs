@@ -1,7 +1,5 @@
 //! The table of all settings, with their names, defaults, ranges and descriptions.
 
-use std::fmt::Write as _;
-
 use warlock_node::client::limits::REQUEST_LENGTH_MAX;
 
 /// One setting.
@@ -124,31 +122,6 @@ impl Key {
             Standard::Required(_) => format!("{} [required with --config]", self.comment),
         }
     }
-}
-
-/// The text of `config/warlock.toml`: every key with its default and one comment.
-#[must_use]
-pub fn sample() -> String {
-    let mut text = String::from(
-        "# Settings of one warlockd. Every key is shown with its default, except node_id and\n\
-         # cluster.initial_members, which have none and show an example.\n\
-         # A flag (--client.listen VALUE) overrides a variable (WARLOCK_CLIENT_LISTEN), which\n\
-         # overrides this file. Check a file with `warlockd check-config FILE`.\n\n",
-    );
-    let mut section = "";
-    for key in DEFAULTS {
-        if key.section() != section && !matches!(key.kind, Kind::Members) {
-            section = key.section();
-            let _ = write!(text, "\n[{section}]\n");
-        }
-        let (Standard::Default(value) | Standard::Required(value)) = key.standard;
-        let _ = if matches!(key.kind, Kind::Members) {
-            write!(text, "\n# {}\n[{}]\n{value}\n", key.comment, key.path)
-        } else {
-            write!(text, "# {}\n{} = {value}\n", key.comment, key.name())
-        };
-    }
-    text
 }
 
 /// The environment variable of the setting with this path.

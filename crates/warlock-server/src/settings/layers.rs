@@ -69,18 +69,12 @@ impl Layers {
     }
 
     /// Checks everything and makes settings of it.
-    ///
-    /// # Errors
-    /// [`Problems`] with everything that is wrong.
     pub fn settings(&self) -> Result<Settings, Problems> {
         self.settings_over(|_| false)
     }
 
     /// The same for a node of which the data directory may know its cluster, which
     /// `knows_its_cluster` says of a path: who belongs to that is not asked of the settings then.
-    ///
-    /// # Errors
-    /// [`Problems`] with everything that is wrong.
     pub fn settings_over(
         &self,
         knows_its_cluster: impl FnOnce(&Path) -> bool,

@@ -21,7 +21,7 @@ use std::time::Duration;
 use warlock_node::client::Pose;
 use warlock_paxos::{NodeId, Span};
 
-pub use keys::{Key, RETIRED, keys, sample};
+pub use keys::{Key, RETIRED, keys};
 pub use layers::Layers;
 pub use problem::{Place, Problem, Problems, counterpart};
 

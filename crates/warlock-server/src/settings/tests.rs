@@ -1,3 +1,4 @@
+use std::fmt::Write as _;
 use std::path::Path;
 
 use super::keys::{Kind, Standard};
@@ -492,4 +493,28 @@ fn settings_reference_is_current() {
         }
     }
     reference::check("settings.md", &page);
+}
+
+/// The text of `config/warlock.toml`: every key with its default and one comment.
+fn sample() -> String {
+    let mut text = String::from(
+        "# Settings of one warlockd. Every key is shown with its default, except node_id and\n\
+         # cluster.initial_members, which have none and show an example.\n\
+         # A flag (--client.listen VALUE) overrides a variable (WARLOCK_CLIENT_LISTEN), which\n\
+         # overrides this file. Check a file with `warlockd check-config FILE`.\n\n",
+    );
+    let mut section = "";
+    for key in keys() {
+        if key.section() != section && !matches!(key.kind, Kind::Members) {
+            section = key.section();
+            let _ = write!(text, "\n[{section}]\n");
+        }
+        let (Standard::Default(value) | Standard::Required(value)) = key.standard;
+        let _ = if matches!(key.kind, Kind::Members) {
+            write!(text, "\n# {}\n[{}]\n{value}\n", key.comment, key.path)
+        } else {
+            write!(text, "# {}\n{} = {value}\n", key.comment, key.name())
+        };
+    }
+    text
 }

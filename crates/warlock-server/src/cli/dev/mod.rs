@@ -112,9 +112,6 @@ fn loopback(port: u16) -> SocketAddr {
 }
 
 /// Runs a cluster until the operator stops it.
-///
-/// # Errors
-/// [`DevError`] if it cannot start or all of its nodes end.
 pub(crate) fn run(options: &DevOptions) -> Result<(), DevError> {
     check(options)?;
     let data = Data::open(options.data_dir.as_deref())?;

@@ -101,7 +101,6 @@ pub(super) fn join_address(directory: &Path) -> Option<String> {
 
 /// Whether the directory at `path` awaits `warlockd migrate`, or the join that follows it. The
 /// settings of its node then describe the old cluster, and bootstrap no new one.
-#[must_use]
 pub(crate) fn is_migrating(path: &Path) -> bool {
     first_release::is_first_release(path) || join_address(path).is_some()
 }
