@@ -52,7 +52,7 @@ pub(super) fn refuse_if_cut_off(source: &mut Source) -> Result<(), Failure> {
         return Err(Failure {
             code: ErrorCode::ImportFailed,
             message: format!("{} is a replica that is cut off from its master", source.address),
-            next: "Import from the master; if that is gone, run REPLICAOF NO ONE on this one first.",
+            next: "Import from the master; if it is gone, run REPLICAOF NO ONE on this one first.",
         });
     }
     Ok(())
