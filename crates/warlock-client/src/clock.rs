@@ -1,8 +1,18 @@
-//! The clock that a lock's holder goes by.
+//! The clock of a lock holder, and its safety margin.
 
 use std::time::Duration;
 
-/// Time since some fixed moment, which goes on while the machine is suspended: a holder that
+/// One part in this many of a TTL is not used by its holder: the clocks of holder and cluster
+/// may differ in rate by up to 5 %.
+const MARGIN_PARTS: u32 = 20;
+
+/// For how long after sending a request a holder may rely on a TTL. The cluster keeps expiries in
+/// whole milliseconds, which costs another one.
+pub(crate) fn usable(ttl: Duration) -> Duration {
+    (ttl - ttl / MARGIN_PARTS).saturating_sub(Duration::from_millis(1))
+}
+
+/// Time since some fixed moment, which keeps running while the machine is suspended: a holder that
 /// slept through its TTL must notice.
 #[cfg(target_os = "linux")]
 pub(crate) fn now() -> Duration {

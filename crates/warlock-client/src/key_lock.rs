@@ -12,16 +12,7 @@ use crate::client::Client;
 use crate::clock;
 use crate::command::Command;
 use crate::error::Error;
-
-/// One part in this many of a TTL is not used by its holder: the clocks of holder and cluster
-/// may differ in rate by up to 5 %.
-const CLOCK_MARGIN_PARTS: u32 = 20;
-
-/// Nor is this: expiries are kept in whole milliseconds.
-const CLOCK_GRAIN: Duration = Duration::from_millis(1);
-
-/// Random bytes in a token. Two holders with the same token would both rely on the lock.
-const TOKEN_BYTES: usize = 16;
+use crate::session::random_id;
 
 /// A key that holds a random token and expires with the TTL. Released in the background on drop.
 pub(crate) struct KeyLock {
@@ -51,11 +42,11 @@ impl KeyLock {
         let ttl = ttl - Duration::from_nanos(u64::from(ttl.subsec_nanos() % 1_000_000));
         assert!(!ttl.is_zero(), "a lock needs a TTL of at least a millisecond");
         let key = key.as_ref();
-        let token = random_token();
+        let token = random_id();
         // NX with GET: null when the lock is now taken, else the token of its holder.
         let command = Command::new("SET").arg(key).arg(&token).args(["NX", "GET", "PX"]);
         let command = command.arg(ttl.as_millis().to_string());
-        let end = end_of(ttl);
+        let end = clock::now() + clock::usable(ttl);
         let deadline = Instant::now() + client.options().call_timeout;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -83,7 +74,7 @@ impl KeyLock {
     }
 
     pub(crate) async fn extend(&self) -> Result<bool, Error> {
-        let end = end_of(self.ttl);
+        let end = clock::now() + clock::usable(self.ttl);
         let extended = self.client.call(&self.set_if_held(&self.token, self.ttl)).await?;
         let mut tenure = self.tenure();
         if extended == Value::Null {
@@ -138,15 +129,4 @@ impl fmt::Debug for KeyLock {
         let key = self.key.escape_ascii();
         write!(f, "Lock {{ key: \"{key}\", remaining: {:?} }}", self.remaining())
     }
-}
-
-/// Until when a holder may believe in a lock whose request is sent after this call.
-fn end_of(ttl: Duration) -> Duration {
-    clock::now() + (ttl - ttl / CLOCK_MARGIN_PARTS).saturating_sub(CLOCK_GRAIN)
-}
-
-fn random_token() -> String {
-    let mut bytes = [0; TOKEN_BYTES];
-    getrandom::fill(&mut bytes).expect("the system has a source of chance");
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -44,22 +44,17 @@ struct Call {
     /// Where each command ends in `bytes`.
     ends: Vec<usize>,
     claim: Claim,
-    answer: oneshot::Sender<Vec<Answer>>,
+    answer: oneshot::Sender<Vec<Result<Value, Error>>>,
 }
 
 /// Settles once whether a call goes out or its caller gives up before.
 #[derive(Clone, Default)]
 struct Claim(Arc<AtomicBool>);
 
-/// What became of one command.
-#[derive(Clone, Debug, PartialEq)]
-enum Answer {
-    Reply(Value),
-    /// The node cannot have read the command whole.
-    NotSent(String),
-    /// The command is out, its reply will never come.
+/// Why a connection ended.
+enum End {
     Lost(String),
-    /// As `Lost`, because the node does not speak the protocol.
+    /// The node does not speak the protocol.
     Garbled(String),
 }
 
@@ -111,7 +106,7 @@ impl Link {
             }
         };
         match timeout_at(deadline, exchange).await {
-            Ok(Some(answers)) => answers.into_iter().map(Answer::into_result).collect(),
+            Ok(Some(answers)) => answers,
             Ok(None) => refuse_all(commands, claim, "the connection ended"),
             Err(_) => refuse_all(commands, claim, "no reply before the deadline"),
         }
@@ -128,18 +123,6 @@ impl Claim {
     /// Whether the caller of this function is the first.
     fn take(&self) -> bool {
         !self.0.swap(true, Ordering::AcqRel)
-    }
-}
-
-impl Answer {
-    fn into_result(self) -> Result<Value, Error> {
-        match self {
-            Self::Reply(Value::Error(text)) => Err(Error::from_reply(text)),
-            Self::Reply(value) => Ok(value),
-            Self::NotSent(reason) => Err(Error::Refused(reason)),
-            Self::Lost(reason) => Err(Error::Unknown(reason)),
-            Self::Garbled(reason) => Err(Error::Protocol(reason)),
-        }
     }
 }
 
@@ -174,8 +157,8 @@ struct Driver {
 struct Waiting {
     /// Position in the stream just behind each command.
     ends: Vec<usize>,
-    answers: Vec<Answer>,
-    answer: oneshot::Sender<Vec<Answer>>,
+    answers: Vec<Result<Value, Error>>,
+    answer: oneshot::Sender<Vec<Result<Value, Error>>>,
 }
 
 impl Driver {
@@ -190,19 +173,19 @@ impl Driver {
             waiting.finish(self.written, &end);
         }
         while let Ok(call) = queue.try_recv() {
-            call.refuse(&end);
+            Waiting { ends: call.ends, answers: Vec::new(), answer: call.answer }.finish(0, &end);
         }
     }
 
-    /// Runs until the connection is over and returns why, as the answer to what is on its way.
-    async fn drive(&mut self, stream: &mut TcpStream, queue: &mut mpsc::Receiver<Call>) -> Answer {
+    /// Runs until the connection is over and returns why.
+    async fn drive(&mut self, stream: &mut TcpStream, queue: &mut mpsc::Receiver<Call>) -> End {
         let (mut reader, mut writer) = stream.split();
         let mut draining = false;
         loop {
             let room = self.output.len() < OUTPUT_BYTES_SOFT_MAX;
             let wanted = self.waiting.iter_mut().find(|it| !it.answer.is_closed());
             if draining && wanted.is_none() {
-                return Answer::Lost("the client was dropped".to_owned());
+                return End::Lost("the client was dropped".to_owned());
             }
             tokio::select! {
                 call = queue.recv(), if room && !draining => match call {
@@ -214,14 +197,14 @@ impl Driver {
                         self.output.advance(length);
                         self.written += length;
                     }
-                    Err(error) => return Answer::Lost(error.to_string()),
+                    Err(error) => return End::Lost(error.to_string()),
                 },
                 result = read_some(&mut reader, &mut self.input) => {
                     if let Err(error) = result {
-                        return Answer::Lost(error.to_string());
+                        return End::Lost(error.to_string());
                     }
                     if let Err(reason) = self.deliver() {
-                        return Answer::Garbled(reason);
+                        return End::Garbled(reason);
                     }
                 }
                 () = gave_up(wanted), if draining => {}
@@ -265,7 +248,11 @@ impl Driver {
                 };
                 return Err(text);
             };
-            front.answers.push(Answer::Reply(value));
+            front.answers.push(if let Value::Error(text) = value {
+                Err(Error::from_reply(text))
+            } else {
+                Ok(value)
+            });
             if front.answers.len() == front.ends.len() {
                 let complete = self.waiting.pop_front().expect("there is a front");
                 // The caller may have given up; then nobody wants the reply.
@@ -278,25 +265,16 @@ impl Driver {
 
 impl Waiting {
     /// Answers what has no reply, after `written` bytes of the stream went out.
-    fn finish(mut self, written: usize, end: &Answer) {
+    fn finish(mut self, written: usize, end: &End) {
         for position in &self.ends[self.answers.len()..] {
-            self.answers.push(match (end, *position <= written) {
-                (_, true) => end.clone(),
-                (Answer::Lost(reason) | Answer::Garbled(reason), false) => {
-                    Answer::NotSent(reason.clone())
-                }
-                (Answer::Reply(_) | Answer::NotSent(_), false) => end.clone(),
-            });
+            self.answers.push(Err(match (end, *position <= written) {
+                (End::Lost(reason), true) => Error::Unknown(reason.clone()),
+                (End::Garbled(reason), true) => Error::Protocol(reason.clone()),
+                // The node cannot have read the whole command.
+                (End::Lost(reason) | End::Garbled(reason), false) => Error::Refused(reason.clone()),
+            }));
         }
         let _unwanted = self.answer.send(self.answers);
-    }
-}
-
-impl Call {
-    /// Answers a call that never left the queue.
-    fn refuse(self, end: &Answer) {
-        let waiting = Waiting { ends: self.ends, answers: Vec::new(), answer: self.answer };
-        waiting.finish(0, end);
     }
 }
 

@@ -37,7 +37,7 @@ enum Kind {
 }
 
 /// What a session asks the cluster for.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 struct Native {
     session: Session,
     name: Vec<u8>,
@@ -393,14 +393,7 @@ impl Drop for Request {
 impl fmt::Debug for Lock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Kind::Native(Native { session, name, others, mode, label }) => f
-                .debug_struct("Lock")
-                .field("session", session)
-                .field("name", name)
-                .field("others", others)
-                .field("mode", mode)
-                .field("label", label)
-                .finish(),
+            Kind::Native(native) => f.debug_tuple("Lock").field(native).finish(),
             Kind::Key(lock) => lock.fmt(f),
         }
     }

@@ -33,22 +33,9 @@ impl FromValue for () {
 
 impl FromValue for bool {
     fn from_value(value: Value) -> Result<Self, Error> {
-        match value {
-            Value::Boolean(true) | Value::Integer(1) => Ok(true),
-            Value::Boolean(false) | Value::Integer(0) => Ok(false),
-            Value::Simple(_)
-            | Value::Error(_)
-            | Value::Integer(_)
-            | Value::Bulk(_)
-            | Value::Null
-            | Value::Array(_)
-            | Value::Map(_)
-            | Value::Set(_)
-            | Value::Push(_)
-            | Value::Double(_)
-            | Value::Verbatim { .. }
-            | Value::BigNumber(_) => Err(mismatch("true or false")),
-        }
+        let is_true = matches!(value, Value::Boolean(true) | Value::Integer(1));
+        let is_false = matches!(value, Value::Boolean(false) | Value::Integer(0));
+        if is_true || is_false { Ok(is_true) } else { Err(mismatch("true or false")) }
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
+use crate::clock::usable;
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::inspect::{SessionId, SessionInfo, Token};
@@ -16,13 +17,6 @@ use crate::ledger::Ledger;
 use crate::limits::{LABEL_BYTES_MAX, SESSION_TTL_MAX, SESSION_TTL_MIN};
 use crate::lock::Lock;
 use crate::reply::FromValue;
-
-/// One part in this many of a TTL is not used by its holder: the clocks of holder and cluster
-/// may differ in rate by up to 5 %.
-const CLOCK_MARGIN_PARTS: u32 = 20;
-
-/// Nor is this: expiries are kept in whole milliseconds.
-const CLOCK_GRAIN: Duration = Duration::from_millis(1);
 
 /// A session is renewed after one part in this many of its TTL.
 const RENEWAL_PARTS: u32 = 3;
@@ -77,7 +71,7 @@ impl Client {
             return Err(Error::Usage("the TTL of a session is from 100 ms to a day"));
         }
         let ledger = Arc::new(Ledger::new());
-        let channel = random_channel();
+        let channel = format!("__session__:{}", random_id());
         let own = self.listening(channel.as_bytes(), ledger.clone(), ttl / PATIENCE_PARTS);
         let open = Command::new("SESSION.OPEN").arg(ttl.as_millis().to_string());
         // A session whose reply was lost holds nothing, and ends by itself.
@@ -234,19 +228,15 @@ impl fmt::Debug for Session {
     }
 }
 
-/// For how long after it sent a request a holder may believe in a TTL.
-fn usable(ttl: Duration) -> Duration {
-    (ttl - ttl / CLOCK_MARGIN_PARTS).saturating_sub(CLOCK_GRAIN)
-}
-
 /// What operators see of a client, in the characters that an owner may have.
 fn label(client: &Client) -> String {
     let name = client.options().name.as_deref().unwrap_or("warlock-client");
     name.chars().filter(char::is_ascii_graphic).take(LABEL_BYTES_MAX).collect()
 }
 
-fn random_channel() -> String {
+/// 128 random bits in hexadecimal, for a name that no other client will choose.
+pub(crate) fn random_id() -> String {
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).expect("the system has a source of chance");
-    format!("__session__:{:032x}", u128::from_le_bytes(bytes))
+    getrandom::fill(&mut bytes).expect("the system has a source of random numbers");
+    format!("{:032x}", u128::from_le_bytes(bytes))
 }

@@ -47,10 +47,7 @@ fn json_bytes(bytes: &[u8]) -> Json {
 
 /// An object if all keys are texts, else an array of pairs.
 fn json_map(pairs: &[(Value, Value)]) -> Json {
-    let entry = |(key, value): &(Value, Value)| match json(key) {
-        Json::String(key) => Some((key, json(value))),
-        Json::Null | Json::Bool(_) | Json::Number(_) | Json::Array(_) | Json::Object(_) => None,
-    };
+    let entry = |(key, value): &(Value, Value)| Some((json(key).as_str()?.into(), json(value)));
     match pairs.iter().map(entry).collect::<Option<Map<_, _>>>() {
         Some(object) => Json::Object(object),
         None => pairs.iter().map(|(key, value)| json!([json(key), json(value)])).collect(),
@@ -118,21 +115,11 @@ fn write_pairs(pairs: &[(Value, Value)], indent: &str, out: &mut String) {
 
 /// Whether the typed form takes several lines.
 fn has_lines(value: &Value) -> bool {
-    match value {
-        Value::Array(values) | Value::Push(values) | Value::Set(values) => {
-            values.len() > 1 || values.iter().any(has_lines)
-        }
-        Value::Map(pairs) => pairs.len() > 1 || pairs.iter().any(|(_, value)| has_lines(value)),
-        Value::Simple(_)
-        | Value::Error(_)
-        | Value::Integer(_)
-        | Value::Bulk(_)
-        | Value::Null
-        | Value::Double(_)
-        | Value::Boolean(_)
-        | Value::Verbatim { .. }
-        | Value::BigNumber(_) => false,
+    if let Value::Array(values) | Value::Push(values) | Value::Set(values) = value {
+        return values.len() > 1 || values.iter().any(has_lines);
     }
+    let Value::Map(pairs) = value else { return false };
+    pairs.len() > 1 || pairs.iter().any(|(_, value)| has_lines(value))
 }
 
 /// In quotes, with escapes for what a terminal would not show.

@@ -56,18 +56,12 @@ pub struct MembershipRequest {
 /// The membership changes that an operator can request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipEdit {
-    /// Make an observer a voter.
-    Promote(NodeId),
-    /// Remove a member.
-    Remove(NodeId),
+    /// A change that does not depend on the membership or on the node that is asked.
+    Plain(Change),
     /// Remove this node.
     Leave,
     /// Remove the first node, and give its vote to the second.
     Replace(NodeId, NodeId),
-    /// Make exactly these nodes the voters.
-    Voters(Vec<NodeId>),
-    /// Give a member a new peer address.
-    Readdress(NodeId, String),
 }
 
 /// Why an operation was not carried out. Its `Display` form is the error reply.
@@ -107,11 +101,8 @@ impl MembershipEdit {
         membership: &Membership,
     ) -> Result<Change, OperatorError> {
         Ok(match self {
-            Self::Promote(node) => Change::Promote { node },
-            Self::Remove(node) => Change::Remove { node },
+            Self::Plain(change) => change,
             Self::Leave => Change::Remove { node: local },
-            Self::Voters(voters) => Change::SetVoters { voters },
-            Self::Readdress(node, address) => Change::Readdress { node, address },
             Self::Replace(old, _) if !membership.is_voter(old) => {
                 let message = format!("{old} has no vote that another node could get");
                 return Err(OperatorError::refused(ErrorCode::NotAVoter, message));
@@ -141,21 +132,31 @@ impl Operation {
         }
         let word = request.arg(1)?.to_ascii_uppercase();
         let rest: Vec<&[u8]> = (2..).map_while(|index| request.arg(index)).collect();
-        Some(match word.as_slice() {
-            b"PROMOTE" | b"REMOVE" | b"LEAVE" | b"REPLACE" | b"VOTERS" | b"READDRESS" => {
-                change(&word, &rest)
-            }
-            b"TRANSFER" => transfer(&rest),
-            b"JOIN" => join(&rest),
-            b"BACKUP" => backup(&rest),
-            b"RESET" if rest.is_empty() => Ok(Self::Reset),
-            b"UPGRADE" if matches!(rest[..], [word] if word.eq_ignore_ascii_case(b"FINISH")) => {
-                Ok(Self::FinishUpgrade)
-            }
-            b"RESET" | b"UPGRADE" => Err(SYNTAX.to_owned()),
-            _ => return None,
-        })
+        operation(&word, &rest).transpose()
     }
+}
+
+fn operation(verb: &[u8], rest: &[&[u8]]) -> Result<Option<Operation>, String> {
+    Ok(Some(match (verb, rest) {
+        (b"PROMOTE" | b"REMOVE" | b"LEAVE" | b"REPLACE" | b"VOTERS" | b"READDRESS", _) => {
+            change(verb, rest)?
+        }
+        (b"TRANSFER", []) => Operation::Transfer(None),
+        (b"TRANSFER", [to]) => Operation::Transfer(Some(node(to)?)),
+        (b"JOIN", [at]) => Operation::Join { address: address(at)?, observer: false },
+        (b"JOIN", [at, word]) if word.eq_ignore_ascii_case(b"OBSERVER") => {
+            Operation::Join { address: address(at)?, observer: true }
+        }
+        (b"BACKUP", []) => Operation::Backup,
+        (b"BACKUP", [slot, offset]) => {
+            let slot = number(slot).filter(|slot| *slot > 0).map(Slot::new).ok_or(SYNTAX)?;
+            Operation::BackupPart { slot, offset: number(offset).ok_or(SYNTAX)? }
+        }
+        (b"RESET", []) => Operation::Reset,
+        (b"UPGRADE", [word]) if word.eq_ignore_ascii_case(b"FINISH") => Operation::FinishUpgrade,
+        (b"TRANSFER" | b"JOIN" | b"BACKUP" | b"RESET" | b"UPGRADE", _) => return Err(SYNTAX.into()),
+        _ => return Ok(None),
+    }))
 }
 
 fn change(verb: &[u8], rest: &[&[u8]]) -> Result<Operation, String> {
@@ -171,50 +172,22 @@ fn change(verb: &[u8], rest: &[&[u8]]) -> Result<Operation, String> {
             operands.push(*word);
         }
     }
-    let edit = edit(verb, &operands)?;
-    Ok(Operation::Change(MembershipRequest { edit, view, dry_run }))
-}
-
-fn edit(verb: &[u8], operands: &[&[u8]]) -> Result<MembershipEdit, String> {
-    Ok(match (verb, operands) {
-        (b"PROMOTE", [it]) => MembershipEdit::Promote(node(it)?),
-        (b"REMOVE", [it]) => MembershipEdit::Remove(node(it)?),
+    let plain = MembershipEdit::Plain;
+    let edit = match (verb, &operands[..]) {
+        (b"PROMOTE", [it]) => plain(Change::Promote { node: node(it)? }),
+        (b"REMOVE", [it]) => plain(Change::Remove { node: node(it)? }),
+        (b"READDRESS", [it, at]) => {
+            plain(Change::Readdress { node: node(it)?, address: address(at)? })
+        }
+        (b"VOTERS", [_, ..]) => {
+            let voters = operands.iter().map(|it| node(it)).collect::<Result<_, _>>()?;
+            plain(Change::SetVoters { voters })
+        }
         (b"LEAVE", []) => MembershipEdit::Leave,
         (b"REPLACE", [old, new]) => MembershipEdit::Replace(node(old)?, node(new)?),
-        (b"READDRESS", [it, at]) => MembershipEdit::Readdress(node(it)?, address(at)?),
-        (b"VOTERS", [_, ..]) => {
-            MembershipEdit::Voters(operands.iter().map(|it| node(it)).collect::<Result<_, _>>()?)
-        }
-        _ => return Err(SYNTAX.to_owned()),
-    })
-}
-
-fn transfer(rest: &[&[u8]]) -> Result<Operation, String> {
-    match rest {
-        [] => Ok(Operation::Transfer(None)),
-        [word] => Ok(Operation::Transfer(Some(node(word)?))),
-        _ => Err(SYNTAX.to_owned()),
-    }
-}
-
-fn backup(rest: &[&[u8]]) -> Result<Operation, String> {
-    match rest {
-        [] => Ok(Operation::Backup),
-        [slot, offset] => {
-            let slot = number(slot).filter(|slot| *slot > 0).map(Slot::new).ok_or(SYNTAX)?;
-            Ok(Operation::BackupPart { slot, offset: number(offset).ok_or(SYNTAX)? })
-        }
-        _ => Err(SYNTAX.to_owned()),
-    }
-}
-
-fn join(rest: &[&[u8]]) -> Result<Operation, String> {
-    let (address, observer) = match rest {
-        [address] => (address, false),
-        [address, word] if word.eq_ignore_ascii_case(b"OBSERVER") => (address, true),
         _ => return Err(SYNTAX.to_owned()),
     };
-    Ok(Operation::Join { address: self::address(address)?, observer })
+    Ok(Operation::Change(MembershipRequest { edit, view, dry_run }))
 }
 
 /// Parses a peer address.
@@ -308,17 +281,24 @@ mod tests {
 
     #[test]
     fn operations_are_understood() {
-        assert_eq!(parse("WARLOCK promote 4"), wish(MembershipEdit::Promote(node(4))));
-        assert_eq!(parse("WARLOCK REMOVE n4"), wish(MembershipEdit::Remove(node(4))));
+        assert_eq!(
+            parse("WARLOCK promote 4"),
+            wish(MembershipEdit::Plain(Change::Promote { node: node(4) }))
+        );
+        assert_eq!(
+            parse("WARLOCK REMOVE n4"),
+            wish(MembershipEdit::Plain(Change::Remove { node: node(4) }))
+        );
         assert_eq!(parse("WARLOCK LEAVE"), wish(MembershipEdit::Leave));
         assert_eq!(parse("WARLOCK REPLACE 1 4"), wish(MembershipEdit::Replace(node(1), node(4))));
         assert_eq!(
             parse("WARLOCK VOTERS 1 2"),
-            wish(MembershipEdit::Voters(vec![node(1), node(2)]))
+            wish(MembershipEdit::Plain(Change::SetVoters { voters: vec![node(1), node(2)] }))
         );
-        let moved = MembershipEdit::Readdress(node(4), "[::1]:7".into());
+        let moved =
+            MembershipEdit::Plain(Change::Readdress { node: node(4), address: "[::1]:7".into() });
         assert_eq!(parse("WARLOCK READDRESS n4 [::1]:7"), wish(moved));
-        let edit = MembershipEdit::Remove(node(1));
+        let edit = MembershipEdit::Plain(Change::Remove { node: node(1) });
         let view = Some(View::new(7));
         let dry = Operation::Change(MembershipRequest { edit, view, dry_run: true });
         assert_eq!(parse("WARLOCK REMOVE 1 VIEW 7 DRYRUN"), Some(Ok(dry)));
