@@ -199,7 +199,7 @@ fn a_lock_of_which_the_only_copy_reads_as_zeros_is_not_granted_again() {
     forget_end(&cluster.node(3).data);
     cluster.node_mut(1).start();
     cluster.node_mut(3).start();
-    await_line(&cluster, 3, "lost what it promised");
+    await_line(&cluster, 3, "lost its acceptor state");
     let Fate::NotExecuted(_) = cluster.node(1).connect().fate(&["SET", "lock", "thief", "NX"])
     else {
         panic!("n2 alone knows who has the lock")

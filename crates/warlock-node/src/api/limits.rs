@@ -1,5 +1,5 @@
-//! Every bound of what a node keeps for others, with the reason for its value. The limits of its
-//! clients are in [`client::limits`](crate::client::limits).
+//! The limits of a node, each with the reason for its value. The limits for clients are in
+//! [`client::limits`](crate::client::limits).
 
 use warlock_paxos::Span;
 
@@ -11,12 +11,11 @@ pub const LONG_BATCH: usize = 256 * 1024;
 /// 10 Mbit/s, which others behind it would wait for.
 pub const LONG_COMMAND: usize = 64 * 1024;
 
-/// So much may the commands [weigh](crate::api::worker::Chunk::weight) that one node has in the log at a
-/// time, unless it is one: about half a second of work.
+/// The total [weight](crate::api::worker::Chunk::weight) of the commands that one node may have in
+/// the log at a time, unless it is a single command: about half a second of work.
 pub const WEIGHT_MAX: usize = 8 * 1024 * 1024;
 
-/// Who was held up for so long by a command that waited for its turn is served for as long before
-/// the next one.
+/// If a long command delays others for more than this, they get as much time before the next.
 pub const HELD_UP: Span = Span::from_millis(100);
 
 /// Longest part of a command, in bytes.
@@ -56,8 +55,8 @@ pub const SNAPSHOT_REST: Span = Span::from_millis(5_000);
 /// an open file; who comes too many asks another node, or later.
 pub const SNAPSHOT_STREAMS_MAX: usize = 2;
 
-/// A transfer that nobody goes on with for so long is forgotten: a connection that broke is back
-/// sooner, and a node that restarts begins anew.
+/// A transfer that is idle for this long is dropped. A broken connection is back sooner, and a node
+/// that restarts begins again.
 pub const SNAPSHOT_STREAM_IDLE: Span = Span::from_millis(10_000);
 
 /// A peer that is being sent a snapshot and has asked for nothing for so long takes no room any

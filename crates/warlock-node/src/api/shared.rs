@@ -1,4 +1,4 @@
-//! The facts of a node that its workers read without asking.
+//! The state of a node that its workers read directly, without a message to the core.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

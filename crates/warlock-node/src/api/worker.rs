@@ -1,8 +1,8 @@
-//! What the I/O workers of the front end and the core of a node say to each other.
+//! The messages between the I/O workers and the core of a node.
 //!
-//! A worker sends at most one [`WorkerRequest::Write`] and one [`WorkerRequest::Index`] per turn of its loop; the core
-//! answers with at most one [`Answer`] of each kind per worker and batch. So wakes are paid per
-//! batch.
+//! A worker sends at most one [`WorkerRequest::Write`] and one [`WorkerRequest::Index`] per
+//! iteration of its loop. The core sends at most one [`Answer`] of each kind per worker and batch.
+//! Threads are therefore woken per batch, not per command.
 
 use std::mem;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ impl Chunk {
     }
 }
 
-/// What a worker asks of the core.
+/// A request of a worker to the core.
 #[derive(Debug)]
 pub enum WorkerRequest {
     /// Put these commands into the log, apply them, and answer each with its reply.
@@ -92,7 +92,7 @@ pub enum WorkerRequest {
     Cancel(ConnectionId),
     /// Tell all workers this: it is for connections that any of them may have.
     Tell(Vec<Bulletin>),
-    /// Forget a [`WorkerRequest::Wait`] or [`WorkerRequest::Operate`] of this connection: it closed.
+    /// The connection has closed: drop its [`Self::Wait`] or [`Self::Operate`].
     Forget {
         /// Index of the asking worker.
         worker: usize,
@@ -101,15 +101,15 @@ pub enum WorkerRequest {
     },
 }
 
-/// What the core answers to a worker.
+/// A message of the core to a worker.
 #[derive(Debug)]
 pub enum Answer {
     /// Answers [`WorkerRequest::Write`], and tells the events of the same steps.
     Replies(Replies),
     /// News for all workers.
     Told(Arc<[Bulletin]>),
-    /// Answers [`WorkerRequest::Index`]. If `allowed`, the reads held back under the ticket may run now on
-    /// the state that this node has applied; if not, they get `-CLUSTERDOWN`.
+    /// Answers [`WorkerRequest::Index`]. If `allowed`, the reads under the ticket may now run on
+    /// this node's state. Otherwise they get `-CLUSTERDOWN`.
     Indexed {
         /// The ticket asked with.
         ticket: u64,
@@ -132,7 +132,7 @@ pub enum Answer {
     },
 }
 
-/// What concerns clients that wait or listen, and does not come from the log.
+/// News for blocked, subscribed or tracking clients that does not come from the log.
 #[derive(Debug)]
 pub enum Bulletin {
     /// A key has changed that was tracked for a connection; any key, without one.
@@ -155,7 +155,7 @@ pub enum Bulletin {
     },
 }
 
-/// What clients may want to prepare for.
+/// A maintenance notice for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Maintenance {
     /// There is no master, and this counts how often that was so.
@@ -166,7 +166,7 @@ pub enum Maintenance {
     Moving,
 }
 
-/// Replies to commands of [`WorkerRequest::Write`]; for one connection in the order of its commands.
+/// Replies to the commands of [`WorkerRequest::Write`], in order for each connection.
 #[derive(Debug)]
 pub struct Replies {
     /// Encoded replies, one after the other.

@@ -1,8 +1,8 @@
-//! What a node does whose disk or state machine is slower than the master's.
+//! Backpressure for a node whose disk or state machine is slower than the master's.
 //!
-//! First it votes later. A master that needs its vote then proposes no more than this node applies,
-//! and one that does not goes on. If that does not help, it leaves content out. Neither can do
-//! harm: any network may delay and lose messages.
+//! First the node delays its votes. A master that needs them then proposes no more than this node
+//! applies, and one that does not continues. If that does not help, the node drops messages with
+//! content. Both are safe, because any network may delay and lose messages.
 
 use warlock_paxos::{Message, Span};
 

@@ -1,5 +1,5 @@
-//! Commands of clients that do not go into the log yet: there is no master, or too much is on its
-//! way already.
+//! Queues the commands that cannot enter the log yet, because there is no master or too much is
+//! undecided.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,8 +19,8 @@ const NO_PART: [u8; NAME_LENGTH] = [0; NAME_LENGTH];
 pub(crate) struct HeldBack {
     /// Each with the end of its time.
     chunks: VecDeque<(Instant, Chunk)>,
-    /// Workers and connections whose clients hung up while there was no master. Whoever gave up
-    /// may have asked again elsewhere: what he asked here must not be executed later.
+    /// The connections whose clients hung up while there was no master. Such a client may have
+    /// retried elsewhere, so its commands here must not be executed later.
     hung_up: BTreeSet<(usize, ConnectionId)>,
 }
 
@@ -48,7 +48,7 @@ impl HeldBack {
         let next = self.chunks.pop_front_if(|(due, _)| has_master || *due <= now);
         let (due, mut chunk) = next?;
         self.strike(&mut chunk);
-        // Whoever waited for others, and not for a master, is not late by his own fault.
+        // Time spent behind other commands, rather than without a master, does not count.
         let due = if has_master && due <= now { now.after(timeout) } else { due };
         Some((due, chunk))
     }

@@ -26,7 +26,7 @@ use crate::api::worker::{Answer, Chunk};
 /// Answers to I/O workers, each with the index of its worker.
 type Answers = Vec<(usize, Answer)>;
 
-/// A decided batch, and who waits for it on this node.
+/// A decided batch, and the clients of this node that wait for it.
 #[derive(Debug)]
 pub(crate) struct Decided {
     pub(crate) slot: Slot,
@@ -100,7 +100,7 @@ pub(crate) struct Progress {
     pub(crate) engine_error: Option<String>,
 }
 
-/// The state machine, and replies on their way out of it.
+/// The state machine, and the replies that have not been handed to the workers yet.
 #[derive(Debug)]
 pub struct Machine {
     executor: Executor,
@@ -194,7 +194,7 @@ impl Machine {
         job.map_or(Ok(()), WriteBack::write)
     }
 
-    /// Whether a node may forget its state that asked since the last call, if this one did.
+    /// If node `own` asked for a reset since the last call, whether that is allowed.
     pub fn take_reset(&mut self, own: NodeId) -> Option<bool> {
         let (node, is_allowed) = self.executor.reset.take()?;
         (node == own.number().to_le_bytes()).then_some(is_allowed)

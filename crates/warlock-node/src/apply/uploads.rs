@@ -1,11 +1,11 @@
-//! Commands that would hold others up, on their way into the log: those that may look at much wait
-//! for each other, and long ones come part by part.
+//! Paces the commands that would delay others. Expensive commands wait for each other, and long
+//! ones enter the log in parts.
 //!
-//! Parts take their turn among the commands of all others, and no more of them are on their way
-//! than the links carry without delaying those ([`SendWindow`]). The command itself gets into the log
-//! when all parts are there, as a word that names them. Until then it has certainly not been
-//! executed, whatever happens; and one that would take too long is refused as soon as that can be
-//! seen. The slowest link sets the pace, as clients behind it wait for all that is in the log.
+//! The parts are interleaved with other commands, and a [`SendWindow`] limits how many are in
+//! flight. Once all parts are in the log, the command follows as an entry that names them. Until
+//! then it has certainly not been executed, so one that would take too long is refused as soon as
+//! that is clear. The slowest link sets the pace, because the clients behind it wait for the whole
+//! log.
 
 use std::collections::{BTreeMap, VecDeque};
 

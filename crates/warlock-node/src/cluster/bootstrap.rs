@@ -1,10 +1,9 @@
-//! How a cluster comes into being (F1): by the unanimous word of all founders, before anybody votes
-//! on anything.
+//! Bootstraps a cluster by the unanimous agreement of its initial members, before any vote (F1).
 //!
-//! Each founder states who it is and whom its settings name. Whoever has heard all of them computes
-//! the same founding, makes it durable, and says so. It is in force once all have said that. So a
-//! founding that is in force anywhere is on every founder's disk, and none of these disks takes
-//! part in another one.
+//! Each initial member states its identity and the members that its settings name. A node that has
+//! heard all of them computes the same first membership, persists it, and announces that. The
+//! membership is in force once all have done so. A first membership that is in force anywhere is
+//! therefore on the disk of every initial member, and none of these disks takes part in another.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,35 +12,35 @@ use warlock_wal::{ClusterId, ClusterKey, Disk, Identity, Secret};
 
 use crate::cluster::proof::{derived, incarnation_of, leading};
 
-/// What a founder says to each of the others, and to nobody else.
+/// What an initial member sends to each of the others, and to no other node.
 #[derive(Clone, Debug)]
 pub struct Statement {
-    /// Who speaks.
+    /// The sender.
     pub node: NodeId,
     /// Its data directory.
     pub incarnation: Incarnation,
-    /// All founders and their addresses, as its settings have them.
+    /// All initial members and their addresses, according to its settings.
     pub founders: BTreeMap<NodeId, String>,
     /// Its share in the secret of the cluster.
     pub share: Secret,
-    /// The founding that it has on disk.
+    /// The cluster whose first membership it has persisted.
     pub recorded: Option<ClusterId>,
 }
 
-/// What a node replies to a [`Statement`].
+/// The reply to a [`Statement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapReply {
-    /// It is noted; this is the data directory of whoever says so.
+    /// The statement is accepted by the node with this data directory.
     Heard(Incarnation),
-    /// What you have recorded is in force.
+    /// The first membership that the sender has persisted is in force.
     InForce,
-    /// Not before this is put right.
+    /// The statement is refused until this problem is fixed.
     Differs(String),
-    /// I belong to a cluster already, and you are not part of it.
+    /// The replying node belongs to a cluster that does not include the sender.
     Taken,
 }
 
-/// The part of one node in the founding of its cluster.
+/// The state of one node in the bootstrap of its cluster.
 #[derive(Debug)]
 pub struct Bootstrap {
     own: Option<Statement>,
@@ -61,9 +60,9 @@ pub struct Bootstrap {
     seekers: Seekers,
 }
 
-/// Who calls a founder and believes that it belongs to a cluster. Such callers are the only ones
-/// who can tell founders that their data is not new but lost, or not mounted, if their settings
-/// name nobody who knows.
+/// Whether members of an existing cluster are looking for a peer at this address. If the settings
+/// name no such member, only their calls reveal that an empty directory is lost or not mounted
+/// rather than new.
 #[derive(Debug)]
 enum Seekers {
     /// They may not have had the time to call yet.
@@ -73,9 +72,8 @@ enum Seekers {
 }
 
 impl Bootstrap {
-    /// The part of `node`, whose directory has this `identity` and knows a membership in force or
-    /// does not. Only if it has recorded nothing it matters whom the settings name as `founders`;
-    /// without any the node founds no cluster.
+    /// The state of `node` after a restart. The `founders` of the settings matter only if the
+    /// `identity` records no first membership. Without any, the node bootstraps no cluster.
     #[must_use]
     pub fn resumed<D: Disk>(
         node: NodeId,
@@ -104,7 +102,7 @@ impl Bootstrap {
         }
     }
 
-    /// The part of a node with an empty directory, whose settings name `founders`.
+    /// The state of a node with an empty directory, whose settings name `founders`.
     #[must_use]
     pub fn new(node: NodeId, founders: BTreeMap<NodeId, String>, seed: &Secret) -> Self {
         let share = Secret::new(derived(b"share", [&seed.expose()[..]]));
@@ -113,7 +111,7 @@ impl Bootstrap {
         Self { own: Some(own), ..Self::none() }
     }
 
-    /// The part of a node that founds nothing, and belongs to no cluster yet.
+    /// The state of a node that bootstraps nothing and belongs to no cluster yet.
     #[must_use]
     pub const fn none() -> Self {
         Self {
@@ -128,13 +126,13 @@ impl Bootstrap {
         }
     }
 
-    /// The part of a node that belongs to a cluster.
+    /// The state of a node that belongs to a cluster.
     #[must_use]
     pub fn over(cluster: ClusterId) -> Self {
         Self { cluster: Some(cluster), ..Self::none() }
     }
 
-    /// What to say to [`others`](Self::others), again and again.
+    /// What to send to the [`others`](Self::others), repeatedly.
     #[must_use]
     pub const fn statement(&self) -> Option<&Statement> {
         self.own.as_ref()
@@ -149,7 +147,7 @@ impl Bootstrap {
         })
     }
 
-    /// Takes what somebody says who founds a cluster.
+    /// Handles the statement of another node.
     pub fn hear(&mut self, said: Statement) -> BootstrapReply {
         if let Some(cluster) = self.cluster {
             return if said.recorded == Some(cluster) {
@@ -194,7 +192,7 @@ impl Bootstrap {
                 self.refused.remove(&by);
             }
             Ok(BootstrapReply::InForce) => {
-                self.cluster = self.recorded.as_ref().map(|(key, _)| key.id)
+                self.cluster = self.recorded.as_ref().map(|(key, _)| key.id);
             }
             Ok(BootstrapReply::Differs(why)) | Err(why) => {
                 self.refused.insert(by, why);
@@ -214,26 +212,26 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// A member of another cluster looks for one of its nodes here; `caller` says who and from
-    /// where. That is so for good: the cluster may only be down when nobody calls any more.
+    /// Records that `caller`, a member of another cluster, looks for a peer here. This is
+    /// permanent: if the calls stop, that cluster may only be down.
     pub fn sought(&mut self, caller: String) {
         self.seekers = Seekers::Some(caller);
     }
 
-    /// This node has run for so long that every member which looks for it has called.
+    /// Records that this node has run long enough for any such member to have called.
     pub fn listened(&mut self) {
         if matches!(self.seekers, Seekers::Unknown) {
             self.seekers = Seekers::None;
         }
     }
 
-    /// Whether the settings name nobody else.
+    /// Whether the settings name only this node.
     #[must_use]
     pub fn is_alone(&self) -> bool {
         self.own.as_ref().is_some_and(|own| own.founders.len() == 1)
     }
 
-    /// The founding to be made durable now, if every founder was heard.
+    /// The first membership to persist now, if every initial member was heard.
     #[must_use]
     pub fn due(&self) -> Option<(ClusterKey, MembershipRecord)> {
         let own = self.own.as_ref().filter(|_| self.recorded.is_none())?;
@@ -326,7 +324,7 @@ impl Bootstrap {
         (self.met.get(&node) == Some(&said.incarnation)).then_some(said)
     }
 
-    /// Why nothing counts that somebody says who is not the founder that he claims to be.
+    /// Why a statement is ignored, if its sender is not the initial member that it claims to be.
     fn mistaken(&self, own: &Statement, said: &Statement) -> Option<String> {
         let (node, other) = (own.node, said.node);
         if said.incarnation == own.incarnation {
@@ -346,7 +344,7 @@ impl Bootstrap {
         })
     }
 
-    /// Somebody whose directory is on record here has another one now.
+    /// The problem, if the sender's data directory or record differs from the one persisted here.
     fn has_changed(&self, said: &Statement) -> Option<String> {
         let (key, first) = self.recorded.as_ref()?;
         if !first.admits(said.node, said.incarnation) {
@@ -359,8 +357,8 @@ impl Bootstrap {
         })
     }
 
-    /// What to do when `node` cannot take part in what is recorded here. Who does not answer may
-    /// belong to the cluster already, and have all of its data.
+    /// The remedy when `node` cannot take part in the persisted membership. A member that does not
+    /// answer may already belong to the cluster, and hold all of its data.
     fn way_out(&self, node: NodeId) -> String {
         match self.others().find(|(other, _)| *other != node && !self.answering.contains(other)) {
             Some((other, address)) => format!(
@@ -422,173 +420,4 @@ fn difference(own: &Statement, said: &Statement) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn node(number: u16) -> NodeId {
-        NodeId::new(number)
-    }
-
-    fn seed(byte: u8) -> Secret {
-        Secret::new([byte; Secret::LENGTH])
-    }
-
-    fn list(nodes: &[u16]) -> BTreeMap<NodeId, String> {
-        nodes.iter().map(|&number| (node(number), format!("host-{number}:1"))).collect()
-    }
-
-    fn founder(number: u16, nodes: &[u16]) -> Bootstrap {
-        Bootstrap::new(node(number), list(nodes), &seed(u8::try_from(number).unwrap()))
-    }
-
-    /// One for which nobody looks.
-    fn listener(number: u16, nodes: &[u16]) -> Bootstrap {
-        let mut founding = founder(number, nodes);
-        founding.listened();
-        founding
-    }
-
-    /// `from` says what it has to say to `to`.
-    fn tell(from: &mut Bootstrap, to: &mut Bootstrap, name: u16) -> Result<(), String> {
-        let Some(said) = from.statement().cloned() else { return Ok(()) };
-        from.answered(node(name), Ok(to.hear(said)))
-    }
-
-    fn record(founding: &mut Bootstrap) -> Option<ClusterId> {
-        let (key, first) = founding.due()?;
-        let id = key.id;
-        founding.recorded(key, Membership::from_record(first).unwrap());
-        Some(id)
-    }
-
-    #[test]
-    fn one_node_founds_alone_unless_it_is_sought() {
-        let mut alone = founder(1, &[1]);
-        assert!(alone.due().is_none(), "members of another cluster may still call");
-        assert!(alone.obstacle().unwrap().contains("founds a cluster alone in a few seconds"));
-        alone.sought("a member of c7 at 10.0.0.2".to_owned());
-        alone.listened();
-        assert!(alone.due().is_none(), "its data is lost or not mounted");
-        let why = alone.obstacle().unwrap();
-        assert!(why.contains("c7 at 10.0.0.2 looks for") && why.contains("mount it"), "{why}");
-
-        let mut alone = listener(1, &[1]);
-        assert_eq!(alone.obstacle(), None);
-        assert!(alone.enter().is_none(), "not before it is durable");
-        assert!(record(&mut alone).is_some());
-        assert_eq!(alone.enter().unwrap().to_string(), "v1[n1]");
-    }
-
-    /// Everybody says to everybody else what there is to say.
-    fn talk(all: &mut [Bootstrap]) {
-        for from in 0..all.len() {
-            for to in (0..all.len()).filter(|to| *to != from) {
-                let Some(said) = all[from].statement().cloned() else { continue };
-                let answer = all[to].hear(said);
-                all[from].answered(node(u16::try_from(to).unwrap() + 1), Ok(answer)).unwrap();
-            }
-        }
-    }
-
-    /// Two volumes are not mounted, and somebody has taken the third node out of both lists.
-    #[test]
-    fn many_that_are_sought_found_nothing_either() {
-        let mut all = [listener(1, &[1, 2]), founder(2, &[1, 2])];
-        all[1].sought("a member of c7 at 10.0.0.3".to_owned());
-        talk(&mut all);
-        assert!(record(&mut all[1]).is_none());
-        assert!(all[1].obstacle().unwrap().contains("c7 at 10.0.0.3 looks for"));
-    }
-
-    #[test]
-    fn all_record_the_same_and_enter_when_all_have() {
-        let mut all = [1, 2, 3].map(|number| listener(number, &[1, 2, 3]));
-        talk(&mut all[..2]);
-        assert!(all[0].due().is_none(), "n3 is not heard");
-        let waits = "the cluster waits for its founder n3 at host-3:1";
-        assert_eq!(all[0].obstacle().unwrap(), waits);
-        talk(&mut all);
-        let id = record(&mut all[0]).unwrap();
-        assert_eq!(record(&mut all[1]), Some(id));
-        talk(&mut all);
-        assert!(all[0].enter().is_none(), "n3 has recorded nothing");
-        assert_eq!(record(&mut all[2]), Some(id));
-        let first = all[2].enter().unwrap();
-        assert_eq!(first.to_string(), "v1[n1 n2 n3]");
-        assert!(first.admits(node(2), incarnation_of(&seed(2))));
-        assert!(!first.admits(node(2), incarnation_of(&seed(1))));
-        talk(&mut all);
-        assert_eq!(all[0].enter(), Some(first), "n3 says that it is in force");
-    }
-
-    #[test]
-    fn who_does_not_answer_at_the_address_is_not_heard() {
-        let mut all = [1, 2].map(|number| listener(number, &[1, 2]));
-        talk(&mut all);
-        let stranger = Bootstrap::new(node(2), list(&[1, 2]), &seed(22));
-        let answer = all[0].hear(stranger.statement().unwrap().clone());
-        assert!(matches!(answer, BootstrapReply::Differs(why) if why.contains("correct node_id")));
-        assert!(all[0].due().is_some(), "the founder itself still counts");
-    }
-
-    #[test]
-    fn one_id_on_two_nodes_is_named_once_and_for_all() {
-        // The second machine was given the id of the first.
-        let mut all = [1, 1, 3].map(|number| listener(number, &[1, 2, 3]));
-        all[1] = Bootstrap::new(node(1), list(&[1, 2, 3]), &seed(2));
-        let mut told = Vec::new();
-        for _ in 0..4 {
-            talk(&mut all);
-            told.push(all.each_ref().map(Bootstrap::obstacle));
-        }
-        assert!(told[1].iter().all(Option::is_some) && told[1..].iter().all(|it| *it == told[1]));
-        let why = told[1][0].as_ref().unwrap();
-        assert!(why.contains("two nodes are called n1: correct node_id"), "{why}");
-    }
-
-    #[test]
-    fn an_empty_directory_beside_a_cluster_founds_nothing() {
-        let mut old = Bootstrap::over(ClusterId::new(7));
-        let mut new = listener(2, &[1, 2, 3]);
-        let why = tell(&mut new, &mut old, 1).unwrap_err();
-        assert!(why.contains("n1 at host-1:1 belongs to a cluster already"), "{why}");
-        assert!(why.contains("mount it") && why.contains("--join host-1:1"), "{why}");
-    }
-
-    #[test]
-    fn lists_that_differ_are_named_on_both_sides() {
-        let (mut a, mut b) = (listener(1, &[1, 2, 3]), listener(2, &[1, 2]));
-        tell(&mut a, &mut b, 2).unwrap();
-        for side in [&a, &b] {
-            let why = side.obstacle().unwrap();
-            assert!(why.contains("n3 is missing on n2, and at host-3:1 on n1"), "{why}");
-        }
-        assert!(a.due().is_none() && b.due().is_none());
-    }
-
-    #[test]
-    fn a_directory_lost_meanwhile_never_makes_a_second_cluster() {
-        let mut all = [1, 2, 3].map(|number| listener(number, &[1, 2, 3]));
-        talk(&mut all);
-        record(&mut all[0]).unwrap();
-        all[1] = Bootstrap::new(node(2), list(&[1, 2, 3]), &seed(22));
-        talk(&mut all);
-        talk(&mut all);
-        let why = all[0].obstacle().unwrap();
-        assert!(
-            why.contains("n2 has lost its data directory") && why.contains("mount them"),
-            "{why}"
-        );
-        // The cluster may have come into being there.
-        all[0].answered(node(3), Err("it is gone".to_owned())).unwrap();
-        let (left, right) = all.split_at_mut(1);
-        tell(&mut right[0], &mut left[0], 1).unwrap();
-        let why = all[1].obstacle().unwrap();
-        assert!(why.contains("Start n3 at host-3:1 first") && !why.contains("empty"), "{why}");
-        for founding in &mut all[1..] {
-            let _ = record(founding);
-        }
-        talk(&mut all);
-        assert!(all.iter_mut().all(|founding| founding.enter().is_none()));
-    }
-}
+mod tests;

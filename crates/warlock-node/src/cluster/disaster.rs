@@ -1,8 +1,8 @@
-//! A new cluster out of what is left of an old one: of a backup, or of the data directory of a node
+//! Disaster recovery: starts a new cluster from a backup, or from the data directory of a node
 //! whose cluster has lost its majority.
 //!
-//! Either way the new cluster is one node, founded with a state, and others join it. Its id is new,
-//! so nothing passes between it and whatever may be left of the old one.
+//! Either way, the new cluster is one node with an initial state, and other nodes join it. It has a
+//! new id, so it cannot mix with what is left of the old one.
 
 use std::collections::BTreeMap;
 
@@ -17,38 +17,38 @@ use warlock_wal::{
 };
 
 use crate::apply::machine::Machine;
-use crate::apply::runner::outdated;
 use crate::cluster::bootstrap::Bootstrap;
+use crate::cluster::error::RecoveryError;
 use crate::cluster::proof::incarnation_of;
-use crate::cluster::recovery::{RecoveryOptions, own_identity, read_state, wal_options};
+use crate::cluster::recovery::state::read_state;
+use crate::cluster::recovery::{RecoveryOptions, own_identity, wal_options};
 use crate::util::date::Date;
 
-/// Makes the beginning of a new cluster in the empty directory on `disk`, with the state of a
-/// backup. `address` is where other nodes reach this one. `claim` says who must
-/// not go on beside it.
+/// Starts a new cluster from a backup, in the empty directory on `disk`. Peers reach this node at
+/// `address`. `claim` names the clusters that must not continue beside the new one.
 ///
 /// # Errors
-/// What is wrong and what to do, for the operator. The directory is then no node's before this is
-/// called again, or the new cluster's.
+/// If the backup or the directory cannot be used. The directory then belongs to the new cluster, or
+/// to no node until this is called again.
 pub fn restore<D: Disk, F: DiskFile>(
     disk: D,
     options: &RecoveryOptions<'_>,
     address: &str,
     mut backup: SnapshotReader<F>,
     claim: Claim,
-) -> Result<(), String> {
+) -> Result<(), RecoveryError> {
     refuse_used(&disk)?;
     let meta = backup.meta().clone();
     let node = options.node;
     // Nobody knows more of the clock of the machine on which it was made.
     let clocks = Some(meta.log_time);
     let past = Past { lineage: lineage_after(&backup, address, claim), clocks };
-    found(disk, options, (node, address), past, meta, || {
-        backup.next_chunk().map_err(|error| error.to_string())
+    start_cluster(disk, options, (node, address), past, meta, || {
+        backup.next_chunk().map_err(RecoveryError::from)
     })
 }
 
-/// That of a cluster which begins at `address` with a backup.
+/// The lineage of a cluster that starts at `address` from a backup.
 #[must_use]
 pub fn lineage_after<F: DiskFile>(
     backup: &SnapshotReader<F>,
@@ -60,35 +60,32 @@ pub fn lineage_after<F: DiskFile>(
     backup.lineage().continued(claim, backup.ended().clone(), members).seen_from(address)
 }
 
-/// Refuses a directory that holds anything but what a backup that was not restored whole left.
-fn refuse_used(disk: &impl Disk) -> Result<(), String> {
-    let names = disk.list().map_err(|error| error.to_string())?;
+/// Refuses a directory that holds anything but the remains of an interrupted restore.
+fn refuse_used(disk: &impl Disk) -> Result<(), RecoveryError> {
+    let names = disk.list()?;
     let is_nothing = |name: &&String| name.ends_with(".tmp") || *name == "lost+found";
     match names.iter().find(|name| !is_nothing(name)) {
         None => Ok(()),
-        Some(name) => Err(format!(
-            "it is not empty, but has {name:?}: name an empty directory, or move away what is in \
-             this one. If a node has its data here, a backup must not take the place of that"
-        )),
+        Some(name) => Err(RecoveryError::NotEmpty(name.clone())),
     }
 }
 
-/// What was before a cluster.
+/// What a new cluster inherits from the old one, beside the state.
 struct Past {
     lineage: Lineage,
     /// What its log clock showed, and the wall clock as the date of that.
     clocks: Option<LogTime>,
 }
 
-/// Founds a cluster of this node alone, which has this address, with the state in these chunks.
-fn found<D: Disk>(
+/// Bootstraps a cluster of this node alone, with the state in the chunks.
+fn start_cluster<D: Disk>(
     disk: D,
     options: &RecoveryOptions<'_>,
     (node, address): (NodeId, &str),
     Past { lineage, clocks }: Past,
     meta: SnapshotMeta,
-    mut next_chunk: impl FnMut() -> Result<Option<Bytes>, String>,
-) -> Result<(), String> {
+    mut next_chunk: impl FnMut() -> Result<Option<Bytes>, RecoveryError>,
+) -> Result<(), RecoveryError> {
     let (slot, cluster) = (meta.slot, options.cluster.to_owned());
     // What the acceptors of the old cluster promised binds nobody, and its ballots mean nothing.
     let ballot = Ballot::ZERO;
@@ -99,29 +96,29 @@ fn found<D: Disk>(
     let mut founding = Bootstrap::new(node, [(node, address.to_owned())].into(), &seed);
     // Whoever looks for a member here looks for one that is gone.
     founding.listened();
-    let (key, first) = founding.due().ok_or("F1: one node founds a cluster alone")?;
+    let (key, first) = founding.due().expect("F1: a single node bootstraps without any peer");
     let audit = Audit::new(options.shards);
     let writer = Snapshots::new(disk.clone()).begin_initial(&meta, &key, &lineage);
-    let mut writer = writer.map_err(|error| error.to_string())?;
+    let mut writer = writer?;
     while let Some(chunk) = next_chunk()? {
-        audit.chunk(&chunk).map_err(|error| error.to_string())?;
-        writer.write_chunk(&chunk).map_err(|error| error.to_string())?;
+        audit.chunk(&chunk)?;
+        writer.write_chunk(&chunk)?;
     }
     // Nothing of the directory has changed yet.
-    let contents = audit.finish().map_err(|error| error.to_string())?;
+    let contents = audit.finish()?;
     if contents.checkpoint.next_slot != slot.position() {
-        return Err("the state contradicts itself".to_owned());
+        return Err(RecoveryError::State("the state contradicts itself".to_owned()));
     }
-    writer.leave().map_err(|error| error.to_string())?;
+    writer.leave()?;
     let wish = Some(options.node).filter(|wish| *wish != node);
     let foundation = InitialState { key, lineage, clocks, first, requested_id: wish, slot };
     let incarnation = incarnation_of(&seed);
     Identity::bootstrap(disk, options.cluster, node, incarnation, seed, foundation)
         .map(drop)
-        .map_err(|error| error.to_string())
+        .map_err(RecoveryError::from)
 }
 
-/// What a node still has of a cluster that has lost its majority.
+/// The data that one node still has of a cluster that has lost its majority.
 #[derive(Debug)]
 pub struct Survivor<D: Disk> {
     disk: D,
@@ -154,12 +151,8 @@ impl<D: Disk> Survivor<D> {
     ///
     /// # Errors
     /// What is wrong and what to do, for the operator.
-    pub fn read(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, String> {
-        let Some(identity) = own_identity(&disk, options)? else {
-            return Err("there is no data: run this on a node that has some, or restore a backup \
-                        with warlockd restore"
-                .to_owned());
-        };
+    pub fn read(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, RecoveryError> {
+        let identity = own_identity(&disk, options)?.ok_or(RecoveryError::NoData)?;
         let mut applier = options.with_any_engine();
         let wal_options = WalOptions { salvages: true, ..wal_options(options, Some(&identity)) };
         let own = (wal_options, identity.incarnation());
@@ -171,13 +164,9 @@ impl<D: Disk> Survivor<D> {
             notes.push("the membership is lost: this is the one that it was founded with".into());
             Some(record.clone())
         };
-        let Some(record) = recovered.membership.clone().or_else(founding) else {
-            return Err(
-                "this node belongs to no cluster yet, so there is none to recover: start it"
-                    .to_owned(),
-            );
-        };
-        let membership = Membership::from_record(record).map_err(|error| error.to_string())?;
+        let record =
+            recovered.membership.clone().or_else(founding).ok_or(RecoveryError::NoCluster)?;
+        let membership = Membership::from_record(record)?;
         let snapshot = recovered.snapshot.as_ref();
         let log_time = snapshot.map_or(LogTime::ZERO, |meta| meta.log_time);
         let first = snapshot.map_or(Slot::FIRST, |meta| meta.slot);
@@ -200,7 +189,7 @@ impl<D: Disk> Survivor<D> {
     }
 
     /// Applies what the log has, decided or not. Gaps are as a new master leaves them (P3).
-    fn apply(&mut self, recovered: &Recovered, known: FeatureVersion) -> Result<(), String> {
+    fn apply(&mut self, recovered: &Recovered, known: FeatureVersion) -> Result<(), RecoveryError> {
         let mut batches: BTreeMap<Slot, &Batch> = recovered.batches();
         for pvalue in &recovered.forgotten {
             batches.entry(pvalue.slot).or_insert(&pvalue.batch);
@@ -218,7 +207,7 @@ impl<D: Disk> Survivor<D> {
             }
             let feature_version = batch.stamp().feature_version;
             if feature_version > known {
-                return Err(outdated(feature_version, known));
+                return Err(RecoveryError::Outdated(feature_version, known));
             }
             self.machine.replay(slot, batch.clone());
             self.slot = slot.next();
@@ -248,18 +237,18 @@ impl<D: Disk> Survivor<D> {
         self.machine.applier().keys_due_at(log_time, ahead)
     }
 
-    /// Makes a new cluster of this node alone, with all that it has. `address` is where other nodes
-    /// reach this one. `claim` says who must not go on beside it.
+    /// Starts a new cluster of this node alone, with all its data. Peers reach it at `address`.
+    /// `claim` names the clusters that must not continue beside the new one.
     ///
     /// # Errors
-    /// What is wrong and what to do, for the operator. The directory is then what it was, or the
-    /// new cluster's.
+    /// If the state cannot be written. The directory is then unchanged, or belongs to the new
+    /// cluster.
     pub fn refound(
         mut self,
         options: &RecoveryOptions<'_>,
         address: &str,
         claim: Claim,
-    ) -> Result<(), String> {
+    ) -> Result<(), RecoveryError> {
         let meta = SnapshotMeta {
             cluster: options.cluster.to_owned(),
             node: self.node,
@@ -275,11 +264,15 @@ impl<D: Disk> Survivor<D> {
                 SnapshotStep::More => {}
                 SnapshotStep::Chunk(chunk) => return Ok(Some(chunk.into())),
                 SnapshotStep::End => return Ok(None),
-                SnapshotStep::Failed(error) => return Err(error),
-                SnapshotStep::Inexact => return Err("the memory of this machine is damaged".into()),
+                SnapshotStep::Failed(error) => return Err(RecoveryError::State(error)),
+                SnapshotStep::Inexact => {
+                    return Err(RecoveryError::State(
+                        "the memory of this machine is damaged".to_owned(),
+                    ));
+                }
             }
         };
-        let end = self.identity.key().ok_or("the identity of this node names no cluster")?.ended();
+        let end = self.identity.key().ok_or(RecoveryError::NoCluster)?.ended();
         let members = self.membership.members().iter().map(|it| it.address.as_str());
         let lineage = self.identity.lineage().continued(claim, end, members);
         // The clock of this node may have been wrong, or the date: what says less counts.
@@ -289,6 +282,6 @@ impl<D: Disk> Survivor<D> {
             false => it,
         });
         let past = Past { lineage, clocks };
-        found(self.disk, options, (self.node, address), past, meta, chunks)
+        start_cluster(self.disk, options, (self.node, address), past, meta, chunks)
     }
 }

@@ -1,9 +1,13 @@
-//! The life cycle of a cluster and its data directories: bootstrap, restart and disaster recovery.
+//! The life cycle of a cluster and its data directories: bootstrap, restart, operator commands and
+//! disaster recovery.
 
 pub(crate) mod bootstrap;
+mod clock_note;
 pub(crate) mod disaster;
+pub(crate) mod error;
 pub(crate) mod operator;
 pub(crate) mod proof;
 pub(crate) mod recovery;
+pub(crate) mod rejection;
 pub(crate) mod starts;
 pub(crate) mod succession;

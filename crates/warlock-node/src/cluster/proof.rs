@@ -1,14 +1,13 @@
-//! How two nodes prove to each other that they belong to the same cluster, and what is derived from
-//! secrets (F2).
+//! Lets two nodes prove that they belong to the same cluster, and derives values from secrets (F2).
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 use warlock_paxos::{Incarnation, mutant};
 use warlock_wal::{ClusterId, Secret};
 
-/// A handshake as one side has seen it so far. Every message that is sealed is followed by a proof
-/// over all that either side said, which only who knows the secret can make. Both sides begin with
-/// a number that was never used before, so that nothing of an earlier handshake fits.
+/// A handshake as one side has seen it so far. Each sealed message ends with an HMAC, under the
+/// cluster secret, of everything that both sides have sent. Both sides begin with a nonce, so an
+/// earlier handshake cannot be replayed.
 #[derive(Clone)]
 pub struct Transcript(Hmac<Sha256>);
 
@@ -61,7 +60,7 @@ impl Transcript {
 /// How a refusal begins that names two clusters.
 pub const WRONG_CLUSTER: &str = "wrong cluster: ";
 
-/// What a node says to members that belongs to no cluster.
+/// The refusal that a node without a cluster gives to members of one.
 pub const NO_CLUSTER: &str = "this node belongs to no cluster yet";
 
 /// Compares the clusters of two nodes that meet, before either tells the other anything: names, ids

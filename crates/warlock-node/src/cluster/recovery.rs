@@ -1,22 +1,22 @@
-//! From the data directory to the states that the roles start from.
+//! Opens a data directory, and recovers from it the states that the roles start from.
 
-use parking_lot::Mutex;
+pub(super) mod state;
+
 use warlock_paxos::{
     AcceptorState, BootReport, FeatureVersion, Incarnation, LeaderState, LogTime, Membership,
     Memory, NodeId, Record, ReplicaState, Slot, Span, View, mutant,
 };
-use warlock_store::{Applier, Backend, DiskOptions, Reader, RestoreError, SnapshotStep};
+use warlock_store::{Applier, Backend, DiskOptions, Reader};
 use warlock_wal::{
-    Disk, FoundLog, Identity, Recovered, Secret, SnapshotError, SnapshotMeta, Snapshots, Wal,
-    WalOptions,
+    Disk, FoundLog, Identity, Recovered, Secret, SnapshotError, Snapshots, Wal, WalOptions,
 };
 
+use self::state::{kept, move_out, read_state};
 use crate::api::limits::SEQUENCE_BITS;
-use crate::apply::runner::outdated;
+use crate::cluster::error::RecoveryError;
 use crate::cluster::proof::incarnation_of;
-use crate::snapshot::write_backs::decode_label;
 
-/// What a data directory is opened with.
+/// The settings for opening a data directory.
 #[derive(Clone, Debug)]
 pub struct RecoveryOptions<'a> {
     /// Name of the cluster; another one on disk is refused.
@@ -57,7 +57,7 @@ impl RecoveryOptions<'_> {
     }
 }
 
-/// What the roles start from.
+/// The states that the roles start from.
 #[derive(Debug)]
 pub struct RoleStates {
     /// What the acceptor starts from.
@@ -115,45 +115,48 @@ pub struct Recovery<D: Disk> {
 }
 
 impl<D: Disk> Recovery<D> {
-    /// Has the data directory on `disk` forget the state of the node, so that its peers have to
-    /// tell it all of it; says whether it did. What it promised and accepted stays: it goes on
-    /// voting under its name (P7). What is decided `below` must be durable with so many others that
-    /// nobody needs this node for it; what comes after that stays in the log. If a snapshot took
-    /// the place of some of that meanwhile, everything stays.
+    /// Discards the state in the data directory, so that the node fetches all of it from its peers.
+    /// Returns whether it did. The acceptor state stays, so the node keeps voting under its id
+    /// (P7). The slots `below` must be durable on enough other nodes; later slots stay in the log.
+    /// If a snapshot has replaced some of those meanwhile, nothing is discarded.
     ///
-    /// A failure in between leaves a state that is a part of what it was.
+    /// An interruption leaves a part of the previous state.
     ///
     /// # Errors
-    /// What is wrong with the directory and what to do, for the operator.
-    pub fn forget(disk: D, options: &RecoveryOptions<'_>, below: Slot) -> Result<bool, String> {
+    /// If the directory cannot be used.
+    pub fn forget(
+        disk: D,
+        options: &RecoveryOptions<'_>,
+        below: Slot,
+    ) -> Result<bool, RecoveryError> {
         let Some(identity) = own_identity(&disk, options)? else { return Ok(false) };
         let wal_options = wal_options(options, Some(&identity));
         let applier = options.with_any_engine();
         let kept = kept(&applier, identity.incarnation())?;
         let found = FoundLog::read_beside(disk.clone(), wal_options, &[], kept);
-        let found = found.map_err(|error| error.to_string())?;
+        let found = found?;
         let recovered = found.recovered();
         let covered = recovered.snapshot.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
         // Others count on what it has, and after a loss it does not know all of that itself.
         if below < recovered.floor.max(covered) || recovered.state_lost {
             return Ok(false);
         }
-        let (mut wal, recovered) = found.open().map_err(|error| error.to_string())?;
+        let (mut wal, recovered) = found.open()?;
         // In this order: what no snapshot covers is unknown then, and never taken for empty.
         let below = below.min(recovered.decided);
-        wal.truncate_below(below).map_err(|error| error.to_string())?;
-        wal.sync().map_err(|error| error.to_string())?;
-        applier.forget_engine_state().map_err(|error| error.to_string())?;
-        Snapshots::new(disk).remove_all().map_err(|error| error.to_string())?;
+        wal.truncate_below(below)?;
+        wal.sync()?;
+        applier.forget_engine_state().map_err(|error| RecoveryError::Engine(error.to_string()))?;
+        Snapshots::new(disk).remove_all()?;
         Ok(true)
     }
 
-    /// Reads the data directory on `disk`, and makes a new one if it is empty. Who is refused finds
-    /// the directory as it was, and is refused again.
+    /// Reads the data directory on `disk`, or initializes it if it is empty. A refusal leaves the
+    /// directory unchanged, so the next start is refused too.
     ///
     /// # Errors
-    /// What is wrong with the directory and what to do, for the operator.
-    pub fn run(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, String> {
+    /// If the directory cannot be used.
+    pub fn run(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, RecoveryError> {
         let known = own_identity(&disk, options)?;
         // The cluster may have given it another id than the settings wish.
         let node = known.as_ref().map_or(options.node, Identity::node);
@@ -173,21 +176,21 @@ impl<D: Disk> Recovery<D> {
         let seed = options.seed.clone();
         let snapshots = Snapshots::new(disk.clone());
         let create = || Identity::create(disk, options.cluster, options.node, incarnation, seed);
-        let mut identity = known.map_or_else(create, Ok).map_err(|error| error.to_string())?;
+        let mut identity = known.map_or_else(create, Ok)?;
         let (mut wal, mut recovered) = open(found, &identity, membership.is_some())?;
         // Only now: a first start that ends before it has a log may make one the next time.
         let earlier_grant = identity.longest_grant();
         let begun = identity.record_boot(options.entropy, options.grant);
-        begun.map_err(|error| error.to_string())?;
+        begun?;
         if !options.syncs {
             // Peers will know this start, and take a directory without it for an older copy.
-            snapshots.disk().sync_all().map_err(|error| error.to_string())?;
+            snapshots.disk().sync_all()?;
         }
         let starts = identity.starts().count();
         // What a cluster was founded with is nothing that the log led to.
         let own = Some(node).filter(|_| starts > 1);
         begin_at_snapshot(&mut wal, &mut recovered, own)?;
-        let fallback = fallback(&snapshots, &recovered, kept).map_err(|error| error.to_string())?;
+        let fallback = fallback(&snapshots, &recovered, kept)?;
         let log_time = recovered.snapshot.as_ref().map_or(LogTime::ZERO, |meta| meta.log_time);
         let leader = LeaderState {
             ballot: recovered.ballot,
@@ -227,88 +230,15 @@ fn life<D: Disk>(identity: &Identity<D>, wal: &Wal<D>, recovered: &Recovered) ->
     BootReport { starts: identity.starts().clone(), memory, state_lost: recovered.state_lost }
 }
 
-/// Restores the newest good state, of a snapshot or of the engine, and reads the log behind it.
-/// Says too below which slot the engine holds everything.
-pub(crate) fn read_state<D: Disk>(
-    disk: &D,
-    options: &RecoveryOptions<'_>,
-    (wal_options, incarnation): (WalOptions, Incarnation),
-    applier: &mut Applier,
-) -> Result<(FoundLog<D>, Slot), String> {
-    let kept = kept(applier, incarnation)?;
-    let below = kept.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
-    let snapshots = Snapshots::new(disk.clone());
-    let mut distrusted = Vec::new();
-    loop {
-        let found = FoundLog::read_beside(disk.clone(), wal_options, &distrusted, kept.clone())
-            .map_err(|error| error.to_string())?;
-        let Some(meta) = &found.recovered().snapshot else { return Ok((found, below)) };
-        // First, because a newer layout would look like damage.
-        if meta.feature_version > options.feature_version {
-            return Err(outdated(meta.feature_version, options.feature_version));
-        }
-        let restored = match Some(meta) == kept.as_ref() {
-            true => resume(applier).map_err(Unrestored::Refused),
-            false => restore(&snapshots, meta, applier, options.crew),
-        };
-        match restored {
-            Ok(()) => return Ok((found, below)),
-            Err(Unrestored::Refused(error)) => return Err(error),
-            // An older one is as good, with the log or what peers tell.
-            Err(Unrestored::Damaged(error)) => {
-                tracing::error!(slot = %meta.slot, %error, "the snapshot cannot be restored");
-                distrusted.push(meta.slot);
-            }
-        }
-    }
-}
-
-/// The state that the engine holds. One of another directory, or cluster, is as good as none.
-fn kept(applier: &Applier, incarnation: Incarnation) -> Result<Option<SnapshotMeta>, String> {
-    let label = applier.engine_label().map_err(|error| format!("its engine: {error}"))?;
-    Ok(label.and_then(|label| decode_label(&label, incarnation)))
-}
-
-fn resume(applier: &mut Applier) -> Result<(), String> {
-    let restored = applier.engine_state().map_err(|error| format!("its engine: {error}"))?;
-    drop(applier.install(restored));
-    Ok(())
-}
-
-/// Makes a snapshot of what the engine holds, unless there is one that covers more.
-fn move_out<D: Disk>(
-    mut applier: Applier,
-    incarnation: Incarnation,
-    snapshots: &Snapshots<D>,
-) -> Result<(), String> {
-    let text = |error: SnapshotError| format!("cannot move the data out of its engine: {error}");
-    let Some(meta) = kept(&applier, incarnation)? else { return Ok(()) };
-    if snapshots.newest().map_err(text)?.snapshot.is_some_and(|newest| newest.slot > meta.slot) {
-        return Ok(());
-    }
-    tracing::info!(slot = %meta.slot, "moving the data out of the engine");
-    resume(&mut applier)?;
-    let (mut stream, mut writer) = (applier.snapshot(), snapshots.begin(&meta).map_err(text)?);
-    loop {
-        match stream.step() {
-            SnapshotStep::More => {}
-            SnapshotStep::Chunk(chunk) => writer.write_chunk(&chunk).map_err(text)?,
-            SnapshotStep::End => return writer.finish().map_err(text),
-            SnapshotStep::Failed(error) => return Err(error),
-            SnapshotStep::Inexact => return Err("its engine has lost some of the data".to_owned()),
-        }
-    }
-}
-
 /// The identity of the directory; `None` if it is new.
 pub(crate) fn own_identity<D: Disk>(
     disk: &D,
     options: &RecoveryOptions<'_>,
-) -> Result<Option<Identity<D>>, String> {
-    let mut found = Identity::load(disk.clone()).map_err(|error| error.to_string())?;
+) -> Result<Option<Identity<D>>, RecoveryError> {
+    let mut found = Identity::load(disk.clone())?;
     if let Some(identity) = &mut found {
-        identity.expect(options.cluster, options.node).map_err(|error| error.to_string())?;
-        identity.complete_bootstrap().map_err(|error| error.to_string())?;
+        identity.expect(options.cluster, options.node)?;
+        identity.complete_bootstrap()?;
     }
     Ok(found)
 }
@@ -334,10 +264,10 @@ const fn salt(incarnation: Incarnation) -> u64 {
 }
 
 /// The membership in force, as the disk knows it.
-fn known_membership(recovered: &Recovered) -> Result<Option<Membership>, String> {
+fn known_membership(recovered: &Recovered) -> Result<Option<Membership>, RecoveryError> {
     let known = recovered.membership.clone();
     let known = known.filter(|it| it.view > View::new(1) || !mutant!(FoundsBySettings));
-    known.map(Membership::from_record).transpose().map_err(|error| error.to_string())
+    known.map(Membership::from_record).transpose().map_err(RecoveryError::from)
 }
 
 /// Logs what an operator should know.
@@ -349,113 +279,37 @@ fn report(recovered: &Recovered) {
 
 /// Opens the log for writing.
 ///
-/// Who never had a cluster has promised nothing: whatever its log lost, nobody has to tell it. Else
-/// a founder would wait for all the others, and one that is gone would stop the cluster.
+/// A node that never had a cluster has promised nothing, so it need not recover a lost acceptor
+/// state. Otherwise an initial member would wait for all the others, and one that is gone would
+/// stop the cluster.
 fn open<D: Disk>(
     found: FoundLog<D>,
     identity: &Identity<D>,
     is_member: bool,
-) -> Result<(Wal<D>, Recovered), String> {
-    let (mut wal, mut recovered) = found.open().map_err(|error| error.to_string())?;
+) -> Result<(Wal<D>, Recovered), RecoveryError> {
+    let (mut wal, mut recovered) = found.open()?;
     if recovered.state_lost && !is_member && identity.key().is_none() {
         let nothing = Memory { ballot: recovered.ballot, end: Slot::FIRST, reconfiguration: None };
         wal.append(&Record::Reminded(nothing));
-        wal.sync().map_err(|error| error.to_string())?;
+        wal.sync()?;
         recovered.state_lost = false;
         recovered.unknown.clear();
     }
     Ok((wal, recovered))
 }
 
-/// Refuses a log that lost its end if there is nobody else who could tell what was in it.
+/// Refuses a log that has lost its end, if there is no other voter to recover that from.
 fn refuse_alone(
     node: NodeId,
     membership: Option<&Membership>,
     recovered: &Recovered,
-) -> Result<(), String> {
+) -> Result<(), RecoveryError> {
     let alone = membership.is_some_and(|membership| membership.has_any_quorum(|it| it == node));
     if !recovered.state_lost || !alone {
         return Ok(());
     }
     let notes: Vec<String> = recovered.notes.iter().map(ToString::to_string).collect();
-    Err(format!(
-        "what was written last is lost, and no other node has it: {}. Put the missing files back; \
-         or go on without, with `warlockd recover`; or with a backup, in an empty directory, with \
-         `warlockd restore`",
-        notes.join("; ")
-    ))
-}
-
-/// Why there is no state of a snapshot.
-#[derive(Debug)]
-enum Unrestored {
-    /// It holds together, or nobody knows, and is not for this node: the node must not start.
-    Refused(String),
-    /// It is not what was written: as good as absent.
-    Damaged(String),
-}
-
-impl From<SnapshotError> for Unrestored {
-    fn from(error: SnapshotError) -> Self {
-        let text = error.to_string();
-        match matches!(error, SnapshotError::Damaged { .. } | SnapshotError::Absent { .. }) {
-            true => Self::Damaged(text),
-            false => Self::Refused(text),
-        }
-    }
-}
-
-impl From<RestoreError> for Unrestored {
-    fn from(error: RestoreError) -> Self {
-        match error {
-            RestoreError::Version(_)
-            | RestoreError::Foreign
-            | RestoreError::OtherKind
-            | RestoreError::Engine(_) => Self::Refused(error.to_string()),
-            RestoreError::Malformed(_) | RestoreError::Incomplete | RestoreError::Digest => {
-                Self::Damaged(error.to_string())
-            }
-        }
-    }
-}
-
-/// Restores a snapshot: chunks are read and verified in order by whoever is free, and taken in by
-/// all at the same time.
-fn restore<D: Disk>(
-    snapshots: &Snapshots<D>,
-    meta: &SnapshotMeta,
-    applier: &mut Applier,
-    crew: fn(&(dyn Fn() + Sync)),
-) -> Result<(), Unrestored> {
-    let mut reader = snapshots.open(meta.slot)?;
-    let restore = applier.restore();
-    // The first chunk says what the others belong to.
-    if let Some(chunk) = reader.next_chunk()? {
-        restore.chunk(&chunk)?;
-    }
-    let reader = Mutex::new(reader);
-    let problem = Mutex::new(None);
-    crew(&|| {
-        while problem.lock().is_none() {
-            let chunk = reader.lock().next_chunk();
-            let taken = match chunk {
-                Ok(Some(chunk)) => restore.chunk(&chunk).map_err(Unrestored::from),
-                Ok(None) => return,
-                Err(error) => Err(error.into()),
-            };
-            if let Err(error) = taken {
-                *problem.lock() = Some(error);
-            }
-        }
-    });
-    match problem.into_inner() {
-        Some(error) => Err(error),
-        None => {
-            let restored = restore.finish()?;
-            drop(applier.install(restored));
-            Ok(())
-        }
-    }
+    Err(RecoveryError::LogEndLost(notes.join("; ")))
 }
 
 /// Has the log count from the newest snapshot on if it does not lead there: that of a peer, should
@@ -465,11 +319,11 @@ fn begin_at_snapshot<D: Disk>(
     wal: &mut Wal<D>,
     recovered: &mut Recovered,
     own: Option<NodeId>,
-) -> Result<(), String> {
+) -> Result<(), RecoveryError> {
     let snapshot = recovered.snapshot.as_ref();
     let apart = snapshot.filter(|meta| Some(meta.node) != own || recovered.logged < meta.slot);
     if let Some(slot) = apart.map(|meta| meta.slot).filter(|slot| recovered.floor < *slot) {
-        wal.truncate_below(slot).map_err(|error| error.to_string())?;
+        wal.truncate_below(slot)?;
         recovered.floor = slot;
     }
     Ok(())

@@ -1,113 +1,38 @@
-//! Which start of a member's data directory counts (P7).
+//! Detects cloned and rolled-back data directories (P7).
 //!
-//! A machine can be set back to its snapshot, and a disk can be copied. Such a directory is the one
-//! that its cluster knows, but it has forgotten what it promised, or promises it twice. So each
-//! start draws a number, the directory keeps the list, and every node remembers the newest start
-//! that it met of each member: a later one has it in its list, a copy has not.
+//! A virtual machine can be rolled back, and a disk can be copied. The cluster still recognizes
+//! such a directory, but it has forgotten promises or makes them twice. So each boot draws a random
+//! number, the directory keeps the list of its boots, and every node remembers the newest boot that
+//! it has met of each member. A later boot has that number in its list; a copy does not.
 //!
-//! The owner of a [`StartRegister`] asks it in every handshake, writes down what it says before it
-//! calls [`StartRegister::recorded`], and gives roles only those messages that
-//! [`StartRegister::takes`].
+//! The owner of a [`StartRegister`] consults it in every handshake, persists its notes before
+//! calling [`StartRegister::recorded`], and gives the roles only the messages that it
+//! [takes](StartRegister::takes).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use warlock_paxos::{
     Ballot, Boot, BootReport, Boots, Durable, Horizon, Instant, LogTime, Membership, Message, Met,
-    MetMember, NodeId, Span,
-    limits::{WALL_AHEAD_ERROR_MICROS, WALL_CLOCK_MICROS},
-    mutant,
+    MetMember, NodeId, Span, mutant,
 };
 use warlock_wal::{Notes, PeerBoots};
 
-/// How long the word of a peer counts that another copy runs; it is repeated with each attempt to
-/// connect.
+use crate::cluster::clock_note::ClockNote;
+use crate::cluster::rejection::{Rejection, StartRejection};
+
+/// How long a peer's report of a second copy is valid. Each connection attempt renews it.
 const WORD_COUNTS: Span = Span::from_millis(3000);
 
-/// How often members are told what they should know already: twice before a start counts for want
-/// of other words.
+/// How often the known boots are sent again: twice before a boot counts without confirmation.
 const TELL_AGAIN: Span = Span::from_millis(200);
 
-/// The same as long as all of them agree and nothing was written: a cluster at rest stays so.
+/// The same while all members agree and nothing is written, so that an idle cluster stays idle.
 const TELL_AT_REST: Span = Span::from_millis(2000);
 
-/// How often it is written down what members have on disk, as long as that grows.
+/// How often the members' durable watermarks are persisted while they grow.
 const WRITE_AGAIN: Span = Span::from_millis(2000);
-/// How long it may take until the disk has what the clocks show.
-const CLOCKS_PATIENCE: Span = Span::from_millis(500);
 
-/// Why a start of a data directory takes part in nothing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StartRejection {
-    /// Its cluster has met a later start, or more than the directory remembers.
-    OlderCopy,
-    /// It was found to be one or [the other](Self::Ended) before this start.
-    Barred,
-    /// Another start of the same directory runs at this address.
-    SecondCopy(String),
-    /// The cluster ended: another one began at this address with what that node had.
-    Ended(String),
-}
-
-impl fmt::Display for StartRejection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OlderCopy => f.write_str(
-                "this data directory is an older copy (its machine was set back?), so this node \
-                 takes part in nothing: if the others work, remove it with warlock-admin remove or \
-                 replace, move the directory away, and start it with --join",
-            ),
-            Self::Barred => f.write_str(
-                "this data directory is an older copy (its machine was set back?), or its cluster \
-                 has ended and another one goes on with what it had, so this node takes part in \
-                 nothing, as its log said when that was found: if the others work, move the \
-                 directory away, and start it with --join",
-            ),
-            Self::SecondCopy(address) => write!(
-                f,
-                "another copy of this data directory is running at {address}, or was a moment ago, \
-                 so this node takes part in nothing: stop one of the two. If both are to run, \
-                 start one as a new node with an empty directory and --join"
-            ),
-            Self::Ended(address) => write!(
-                f,
-                "the cluster of this data directory has ended: another one has begun at {address} \
-                 with what it had, so this node takes part in nothing. Move the directory away, \
-                 and start it with --join {address}. If nobody meant to begin another one, stop \
-                 that node and all that have joined it for good, and run `warlockd recover \
-                 --force` here"
-            ),
-        }
-    }
-}
-
-impl StartRejection {
-    /// The same for those who refuse the node.
-    #[must_use]
-    pub fn told_by_others(&self) -> String {
-        match self {
-            Self::OlderCopy => {
-                "its data directory is an older copy (was its machine set back?)".to_owned()
-            }
-            Self::SecondCopy(address) => {
-                format!("another copy of its data directory is running at {address}")
-            }
-            Self::Barred => "its data directory is good for nothing any more".to_owned(),
-            Self::Ended(_) => "its cluster has ended".to_owned(),
-        }
-    }
-}
-
-/// The verdict on a start that does not fit what is on record.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rejection {
-    /// What it is.
-    pub misfit: StartRejection,
-    /// It stays so, whatever happens to others: the directory must never take part again.
-    pub is_final: bool,
-}
-
-/// What a node knows of the starts of all members.
+/// The boots of all members, as far as this node knows them.
 #[derive(Debug)]
 pub struct StartRegister {
     node: NodeId,
@@ -117,30 +42,25 @@ pub struct StartRegister {
     patience: Span,
     /// Those whose word matters before a start counts.
     voters: Vec<NodeId>,
-    members: BTreeMap<NodeId, Acquaintance>,
+    members: BTreeMap<NodeId, MemberBoot>,
     /// What peers said of this node's own start, and when.
     rejections: BTreeMap<NodeId, (Rejection, Instant)>,
-    /// Which numbers members can have come to.
+    /// The highest ballots and slots that are plausible.
     horizon: Horizon,
-    /// Who has named others.
+    /// The peers that have sent numbers beyond the horizon.
     unbelieved: BTreeSet<NodeId>,
     is_barred: bool,
-    /// What the log clock shows, and the wall clock as its date, if that was ever set.
-    clocks: Option<LogTime>,
-    /// Since when that is not on record.
-    clocks_unwritten: Option<Instant>,
-    /// When the wall clock was seen to have been set.
-    clock_set: Option<Instant>,
-    /// What is on record of the two.
-    written: (bool, Option<LogTime>),
+    /// The value of `is_barred` on disk.
+    is_barred_written: bool,
+    clocks: ClockNote,
     /// What all members were told last, and when.
     told: (PeerBoots, Instant),
     write_at: Instant,
 }
 
-/// What is known of one member.
+/// The boot of one member that this node has on record.
 #[derive(Debug)]
-struct Acquaintance {
+struct MemberBoot {
     /// The start on record.
     start: Boot,
     /// The record is durable.
@@ -184,7 +104,7 @@ impl StartRegister {
         now: Instant,
     ) -> Self {
         let known = |(&node, &(start, memory)): (&NodeId, &(Boot, Durable))| {
-            let mut known = Acquaintance::new(start, None, memory, now);
+            let mut known = MemberBoot::new(start, None, memory, now);
             // Nobody remembers whether it did.
             (known.is_recorded, known.counted) = (true, true);
             (node, known)
@@ -201,10 +121,8 @@ impl StartRegister {
             members,
             rejections: BTreeMap::new(),
             is_barred: notes.is_barred,
-            clocks: notes.clocks,
-            clocks_unwritten: None,
-            clock_set: None,
-            written: (notes.is_barred, notes.clocks),
+            is_barred_written: notes.is_barred,
+            clocks: ClockNote::new(notes.clocks),
             told: (PeerBoots::new(), now),
             write_at: now,
         }
@@ -228,7 +146,7 @@ impl StartRegister {
         // Whoever comes next has an id that nobody had.
         let was_member = |node| membership.used_ids().contains(node);
         self.members.retain(|node, _| membership.is_member(*node) || !was_member(*node));
-        self.settle(now);
+        self.recount(now);
     }
 
     /// Judges who answers at the address of a member. If that is a start which is not on record,
@@ -263,18 +181,18 @@ impl StartRegister {
                 (known.memory, known.has_lost) = (life.memory, true);
             }
         }
-        self.settle(now);
+        self.recount(now);
         Ok(())
     }
 
-    /// Judges who introduces itself as a member. It may be a start that is not on record yet: then
-    /// nothing that it says is taken before it was [met](Self::meet) at its address.
+    /// Checks a node that introduces itself as a member. If its boot is not on record yet, its
+    /// messages are not taken until it was [met](Self::meet) at its address.
     ///
     /// # Errors
-    /// The [`Rejection`] that it should be told.
+    /// The [`Rejection`] to send it.
     pub fn judge(&self, now: Instant, node: NodeId, life: &BootReport) -> Result<(), Rejection> {
         let newest = newest(life)?;
-        let is_other = |known: &&Acquaintance| known.start != newest && !mutant!(StartsNotCompared);
+        let is_other = |known: &&MemberBoot| known.start != newest && !mutant!(StartsNotCompared);
         let Some(known) = self.members.get(&node).filter(is_other) else { return Ok(()) };
         let is_alive = known.is_alive(now, self.patience);
         let running = |is_final| {
@@ -295,7 +213,7 @@ impl StartRegister {
     /// What is to be written down.
     #[must_use]
     pub fn notes(&self) -> Notes {
-        Notes { met: self.met_all(), is_barred: self.is_barred, clocks: self.clocks }
+        Notes { met: self.met_all(), is_barred: self.is_barred, clocks: self.clocks.present() }
     }
 
     fn met_all(&self) -> PeerBoots {
@@ -305,8 +223,8 @@ impl StartRegister {
 
     /// The `notes` are durable.
     pub fn recorded(&mut self, now: Instant, notes: &Notes) {
-        self.written = (notes.is_barred, notes.clocks);
-        self.clocks_unwritten = None;
+        self.is_barred_written = notes.is_barred;
+        self.clocks.note_written(notes.clocks);
         for (node, (start, memory)) in &notes.met {
             if let Some(known) = self.members.get_mut(node).filter(|it| it.start == *start) {
                 known.is_recorded = true;
@@ -314,7 +232,7 @@ impl StartRegister {
             }
         }
         self.write_at = now.after(WRITE_AGAIN);
-        self.settle(now);
+        self.recount(now);
     }
 
     /// What a member is known to have on disk at least.
@@ -327,18 +245,18 @@ impl StartRegister {
     #[must_use]
     pub fn takes(&self, from: NodeId, start: Boot) -> bool {
         let known = self.members.get(&from);
-        let is_known = |known: &Acquaintance| known.start == start || mutant!(AnyStartSpeaks);
+        let is_known = |known: &MemberBoot| known.start == start || mutant!(AnyStartSpeaks);
         known.is_some_and(|known| known.counts && !known.has_died && is_known(known))
             && !self.is_barred
             && self.rejections.is_empty()
     }
 
-    /// Whether what a message says can be true; if not, nothing of it counts.
+    /// Whether a message is plausible. If not, all of it must be ignored.
     pub fn believes(&mut self, from: NodeId, message: &Message) -> bool {
         let is_possible = self.horizon.admits(message);
         if !is_possible && self.unbelieved.insert(from) {
-            tracing::error!(%from, "names numbers that nobody can have come to: its memory is \
-                damaged, or it lies; what it says is ignored");
+            tracing::error!(%from, "a peer sent an implausibly high ballot or slot, which is \
+                ignored: its memory may be damaged");
         }
         is_possible && self.horizon.reaches(message)
     }
@@ -365,7 +283,7 @@ impl StartRegister {
     /// Handles the proof that the process of a start has ended; nothing of it is taken any more.
     /// Gives the ballot of the lease that this very start has asked for, which is over then (L6).
     pub fn handle_death(&mut self, node: NodeId, start: Boot) -> Option<Ballot> {
-        let is_meant = |known: &&mut Acquaintance| known.start == start || mutant!(AnyStartDies);
+        let is_meant = |known: &&mut MemberBoot| known.start == start || mutant!(AnyStartDies);
         let known = self.members.get_mut(&node).filter(is_meant)?;
         (known.has_died, known.heard) = (known.start == start, None);
         known.led.take().filter(|ballot| ballot.node == node)
@@ -374,7 +292,7 @@ impl StartRegister {
     /// Handles what a start of a member says of the others. If it says something new of one that
     /// this node cannot reach itself, that is to be [`recorded`](Self::recorded).
     pub fn handle_met(&mut self, now: Instant, from: NodeId, start: Boot, met: &Met) {
-        let on_record = |known: &&mut Acquaintance| known.start == start && known.is_recorded;
+        let on_record = |known: &&mut MemberBoot| known.start == start && known.is_recorded;
         let Some(sender) = self.members.get_mut(&from).filter(on_record) else { return };
         sender.heard = Some(now);
         sender.told = met.members.iter().map(|met| (met.node, met.start)).collect();
@@ -384,7 +302,7 @@ impl StartRegister {
                 false => self.compare(now, theirs),
             }
         }
-        self.settle(now);
+        self.recount(now);
     }
 
     /// What a peer knows of this node shows whether this start found all that was there.
@@ -436,49 +354,17 @@ impl StartRegister {
     /// Whether something is to be written down now.
     #[must_use]
     pub fn has_news(&self, now: Instant) -> bool {
-        let has_grown = |known: &Acquaintance| known.written != known.memory;
-        let is_due = |known: &Acquaintance| now >= self.write_at && has_grown(known);
-        let is_news = |known: &Acquaintance| !known.is_recorded || is_due(known);
-        let (is_barred, _) = self.written;
-        let has_stepped = self.clocks_differ();
-        is_barred != self.is_barred || has_stepped || self.members.values().any(is_news)
+        let has_grown = |known: &MemberBoot| known.written != known.memory;
+        let is_due = |known: &MemberBoot| now >= self.write_at && has_grown(known);
+        let is_news = |known: &MemberBoot| !known.is_recorded || is_due(known);
+        self.is_barred_written != self.is_barred
+            || self.clocks.has_changed()
+            || self.members.values().any(is_news)
     }
 
-    /// Whether the clocks show something else than what is on record of them.
-    fn clocks_differ(&self) -> bool {
-        let (_, clocks) = self.written;
-        let is_other_run = |(before, now): (LogTime, LogTime)| before.run() != now.run();
-        clocks.zip(self.clocks).map_or(clocks != self.clocks, is_other_run) || self.clock_steps()
-    }
-
-    /// Whether the wall clock was set since the clocks were written down last.
-    fn clock_steps(&self) -> bool {
-        let (_, clocks) = self.written;
-        let steps = |(before, now): (LogTime, LogTime)| {
-            before.date_ahead().abs_diff(now.date_ahead()) > WALL_AHEAD_ERROR_MICROS
-        };
-        clocks.zip(self.clocks).is_some_and(steps)
-    }
-
-    /// Takes note of what the log clock shows when the wall clock does this. After an outage of all
-    /// nodes that tells how long it was, unless the clock was never set. Says whether others may
-    /// count on that: not if it is not on record for long, as a disk that hangs keeps what was true
-    /// before; and not for a moment after the clock was set, so that all write down another run. A
-    /// machine may be set back to a time before, and an older note must not count then.
+    /// Records both clocks. Returns whether peers may rely on the note of them.
     pub fn note_clocks(&mut self, now: Instant, log: LogTime, wall_micros: u64) -> bool {
-        // Whoever was cut off may tell of a run that the log has left behind.
-        if self.clocks.is_none_or(|known| known.run() <= log.run()) {
-            self.clocks = WALL_CLOCK_MICROS.contains(&wall_micros).then(|| log.dated(wall_micros));
-        }
-        let is_same_run = |(before, now): (LogTime, LogTime)| before.run() == now.run();
-        if self.clock_steps() && self.written.1.zip(self.clocks).is_some_and(is_same_run) {
-            self.clock_set = Some(now);
-        }
-        let since = self.clocks_unwritten.unwrap_or(now);
-        self.clocks_unwritten = self.clocks_differ().then_some(since);
-        let is_soon = self.clocks_unwritten.is_none_or(|at| now.since(at) < CLOCKS_PATIENCE);
-        let is_told = self.clock_set.is_none_or(|at| now.since(at) >= self.patience);
-        (is_soon && is_told) || mutant!(ClocksOfNoRecord)
+        self.clocks.note(now, log, wall_micros, self.patience)
     }
 
     /// This node is about to end: all that it knows is to be written down.
@@ -496,7 +382,7 @@ impl StartRegister {
             let agrees =
                 node == to || told.is_some_and(|told| told.get(&node) == Some(&known.start));
             let starts = known.starts.clone().filter(|_| !agrees);
-            let Acquaintance { start, counted, memory, .. } = *known;
+            let MemberBoot { start, counted, memory, .. } = *known;
             MetMember { node, start, counted, memory, starts }
         });
         Met { members: members.collect() }
@@ -519,7 +405,7 @@ impl StartRegister {
         self.is_barred
     }
 
-    /// Why this node takes part in nothing, if it does not.
+    /// Why this node is excluded from its cluster, if it is.
     #[must_use]
     pub fn misfit(&self) -> Option<&StartRejection> {
         let told = self.rejections.values().max_by_key(|(told, _)| told.is_final);
@@ -535,7 +421,7 @@ impl StartRegister {
         let counts =
             |told: &(Rejection, Instant)| told.0.is_final || now.since(told.1) < WORD_COUNTS;
         self.rejections.retain(|_, told| counts(told));
-        self.settle(now);
+        self.recount(now);
         let silence = now.since(self.told.1);
         if silence < TELL_AGAIN {
             return false;
@@ -567,7 +453,7 @@ impl StartRegister {
         starts: Option<Boots>,
         memory: Durable,
     ) {
-        let mut known = Acquaintance::new(start, starts, memory, now);
+        let mut known = MemberBoot::new(start, starts, memory, now);
         if let Some(before) = self.members.remove(&node) {
             known.told = before.told;
             known.address = before.address;
@@ -575,16 +461,16 @@ impl StartRegister {
         self.members.insert(node, known);
     }
 
-    /// Finds out whose messages are taken. A start begins to count when every other voter has it
-    /// on record too, so that none of them takes another one; whoever has not said so in time is
-    /// down, cut off, or unable to write. It ends to count when one of them knows of a start that
-    /// it does not descend from.
-    fn settle(&mut self, now: Instant) {
+    /// Decides whose messages are taken. A boot starts to count once every other voter has it on
+    /// record, so that none accepts a different one. A voter that does not confirm in time is down,
+    /// cut off or unable to write. A boot stops counting when a voter knows one that it does not
+    /// descend from.
+    fn recount(&mut self, now: Instant) {
         let word = |voter: NodeId, node| {
             let voter = self.members.get(&voter)?;
             voter.told.get(&node).copied()
         };
-        let counting = |(&node, known): (&NodeId, &Acquaintance)| {
+        let counting = |(&node, known): (&NodeId, &MemberBoot)| {
             let others =
                 || self.voters.iter().filter(|other| **other != node && **other != self.node);
             let agreed = others().all(|other| word(*other, node) == Some(known.start));
@@ -605,7 +491,7 @@ impl StartRegister {
     }
 }
 
-impl Acquaintance {
+impl MemberBoot {
     fn new(start: Boot, starts: Option<Boots>, memory: Durable, since: Instant) -> Self {
         Self {
             start,

@@ -1,4 +1,4 @@
-//! What this node knows of its cluster, gathered for `status`, `INFO` and the status page.
+//! Collects what this node knows about the members of its cluster and their health.
 
 mod report;
 
@@ -10,7 +10,7 @@ use warlock_paxos::{
 
 use crate::health::clocks::ClockError;
 
-/// What a peer said of itself when it connected.
+/// What a peer reported about itself in the handshake.
 #[derive(Clone, Debug, Default)]
 pub struct PeerFacts {
     /// What keeps its data.
@@ -66,10 +66,9 @@ pub struct Overview {
     patience: Span,
     /// Since when this node executes what it executes, if that may take long.
     at_work: Option<Instant>,
-    /// Why this node takes part in nothing, if it does not.
+    /// Why this node is excluded from its cluster, if it is.
     exclusion: Option<String>,
-    /// What keeps the voters from electing a master although enough of them are there, or the
-    /// cluster from being founded, or this node from joining it.
+    /// What prevents an election although enough voters are up, or the bootstrap, or joining.
     obstacle: Option<String>,
     /// This node is to become a voter, and is none yet.
     is_joining: bool,
@@ -225,7 +224,7 @@ impl Overview {
         self.obstacle = reason;
     }
 
-    /// There is no connection with whoever is at the address of a member.
+    /// Records why there is no connection with the process at a member's address.
     pub(crate) fn note_refusal(&mut self, now: Instant, node: NodeId, reason: String) {
         if let Some(member) = self.members.get_mut(&node) {
             member.refusal = Some((reason, now));
@@ -238,7 +237,7 @@ impl Overview {
         }
     }
 
-    /// Whether this node takes part in nothing.
+    /// Whether this node is excluded from its cluster.
     pub(crate) const fn is_excluded(&self) -> bool {
         self.exclusion.is_some()
     }

@@ -1,6 +1,4 @@
-//! Backups: snapshots outside of a data directory.
-
-use std::fmt;
+//! Verifies a backup: a snapshot file outside of a data directory.
 
 use warlock_paxos::FeatureVersion;
 use warlock_store::limits::SHARDS;
@@ -53,38 +51,25 @@ impl Backup {
     }
 }
 
-/// Why there is no backup in a file, or none that this program can use.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why a file is not a backup that this program can use.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
-    /// It does not begin like one.
+    /// The file does not begin like a backup.
+    #[error("it is no backup of Warlock, or its first bytes are damaged")]
     Foreign,
-    /// It is not what was written, from this byte on, or ends there.
+    /// The file is damaged from this offset on, or ends there.
+    #[error("it is damaged or cut short: nothing from byte {0} on can be used")]
     Damaged(u64),
-    /// Its bytes are as they were written, and yet no state; says why.
+    /// The checksums are right, but the content is no valid state.
+    #[error("it cannot be restored: {0}")]
     Malformed(String),
-    /// A later version of the program wrote it; says which.
+    /// A later version of the program wrote the file.
+    #[error("a newer version wrote it: {0}; upgrade this one")]
     Newer(String),
-    /// It cannot be read; says why.
+    /// Reading the file failed.
+    #[error("it cannot be read: {0}")]
     Unreadable(String),
 }
-
-impl fmt::Display for BackupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Foreign => {
-                f.write_str("it is no backup of Warlock, or its first bytes are damaged")
-            }
-            Self::Damaged(offset) => {
-                write!(f, "it is damaged or cut short: nothing from byte {offset} on can be used")
-            }
-            Self::Malformed(why) => write!(f, "it cannot be restored: {why}"),
-            Self::Newer(what) => write!(f, "a newer version wrote it: {what}; upgrade this one"),
-            Self::Unreadable(why) => write!(f, "it cannot be read: {why}"),
-        }
-    }
-}
-
-impl std::error::Error for BackupError {}
 
 impl From<SnapshotError> for BackupError {
     fn from(error: SnapshotError) -> Self {

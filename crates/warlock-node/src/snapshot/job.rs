@@ -7,7 +7,7 @@ use warlock_wal::SnapshotMeta;
 
 use crate::api::worker::ConnectionId;
 
-/// Who copies a snapshot of this node, part by part.
+/// A peer or client that copies a snapshot of this node, part by part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Downloader {
     /// A node that is far behind.
@@ -16,7 +16,7 @@ pub enum Downloader {
     Client(usize, ConnectionId),
 }
 
-/// Work for the snapshot files.
+/// A job for the [`SnapshotWorker`](crate::SnapshotWorker).
 #[derive(Debug)]
 pub enum SnapshotJob {
     /// Write what the stream gives.
@@ -37,7 +37,7 @@ pub enum SnapshotJob {
     },
     /// Read a part.
     Read {
-        /// Who asked.
+        /// The requester.
         to: Downloader,
         /// Which snapshot; the newest with `None`.
         slot: Option<Slot>,
@@ -46,12 +46,12 @@ pub enum SnapshotJob {
     },
     /// Read decided batches out of the log for a peer.
     ReadLog {
-        /// Who asked.
+        /// The requester.
         to: NodeId,
         /// The first slot wanted.
         from: Slot,
     },
-    /// Forget what was opened for somebody who asks no more.
+    /// Close the files of a downloader that has stopped.
     Close(Downloader),
     /// A snapshot of a peer will come.
     Begin {
@@ -73,9 +73,9 @@ pub enum SnapshotJob {
         /// The part.
         bytes: Bytes,
     },
-    /// Nothing more comes of it: free its space.
+    /// Abandon the snapshot being received, and free its space.
     GiveUp,
-    /// All of it came: make it durable.
+    /// Make the snapshot durable, now that all of it has arrived.
     Install,
     /// Free a state that was replaced.
     Drop(Box<Replaced>),
@@ -92,7 +92,7 @@ pub enum SnapshotJob {
     },
 }
 
-/// What became of a [`SnapshotJob`].
+/// The result of a [`SnapshotJob`].
 #[derive(Debug)]
 pub enum SnapshotEvent {
     /// A snapshot of this node of everything below the slot is complete.
@@ -106,14 +106,14 @@ pub enum SnapshotEvent {
         /// It is still to be done, for this reason.
         failure: Option<(WriteBack, String)>,
     },
-    /// What was to be written is not the state that its digest tells: memory is damaged.
+    /// The state to be written does not match its digest: memory is damaged.
     Inexact,
-    /// A part of a snapshot; empty if there is no such snapshot, so that a peer asks anew.
+    /// A part of a snapshot. It is empty if there is no such snapshot, so that a peer asks again.
     Read(Downloader, SnapshotChunk),
-    /// The snapshot that somebody asks for is damaged, which is news: it is offered no more, and
-    /// needs a successor.
+    /// The requested snapshot was found to be damaged. It is no longer offered, and needs a
+    /// successor.
     Damaged {
-        /// Who asked.
+        /// The requester.
         to: Downloader,
         /// It covered every slot below.
         slot: Slot,
@@ -122,7 +122,7 @@ pub enum SnapshotEvent {
     },
     /// What the log has for a peer; nothing if it does not reach back.
     LogRead {
-        /// Who asked.
+        /// The requester.
         to: NodeId,
         /// The first slot wanted.
         from: Slot,
@@ -145,7 +145,7 @@ pub enum SnapshotEvent {
     },
     /// A snapshot of a peer was damaged or incomplete.
     Refused(String),
-    /// There is no other snapshot any more, or this one is damaged and the others are there.
+    /// The result of [`SnapshotJob::KeepOnly`]. If the snapshot is damaged, the others were kept.
     Alone {
         /// It covers every slot below.
         slot: Slot,

@@ -1,5 +1,5 @@
-//! What a node knows of snapshots on their way: those that it sends, and the one that it receives;
-//! and how much of the log must be kept for them.
+//! Tracks the snapshots that this node sends to peers and the one that it receives, and the log
+//! that must be kept for them.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Reads and writes snapshot files, and reads the log back, for whoever owns the disk.
+//! Reads and writes snapshot files, and reads the log back for peers.
 //!
-//! Everything is done in steps that take some milliseconds at most, and a long job lets short ones
-//! pass, so that a node that takes a snapshot goes on serving another one.
+//! Each step takes a few milliseconds at most, and long jobs alternate with short ones. A node that
+//! is taking a snapshot therefore keeps serving the previous one.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,7 +20,7 @@ use crate::snapshot::job::{Downloader, SnapshotEvent, SnapshotJob, no_snapshot};
 /// What a probe reads.
 const PROBE_BYTES: usize = 4096;
 
-/// Does the jobs; the daemon gives it a thread of its own, because every step blocks.
+/// Runs [`SnapshotJob`]s. The daemon gives it a thread of its own, because every step blocks.
 #[derive(Debug)]
 pub struct SnapshotWorker<D: Disk> {
     snapshots: Snapshots<D>,
@@ -61,7 +61,7 @@ struct Serving<D: Disk> {
 }
 
 impl<D: Disk> SnapshotWorker<D> {
-    /// A desk for the snapshots and the log of one data directory.
+    /// A worker for the snapshots and the log of one data directory.
     #[must_use]
     pub const fn new(snapshots: Snapshots<D>) -> Self {
         Self {
@@ -98,13 +98,13 @@ impl<D: Disk> SnapshotWorker<D> {
         self.jobs.is_empty() && self.taking.is_none() && self.sweeping.is_none()
     }
 
-    /// Whether there is nothing to do but to take a snapshot, for which nobody waits.
+    /// Whether the only work is a snapshot that is not urgent.
     #[must_use]
     pub fn is_in_no_hurry(&self) -> bool {
         self.jobs.is_empty() && !self.taking.as_ref().is_some_and(|it| it.stream.is_urgent())
     }
 
-    /// Does a little, and tells what the host has to know of it.
+    /// Does one step, and returns its result for the host, if any.
     pub fn step(&mut self) -> Option<SnapshotEvent> {
         let is_short = self.is_turn_of_short || self.taking.is_none();
         self.is_turn_of_short = !is_short;
@@ -246,7 +246,7 @@ impl<D: Disk> SnapshotWorker<D> {
         }
         // A node with an engine takes one only when it is asked.
         if slot > Slot::FIRST {
-            tracing::warn!(%error, ?to, "cannot read a snapshot for another");
+            tracing::warn!(%error, ?to, "cannot read a snapshot for a peer or a backup");
         }
         SnapshotEvent::Read(to, no_snapshot(slot))
     }
@@ -278,7 +278,7 @@ impl<D: Disk> SnapshotWorker<D> {
         })
     }
 
-    /// What is open for somebody. The host lets few in; should it forget one, another has to go.
+    /// The open files of a downloader. The host admits few; if it fails to close one, another goes.
     fn serving(&mut self, reader: Downloader) -> &mut Serving<D> {
         let most = 2 * SNAPSHOT_STREAMS_MAX + BACKUPS_MAX;
         if self.serving.len() >= most && !self.serving.contains_key(&reader) {
@@ -328,7 +328,7 @@ impl<D: Disk> SnapshotWorker<D> {
     }
 }
 
-const GIVEN_UP: &str = "what came of it before was given up";
+const GIVEN_UP: &str = "the transfer was abandoned after a long pause";
 
 impl<D: Disk> Receiving<D> {
     /// Writes a part and restores what is whole; returns how far that is.

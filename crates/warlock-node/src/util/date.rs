@@ -1,4 +1,4 @@
-//! Dates for people.
+//! Formats dates for log lines and messages.
 
 use std::fmt;
 

@@ -1,20 +1,20 @@
-//! How often the log says what lasts, or comes and goes.
+//! Limits how often a lasting or recurring condition is logged.
 
 use warlock_paxos::{Instant, Span};
 
-/// For so long nothing is said again.
+/// The least time between two log lines.
 const PAUSE: Span = Span::from_millis(60_000);
 
-/// Has one thing said when it begins, once a minute while it lasts, and when it ends.
+/// Allows a log line when a condition begins, once a minute while it lasts, and when it ends.
 #[derive(Debug, Default)]
 pub struct LogThrottle {
     said: Option<Instant>,
-    /// It was said, and not yet that it is over.
+    /// The condition was logged, and its end was not.
     is_open: bool,
 }
 
 impl LogThrottle {
-    /// It is so: whether to say it.
+    /// Records that the condition holds. Returns whether to log that.
     pub fn lasts(&mut self, now: Instant) -> bool {
         let is_due = self.said.is_none_or(|at| now.since(at) >= PAUSE);
         if is_due {
@@ -23,7 +23,7 @@ impl LogThrottle {
         is_due
     }
 
-    /// It is not so, or not any more: whether to say that.
+    /// Records that the condition does not hold. Returns whether to log its end.
     pub const fn ends(&mut self) -> bool {
         std::mem::replace(&mut self.is_open, false)
     }

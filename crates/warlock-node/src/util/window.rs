@@ -1,19 +1,18 @@
-//! How much may be on its way at a time, so that what is small never waits for it.
+//! Limits the bulk data in flight, so that small messages do not queue behind it.
 //!
-//! Every way has a queue, and whoever sends as much as it takes fills that. So it counts how much
-//! longer something takes than it would alone: with hardly any delay there is room for more, with
-//! too much for less. What a way takes by itself, near or far, is no delay.
+//! Every network path has a queue, which a sender fills if it sends all that the path accepts. The
+//! window therefore measures queueing delay: the round trip beyond the shortest recent one. It
+//! grows while there is hardly any delay, and shrinks when there is too much.
 
 use warlock_paxos::Span;
 
-/// With more delay than this there is too much on its way; heartbeats have room for as much again
-/// before anybody is missed.
+/// Above this delay the window shrinks. Heartbeats can take as long again before a node is missed.
 const DELAY_MAX: Span = Span::from_millis(50);
 
-/// With less than this there is room for more.
+/// Below this delay the window grows.
 const DELAY_MIN: Span = Span::from_millis(15);
 
-/// The room of one way, in bytes.
+/// The send window of one network path, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct SendWindow {
     least: usize,
@@ -26,8 +25,7 @@ pub struct SendWindow {
 }
 
 impl SendWindow {
-    /// Begins with room for `first`; there will never be room for less than `least`, nor for more
-    /// than `most`.
+    /// A window that starts at `first` bytes, and stays between `least` and `most`.
     #[must_use]
     pub const fn new(least: usize, first: usize, most: usize) -> Self {
         Self { least, first, most, bytes: first, quickest: None, was_full: false }

@@ -3,10 +3,10 @@
 mod backends;
 mod cuts;
 mod desk;
+mod disaster;
 mod durable;
 mod full;
 mod operations;
-mod refounding;
 mod refusals;
 mod reset;
 mod rig;

@@ -29,7 +29,7 @@ fn contents(disk: &FaultyDisk) -> BTreeMap<String, Option<Vec<u8>>> {
 fn refuses(disk: &FaultyDisk, options: &RecoveryOptions<'_>, reason: &str) {
     let before = contents(disk);
     for start in 1..=3 {
-        let refusal = Recovery::run(disk.clone(), options).err();
+        let refusal = Recovery::run(disk.clone(), options).err().map(|error| error.to_string());
         let refusal = refusal.unwrap_or_else(|| panic!("start {start} is not refused: {reason}"));
         assert!(refusal.contains(reason), "start {start}: {refusal}");
         assert!(contents(disk) == before, "start {start} changed the directory: {reason}");

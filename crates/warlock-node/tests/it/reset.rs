@@ -230,7 +230,7 @@ fn whatever_interrupts_it_nothing_is_taken_for_empty_and_no_promise_is_forgotten
             slot = slot.next();
         }
         if is_complete {
-            assert_eq!((forgot, after.decided), (Ok(true), Slot::FIRST));
+            assert_eq!((forgot.ok(), after.decided), (Some(true), Slot::FIRST));
             return;
         }
     }
@@ -240,7 +240,7 @@ fn whatever_interrupts_it_nothing_is_taken_for_empty_and_no_promise_is_forgotten
 fn a_snapshot_taken_meanwhile_stays() {
     let (disk, found) = written();
     let below = Slot::new(found.roles.replica.snapshot.position() - 1);
-    assert_eq!(Recovery::forget(disk.clone(), &options(7), below), Ok(false));
+    assert_eq!(Recovery::forget(disk.clone(), &options(7), below).ok(), Some(false));
     let again = Recovery::run(disk, &options(7)).expect("nothing is damaged");
     assert_eq!(again.roles.acceptor.decided, found.roles.acceptor.decided);
 }

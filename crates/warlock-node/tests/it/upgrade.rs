@@ -25,7 +25,7 @@ fn a_program_that_is_too_old_for_its_data_says_so() {
     assert_eq!(rig.snapshots, 1);
     let disk = rig.disk.restart(Outcome::Kept);
     let refusal = Recovery::run(disk, &old_options()).expect_err("the snapshot says so, too");
-    assert_eq!(refusal, reason);
+    assert_eq!(refusal.to_string(), reason);
 }
 
 fn old_options() -> RecoveryOptions<'static> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use warlock_node::{Recovery, RecoveryOptions, Shared};
+use warlock_node::{Recovery, RecoveryError, RecoveryOptions, Shared};
 use warlock_paxos::{FeatureVersion, Slot};
 use warlock_store::Backend;
 use warlock_store::limits::SHARDS;
@@ -58,20 +58,14 @@ pub(crate) enum DirectoryError {
     Io(#[from] io::Error),
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    #[error("{0}")]
-    Recovery(String),
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
     #[error(transparent)]
     Engine(#[from] lsm::EngineError),
     #[error(transparent)]
     Redis(#[from] redis::OpenError),
     #[error(transparent)]
     Contested(#[from] super::rivals::Contest),
-}
-
-impl From<String> for DirectoryError {
-    fn from(error: String) -> Self {
-        Self::Recovery(error)
-    }
 }
 
 /// Reports how much has been read to the service manager, until the result is dropped.

@@ -15,7 +15,7 @@ const LAG_MAX: u64 = 10_000;
 /// The same for one that has not yet made up for the time when it was away.
 const MISSED_MAX: u64 = 100;
 
-/// A refusal says why a member is not there for so long: whoever is refused comes again sooner.
+/// How long a refusal explains a member's absence. A refused node retries sooner.
 const REFUSAL_COUNTS: Span = Span::from_millis(5000);
 
 /// A command that takes longer is reported: clients notice.
@@ -100,7 +100,7 @@ impl Overview {
         self.trouble(now, node).filter(|_| !counts).map(|trouble| trouble.reason)
     }
 
-    /// Those who elect masters and do not answer now, each with the reason.
+    /// Lists the electors that do not count now, each with the reason.
     fn absent(&self, now: Instant) -> String {
         let absent = |&node: &NodeId| Some(format!("{node} ({})", self.absence(now, node)?));
         self.membership.electors().iter().filter_map(absent).collect::<Vec<_>>().join(", ")
@@ -139,7 +139,7 @@ impl Overview {
         self.exclusion.clone().or_else(|| self.vacancy(now)).or_else(own)
     }
 
-    /// All of it, with `applied` as the first slot that this node has not applied.
+    /// The status of the cluster, when `applied` is the first slot that this node has not applied.
     #[must_use]
     pub fn status(&self, now: Instant, applied: Slot) -> Status {
         let master = self.master.map(|ballot| ballot.node);

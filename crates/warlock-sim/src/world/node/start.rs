@@ -50,8 +50,10 @@ impl World {
             disk.crash_at(disk.steps() + steps);
         }
         let recovered = self.with_backend(options, &disk).and_then(|options| {
-            forgets.map_or(Ok(false), |below| Recovery::forget(disk.clone(), &options, below))?;
-            let recovery = Recovery::run(disk.clone(), &options)?;
+            let recovery = forgets
+                .map_or(Ok(false), |below| Recovery::forget(disk.clone(), &options, below))
+                .and_then(|_| Recovery::run(disk.clone(), &options))
+                .map_err(|error| error.to_string())?;
             engine::remove_former(&options, &disk).map(|()| recovery)
         });
         if forgets.is_some() {
