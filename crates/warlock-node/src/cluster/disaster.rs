@@ -10,7 +10,7 @@ use bytes::Bytes;
 use warlock_paxos::{
     Ballot, Batch, FeatureVersion, LogTime, Membership, NodeId, Run, Slot, Stamp, decode_membership,
 };
-use warlock_store::{Audit, SnapshotStep};
+use warlock_store::Audit;
 use warlock_wal::{
     Claim, Disk, DiskFile, Identity, InitialState, Lineage, Recovered, SnapshotMeta,
     SnapshotReader, Snapshots, WalOptions,
@@ -20,7 +20,7 @@ use crate::apply::machine::Machine;
 use crate::cluster::bootstrap::Bootstrap;
 use crate::cluster::error::RecoveryError;
 use crate::cluster::proof::incarnation_of;
-use crate::cluster::recovery::state::read_state;
+use crate::cluster::recovery::state::{next_chunk, read_state};
 use crate::cluster::recovery::{RecoveryOptions, own_identity, wal_options};
 use crate::util::date::Date;
 
@@ -84,7 +84,7 @@ fn start_cluster<D: Disk>(
     (node, address): (NodeId, &str),
     Past { lineage, clocks }: Past,
     meta: SnapshotMeta,
-    mut next_chunk: impl FnMut() -> Result<Option<Bytes>, RecoveryError>,
+    mut chunks: impl FnMut() -> Result<Option<Bytes>, RecoveryError>,
 ) -> Result<(), RecoveryError> {
     let (slot, cluster) = (meta.slot, options.cluster.to_owned());
     // What the acceptors of the old cluster promised binds nobody, and its ballots mean nothing.
@@ -100,7 +100,7 @@ fn start_cluster<D: Disk>(
     let audit = Audit::new(options.shards);
     let writer = Snapshots::new(disk.clone()).begin_initial(&meta, &key, &lineage);
     let mut writer = writer?;
-    while let Some(chunk) = next_chunk()? {
+    while let Some(chunk) = chunks()? {
         audit.chunk(&chunk)?;
         writer.write_chunk(&chunk)?;
     }
@@ -259,19 +259,7 @@ impl<D: Disk> Survivor<D> {
             membership: Vec::new(),
         };
         let mut stream = self.machine.applier().snapshot();
-        let chunks = || loop {
-            match stream.step() {
-                SnapshotStep::More => {}
-                SnapshotStep::Chunk(chunk) => return Ok(Some(chunk.into())),
-                SnapshotStep::End => return Ok(None),
-                SnapshotStep::Failed(error) => return Err(RecoveryError::State(error)),
-                SnapshotStep::Inexact => {
-                    return Err(RecoveryError::State(
-                        "the memory of this machine is damaged".to_owned(),
-                    ));
-                }
-            }
-        };
+        let chunks = || next_chunk(&mut stream);
         let end = self.identity.key().ok_or(RecoveryError::NoCluster)?.ended();
         let members = self.membership.members().iter().map(|it| it.address.as_str());
         let lineage = self.identity.lineage().continued(claim, end, members);

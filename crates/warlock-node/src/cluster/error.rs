@@ -41,6 +41,9 @@ pub enum RecoveryError {
     /// The state cannot be read back intact.
     #[error("{0}")]
     State(String),
+    /// The state does not match its digest.
+    #[error("its engine has lost some of the data, or the memory of this machine is damaged")]
+    Inexact,
     /// The log of the only voter has lost its end. Holds the findings.
     #[error(
         "what was written last is lost, and no other node has it: {0}. Put the missing files back; \

@@ -30,11 +30,11 @@ const GROWTH_SHARE: u64 = 8;
 pub(crate) const LIMIT_PATIENCE: Span = Span::from_millis(5_000);
 
 /// The disk reserve and the memory limit of a node.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Capacity {
     /// Bytes reserved for the next log files.
     log_reserve: u64,
-    renew_at: Instant,
+    renew_at: Option<Instant>,
     /// The size of the log on disk at the last renewal.
     log_bytes: u64,
     is_renewing: bool,
@@ -52,19 +52,7 @@ pub(crate) struct Capacity {
 impl Capacity {
     /// Both arguments are in bytes.
     pub(crate) fn new(log_reserve: u64, memory_max: u64) -> Self {
-        Self {
-            log_reserve,
-            renew_at: Instant::from_nanos(0),
-            log_bytes: 0,
-            is_renewing: false,
-            is_disk_short: false,
-            is_log_blocked: false,
-            disk_log: LogThrottle::default(),
-            memory_max,
-            is_memory_full: false,
-            memory_log: LogThrottle::default(),
-            limits_proposed: None,
-        }
+        Self { log_reserve, memory_max, ..Self::default() }
     }
 
     /// The bytes to reserve in all, and the snapshot's share of them, if a renewal is due. It is
@@ -75,10 +63,11 @@ impl Capacity {
         log_bytes: u64,
         state_bytes: impl FnOnce() -> u64,
     ) -> Option<(u64, u64)> {
-        if self.is_renewing || (now < self.renew_at && log_bytes == self.log_bytes) {
+        if self.is_renewing || (Some(now) < self.renew_at && log_bytes == self.log_bytes) {
             return None;
         }
-        (self.log_bytes, self.is_renewing, self.renew_at) = (log_bytes, true, now.after(INTERVAL));
+        (self.log_bytes, self.renew_at) = (log_bytes, Some(now.after(INTERVAL)));
+        self.is_renewing = true;
         let state = state_bytes();
         // The log grows with the state.
         let snapshot = state + state / GROWTH_SHARE + self.log_reserve + OTHERS_BYTES;

@@ -10,6 +10,7 @@ use crate::util::date::Date;
 
 /// What keeps the voters from electing a master, as clients are told. `Some(None)` if the obstacle
 /// is gone, and `None` if `event` is unrelated.
+#[expect(clippy::wildcard_enum_match_arm, reason = "`log` handles every event")]
 pub(crate) fn obstacle(event: &Event) -> Option<Option<String>> {
     const STATE_LOST: &str = "this node lost what it promised to others, and";
     Some(Some(match event {
@@ -24,15 +25,7 @@ pub(crate) fn obstacle(event: &Event) -> Option<Option<String>> {
             format!("{STATE_LOST} does not vote before it heard it from {}", list(waiting))
         }
         Event::Reminded(_) => return Some(None),
-        Event::Scouting(_)
-        | Event::LeaseHeld(_)
-        | Event::Leading { .. }
-        | Event::SteppedDown(..)
-        | Event::CatchingUp { .. }
-        | Event::Changing(_)
-        | Event::Contradicted(_)
-        | Event::DateStepped { .. }
-        | Event::ClockStarted { .. } => return None,
+        _ => return None,
     }))
 }
 

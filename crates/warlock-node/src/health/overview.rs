@@ -21,11 +21,6 @@ pub struct PeerFacts {
     pub client_addr: String,
 }
 
-impl PeerFacts {
-    const UNKNOWN: Self =
-        Self { backend: String::new(), version: String::new(), client_addr: String::new() };
-}
-
 #[derive(Clone, Debug)]
 struct Member {
     seat: Seat,
@@ -123,10 +118,11 @@ impl Overview {
         }
         let mut before = std::mem::take(&mut self.members);
         for entry in membership.members() {
+            let own = Some(&self.own).filter(|_| entry.node == self.local);
             let mut member = before.remove(&entry.node).unwrap_or_else(|| Member {
                 seat: entry.seat,
                 peer_addr: self.addresses.get(&entry.node).cloned().unwrap_or_default(),
-                facts: if entry.node == self.local { self.own.clone() } else { PeerFacts::UNKNOWN },
+                facts: own.cloned().unwrap_or_default(),
                 connected: None,
                 heard: None,
                 refusal: None,

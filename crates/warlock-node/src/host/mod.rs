@@ -146,7 +146,7 @@ impl Host {
             snapshots: SnapshotPolicy::new(after, memory_max, log_bytes),
             write_backs: WriteBacks::new(options.incarnation, slots, after, log_bytes),
             log: LogRetention::new(applied, fallback, options.log_start, after),
-            transfers: Transfers::new(),
+            transfers: Transfers::default(),
             backups: Backups::default(),
             succession: Succession::default(),
             changes: PendingChanges::default(),

@@ -170,21 +170,9 @@ impl SnapshotEvent {
     /// Whether this ends a job that a probe would wait behind. Another thread does the jobs that
     /// write this node's own state, so those say nothing about reads.
     pub(crate) const fn shows_read_progress(&self) -> bool {
-        match self {
-            Self::Read(..)
-            | Self::Damaged { .. }
-            | Self::LogRead { .. }
-            | Self::Written { .. }
-            | Self::Received { .. }
-            | Self::Refused(_) => true,
-            Self::Taken(_)
-            | Self::Failed(_)
-            | Self::WrittenBack { .. }
-            | Self::Inexact
-            | Self::Reserved { .. }
-            | Self::Alone { .. }
-            | Self::Probed { .. } => false,
-        }
+        use SnapshotEvent::{Damaged, LogRead, Read, Received, Refused, Written};
+        let is_sending = matches!(self, Read(..) | Damaged { .. } | LogRead { .. });
+        is_sending || matches!(self, Written { .. } | Received { .. } | Refused(_))
     }
 }
 

@@ -12,12 +12,12 @@ use crate::api::status::{SnapshotProgress, SnapshotStage, Status};
 use crate::util::throttle::LogThrottle;
 
 /// Snapshots on their way.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Transfers {
     streams: BTreeMap<NodeId, Stream>,
     receiving: Option<SnapshotProgress>,
     /// When the newest part of it came.
-    received_at: Instant,
+    received_at: Option<Instant>,
     refusal_log: LogThrottle,
 }
 
@@ -40,16 +40,6 @@ impl Stream {
 }
 
 impl Transfers {
-    pub(crate) fn new() -> Self {
-        let received_at = Instant::from_nanos(0);
-        Self {
-            streams: BTreeMap::new(),
-            receiving: None,
-            received_at,
-            refusal_log: LogThrottle::default(),
-        }
-    }
-
     /// A peer asks for a part: whether it may have it, or is one too many.
     pub(crate) fn admit(&mut self, now: Instant, to: NodeId) -> bool {
         if let Some(stream) = self.streams.get_mut(&to) {
@@ -90,29 +80,14 @@ impl Transfers {
 
     /// Forgets the snapshot that is received, if nothing came of it for long; says whether it did.
     pub(crate) fn give_up(&mut self, now: Instant) -> bool {
-        let is_idle = now.since(self.received_at) > SNAPSHOT_RECEIVING_IDLE;
-        let is_receiving = |progress: &SnapshotProgress| progress.stage == SnapshotStage::Receiving;
-        let is_stale = is_idle && self.receiving.as_ref().is_some_and(is_receiving);
-        if is_stale {
-            self.receiving = None;
-        }
-        is_stale
+        let is_idle = self.received_at.is_some_and(|at| now.since(at) > SNAPSHOT_RECEIVING_IDLE);
+        self.receiving.take_if(|it| is_idle && it.stage == SnapshotStage::Receiving).is_some()
     }
 
-    pub(crate) const fn note_receiving(
-        &mut self,
-        now: Instant,
-        slot: Slot,
-        bytes: u64,
-        total: u64,
-    ) {
-        self.received_at = now;
-        self.receiving = Some(SnapshotProgress {
-            slot: slot.position(),
-            bytes,
-            total,
-            stage: SnapshotStage::Receiving,
-        });
+    pub(crate) fn note_receiving(&mut self, now: Instant, slot: Slot, bytes: u64, total: u64) {
+        let (slot, stage) = (slot.position(), SnapshotStage::Receiving);
+        self.receiving = Some(SnapshotProgress { slot, bytes, total, stage });
+        self.received_at = Some(now);
     }
 
     pub(crate) const fn note_installing(&mut self) {
@@ -179,7 +154,7 @@ mod tests {
 
     /// Two peers that are half way, as of the first instant.
     fn two() -> Transfers {
-        let mut transfers = Transfers::new();
+        let mut transfers = Transfers::default();
         for peer in [node(1), node(2)] {
             assert!(transfers.admit(at(0), peer));
             transfers.note_sent(peer, &part(0, 50));

@@ -121,58 +121,44 @@ impl<D: Disk> SnapshotWorker<D> {
     fn begin(&mut self, job: SnapshotJob) -> Option<SnapshotEvent> {
         match job {
             SnapshotJob::Take { meta, stream } => match self.snapshots.begin(&meta) {
-                Ok(writer) => {
-                    self.taking = Some(Taking { slot: meta.slot, stream, writer });
-                    None
-                }
-                Err(error) => Some(SnapshotEvent::Failed(error.to_string())),
+                Ok(writer) => self.taking = Some(Taking { slot: meta.slot, stream, writer }),
+                Err(error) => return Some(SnapshotEvent::Failed(error.to_string())),
             },
             SnapshotJob::WriteBack { slot, job, log_start } => {
-                Some(self.write_back(slot, job, log_start))
+                return Some(self.write_back(slot, job, log_start));
             }
-            SnapshotJob::Read { to, slot, offset } => Some(self.read(to, slot, offset)),
+            SnapshotJob::Read { to, slot, offset } => return Some(self.read(to, slot, offset)),
             SnapshotJob::ReadLog { to, from } => {
-                let batches = self.read_log(to, from);
-                Some(SnapshotEvent::LogRead { to, from, batches })
+                return Some(SnapshotEvent::LogRead { to, from, batches: self.read_log(to, from) });
             }
-            SnapshotJob::Close(reader) => {
-                self.serving.remove(&reader);
-                None
-            }
+            SnapshotJob::Close(reader) => drop(self.serving.remove(&reader)),
             SnapshotJob::Begin { slot, total, restore, feature_version } => {
                 // The old file goes first: the new one may have its name.
                 self.give_up();
                 match self.snapshots.receive(slot, total) {
-                    Ok(file) => {
-                        self.receiving = Some(Receiving { file, restore, feature_version });
-                        None
-                    }
-                    Err(error) => Some(self.refuse(error.to_string())),
+                    Ok(file) => self.receiving = Some(Receiving { file, restore, feature_version }),
+                    Err(error) => return Some(self.refuse(error.to_string())),
                 }
             }
-            SnapshotJob::Receive { slot, offset, bytes } => self.receive(slot, offset, &bytes),
-            SnapshotJob::GiveUp => {
-                self.give_up();
-                None
+            SnapshotJob::Receive { slot, offset, bytes } => {
+                return self.receive(slot, offset, &bytes);
             }
-            SnapshotJob::Install => self.install(),
-            SnapshotJob::Drop(replaced) => {
-                drop(replaced);
-                None
-            }
+            SnapshotJob::GiveUp => self.give_up(),
+            SnapshotJob::Install => return self.install(),
+            SnapshotJob::Drop(replaced) => drop(replaced),
             SnapshotJob::Probe => {
                 let probed = self.probe();
                 if let Err(error) = &probed {
                     tracing::error!(%error, "cannot read the data directory");
                 }
-                Some(SnapshotEvent::Probed { is_good: probed.is_ok() })
+                return Some(SnapshotEvent::Probed { is_good: probed.is_ok() });
             }
             SnapshotJob::KeepOnly(slot) => {
                 let kept = self.snapshots.keep_only(slot);
                 if let Err(error) = &kept {
                     tracing::warn!(%error, "cannot make room on a full disk");
                 }
-                Some(SnapshotEvent::Alone { slot, is_good: kept.is_ok() })
+                return Some(SnapshotEvent::Alone { slot, is_good: kept.is_ok() });
             }
             SnapshotJob::Reserve { wanted, kept } => {
                 let held = self.snapshots.disk().reserve(wanted, kept).unwrap_or_else(|error| {
@@ -184,9 +170,10 @@ impl<D: Disk> SnapshotWorker<D> {
                     }
                     0
                 });
-                Some(SnapshotEvent::Reserved { wanted, held })
+                return Some(SnapshotEvent::Reserved { wanted, held });
             }
         }
+        None
     }
 
     fn write_back(&mut self, slot: Slot, job: WriteBack, log_start: Slot) -> SnapshotEvent {

@@ -1,8 +1,9 @@
 //! Loads the newest intact state of a data directory, from a snapshot or from the engine.
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use warlock_paxos::{Incarnation, Slot};
-use warlock_store::{Applier, RestoreError, SnapshotStep};
+use warlock_store::{Applier, RestoreError, SnapshotStep, SnapshotStream};
 use warlock_wal::{Disk, FoundLog, SnapshotError, SnapshotMeta, Snapshots, WalOptions};
 
 use super::RecoveryOptions;
@@ -74,17 +75,21 @@ pub(super) fn move_out<D: Disk>(
     tracing::info!(slot = %meta.slot, "moving the data out of the engine");
     resume(&mut applier)?;
     let (mut stream, mut writer) = (applier.snapshot(), snapshots.begin(&meta).map_err(failed)?);
+    while let Some(chunk) = next_chunk(&mut stream)? {
+        writer.write_chunk(&chunk).map_err(failed)?;
+    }
+    writer.finish().map_err(failed)
+}
+
+/// Runs `stream` up to its next chunk; `None` at its end.
+pub(crate) fn next_chunk(stream: &mut SnapshotStream) -> Result<Option<Bytes>, RecoveryError> {
     loop {
         match stream.step() {
             SnapshotStep::More => {}
-            SnapshotStep::Chunk(chunk) => writer.write_chunk(&chunk).map_err(failed)?,
-            SnapshotStep::End => return writer.finish().map_err(failed),
+            SnapshotStep::Chunk(chunk) => return Ok(Some(chunk.into())),
+            SnapshotStep::End => return Ok(None),
             SnapshotStep::Failed(error) => return Err(RecoveryError::State(error)),
-            SnapshotStep::Inexact => {
-                return Err(RecoveryError::State(
-                    "its engine has lost some of the data".to_owned(),
-                ));
-            }
+            SnapshotStep::Inexact => return Err(RecoveryError::Inexact),
         }
     }
 }
@@ -118,14 +123,9 @@ fn restore<D: Disk>(
             }
         }
     });
-    match problem.into_inner() {
-        Some(error) => Err(error),
-        None => {
-            let restored = restore.finish()?;
-            drop(applier.install(restored));
-            Ok(())
-        }
-    }
+    problem.into_inner().map_or(Ok(()), Err)?;
+    drop(applier.install(restore.finish()?));
+    Ok(())
 }
 
 /// Whether a snapshot is not what was written, and so counts as absent. After any other error the

@@ -143,11 +143,9 @@ impl Overview {
     #[must_use]
     pub fn status(&self, now: Instant, applied: Slot) -> Status {
         let master = self.master.map(|ballot| ballot.node);
-        let master_applied = match master {
-            Some(node) if node == self.local => applied,
-            Some(node) => self.members.get(&node).map_or(applied, |member| member.applied),
-            None => applied,
-        };
+        let remote_master = master.filter(|node| *node != self.local);
+        let master_applied = remote_master.and_then(|node| self.members.get(&node));
+        let master_applied = master_applied.map_or(applied, |member| member.applied);
         let nodes = self
             .members
             .iter()
@@ -155,6 +153,7 @@ impl Overview {
                 let own = node == self.local;
                 let applied = if own { applied } else { member.applied };
                 let lag = master_applied.distance_from(applied);
+                let lease_end = self.lease_end.filter(|_| own && master == Some(node));
                 NodeStatus {
                     id: node.number(),
                     addr: member.facts.client_addr.clone(),
@@ -165,7 +164,7 @@ impl Overview {
                     applied: applied.position() - 1,
                     lag,
                     clock_ahead_ms: member.clock.ahead_ms(),
-                    lease_ms_left: self.lease_left(now, own && master == Some(node)),
+                    lease_ms_left: lease_end.map(|end| end.since(now).millis()),
                     snapshot: None,
                     disk_full: member.shortage == Some(Shortage::Disk),
                     memory_full: member.shortage == Some(Shortage::Memory),
@@ -210,10 +209,6 @@ impl Overview {
             None => State::Up,
         }
     }
-
-    fn lease_left(&self, now: Instant, own_mastership: bool) -> Option<u64> {
-        self.lease_end.filter(|_| own_mastership).map(|end| end.since(now).millis())
-    }
 }
 
 const fn role(seat: Seat, master: bool) -> Role {
@@ -246,11 +241,11 @@ mod tests {
     /// Node 1 of three, which has heard the others at the instant 0.
     fn overview() -> Overview {
         let membership = Membership::new(View::new(1), (1..=3).map(node));
-        let own = PeerFacts::UNKNOWN;
+        let own = PeerFacts::default();
         let (name, addresses) = ("test".to_owned(), BTreeMap::new());
         let mut overview = Overview::new(node(1), name, &membership, addresses, own, PATIENCE);
         for peer in [2, 3].map(node) {
-            overview.note_peer(at(0), peer, Some(PeerFacts::UNKNOWN));
+            overview.note_peer(at(0), peer, Some(PeerFacts::default()));
             overview.members.get_mut(&peer).unwrap().heard = Some(at(0));
         }
         overview
@@ -303,7 +298,7 @@ mod tests {
         assert_eq!(reason(&overview, at(2000)), "a copy");
         assert_eq!(reason(&overview, at(60_000)), "it does not answer", "it is gone since");
         overview.note_refusal(at(60_000), node(2), "a copy".to_owned());
-        overview.note_peer(at(0), node(2), Some(PeerFacts::UNKNOWN));
+        overview.note_peer(at(0), node(2), Some(PeerFacts::default()));
         overview.note_peer(at(0), node(2), None);
         assert_eq!(reason(&overview, at(60_000)), "it does not answer");
     }
