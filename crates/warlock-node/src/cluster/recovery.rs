@@ -8,7 +8,8 @@ use warlock_paxos::{
 };
 use warlock_store::{Applier, Backend, DiskOptions, Reader};
 use warlock_wal::{
-    Disk, FoundLog, Identity, Recovered, Secret, SnapshotError, Snapshots, Wal, WalOptions,
+    Disk, FoundLog, Identity, Recovered, Secret, SnapshotError, Snapshots, Wal, WalError,
+    WalOptions,
 };
 
 use self::state::{kept, move_out, read_state};
@@ -141,7 +142,7 @@ impl<D: Disk> Recovery<D> {
         if below < recovered.floor.max(covered) || recovered.state_lost {
             return Ok(false);
         }
-        let (mut wal, recovered) = found.open()?;
+        let (mut wal, recovered) = found.open().map_err(WalError::Io)?;
         // In this order: what no snapshot covers is unknown then, and never taken for empty.
         let below = below.min(recovered.decided);
         wal.truncate_below(below)?;
@@ -287,7 +288,7 @@ fn open<D: Disk>(
     identity: &Identity<D>,
     is_member: bool,
 ) -> Result<(Wal<D>, Recovered), RecoveryError> {
-    let (mut wal, mut recovered) = found.open()?;
+    let (mut wal, mut recovered) = found.open().map_err(WalError::Io)?;
     if recovered.state_lost && !is_member && identity.key().is_none() {
         let nothing = Memory { ballot: recovered.ballot, end: Slot::FIRST, reconfiguration: None };
         wal.append(&Record::Reminded(nothing));
