@@ -26,14 +26,18 @@ pub(super) async fn wait_ready(client: &Client, output: &Output) -> Result<(), F
     let (addresses, timeout) = (&client.options().addresses, client.options().call_timeout);
     let left = || timeout.saturating_sub(began.elapsed());
     let place = addresses.join(",");
+    let mut earlier = None;
     while let Some(reason) = unready(client, left().min(REQUEST_MAX)).await? {
         if left() <= PAUSE {
             output.progress_end();
+            // A request that the deadline cut short says nothing about the node.
+            let reason = earlier.filter(|_| left().is_zero()).unwrap_or(reason);
             let message = format!("{place} is not ready after {timeout:?}: {reason}");
             let next = "Read the node's log, or allow more time with --timeout.";
             return Err(Failure::new(ErrorCode::TimedOut, message).advise(next));
         }
         output.progress(&format!("waiting for {place}, {} s left: {reason}", left().as_secs()));
+        earlier = Some(reason);
         sleep(PAUSE).await;
     }
     // Otherwise the next `status` could report voters as missing that have just started.
