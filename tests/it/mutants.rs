@@ -18,7 +18,7 @@ fn compile(source: &str, kind: &str, options: &[&str]) -> (bool, String) {
 
 #[test]
 fn mutants_compile_only_with_debug_assertions() {
-    let resp = "crates/warlock-resp/src/lib.rs";
+    let resp = "crates/warlock-resp/src/mutants.rs";
     let (checked, unchecked) = (["-Cdebug-assertions=on"], ["-Cdebug-assertions=off"]);
     let with = |assertions: [&'static str; 1]| ["--cfg", "warlock_mutants", assertions[0]];
     let (taken, text) = compile(resp, "lib", &with(checked));

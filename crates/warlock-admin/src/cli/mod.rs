@@ -17,8 +17,8 @@ use self::help::with_exits;
 /// Inspect and operate a Warlock cluster.
 #[derive(Debug, Parser)]
 #[command(name = "warlock-admin", version = env!("VERSION_AND_COMMIT"))]
-#[command(after_help = with_exits(help::MAIN, "warlock-admin", "0    Success. For statuses above 4, see \
-    the help of check, import and lock."))]
+#[command(after_help = with_exits(help::MAIN, "warlock-admin", "0    Success. For statuses \
+    above 4, see the help of check, import and lock."))]
 pub(crate) struct Arguments {
     /// Client address of a node. Of a comma-separated list, the first that responds is used.
     #[arg(long, global = true, env = "WARLOCK_ADDR", default_value = "127.0.0.1:6379")]

@@ -17,8 +17,10 @@ may change. For log messages, see [Troubleshooting](../operating/troubleshooting
 | source | where the code is | example |
 |---|---|---|
 | reply to a client | the prefix | `-CLUSTERDOWN no master with a quorum can be reached` |
-| refusal of a `WARLOCK` command or `SAVE` | in brackets at the end | `-REFUSED n9 is no member [not-a-member]` |
-| `warlock-admin` | in brackets after the message; with `--json`, the key `code` | `error: n9 is no member [not-a-member]` |
+| refusal of a `WARLOCK` command or `SAVE` | in brackets at the end | \
+`-REFUSED n9 is no member [not-a-member]` |
+| `warlock-admin` | in brackets after the message; with `--json`, the key `code` | \
+`error: n9 is no member [not-a-member]` |
 
 A refusal has the prefix `REFUSED`, or `TRYAGAIN` if the same command may succeed shortly. Nodes of
 0.1.0 send no code in brackets. Client errors with a lowercase code arrive with the prefix `ERR`

@@ -140,7 +140,7 @@ pub(super) async fn serve() -> io::Result<ExitCode> {
             () = sleep(deadline.saturating_sub(now()).min(LOOK_EVERY)) => if now() >= deadline {
                 break;
             },
-            // No shell knows of this group: after Ctrl-Z it would never release the lock and terminal.
+            // No shell can resume this group: after Ctrl-Z it would keep lock and terminal.
             signal = signals.next() => if signal == Signal::TSTP {
                 group.signal(Signal::CONT);
             },
