@@ -182,10 +182,18 @@ where
     }
 }
 
-/// The `part` of a line: `peer` for `warlock_server::peer::dial`.
+/// The `part` of a line: `peer` for `warlock_server::peer::dial`. Operators filter by it, so a
+/// module keeps the name under which a release logged it.
 fn part(target: &str) -> &str {
-    let within = target.strip_prefix("warlock_server::").unwrap_or(target);
-    within.split("::").next().unwrap_or(within)
+    let mut path = target.strip_prefix("warlock_server::").unwrap_or(target).split("::");
+    match (path.next().unwrap_or(target), path.next()) {
+        ("backend", Some("redis")) => "side",
+        ("backend" | "cluster" | "daemon" | "runtime", _) => "core",
+        ("resp", _) => "front",
+        ("cli", _) => "warlockd",
+        ("process", Some("systemd")) => "service",
+        ("process", Some(part)) | (part, _) => part,
+    }
 }
 
 fn colours(level: Level, wanted: bool) -> (&'static str, &'static str) {
@@ -337,7 +345,7 @@ mod tests {
     fn json_lines_are_objects() {
         let text = logged(LogFormat::Json, LogLevel::Info, || {
             let (slot, node) = (7_u64, NodeId::new(3));
-            tracing::warn!(target: "warlock_server::core", slot, ok = false, %node, "a \"b\"\n");
+            tracing::warn!(target: "warlock_server::daemon", slot, ok = false, %node, "a \"b\"\n");
         });
         let mut line: Map<String, Value> = serde_json::from_str(&text).unwrap();
         assert!(line.remove("time").is_some());
