@@ -26,7 +26,7 @@
 //! | readers and writers | [`Lock::shared`] | |
 //! | a semaphore | [`Lock::permits`] | `permits` |
 //! | leader election | [`Client::election`] | `election` |
-//! | inspecting and force-releasing | [`Client::locks`], [`Client::sessions`], [`Client::force`] | |
+//! | inspecting and forcing | [`Client::locks`], [`Client::sessions`], [`Client::force`] | |
 //!
 //! A [`Client`] is a cheap handle: clone it and call it from many tasks. Their commands share one
 //! connection and are written together, so there is no pool to size. A command that blocks, such
