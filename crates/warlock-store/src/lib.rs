@@ -45,6 +45,7 @@ pub use apply::fetch::Fetch;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
 pub use base::error::CommandError;
 pub use base::limits;
+pub use base::number::first_release_float_sum;
 pub use base::pattern::Pattern;
 pub use commands::Args;
 pub use commands::executor::parse_database;

@@ -6,7 +6,6 @@ use std::collections::HashMap;
 
 use warlock_resp::decimal;
 
-use super::float::LongDouble;
 use super::state::Item;
 
 const STRING_LENGTH_MAX: usize = 512 << 20;
@@ -131,9 +130,7 @@ impl Database<'_> {
     }
 
     fn increment_float(&mut self, key: &[u8], amount: &[u8]) -> Option<()> {
-        self.update(key, |old| {
-            Some(LongDouble::parse(old)?.plus(LongDouble::parse(amount)?)?.to_decimal())
-        })
+        self.update(key, |old| warlock_store::first_release_float_sum(old, amount))
     }
 
     /// Replaces a number and keeps its deadline. A missing key counts as 0.

@@ -26,7 +26,6 @@ const LEARNED: u8 = 2;
 /// How much is read at a time while the end of the log is searched for marks.
 const SCAN_BYTES: usize = 256 * PAGE;
 
-/// A Paxos ballot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ballot {
     view: u64,

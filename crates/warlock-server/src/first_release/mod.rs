@@ -2,12 +2,12 @@
 //!
 //! Later releases changed the file formats without changing their version numbers, so this module
 //! shares no format code with the rest of the program, and replays the log with its own copy of the
-//! old command semantics. It never writes. It returns all of a node's data or an error.
+//! old commands. Only the `long double` arithmetic, which x86 defines, is the store's. The module
+//! never writes, and returns all of a node's data or an error.
 //!
 //! `crates/warlock-wal/FORMAT.md` at that commit describes the files.
 
 mod commands;
-mod float;
 mod identity;
 mod log;
 mod probe;

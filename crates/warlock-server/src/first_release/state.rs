@@ -110,7 +110,6 @@ impl State {
         }
     }
 
-    /// The number of keys in all databases.
     pub(crate) fn keys(&self) -> u64 {
         self.databases.iter().map(|keys| keys.len() as u64).sum()
     }

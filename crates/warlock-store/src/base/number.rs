@@ -4,7 +4,9 @@
 //! digits after the point. Both are done here in integers, so the result is that of Redis, bit
 //! for bit, and the same on every machine. Hexadecimal numbers are refused, and so are those beyond
 //! the range of a `double`, which no client means: Redis takes thousands of digits more where the
-//! processor has them, and a pipeline of such sums would keep everybody waiting for seconds.
+//! processor has them, and a pipeline of such sums would block the log for seconds.
+
+use std::ops::RangeInclusive;
 
 /// Reads a floating point number as Redis does: infinity is one, and what is too large or too small
 /// for a `double` is none.
@@ -15,13 +17,32 @@ pub(crate) fn parse_double(text: &[u8]) -> Option<f64> {
         return Some(number);
     }
     let digits = text.split(['e', 'E']).next().unwrap_or_default();
-    let has = |digits: std::ops::RangeInclusive<char>| text.contains(|it| digits.contains(&it));
+    let has = |digits: RangeInclusive<char>| text.contains(|it| digits.contains(&it));
     let is_out_of_range = match number {
         0.0 => digits.contains(|it| ('1'..='9').contains(&it)),
         number => number.is_infinite() && has('0'..='9'),
     };
     (!number.is_nan() && !is_out_of_range).then_some(number)
 }
+
+/// The result of `INCRBYFLOAT` in the first release, which had the full range of a `long double`.
+/// Its logs are replayed with this, so the results must never change.
+pub fn first_release_float_sum(old: &[u8], amount: &[u8]) -> Option<String> {
+    let parse = |text| LongDouble::parse_within(text, &EXTENDED);
+    Some(parse(old)?.plus_within(parse(amount)?, &EXTENDED)?.to_decimal())
+}
+
+/// The numbers that are accepted.
+struct Bounds {
+    /// The decimal exponents that are converted exactly. Conversion time grows with them.
+    magnitudes: RangeInclusive<i64>,
+    /// The binary exponent of the largest number, whose mantissa is an integer of 64 bits.
+    exponent_max: i32,
+}
+
+/// Below 10^-60 a number is less than the last bit of any that is not shown as zero.
+const DOUBLE: Bounds = Bounds { magnitudes: -60..=308, exponent_max: 1023 - 63 };
+const EXTENDED: Bounds = Bounds { magnitudes: MAGNITUDE_MIN..=4950, exponent_max: 16383 - 63 };
 
 /// `mantissa * 2^exponent`, negated or not; the mantissa has its highest bit set or is zero.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,6 +78,10 @@ impl LongDouble {
     /// Reads a decimal number as `strtold` does: sign, digits with or without a point, exponent.
     /// `None` for anything else, for infinity, and for numbers out of range.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+        Self::parse_within(text, &DOUBLE)
+    }
+
+    fn parse_within(text: &[u8], bounds: &Bounds) -> Option<Self> {
         if text.len() >= TEXT_LENGTH_MAX {
             return None;
         }
@@ -65,22 +90,26 @@ impl LongDouble {
             return Some(Self { negative: decimal.negative, ..Self::ZERO });
         }
         match decimal.magnitude() {
-            DECIMAL_EXPONENT_SHOWN..=DECIMAL_EXPONENT_MAX => {}
+            magnitude if bounds.magnitudes.contains(&magnitude) => {}
             // Neither a sum nor 17 digits can show a difference.
-            DECIMAL_EXPONENT_MIN..DECIMAL_EXPONENT_SHOWN => return Some(Self::ZERO),
+            MAGNITUDE_MIN..0 => return Some(Self::ZERO),
             _ => return None,
         }
         let power = Natural::power_of_ten(decimal.exponent.unsigned_abs());
         if decimal.exponent >= 0 {
             let numerator = decimal.digits.times(&power);
-            Self::from_ratio(decimal.negative, numerator, Natural::from(1))
+            Self::from_ratio(decimal.negative, numerator, Natural::from(1), bounds)
         } else {
-            Self::from_ratio(decimal.negative, decimal.digits, power)
+            Self::from_ratio(decimal.negative, decimal.digits, power, bounds)
         }
     }
 
     /// The sum, rounded to 64 bits, ties to even; `None` if it is out of range.
     pub(crate) fn plus(self, other: Self) -> Option<Self> {
+        self.plus_within(other, &DOUBLE)
+    }
+
+    fn plus_within(self, other: Self, bounds: &Bounds) -> Option<Self> {
         if self.mantissa == 0 {
             return Some(other);
         }
@@ -96,7 +125,7 @@ impl LongDouble {
         let shift = large.exponent.abs_diff(small.exponent);
         let addend = shift_right_sticky(u128::from(small.mantissa) << GUARD, shift);
         let sum = if large.negative == small.negative { wide + addend } else { wide - addend };
-        Self::round(large.negative, sum, large.exponent - i32::from(GUARD))
+        Self::round(large.negative, sum, large.exponent - i32::from(GUARD), bounds)
     }
 
     /// As Redis shows it: 17 digits after the point, without trailing zeros, never an exponent.
@@ -115,14 +144,14 @@ impl LongDouble {
     }
 
     /// The quotient rounded to 64 bits, ties to even. Neither number is zero.
-    fn from_ratio(negative: bool, numerator: Natural, denominator: Natural) -> Option<Self> {
+    fn from_ratio(negative: bool, top: Natural, bottom: Natural, bounds: &Bounds) -> Option<Self> {
         let length = |natural: &Natural| i32::try_from(natural.bits()).expect("limited digits");
         // Scaled so that the quotient lies between 1/2 and 2.
-        let scale = length(&denominator) - length(&numerator);
+        let scale = length(&bottom) - length(&top);
         let (mut rest, divisor) = if scale >= 0 {
-            (numerator.shifted_left(scale.unsigned_abs()), denominator)
+            (top.shifted_left(scale.unsigned_abs()), bottom)
         } else {
-            (numerator, denominator.shifted_left(scale.unsigned_abs()))
+            (top, bottom.shifted_left(scale.unsigned_abs()))
         };
         let mut quotient: u128 = 0;
         for _ in 0..QUOTIENT_BITS {
@@ -136,11 +165,11 @@ impl LongDouble {
         let sticky = u128::from(!rest.is_zero());
         let exponent = -scale - (QUOTIENT_BITS - 1);
         // One more bit for what is left over.
-        Self::round(negative, (quotient << 1) | sticky, exponent - 1)
+        Self::round(negative, (quotient << 1) | sticky, exponent - 1, bounds)
     }
 
     /// `value * 2^exponent`, rounded to 64 bits, ties to even; `None` beyond the largest number.
-    fn round(negative: bool, value: u128, exponent: i32) -> Option<Self> {
+    fn round(negative: bool, value: u128, exponent: i32, bounds: &Bounds) -> Option<Self> {
         if value == 0 {
             return Some(Self::ZERO);
         }
@@ -154,7 +183,7 @@ impl LongDouble {
             mantissa >>= 1;
             exponent += 1;
         }
-        (exponent <= EXPONENT_MAX).then(|| Self {
+        (exponent <= bounds.exponent_max).then(|| Self {
             negative,
             mantissa: u64::try_from(mantissa).expect("rounded to 64 bits"),
             exponent,
@@ -378,14 +407,8 @@ const SCALE: u128 = 100_000_000_000_000_000;
 const GUARD: u8 = 62;
 const MANTISSA_BITS: i32 = 64;
 const QUOTIENT_BITS: i32 = 67;
-/// Exponent of the largest number, as the mantissa is an integer of 64 bits.
-const EXPONENT_MAX: i32 = 1023 - 63;
-/// The largest number is below 10^309.
-const DECIMAL_EXPONENT_MAX: i64 = 308;
 /// What Redis takes for a number is not below 10^-4950.
-const DECIMAL_EXPONENT_MIN: i64 = -4950;
-/// Below 10^-60 a number is less than the last bit of any that is not shown as zero.
-const DECIMAL_EXPONENT_SHOWN: i64 = -60;
+const MAGNITUDE_MIN: i64 = -4950;
 const EXPONENT_CEILING: i64 = 1_000_000;
 /// Redis keeps a number in a buffer of 5 KiB while it reads it.
 const TEXT_LENGTH_MAX: usize = 5 * 1024;
@@ -440,6 +463,17 @@ mod tests {
         assert!(parse("0e999999999999999999999").is_some());
         let largest = parse(largest).unwrap();
         assert!(largest.plus(largest).is_none());
+    }
+
+    #[test]
+    fn first_release_has_the_range_of_a_long_double() {
+        let sum = |old: &str, new: &str| first_release_float_sum(old.as_bytes(), new.as_bytes());
+        assert_eq!(sum("3.0e3", "1e-5").unwrap(), "3000.00001000000000007");
+        assert_eq!(sum("1.1e4932", "1").unwrap().len(), 4933);
+        assert_eq!(sum("1e-4950", "0").unwrap(), "0");
+        for (old, new) in [("1e4932", "1e4932"), ("1e4933", "-1e4933"), ("1e-4951", "0")] {
+            assert_eq!(sum(old, new), None, "{old} + {new}");
+        }
     }
 
     #[test]
