@@ -18,19 +18,15 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 use warlock_paxos::NodeId;
 
-/// The counters as several threads hold them.
 pub(crate) type SharedMetrics = Arc<Metrics>;
 
-/// A gauge of seconds or another fraction.
 type FloatGauge = Gauge<f64, AtomicU64>;
 
 /// Labels of a metric that exists once for each peer.
 type PeerLabels = Vec<(&'static str, String)>;
 
-/// What every name starts with.
 pub(crate) const PREFIX: &str = "warlock";
 
-/// All counters of one node.
 pub(crate) struct Metrics {
     registry: Registry,
     pub(crate) wal_syncs: Counter,
@@ -40,7 +36,6 @@ pub(crate) struct Metrics {
     peers: PeerFamilies,
 }
 
-/// Counters of the connections with one peer.
 #[derive(Clone)]
 pub(crate) struct PeerMetrics {
     pub(crate) up: Gauge,
@@ -56,7 +51,6 @@ pub(crate) struct PeerMetrics {
 }
 
 impl Metrics {
-    /// Counters for a node with these `peers`, all zero.
     pub(crate) fn new(peers: impl IntoIterator<Item = NodeId>) -> Self {
         let mut registry = Registry::with_prefix(PREFIX);
         let build = vec![("version", env!("CARGO_PKG_VERSION"))];
@@ -81,12 +75,10 @@ impl Metrics {
         Self { registry, wal_syncs, wal_fsync, wal_written_bytes, wal_bytes, peers: families }
     }
 
-    /// Counters of the connections with `peer`.
     pub(crate) fn peer(&self, peer: NodeId) -> PeerMetrics {
         self.peers.of(peer)
     }
 
-    /// Notes how long one sync of the WAL took.
     pub(crate) fn synced(&self, duration: Duration) {
         self.wal_syncs.inc();
         self.wal_fsync.observe(duration.as_secs_f64());
@@ -102,7 +94,6 @@ impl Metrics {
     }
 }
 
-/// The metrics that exist once for each peer.
 struct PeerFamilies {
     up: Family<PeerLabels, Gauge>,
     rtt: Family<PeerLabels, FloatGauge>,

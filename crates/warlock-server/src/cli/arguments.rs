@@ -81,7 +81,7 @@ pub(super) enum Action {
     /// Once a master serves, a line that starts with `ready` lists the addresses and process ids.
     /// Each change of master and each exit of a node then prints a line. Settings given as flags
     /// apply to every node. Each node reserves 320 MB of disk.
-    Dev(DevArguments),
+    Dev(dev::DevOptions),
     /// Check a settings file, and show where it is wrong
     CheckConfig {
         /// The TOML file
@@ -117,25 +117,6 @@ pub(super) enum Action {
     /// Write the manual pages into a directory
     #[command(hide = true)]
     Man { directory: PathBuf },
-}
-
-#[derive(Debug, Args)]
-pub(super) struct DevArguments {
-    /// Number of nodes, 1 to 7
-    #[arg(long, value_name = "NUMBER", default_value_t = 3)]
-    pub(super) nodes: u16,
-
-    /// Client port of node 1. Its peer port is 100 higher, and its HTTP port 200
-    #[arg(long, value_name = "PORT", default_value_t = 7001)]
-    pub(super) base_port: u16,
-
-    /// Keep data and logs here [default: a temporary directory, removed at the end]
-    #[arg(id = "dev_data_dir", long = "data-dir", value_name = "DIR")]
-    pub(super) data_dir: Option<PathBuf>,
-
-    /// Restart nodes that exit
-    #[arg(long)]
-    pub(super) restart: bool,
 }
 
 #[derive(Debug, Args)]

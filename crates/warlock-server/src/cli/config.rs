@@ -68,10 +68,6 @@ pub(super) fn summary(file: &Path, settings: &Settings) -> String {
             file.display()
         )
     });
-    for doubt in settings.doubts().into_iter().chain(migration) {
-        text.push_str("note: ");
-        text.push_str(&doubt);
-        text.push('\n');
-    }
+    text.extend(settings.doubts().into_iter().chain(migration).map(|it| format!("note: {it}\n")));
     text
 }

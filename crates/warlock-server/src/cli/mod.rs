@@ -16,7 +16,7 @@ use clap::FromArgMatches;
 use clap::error::ContextKind;
 use warlock_errors::DaemonExit;
 
-use self::arguments::{Action, Cli, DevArguments, Flags, command};
+use self::arguments::{Action, Cli, Flags, command};
 use self::dev::{DevError, DevOptions};
 use crate::process::program;
 use crate::process::watcher::{self, WATCH_FLAG};
@@ -59,7 +59,7 @@ fn run() -> Result<(), Failure> {
     flags.extend(arguments::start_flags(cli.bootstrap, cli.join.clone()));
     match cli.command.take() {
         None => node::run(cli, flags),
-        Some(Action::Dev(arguments)) => run_dev(arguments, flags),
+        Some(Action::Dev(options)) => run_dev(options, flags),
         Some(Action::CheckConfig { file }) => {
             print(config::summary(&file, &config::read(Some(&file), flags)?).as_bytes())
         }
@@ -82,9 +82,9 @@ fn show_usage(error: &clap::Error) -> Result<(), Failure> {
     if error.use_stderr() { Err(Failure::usage(&hint.unwrap_or_default())) } else { Ok(()) }
 }
 
-fn run_dev(arguments: DevArguments, settings: Flags) -> Result<(), Failure> {
-    let DevArguments { nodes, base_port, data_dir, restart } = arguments;
-    match dev::run(&DevOptions { nodes, base_port, data_dir, restart, settings }) {
+fn run_dev(mut options: DevOptions, settings: Flags) -> Result<(), Failure> {
+    options.settings = settings;
+    match dev::run(&options) {
         Err(error @ DevError::Usage(_)) => Err(Failure::usage(&error)),
         outcome => Ok(outcome?),
     }

@@ -59,10 +59,7 @@ impl Bootstrapper {
         }
     }
 
-    async fn serve(
-        &mut self,
-        mut statements: UnboundedReceiver<Stated>,
-    ) -> Result<(), AdmissionError> {
+    async fn serve(&mut self, mut inbox: UnboundedReceiver<Stated>) -> Result<(), AdmissionError> {
         let (answered, mut answers) = unbounded_channel();
         let mut ticks = interval(PAUSE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -72,7 +69,7 @@ impl Bootstrapper {
             }
             let is_pending = self.bootstrap.statement().is_some();
             tokio::select! {
-                received = statements.recv() => {
+                received = inbox.recv() => {
                     let Some((statement, reply)) = received else { return Ok(()) };
                     // A member that has stopped waiting repeats its statement.
                     let _ = reply.send(self.bootstrap.hear(statement));
@@ -87,10 +84,6 @@ impl Bootstrapper {
         }
     }
 
-    fn belongs(&self) -> bool {
-        self.identity.lock().key().is_some()
-    }
-
     /// Takes the steps that are due. Returns whether this node's statement has changed.
     fn advance(&mut self) -> Result<bool, AdmissionError> {
         let mut has_news = false;
@@ -100,7 +93,8 @@ impl Bootstrapper {
         {
             self.bootstrap = Bootstrap::over(key.id);
         }
-        if let Some(caller) = self.router.transport.sought_by().filter(|_| !self.belongs()) {
+        let caller = self.router.transport.sought_by();
+        if let Some(caller) = caller.filter(|_| self.identity.lock().key().is_none()) {
             // Recorded durably: the caller may be down when this node starts again.
             self.identity.lock().note_contested()?;
             self.bootstrap.sought(caller);

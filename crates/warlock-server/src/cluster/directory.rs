@@ -14,7 +14,7 @@ use warlock_wal::{FsDisk, IdentityError, Secret};
 use super::migrate;
 use crate::backend::{lsm, redis};
 use crate::first_release::is_first_release;
-use crate::process::systemd::{Manager, Progress, StartWatch};
+use crate::process::systemd::{LOOK_PAUSE, Manager, Progress, StartWatch};
 use crate::runtime::timing;
 use crate::settings::{BackendKind, Durability, Settings};
 
@@ -71,7 +71,7 @@ pub(crate) enum DirectoryError {
 /// Reports how much has been read to the service manager, until the result is dropped.
 fn watch_reading(manager: &Manager, disk: &FsDisk) -> io::Result<StartWatch> {
     let disk = disk.clone();
-    StartWatch::start(manager, move || {
+    StartWatch::start(manager, LOOK_PAUSE, move || {
         let count = disk.bytes_read();
         let text = format!("recovering: {} MiB read from disk", count >> 20);
         Some(Progress { count, text })
@@ -81,7 +81,7 @@ fn watch_reading(manager: &Manager, disk: &FsDisk) -> io::Result<StartWatch> {
 /// Reports how much has been applied to the service manager, until the log is replayed.
 pub(crate) fn watch_applying(manager: &Manager, shared: &Arc<Shared>) -> io::Result<StartWatch> {
     let shared = Arc::clone(shared);
-    StartWatch::start(manager, move || {
+    StartWatch::start(manager, LOOK_PAUSE, move || {
         let count = shared.counters.commands_applied.load(Ordering::Relaxed);
         let text = format!("recovering: {count} commands applied");
         let recovers = !shared.recovered.load(Ordering::Acquire);

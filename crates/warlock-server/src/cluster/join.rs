@@ -31,7 +31,6 @@ pub(super) enum AdmissionError {
     Identity(#[from] IdentityError),
 }
 
-/// The task that makes this node a member.
 pub(crate) struct Joiner {
     local: LocalIdentity,
     identity: Arc<Mutex<Identity<FsDisk>>>,

@@ -53,7 +53,8 @@ pub(super) async fn await_callers<R>(
     key: Option<&ClusterKey>,
 ) -> Result<Callers, OfflineError<R>> {
     let address = settings.peer.listen;
-    let listener = peer::listen(address).await.map_err(|it| OfflineError::Listen(address, it))?;
+    let listener = tokio::net::TcpListener::bind(address).await;
+    let listener = listener.map_err(|error| OfflineError::Listen(address, error))?;
     Ok(peer::await_callers(&listener, key, None).await)
 }
 

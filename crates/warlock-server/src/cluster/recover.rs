@@ -136,14 +136,9 @@ impl<'a> Survey<'a> {
     /// error, the directory is unchanged or completely recovered.
     pub(crate) fn recover(self, beside: &[String]) -> Result<String, Error> {
         let (settings, node) = (self.settings, self.survivor.identity.node());
-        let claim = offline::claim_against(if beside.is_empty() {
-            Rivals::Anybody
-        } else {
-            Rivals::Former
-        });
-        self.survivor
-            .refound(&self.options, &settings.peer.advertise, claim)
-            .in_directory(settings)?;
+        let rivals = if beside.is_empty() { Rivals::Anybody } else { Rivals::Former };
+        let (address, claim) = (&settings.peer.advertise, offline::claim_against(rivals));
+        self.survivor.refound(&self.options, address, claim).in_directory(settings)?;
         offline::give_to_owner(&settings.data_dir);
         Ok(offline::next_steps(settings, node))
     }
@@ -217,11 +212,10 @@ impl<'a> Survey<'a> {
         if let Some((node, newer)) = &self.newer {
             return Some(Objection::NewerMembership(*node, newer.clone()));
         }
-        let slots =
-            self.voters.iter().filter_map(|it| Some((*it.recorded.as_ref().ok()?, &it.member)));
-        if let Some((slot, member)) =
-            slots.filter(|(slot, _)| slot >= recorded).max_by_key(|it| it.0)
-        {
+        let voters = self.voters.iter();
+        let slots = voters.filter_map(|it| Some((*it.recorded.as_ref().ok()?, &it.member)));
+        let ahead = slots.filter(|(slot, _)| slot >= recorded).max_by_key(|it| it.0);
+        if let Some((slot, member)) = ahead {
             return Some(Objection::Behind(member.node, member.address.clone(), slot));
         }
         if identity.notes().is_barred {
@@ -258,11 +252,11 @@ impl<'a> Survey<'a> {
         if !membership.admits(own, identity.incarnation()) {
             return Err(Objection::NotNeeded(own, membership.clone()));
         }
-        let with =
-            match running.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ").as_str() {
-                "" => "it needs no other node".to_owned(),
-                names => format!("with {names} there is a majority"),
-            };
+        let names: Vec<String> = running.iter().map(NodeId::to_string).collect();
+        let with = match names.is_empty() {
+            true => "it needs no other node".to_owned(),
+            false => format!("with {} there is a majority", names.join(", ")),
+        };
         Err(Objection::HasMajority(with, own))
     }
 }

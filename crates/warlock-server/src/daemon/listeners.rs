@@ -8,9 +8,7 @@ use warlock_paxos::Span;
 
 use super::RunError;
 use crate::http::HttpServer;
-use crate::peer;
 use crate::process::clock;
-use crate::settings::Settings;
 
 /// How long the previous process may take to release a port.
 const PORT_PATIENCE: Span = Span::from_millis(1000);
@@ -22,15 +20,6 @@ pub(super) struct Listeners {
     pub(super) http: HttpServer,
 }
 
-impl Listeners {
-    pub(super) async fn bind(settings: &Settings, http: HttpServer) -> Result<Self, RunError> {
-        let bind = async |address| TcpListener::bind(address);
-        let client = listen("client.listen", settings.client.listen, bind).await?;
-        let peer = listen("peer.listen", settings.peer.listen, peer::listen).await?;
-        Ok(Self { client, peer, http })
-    }
-}
-
 /// Opens the port of a setting. Retries briefly: a process that was just killed may still hold it.
 pub(super) async fn listen<T>(
     setting: &'static str,
@@ -40,13 +29,10 @@ pub(super) async fn listen<T>(
     let began = clock::now();
     loop {
         match bind(address).await {
-            Ok(listener) => return Ok(listener),
             Err(error)
                 if error.kind() == io::ErrorKind::AddrInUse
                     && clock::now().since(began) < PORT_PATIENCE => {}
-            Err(error) => {
-                return Err(RunError::Listen { setting, address, error });
-            }
+            bound => return bound.map_err(|error| RunError::Listen { setting, address, error }),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

@@ -16,7 +16,7 @@ use warlock_store::RedisFault;
 
 use crate::backend::redis;
 use crate::cluster::{directory, rivals, start};
-use crate::http::{self, Phase};
+use crate::http;
 use crate::process::shutdown::Shutdown;
 use crate::process::systemd::Manager;
 use crate::process::watcher::Watcher;
@@ -54,16 +54,16 @@ async fn run_node(
     manager: &Manager,
 ) -> Result<(), RunError> {
     // Liveness probes must get an answer however long the steps below take.
-    let http =
-        listen("http.listen", settings.http.listen, async |it| TcpListener::bind(it)).await?;
-    let http = http::start(http)?;
-    if settings.backend.address.is_some() {
-        http.show_phase(Phase::AwaitingBackend);
-    }
+    let bind = async |address| TcpListener::bind(address);
+    let http = http::start(listen("http.listen", settings.http.listen, bind).await?)?;
+    http.show_backend_wait(settings.backend.address.is_some());
     redis::await_server(&settings);
-    http.show_phase(Phase::Recovering);
+    http.show_backend_wait(false);
     let shutdown = Shutdown::install()?.without_terminal()?;
-    let listeners = Listeners::bind(&settings, http).await?;
+    let client = listen("client.listen", settings.client.listen, bind).await?;
+    let bind = async |address| tokio::net::TcpListener::bind(address).await;
+    let peer = listen("peer.listen", settings.peer.listen, bind).await?;
+    let listeners = Listeners { client, peer, http };
     let path = settings.data_dir.clone();
     let unusable = |error| RunError::Directory(path.clone(), error);
     let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;

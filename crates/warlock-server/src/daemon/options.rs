@@ -1,6 +1,5 @@
 //! Converts the settings into the options of the host and the client front end.
 
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,7 +12,6 @@ use warlock_wal::FsDisk;
 
 use crate::cluster::directory;
 use crate::process::clock;
-use crate::resp::FrontOptions;
 use crate::runtime::{VERSION, timing};
 use crate::settings::Settings;
 
@@ -85,20 +83,11 @@ pub(super) fn front_identity(
     }
 }
 
-pub(super) fn front_options(
-    settings: &Settings,
-    listener: TcpListener,
-    identity: Identity,
-) -> FrontOptions {
-    let (workers, limits) = (settings.client.workers, front_limits(settings));
-    FrontOptions { listeners: vec![listener], workers, limits, identity }
-}
-
 fn span(duration: Duration) -> Span {
     Span::from_nanos(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
 }
 
-fn front_limits(settings: &Settings) -> Limits {
+pub(super) fn front_limits(settings: &Settings) -> Limits {
     let client = &settings.client;
     let mut limits = Limits::DEFAULT;
     limits.connections = client.connections_max;

@@ -17,7 +17,7 @@ use warlock_wal::FsDisk;
 use super::RunError;
 use super::listeners::Listeners;
 use super::options::{
-    front_identity, front_options, host_options, other_members, overview, reply_limits,
+    front_identity, front_limits, host_options, other_members, overview, reply_limits,
 };
 use crate::cluster::bootstrap::Bootstrapper;
 use crate::cluster::join::Joiner;
@@ -93,8 +93,9 @@ impl Running {
         let log = disk::start_log(wal, &boots, disk_inbox.clone(), Arc::clone(&metrics))?;
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
         let shown = front_identity(settings, settings_file, incarnation);
-        let front = front_options(settings, listeners.client, shown);
-        let front = resp::start(front, Arc::clone(&shared), asks)?;
+        let (workers, limits) = (settings.client.workers, front_limits(settings));
+        let front =
+            resp::start(listeners.client, workers, limits, shown, Arc::clone(&shared), asks)?;
         listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
         let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         machine.limit_replies(reply_limits(settings));
@@ -120,8 +121,7 @@ impl Running {
         spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, stated));
         spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
         spawn_local(tasks::run_ticks(Rc::clone(&router), metrics, manager.listens()));
-        let (clients, data, http) =
-            (front.local_addr(), settings.data_dir.display(), listeners.http);
+        let (clients, data, http) = (front.address, settings.data_dir.display(), listeners.http);
         tracing::info!(version = VERSION, %clients, %data, backend, "started");
         spawn_local(announce_readiness(Arc::clone(&shared), clients));
         Ok(Self { shared, router, front, http, fatals, hand_overs, removed, _watch })

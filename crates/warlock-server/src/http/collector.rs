@@ -84,12 +84,12 @@ fn member(out: &mut Output<'_>, own: &NodeStatus) -> fmt::Result {
     if let Some(ahead_ms) = own.clock_ahead_ms {
         let help = "How far this node's wall clock is ahead of the cluster's. Absent while unknown";
         let distance = Duration::from_millis(ahead_ms.unsigned_abs()).as_secs_f64();
-        let metric = ConstGauge::new(if ahead_ms < 0 { -distance } else { distance });
-        out.metric("wall_clock_ahead_seconds", help, &metric)?;
+        let ahead = if ahead_ms < 0 { -distance } else { distance };
+        out.seconds("wall_clock_ahead_seconds", help, ahead)?;
     }
     let Some(left) = own.lease_ms_left.map(Duration::from_millis) else { return Ok(()) };
     let help = "Time left of the master lease. Absent on other nodes";
-    out.metric("lease_left_seconds", help, &ConstGauge::new(left.as_secs_f64()))
+    out.seconds("lease_left_seconds", help, left.as_secs_f64())
 }
 
 fn consensus(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
@@ -107,16 +107,9 @@ fn consensus(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
         ("snapshot_received_bytes", "Snapshot bytes received", &it.snapshot_received_bytes),
         ("log_sent_bytes", "Log bytes read from disk for lagging peers", &it.log_sent_bytes),
     ])?;
-    out.gauge(
-        "snapshot_running",
-        "1 while this node takes a snapshot",
-        read(&it.snapshot_running),
-    )?;
-    out.gauge(
-        "snapshot_streams",
-        "Peers that are being sent a snapshot",
-        read(&it.snapshot_streams),
-    )
+    let (running, streams) = (read(&it.snapshot_running), read(&it.snapshot_streams));
+    out.gauge("snapshot_running", "1 while this node takes a snapshot", running)?;
+    out.gauge("snapshot_streams", "Peers that are being sent a snapshot", streams)
 }
 
 fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
@@ -133,11 +126,7 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     out.gauge("used_bytes", "Bytes of keys and values, with their overhead", store.used_bytes())?;
     let date = shared.log_clock.at(clock::now()).map_or(0, |time| time.date_micros());
     let help = "The cluster's wall-clock time since the Unix epoch, or 0 while unknown";
-    out.metric(
-        "log_clock_seconds",
-        help,
-        &ConstGauge::new(Duration::from_micros(date).as_secs_f64()),
-    )
+    out.seconds("log_clock_seconds", help, Duration::from_micros(date).as_secs_f64())
 }
 
 fn read(counter: &AtomicU64) -> u64 {
@@ -153,6 +142,10 @@ impl Output<'_> {
 
     fn gauge(&mut self, name: &str, help: &str, value: impl TryInto<i64>) -> fmt::Result {
         self.metric(name, help, &ConstGauge::new(value.try_into().unwrap_or(i64::MAX)))
+    }
+
+    fn seconds(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
+        self.metric(name, help, &ConstGauge::new(value))
     }
 
     fn counters(&mut self, rows: &[(&str, &str, &AtomicU64)]) -> fmt::Result {

@@ -1,6 +1,5 @@
 //! A listener that limits the number and the idle time of HTTP connections.
 
-use std::future::Future;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -29,7 +28,6 @@ pub(super) struct LimitedListener {
     turns: Arc<AtomicU64>,
 }
 
-/// A connection as the listener knows it.
 struct Guest {
     /// When it was answered last, or came.
     turn: Arc<AtomicU64>,
@@ -87,7 +85,7 @@ pub(super) struct LimitedStream {
 impl LimitedStream {
     /// What a read or write that has to wait comes to.
     fn wait<T>(&mut self, context: &mut Context<'_>) -> Poll<io::Result<T>> {
-        // It may be asked again: who is told to leave may still have bytes to write.
+        // This may be polled again: a connection that must end may still have bytes to write.
         let told = &mut self.told_to_leave;
         if told.is_terminated() || Pin::new(told).poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));

@@ -9,6 +9,7 @@ mod page;
 
 use std::io;
 use std::net::TcpListener;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
@@ -17,7 +18,6 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use parking_lot::Mutex;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
@@ -29,24 +29,6 @@ use crate::metrics::{Metrics, PREFIX};
 use crate::process::clock;
 use crate::process::readiness::{RECOVERING, unready};
 
-/// What a starting node is doing.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) enum Phase {
-    AwaitingBackend,
-    #[default]
-    Recovering,
-}
-
-impl Phase {
-    /// Why the node is not ready.
-    const fn reason(self) -> &'static str {
-        match self {
-            Self::AwaitingBackend => "this node waits for the Redis at backend.address",
-            Self::Recovering => RECOVERING,
-        }
-    }
-}
-
 /// The thread that serves HTTP. Dropping it stops it.
 pub(crate) struct HttpServer {
     sources: Arc<Sources>,
@@ -54,13 +36,22 @@ pub(crate) struct HttpServer {
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the handlers look at.
 #[derive(Default)]
 struct Sources {
     /// Shown until there is a `node`.
-    phase: Mutex<Phase>,
+    awaits_backend: AtomicBool,
     /// Set once the node has read its disk.
     node: OnceLock<(Arc<Shared>, Arc<Metrics>)>,
+}
+
+impl Sources {
+    /// Why a node that is starting is not ready.
+    fn phase(&self) -> &'static str {
+        match self.awaits_backend.load(Ordering::Relaxed) {
+            true => "this node waits for the Redis at backend.address",
+            false => RECOVERING,
+        }
+    }
 }
 
 /// Starts serving on `listener`, for a node that is still starting.
@@ -72,7 +63,12 @@ pub(crate) fn start(listener: TcpListener) -> io::Result<HttpServer> {
         LimitedListener::new(tokio::net::TcpListener::from_std(listener)?)
     };
     let sources = Arc::new(Sources::default());
-    let router = router(Arc::clone(&sources));
+    let router = Router::new()
+        .route("/", get(status_page))
+        .route("/metrics", get(metrics_text))
+        .route("/healthz", get(|| async { "ok\n" }))
+        .route("/readyz", get(readyz))
+        .with_state(Arc::clone(&sources));
     let (stop, stopped) = oneshot::channel();
     let serve = async move {
         tokio::select! {
@@ -88,9 +84,8 @@ pub(crate) fn start(listener: TcpListener) -> io::Result<HttpServer> {
 }
 
 impl HttpServer {
-    /// Shows what the start is doing.
-    pub(crate) fn show_phase(&self, phase: Phase) {
-        *self.sources.phase.lock() = phase;
+    pub(crate) fn show_backend_wait(&self, is_waiting: bool) {
+        self.sources.awaits_backend.store(is_waiting, Ordering::Relaxed);
     }
 
     /// Shows the running node from now on.
@@ -110,22 +105,13 @@ impl Drop for HttpServer {
     }
 }
 
-fn router(sources: Arc<Sources>) -> Router {
-    Router::new()
-        .route("/", get(status_page))
-        .route("/metrics", get(metrics_text))
-        .route("/healthz", get(healthz))
-        .route("/readyz", get(readyz))
-        .with_state(sources)
-}
-
 async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
     let html = match sources.node.get() {
         Some((shared, _)) => {
             let status = Arc::clone(&shared.status.lock());
             page::render(&status, unready(shared, clock::now()).as_deref())
         }
-        None => page::render_starting(sources.phase.lock().reason()),
+        None => page::render_starting(sources.phase()),
     };
     let headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
@@ -150,19 +136,12 @@ async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
     }
 }
 
-/// The process runs and answers.
-async fn healthz() -> &'static str {
-    "ok\n"
-}
-
 /// 200 with the master and any unhealthy members if this node is ready, or 503 with the reason.
 async fn readyz(State(sources): State<Arc<Sources>>) -> Response {
     let refuse = |reason: &str| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
     };
-    let Some((shared, _)) = sources.node.get() else {
-        return refuse(sources.phase.lock().reason());
-    };
+    let Some((shared, _)) = sources.node.get() else { return refuse(sources.phase()) };
     if let Some(reason) = unready(shared, clock::now()) {
         return refuse(&reason);
     }

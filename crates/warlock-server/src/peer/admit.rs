@@ -86,7 +86,7 @@ pub(super) async fn admit(context: &Context, stream: &mut TcpStream) -> Result<I
         link.content.supersede();
     }
     exchange.write(stream, acceptance(context).encode()).await?;
-    link.lane(lane).outbox.peer_was_seen();
+    link.lane(lane).outbox.peer_seen.notify_one();
     Ok(Inbound { link, lane, number, boot })
 }
 

@@ -74,7 +74,7 @@ impl BootBook {
         self.lineage.lock().clone()
     }
 
-    /// Takes over that of the cluster which this node has joined.
+    /// Adopts the lineage of the cluster that this node has joined.
     pub(crate) fn inherit(&self, lineage: Lineage) {
         *self.lineage.lock() = lineage;
     }
@@ -109,12 +109,10 @@ impl BootBook {
         mem::take(&mut *self.rivals.lock())
     }
 
-    /// Until when this node knew a master with a quorum: a date, in microseconds.
     pub(super) fn worked_until(&self) -> u64 {
         self.worked_until.load(Ordering::Relaxed)
     }
 
-    /// Whether this node knows a master with a quorum.
     pub(super) fn works(&self) -> bool {
         self.works.load(Ordering::Relaxed)
     }
@@ -125,7 +123,6 @@ impl BootBook {
         self.worked_until.fetch_max(date_micros.unwrap_or_default(), Ordering::Relaxed);
     }
 
-    /// What this node says of itself.
     pub(super) fn report(&self) -> BootReport {
         self.register.lock().life()
     }
@@ -138,17 +135,15 @@ impl BootBook {
         self.register.lock().memory(node)
     }
 
-    /// Whether this directory never takes part in anything again.
+    /// Whether this data directory is permanently excluded.
     pub(super) fn is_barred(&self) -> bool {
         self.register.lock().is_barred()
     }
 
-    /// Whether this node takes part in nothing now.
     pub(super) fn is_out(&self) -> bool {
         self.is_out.load(Ordering::Relaxed)
     }
 
-    /// Judges who introduces itself.
     pub(super) fn judge(&self, node: NodeId, life: &BootReport) -> Result<(), Rejection> {
         self.register.lock().judge(clock::now(), node, life)
     }
@@ -166,7 +161,7 @@ impl BootBook {
         met.map_err(|rejection| Mismatch::Boot(rejection.misfit.told_by_others()))
     }
 
-    /// What a peer said of this node's start when it was dialled; `None` if it let it in.
+    /// Records a peer's verdict on this boot: `None` if the peer accepted it.
     pub(super) async fn note_rejection(self: &Arc<Self>, by: NodeId, rejection: Option<Rejection>) {
         self.register.lock().note_rejection(clock::now(), by, rejection);
         if let Err(error) = self.write().await {
@@ -184,8 +179,16 @@ impl BootBook {
         if !self.register.lock().has_news(clock::now()) {
             return Ok(());
         }
-        self.on_disk(Self::write_now).await?;
-        // Nobody takes events any more if the node is stopping.
+        // On its own thread: neither the core nor its shutdown may wait for a hung disk.
+        let (turn, book) = (Arc::clone(&self.turn).lock_owned().await, Arc::clone(self));
+        let (done, outcome) = oneshot::channel();
+        std::thread::Builder::new().name("identity".to_owned()).spawn(move || {
+            let _turn = turn;
+            // The caller may have timed out.
+            let _ = done.send(book.write_now());
+        })?;
+        outcome.await.map_err(|_| io::Error::other("the identity was not written"))??;
+        // The inbox is closed if the node is stopping.
         let _ = self.inbox.send(PeerEvent::Met);
         Ok(())
     }
@@ -210,25 +213,7 @@ impl BootBook {
         Ok(())
     }
 
-    /// Runs `work` on its own thread: neither the core nor its shutdown may wait for a hung disk.
-    async fn on_disk(
-        self: &Arc<Self>,
-        work: impl FnOnce(&Self) -> io::Result<()> + Send + 'static,
-    ) -> io::Result<()> {
-        let turn = Arc::clone(&self.turn).lock_owned().await;
-        let (done, outcome) = oneshot::channel();
-        let book = Arc::clone(self);
-        let thread = std::thread::Builder::new().name("identity".to_owned());
-        let spawned = thread.spawn(move || {
-            let _turn = turn;
-            // Who waited may have lost patience.
-            let _ = done.send(work(&book));
-        });
-        spawned?;
-        outcome.await.unwrap_or_else(|_| Err(io::Error::other("the identity was not written")))
-    }
-
-    /// Leaves those `messages` of a start that roles may see; returns what it said of others.
+    /// Keeps the `messages` that the roles may see. Returns the peer's newest `Met`.
     pub(crate) fn admit(
         &self,
         from: NodeId,
@@ -257,18 +242,15 @@ impl BootBook {
         self.register.lock().handle_met(clock::now(), from, start, met);
     }
 
-    /// Calls `act` with the register locked.
     pub(crate) fn with_register<T>(&self, act: impl FnOnce(&mut StartRegister) -> T) -> T {
         act(&mut self.register.lock())
     }
 
-    /// What to tell a peer.
     pub(crate) fn met(&self, to: NodeId) -> Message {
         Message::Met(self.register.lock().met(to))
     }
 
-    /// Lets time pass; says whether peers are to be told again, and why this node takes part in
-    /// nothing, if it does not.
+    /// Returns whether peers must be told again, and why this node is excluded, if it is.
     pub(crate) fn handle_tick(&self) -> (bool, Option<String>) {
         let mut register = self.register.lock();
         let tells = register.handle_tick(clock::now());
@@ -277,7 +259,7 @@ impl BootBook {
         (tells, misfit)
     }
 
-    /// So much is on this node's disk, and about to be told.
+    /// Records what is durable on this node, before a peer is told.
     pub(crate) fn note_durable(&self, memory: &Durable) {
         self.register.lock().own_memory().raise(memory);
     }

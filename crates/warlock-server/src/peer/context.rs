@@ -81,7 +81,6 @@ impl Context {
         self.report(PeerEvent::Refused { node, reason: reason.replace(char::is_control, " ") });
     }
 
-    /// Reports that this node refuses a member.
     pub(super) fn report_refusal(&self, node: NodeId, reason: &dyn std::fmt::Display) {
         self.report_problem(node, &format!("it is not let in: {reason}"));
     }
@@ -94,7 +93,6 @@ impl Context {
         self.key.lock().clone()
     }
 
-    /// The membership in force, if there is one.
     pub(super) fn membership_record(&self) -> Option<MembershipRecord> {
         Some(self.membership.lock().record().clone()).filter(|it| !it.members.is_empty())
     }

@@ -57,7 +57,8 @@ impl Dialer {
         let (mut waits, mut limiter) = (backoff(), LogLimiter::new());
         loop {
             if self.lane != Lane::Main {
-                self.wait_for_lane().await;
+                // Waits until the peer accepts this lane. The link keeps the sender alive.
+                let _ = self.link.lanes.subscribe().wait_for(|it| *it > self.lane as u8).await;
             }
             match self.connect().await {
                 Ok((streams, accept)) => {
@@ -86,7 +87,7 @@ impl Dialer {
             }
             tokio::select! {
                 () = sleep(waits.next().unwrap_or(RETRY_MAX)) => {}
-                () = self.link.lane(self.lane).outbox.peer_seen() => {}
+                () = self.link.lane(self.lane).outbox.peer_seen.notified() => {}
             }
         }
     }
@@ -128,16 +129,6 @@ impl Dialer {
         wanted && self.context.report(PeerEvent::Down { node: peer })
     }
 
-    /// Returns when the peer is connected and has said that it accepts this lane.
-    async fn wait_for_lane(&self) {
-        let mut lanes = self.link.lanes.subscribe();
-        if lanes.wait_for(|lanes| *lanes > self.lane as u8).await.is_err() {
-            // The sender lives as long as the context, which this task holds.
-            std::future::pending::<()>().await;
-        }
-    }
-
-    /// Opens the connections of this lane.
     pub(super) async fn connect(&self) -> Result<(Streams, Accept), DialError> {
         let connect = async {
             let (stream, accept) = self.open(self.lane).await?;
@@ -283,11 +274,8 @@ async fn write_all(
 ) -> io::Result<()> {
     while !frames.is_empty() {
         let mut slices = [IoSlice::new(&[]); WRITE_FRAMES_MAX];
-        let mut filled = 0;
-        for (slice, frame) in slices.iter_mut().zip(frames.iter()) {
-            *slice = IoSlice::new(frame);
-            filled += 1;
-        }
+        let filled = frames.len().min(WRITE_FRAMES_MAX);
+        slices.iter_mut().zip(&*frames).for_each(|(slice, frame)| *slice = IoSlice::new(frame));
         let write =
             stream.async_io(Interest::WRITABLE, || stream.try_write_vectored(&slices[..filled]));
         let stalled = || io::Error::new(io::ErrorKind::TimedOut, "the peer stopped reading");

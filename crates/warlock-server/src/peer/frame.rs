@@ -15,7 +15,6 @@ use warlock_paxos::{DecodeError, MESSAGE_LENGTH_MAX, Message, decode};
 
 use super::limits::{READ_BUFFER_KEPT_MAX, READ_BUFFER_LENGTH};
 
-/// Length of what stands before the payload, in bytes.
 const HEAD_LENGTH: usize = 8;
 
 /// Set in the length of a filler.
@@ -80,7 +79,6 @@ pub(crate) struct FrameBuffer {
 }
 
 impl FrameBuffer {
-    /// A buffer for a new connection.
     pub(crate) fn new() -> Self {
         Self { bytes: BytesMut::with_capacity(READ_BUFFER_LENGTH) }
     }
@@ -96,27 +94,11 @@ impl FrameBuffer {
         &mut self.bytes
     }
 
-    /// Decodes all complete frames.
-    ///
-    /// # Errors
-    /// [`FrameError`]: the connection must be closed, because nothing says where a frame starts.
+    /// Decodes all complete frames. After an error the connection must be closed, because the start
+    /// of the next frame is unknown.
     pub(super) fn decode(&mut self) -> Result<Vec<Message>, FrameError> {
         let mut messages = Vec::new();
-        while let Some(message) = self.next_message()? {
-            messages.push(message);
-        }
-        Ok(messages)
-    }
-
-    /// Decodes the next frame; `None` if it is not complete yet.
-    ///
-    /// # Errors
-    /// [`FrameError`]: the connection must be closed, because nothing says where a frame starts.
-    pub(crate) fn next_message(&mut self) -> Result<Option<Message>, FrameError> {
-        loop {
-            let Some((head, rest)) = self.bytes.split_first_chunk::<HEAD_LENGTH>() else {
-                return Ok(None);
-            };
+        while let Some((head, rest)) = self.bytes.split_first_chunk::<HEAD_LENGTH>() {
             let [l0, l1, l2, l3, c0, c1, c2, c3] = *head;
             let length = [l0, l1, l2, l3];
             let is_filler = u32::from_le_bytes(length) & FILLER != 0;
@@ -125,18 +107,16 @@ impl FrameBuffer {
             if promised == 0 || promised > most {
                 return Err(FrameError::Length(promised));
             }
-            let Some(payload) = rest.get(..promised) else {
-                return Ok(None);
-            };
+            let Some(payload) = rest.get(..promised) else { break };
             if checksum(length, payload) != u32::from_le_bytes([c0, c1, c2, c3]) {
                 return Err(FrameError::Checksum);
             }
-            let message = if is_filler { None } else { Some(decode(payload)) };
-            self.bytes.advance(HEAD_LENGTH + promised);
-            if let Some(message) = message {
-                return message.map(Some).map_err(FrameError::Message);
+            if !is_filler {
+                messages.push(decode(payload).map_err(FrameError::Message)?);
             }
+            self.bytes.advance(HEAD_LENGTH + promised);
         }
+        Ok(messages)
     }
 
     /// Whether the received bytes end with a whole frame.

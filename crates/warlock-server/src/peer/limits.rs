@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use warlock_paxos::{MESSAGE_LENGTH_MAX, MESSAGE_VERSION, MESSAGE_VERSION_MIN};
 
-/// Oldest protocol version that this build speaks.
 pub(super) const VERSION_MIN: u16 = MESSAGE_VERSION_MIN as u16;
 
-/// Newest protocol version that this build speaks; it is that of the encoding of messages.
+/// The newest protocol version, which is that of the message encoding.
 pub(super) const VERSION_MAX: u16 = MESSAGE_VERSION as u16;
 
 const _: () = assert!(VERSION_MIN <= VERSION_MAX);
@@ -15,22 +14,21 @@ const _: () = assert!(VERSION_MIN <= VERSION_MAX);
 /// Longest string of a handshake in bytes: host names have at most 253.
 pub(super) const STRING_LENGTH_MAX: usize = 300;
 
-/// Longest body of a handshake in bytes: a membership of the most nodes with the longest addresses
-/// fits, and the longest list of starts. An unauthenticated host cannot make this node hold more.
+/// Fits the largest membership and boot list. Bounds the memory for an unauthenticated host.
 pub(super) const HANDSHAKE_LENGTH_MAX: usize = 24 * 1024;
 
-/// A handshake that takes longer is broken off; so is an attempt to connect.
+/// The timeout for connecting and for the handshake.
 pub(super) const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// A node that wants to join waits for the answer no longer: the member asked has to ask others.
+/// The timeout of a request to join. The member that is asked has to ask others.
 pub(super) const JOIN_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// A node that wants to join answers sooner when it is called back: the handshake waits for that.
+/// The timeout for calling a joining node back, which happens within a handshake.
 pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(1);
 
 const _: () = assert!(CALL_TIME_MAX.as_millis() < HANDSHAKE_TIME_MAX.as_millis());
 
-/// A node that is no member any more has so long to learn it on the connections that it has.
+/// How long a removed node stays connected, so that it learns of its removal.
 pub(super) const REMOVAL_GRACE: Duration = Duration::from_secs(2);
 
 /// Most frames that wait for one peer on one lane.
@@ -51,12 +49,11 @@ pub(super) const ACKNOWLEDGED_MIN: usize = BUFFER_LENGTH_MIN / 2;
 /// The most that it holds; Linux permits no more without privileges.
 pub(super) const BUFFER_LENGTH_MAX: usize = 208 * 1024;
 
-/// Bytes and frames of one vectored write.
+/// The size of one vectored write.
 pub(super) const WRITE_BYTES_MAX: usize = 1024 * 1024;
-/// See [`WRITE_BYTES_MAX`].
 pub(super) const WRITE_FRAMES_MAX: usize = 64;
 
-/// A peer that takes no byte for so long although some wait is given up.
+/// A connection ends if the peer reads nothing for this long while data waits.
 pub(super) const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
 
 /// Bytes that the peer's system does not acknowledge for so long end the connection: after a
@@ -69,18 +66,15 @@ pub(super) const READ_BUFFER_LENGTH: usize = 64 * 1024;
 /// A receive buffer larger than this is given back once it is empty.
 pub(super) const READ_BUFFER_KEPT_MAX: usize = 1024 * 1024;
 
-/// First wait before dialling again.
 pub(super) const RETRY_MIN: Duration = Duration::from_millis(10);
 
-/// Longest wait before dialling again.
 pub(super) const RETRY_MAX: Duration = Duration::from_millis(250);
 
-/// A node that has listened for so long was called by every member that looks for it and can reach
-/// it: each dials again this long after it began to dial in vain.
+/// The longest time between two dials, so a listening node has heard every member that reaches it.
 pub(crate) const SEEK_TIME_MAX: Duration = HANDSHAKE_TIME_MAX.saturating_add(RETRY_MAX);
 
-/// The same where the machine was there before, and refused to be dialled at once. One of several
-/// initial members waits no longer: a member would have to miss them all.
+/// The same if earlier dials were refused at once. It suffices for one of several initial members:
+/// a member would have to miss them all.
 pub(crate) const SEEK_TIME: Duration = RETRY_MAX.saturating_add(Duration::from_millis(100));
 
 /// An unreachable peer is noticed after this time even if nothing is sent to it.

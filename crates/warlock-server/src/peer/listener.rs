@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use rustix::net::sockopt;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use warlock_paxos::Message;
@@ -117,7 +116,8 @@ impl Listener {
         loop {
             let count = tokio::select! {
                 read = stream.read_buf(buffer.space()) => read?,
-                () = replaced(&mut newest, number) => {
+                // The link keeps the sender alive, so this cannot fail.
+                () = async { _ = newest.wait_for(|newest| *newest != number).await } => {
                     return Ok("replaced by a newer connection".to_owned());
                 }
             };
@@ -159,13 +159,5 @@ impl Listener {
         if let Some(times) = self.limiter.lock().admit(reason) {
             tracing::warn!(%reason, times, "error on the peer port");
         }
-    }
-}
-
-/// Ends when the peer has a newer connection than `number`.
-async fn replaced(newest: &mut watch::Receiver<u64>, number: u64) {
-    if newest.wait_for(|newest| *newest != number).await.is_err() {
-        // The sender lives as long as the context, which this task holds.
-        std::future::pending::<()>().await;
     }
 }

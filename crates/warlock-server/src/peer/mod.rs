@@ -37,7 +37,7 @@ pub(crate) use context::PeerEvent;
 pub(crate) use handshake::{Admission, FormerMember, HandshakeError, LocalIdentity};
 pub(crate) use limits::{SEEK_TIME, SEEK_TIME_MAX};
 pub(crate) use streams::{ChunkSender, Streams};
-pub(crate) use transport::{Transport, listen};
+pub(crate) use transport::Transport;
 pub(crate) use votes::Votes;
 
 #[cfg(test)]

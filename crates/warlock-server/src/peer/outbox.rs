@@ -23,21 +23,19 @@ use super::limits::{
 use super::queue::SendQueue;
 use crate::metrics::PeerMetrics;
 
-/// Rounds whose answers still say something: a second's.
+/// The number of unanswered heartbeat rounds that are kept: those of one second.
 const ROUNDS_REMEMBERED: usize = 10;
 
-/// From one filler to the next.
 const FILLER_PAUSE: Duration = Duration::from_secs(1);
 
-/// The queue of one peer with its signals.
 pub(super) struct Outbox {
     state: Mutex<State>,
     /// Frames wait for the writer.
     filled: Notify,
     /// The writer has nothing to do.
     emptied: Notify,
-    /// The peer showed up: dial now and not after the back-off.
-    seen: Notify,
+    /// The peer has connected: dial it now instead of after the backoff.
+    pub(super) peer_seen: Notify,
     /// Whether the peer counts as connected while this lane is.
     is_main: bool,
     metrics: PeerMetrics,
@@ -87,14 +85,8 @@ impl State {
 
 impl Outbox {
     pub(super) fn new(metrics: PeerMetrics, is_main: bool) -> Self {
-        Self {
-            state: Mutex::default(),
-            filled: Notify::new(),
-            emptied: Notify::new(),
-            seen: Notify::new(),
-            is_main,
-            metrics,
-        }
+        let (state, filled, emptied, peer_seen) = Default::default();
+        Self { state, filled, emptied, peer_seen, is_main, metrics }
     }
 
     /// The message version of the connection; without one, counts a message as dropped.
@@ -107,7 +99,6 @@ impl Outbox {
         Some(state.version)
     }
 
-    /// Whether frames can be queued, as there is a connection.
     pub(super) fn is_open(&self) -> bool {
         self.state.lock().socket.is_some()
     }
@@ -162,15 +153,13 @@ impl Outbox {
         }
     }
 
-    /// Lets the frames go that are held.
     pub(super) fn hurry(&self) {
         if self.state.lock().held_until.take().is_some() {
             self.filled.notify_one();
         }
     }
 
-    /// Queues a heartbeat of this round; the first of a connection, and from time to time one more,
-    /// arrives only if long packets do.
+    /// Queues a heartbeat. The first of a connection, and one each second, follows a filler.
     pub(super) fn ask(&self, round: u64, frame: Bytes) {
         let (mut state, now) = (self.state.lock(), Instant::now());
         if state.asked.len() == ROUNDS_REMEMBERED {
@@ -198,13 +187,12 @@ impl Outbox {
         Some(took)
     }
 
-    /// Takes note of a round trip beside the content of this lane.
     pub(super) fn note_round_trip(&self, took: Duration) {
         let took = Span::from_nanos(took.as_nanos().try_into().unwrap_or(u64::MAX));
         self.state.lock().room.note_round_trip(took);
     }
 
-    /// Takes note that the system did not take all that was to be sent at once.
+    /// Records that the socket did not take a whole write.
     pub(super) fn note_full(&self) {
         self.state.lock().room.note_full();
     }
@@ -228,8 +216,8 @@ impl Outbox {
         self.emptied.notify_waiters();
     }
 
-    /// Takes the frames of one write; without any, those taken before count as written. Gives the
-    /// length that the system's buffer is to have, if this lane carries content.
+    /// Takes the frames of one write, or marks the lane idle. Returns the size for the socket
+    /// buffer of a content lane.
     pub(super) fn take(&self, out: &mut VecDeque<Bytes>) -> usize {
         let mut state = self.state.lock();
         if state.held_until.is_none() {
@@ -263,16 +251,6 @@ impl Outbox {
             }
             emptied.await;
         }
-    }
-
-    /// Notes that the peer is alive.
-    pub(super) fn peer_was_seen(&self) {
-        self.seen.notify_one();
-    }
-
-    /// Waits until the peer shows up.
-    pub(super) async fn peer_seen(&self) {
-        self.seen.notified().await;
     }
 }
 

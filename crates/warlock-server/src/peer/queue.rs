@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use super::limits::{QUEUE_BYTES_MAX, QUEUE_FRAMES_MAX, WRITE_BYTES_MAX, WRITE_FRAMES_MAX};
 
-/// The frames of one lane.
 #[derive(Debug, Default)]
 pub(super) struct SendQueue {
     frames: VecDeque<Bytes>,
@@ -14,8 +13,7 @@ pub(super) struct SendQueue {
 }
 
 impl SendQueue {
-    /// Appends `frame`, unless too much waits already: roles repeat what stays unanswered. Says
-    /// whether there was room.
+    /// Appends `frame`, or returns false if the queue is full. Roles resend what is lost.
     pub(super) fn push(&mut self, frame: Bytes) -> bool {
         let is_full = self.bytes + frame.len() > QUEUE_BYTES_MAX;
         if self.frames.len() >= QUEUE_FRAMES_MAX || is_full {
@@ -26,13 +24,12 @@ impl SendQueue {
         true
     }
 
-    /// Takes the frames of one write.
     pub(super) fn take(&mut self, out: &mut VecDeque<Bytes>) {
         let mut bytes = 0;
-        while out.len() < WRITE_FRAMES_MAX && bytes < WRITE_BYTES_MAX {
-            let Some(frame) = self.frames.pop_front() else {
-                break;
-            };
+        while out.len() < WRITE_FRAMES_MAX
+            && bytes < WRITE_BYTES_MAX
+            && let Some(frame) = self.frames.pop_front()
+        {
             bytes += frame.len();
             out.push_back(frame);
         }

@@ -160,9 +160,8 @@ async fn within<T>(
     address: &str,
     request: impl Future<Output = Result<T, HandshakeError>>,
 ) -> Result<T, HandshakeError> {
-    timeout(time_max, request)
-        .await
-        .map_err(|_| HandshakeError::Timeout(address.into(), time_max))?
+    let timed_out = |_| HandshakeError::Timeout(address.into(), time_max);
+    timeout(time_max, request).await.map_err(timed_out)?
 }
 
 fn bootstrap_reply(reply: Reply) -> Result<BootstrapReply, HandshakeError> {

@@ -15,7 +15,7 @@ use super::outbox::Outbox;
 
 /// The thread; it ends when this is dropped.
 pub(crate) struct Streams {
-    handle: Handle,
+    pub(super) handle: Handle,
     _end: oneshot::Sender<()>,
 }
 
@@ -30,10 +30,6 @@ impl Streams {
             let _ = runtime.block_on(ended);
         })?;
         Ok(Self { handle, _end: end })
-    }
-
-    pub(super) const fn handle(&self) -> &Handle {
-        &self.handle
     }
 }
 

@@ -92,7 +92,7 @@ fn frames(positions: impl IntoIterator<Item = u64>) -> Vec<u8> {
 
 /// A port of this machine, and its address.
 async fn port() -> (TcpListener, String) {
-    let listener = listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     (listener, address)
 }
@@ -605,7 +605,7 @@ async fn nodes_find_each_other_again_after_a_restart() {
 
     let listener = soon("the port", async {
         loop {
-            if let Ok(listener) = listen(two_socket).await {
+            if let Ok(listener) = TcpListener::bind(two_socket).await {
                 return listener;
             }
             tokio::task::yield_now().await;

@@ -2,8 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
@@ -41,11 +39,6 @@ pub(crate) struct Transport {
     _streams: Streams,
 }
 
-/// Opens the peer port.
-pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    TcpListener::bind(address).await
-}
-
 impl Transport {
     /// Starts to accept connections on the current runtime. Dials only after [`Self::enter`].
     pub(crate) fn start(
@@ -66,7 +59,7 @@ impl Transport {
             inbox,
             boots,
             sought_by: Mutex::default(),
-            streams: streams.handle().clone(),
+            streams: streams.handle.clone(),
             store,
         });
         let listener = Listener::new(Arc::clone(&context)).run(listener);
@@ -84,7 +77,6 @@ impl Transport {
         }
     }
 
-    /// Installs the key with which this node proves its membership.
     pub(crate) fn set_key(&self, key: ClusterKey) {
         *self.context.key.lock() = Some(key);
         self.brief_watcher();
@@ -96,7 +88,6 @@ impl Transport {
         self.brief_watcher();
     }
 
-    /// Restarts the watcher if it was killed.
     pub(crate) fn keep_watcher(&self) {
         if self.watcher.borrow().renew() {
             self.brief_watcher();
@@ -129,20 +120,16 @@ impl Transport {
         let mut leaving = self.leaving.borrow_mut();
         leaving.retain(|node, _| !membership.is_member(*node));
         let gone = self.dialers.borrow();
-        let gone = gone.keys().filter(|node| !membership.is_member(**node));
-        gone.for_each(|node| {
+        for node in gone.keys().filter(|node| !membership.is_member(**node)) {
             leaving.entry(*node).or_insert_with(|| Instant::now() + limits::REMOVAL_GRACE);
-        });
+        }
     }
 
     /// Disconnects removed members whose grace period is over. Call it periodically.
     pub(crate) fn disconnect_removed(&self) {
         let now = Instant::now();
         let mut leaving = self.leaving.borrow_mut();
-        let due: Vec<NodeId> =
-            leaving.iter().filter(|(_, at)| **at <= now).map(|(node, _)| *node).collect();
-        for node in due {
-            leaving.remove(&node);
+        for (node, _) in leaving.extract_if(.., |_, at| *at <= now) {
             self.disconnect(node);
         }
     }
@@ -170,7 +157,6 @@ impl Transport {
         self.dialers.borrow_mut().insert(node, [main, snapshots]);
     }
 
-    /// Ends all connections with a node.
     fn disconnect(&self, node: NodeId) {
         let Some(link) = self.context.links.write().remove(&node) else { return };
         self.links.borrow_mut().remove(&node);

@@ -30,7 +30,6 @@ impl Votes {
         self.memory.raise(&memory);
     }
 
-    /// Puts `later` behind these.
     pub(crate) fn append(&mut self, later: &Self) {
         later.runs.iter().for_each(|(outbox, frames, count)| self.join(outbox, frames, *count));
         self.memory.raise(&later.memory);

@@ -11,8 +11,7 @@ pub(crate) fn now() -> Instant {
     Instant::from_nanos(time.tv_sec.unsigned_abs() * 1_000_000_000 + time.tv_nsec.unsigned_abs())
 }
 
-/// The wall clock, one of those that tell the cluster the date; nothing else goes by it. The C
-/// library is asked for it, so that a test can show one node another date.
+/// The wall clock, used only for the cluster's date. It goes through libc, so tests can fake it.
 pub(crate) fn wall() -> LogTime {
     // A clock before 1970 is as wrong as one that shows 1970.
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -48,10 +48,7 @@ pub(crate) fn fatal(reason: &dyn fmt::Display) -> ! {
 }
 
 /// Keeps the log running; dropping it writes what still waits.
-#[derive(Debug)]
-pub(crate) struct Log {
-    queue: SyncSender<Item>,
-}
+pub(crate) struct Log(SyncSender<Item>);
 
 enum Item {
     Line(Vec<u8>),
@@ -59,7 +56,6 @@ enum Item {
 }
 
 impl Log {
-    /// Starts logging for the whole process.
     pub(crate) fn start(settings: &LogSettings, node: NodeId) -> io::Result<Self> {
         name(node);
         let (queue, items) = sync_channel(LINES_WAITING_MAX);
@@ -74,14 +70,14 @@ impl Log {
         let subscriber = tracing_subscriber::registry().with(layer).with(targets(settings.level));
         // A second start in one process, as in tests, keeps the first log.
         let _ = tracing::subscriber::set_global_default(subscriber);
-        Ok(Self { queue })
+        Ok(Self(queue))
     }
 }
 
 impl Drop for Log {
     fn drop(&mut self) {
         let (done, written) = sync_channel(1);
-        if self.queue.try_send(Item::Flush(done)).is_ok() {
+        if self.0.try_send(Item::Flush(done)).is_ok() {
             // The reader of standard error may have stalled.
             let _ = written.recv_timeout(FLUSH_TIME_MAX);
         }
@@ -105,12 +101,8 @@ fn write(items: &Receiver<Item>, lost: &AtomicU64) {
     while let Ok(item) = items.recv() {
         // A failure to write the log cannot be reported anywhere.
         match item {
-            Item::Line(line) => {
-                let _ = stderr.write_all(&line);
-            }
-            Item::Flush(done) => {
-                let _ = done.try_send(());
-            }
+            Item::Line(line) => _ = stderr.write_all(&line),
+            Item::Flush(done) => _ = done.try_send(()),
         }
         let count = lost.swap(0, Ordering::Relaxed);
         if count > 0 {
@@ -170,14 +162,11 @@ where
         let node = NodeId::new(NODE.load(Ordering::Relaxed));
         match self.0 {
             LogFormat::Text => {
-                let (on, off) = colours(level, writer.has_ansi_escapes());
+                let (on, off) = if writer.has_ansi_escapes() { colours(level) } else { ("", "") };
                 write!(writer, "{time} {on}{level:5}{off} {node} {part:8} ")?;
                 fields.write_text(&mut writer)
             }
-            LogFormat::Json => {
-                let line = fields.into_json(&time, level, node, part);
-                writeln!(writer, "{}", Value::Object(line))
-            }
+            LogFormat::Json => writeln!(writer, "{}", fields.into_json(&time, level, node, part)),
         }
     }
 }
@@ -196,9 +185,8 @@ fn part(target: &str) -> &str {
     }
 }
 
-fn colours(level: Level, wanted: bool) -> (&'static str, &'static str) {
+fn colours(level: Level) -> (&'static str, &'static str) {
     let on = match level {
-        _ if !wanted => return ("", ""),
         Level::ERROR => "\x1b[31m",
         Level::WARN => "\x1b[33m",
         Level::INFO => "\x1b[32m",
@@ -207,7 +195,6 @@ fn colours(level: Level, wanted: bool) -> (&'static str, &'static str) {
     (on, "\x1b[0m")
 }
 
-/// Message and fields of an event.
 #[derive(Default)]
 struct Fields {
     message: String,
@@ -236,7 +223,7 @@ impl Fields {
         writeln!(writer)
     }
 
-    fn into_json(self, time: &str, level: Level, node: NodeId, part: &str) -> Map<String, Value> {
+    fn into_json(self, time: &str, level: Level, node: NodeId, part: &str) -> Value {
         // Lines that are about another node name that in a field of their own.
         let rename = |name| if name == "node" { "member" } else { name };
         let mut line: Map<_, _> =
@@ -246,7 +233,7 @@ impl Fields {
         line.insert("node".into(), node.number().into());
         line.insert("part".into(), part.into());
         line.insert("message".into(), self.message.into());
-        line
+        Value::Object(line)
     }
 }
 
@@ -284,14 +271,10 @@ fn is_word(text: &str) -> bool {
 /// Writes `text` without anything that could forge a line or drive a terminal: some of it comes
 /// from other machines.
 fn write_clean(writer: &mut Writer<'_>, text: &str) -> fmt::Result {
-    for c in text.chars() {
-        if c.is_control() {
-            write!(writer, "{}", c.escape_default())?;
-        } else {
-            writer.write_char(c)?;
-        }
-    }
-    Ok(())
+    text.chars().try_for_each(|c| match c.is_control() {
+        true => write!(writer, "{}", c.escape_default()),
+        false => writer.write_char(c),
+    })
 }
 
 #[cfg(test)]

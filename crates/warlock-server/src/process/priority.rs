@@ -1,13 +1,10 @@
 //! Threads whose work may wait run with less priority.
 
-/// Has the calling thread get less of the processors than others that want them. To be called by
-/// threads that hold no lock that others wait for.
+/// Lowers the priority of the calling thread, which must hold no lock that others wait for.
 pub(crate) fn lower() {
-    // On Linux this is about the thread and not the process. If it is refused, the thread runs like
-    // all others.
+    // On Linux this affects only the thread. If it is refused, the priority stays normal.
     let _ = rustix::process::nice(NICE);
 }
 
-/// A third of what a thread of usual priority gets. The lowest priority gets a seventieth: on a
-/// machine with too much to do, a node that is behind would never be level.
+/// A third of the normal share. At the lowest priority, 1/70, a busy node would never catch up.
 const NICE: i32 = 5;

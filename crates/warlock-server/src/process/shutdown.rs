@@ -10,19 +10,13 @@ pub(crate) struct Shutdown {
     interrupt: Signal,
     /// The terminal was closed, and that is to end the process.
     hangup: Option<Signal>,
-    /// SIGHUP is caught and ignored, because log rotation sends it.
-    _outlived: Option<Signal>,
 }
 
 impl Shutdown {
     /// Catches the signals; must be called within a runtime.
     pub(crate) fn install() -> io::Result<Self> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-            hangup: None,
-            _outlived: None,
-        })
+        let (terminate, interrupt) = (SignalKind::terminate(), SignalKind::interrupt());
+        Ok(Self { terminate: signal(terminate)?, interrupt: signal(interrupt)?, hangup: None })
     }
 
     /// Catches SIGHUP as well, unless the process was started with it ignored, as by `nohup`.
@@ -36,9 +30,9 @@ impl Shutdown {
         Ok(self)
     }
 
-    /// Has SIGHUP mean nothing.
+    /// Ignores SIGHUP, which log rotation sends. Tokio never removes a handler.
     pub(crate) fn without_terminal(self) -> io::Result<Self> {
-        Ok(Self { _outlived: Some(signal(SignalKind::hangup())?), ..self })
+        signal(SignalKind::hangup()).map(|_| self)
     }
 
     /// Returns when the first signal comes. A second one ends the process at once, so that an

@@ -6,7 +6,6 @@
 
 use std::env;
 use std::ffi::OsStr;
-use std::fmt::Write as _;
 use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
@@ -32,14 +31,14 @@ const WATCHDOG_PID: &str = "WATCHDOG_PID";
 /// The manager's variables, which child processes must not inherit.
 pub(crate) const VARIABLES: [&str; 3] = [SOCKET, WATCHDOG_USEC, WATCHDOG_PID];
 
-/// How much longer the start may take from now on, in microseconds.
-const EXTENSION_USEC: u64 = 30_000_000;
+/// Lets the start take 30 more seconds from now on.
+const EXTEND: &str = "EXTEND_TIMEOUT_USEC=30000000\n";
 /// Time between two extensions, which leaves room for some that get lost.
 const EXTENSION_PAUSE: Span = Span::from_millis(5000);
 /// Time between two states that differ in the applied slot only.
 const APPLIED_PAUSE: Span = Span::from_millis(1000);
 /// Time between two looks at the progress of a start.
-const LOOK_PAUSE: Duration = Duration::from_millis(1000);
+pub(crate) const LOOK_PAUSE: Duration = Duration::from_millis(1000);
 /// The log says once in so many looks how far a start has come.
 const LOOKS_PER_LINE: u32 = 5;
 
@@ -59,7 +58,6 @@ struct Line {
 }
 
 impl Manager {
-    /// The manager that the environment names.
     pub(crate) fn of_this_process() -> Self {
         let Some(name) = env::var_os(SOCKET) else { return Self::default() };
         let said = Line::to(&name).and_then(|line| line.say("STATUS=starting\n").map(|()| line));
@@ -77,7 +75,6 @@ impl Manager {
         }
     }
 
-    /// Whether there is a service manager.
     pub(crate) const fn listens(&self) -> bool {
         self.line.is_some()
     }
@@ -96,12 +93,9 @@ impl Manager {
     /// Reports that the process will execute itself again. For the manager the service stays
     /// active, so the watchdog is given time until the new program feeds it.
     pub(crate) fn tell_restarting(&self, reason: &dyn std::fmt::Display) {
-        let mut lines = format!("STATUS=restarting: {reason}\n");
-        extend(&mut lines);
-        self.tell(&lines);
+        self.tell(&format!("STATUS=restarting: {reason}\n{EXTEND}"));
     }
 
-    /// Says why the node failed.
     pub(crate) fn tell_failure(&self, error: &dyn std::fmt::Display) {
         // A message is lines, so a text in it is one.
         self.tell(&format!("STATUS=failed: {}\n", error.to_string().replace('\n', " ")));
@@ -154,7 +148,6 @@ impl Reporter {
         Self { manager, shared, ready: false, fed: None, extended: None, told: None }
     }
 
-    /// Tells what is due.
     pub(crate) fn turn(&mut self, now: Instant) {
         let mut lines = String::new();
         let feeds = self.manager.silence_max.is_some_and(|silence| {
@@ -171,7 +164,7 @@ impl Reporter {
         let waits = !self.ready && !becomes_ready;
         let extends = waits && self.extended.is_none_or(|at| now.since(at) >= EXTENSION_PAUSE);
         if extends {
-            extend(&mut lines);
+            lines.push_str(EXTEND);
         }
         let status = Arc::clone(&self.shared.status.lock());
         let (standing, applied) = (standing(&status, &self.shared), own_applied(&status));
@@ -179,7 +172,7 @@ impl Reporter {
             *known != standing || (*slot != applied && now.since(*at) >= APPLIED_PAUSE)
         });
         if news {
-            writeln!(lines, "STATUS={standing}, applied s{applied}").expect("strings take all");
+            lines.push_str(&format!("STATUS={standing}, applied s{applied}\n"));
         }
         if lines.is_empty() || !self.manager.tell(&lines) {
             return;
@@ -202,10 +195,6 @@ pub(crate) async fn announce_readiness(shared: Arc<Shared>, clients: std::net::S
     tracing::info!(%clients, "Ready to accept connections");
 }
 
-fn extend(lines: &mut String) {
-    writeln!(lines, "EXTEND_TIMEOUT_USEC={EXTENSION_USEC}").expect("strings take all");
-}
-
 /// What the node is among the others.
 fn standing(status: &Status, shared: &Shared) -> String {
     let local = status.local;
@@ -215,8 +204,7 @@ fn standing(status: &Status, shared: &Shared) -> String {
     let role = status.nodes.iter().find(|node| node.id == local).map(|node| node.role);
     match (status.master, role) {
         (None, _) => {
-            let reason = status.unready.as_deref().unwrap_or("no master");
-            format!("n{local} waits: {reason}")
+            format!("n{local} waits: {}", status.unready.as_deref().unwrap_or("no master"))
         }
         (Some(master), _) if master == local => format!("n{local} is the master"),
         (Some(master), Some(Role::Observer)) => format!("n{local} observes the master n{master}"),
@@ -245,15 +233,8 @@ pub(crate) struct StartWatch {
 }
 
 impl StartWatch {
-    /// Looks at the progress now and then, until there is none to look at.
+    /// Calls `look` after each `pause`, until it returns `None`.
     pub(crate) fn start(
-        manager: &Manager,
-        look: impl Fn() -> Option<Progress> + Send + 'static,
-    ) -> io::Result<Self> {
-        Self::start_with_pause(manager, LOOK_PAUSE, look)
-    }
-
-    fn start_with_pause(
         manager: &Manager,
         pause: Duration,
         look: impl Fn() -> Option<Progress> + Send + 'static,
@@ -270,12 +251,8 @@ impl StartWatch {
                 }
                 looks += 1;
                 // Without progress, the manager's timeout applies.
-                if last != Some(count) {
-                    last = Some(count);
-                    let mut lines = String::new();
-                    extend(&mut lines);
-                    writeln!(lines, "STATUS={text}").expect("strings take all");
-                    manager.tell(&lines);
+                if last.replace(count) != Some(count) {
+                    manager.tell(&format!("{EXTEND}STATUS={text}\n"));
                 }
                 thread::park_timeout(pause);
             }

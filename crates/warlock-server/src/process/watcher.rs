@@ -66,7 +66,7 @@ impl Watcher {
         child.is_some()
     }
 
-    /// Has these bytes sent to these addresses when this process has ended.
+    /// Tells the watcher to send `notice` to these addresses when this process has ended.
     pub(crate) fn entrust<'a>(&self, notice: &[u8], addresses: impl Iterator<Item = &'a String>) {
         let mut line = hex::encode(notice);
         line.extend(addresses.map(|address| format!(" {address}")).chain(["\n".to_owned()]));

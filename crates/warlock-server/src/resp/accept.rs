@@ -12,17 +12,14 @@ use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token, Waker};
-use parking_lot::Mutex;
 use rustix::net::sockopt;
-
-use crate::process::clock;
-use crate::resp::AnswerQueue;
-use warlock_node::{LogThrottle, Shared};
-
 use warlock_node::client::Front;
 use warlock_node::client::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
+use warlock_node::{LogThrottle, Shared};
 
 use super::Halt;
+use super::answers::{AnswerQueue, Arrival};
+use crate::process::clock;
 
 /// How long to wait after an error that the next `accept` would meet again.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -35,88 +32,39 @@ const KEEPALIVE: Duration = Duration::from_secs(300);
 
 const WAKE: Token = Token(usize::MAX);
 
-/// A connection that was accepted.
-pub(super) struct Arrival {
-    pub(super) stream: TcpStream,
-    pub(super) peer: SocketAddr,
-    /// It is beyond the limit, and only for operators.
-    pub(super) is_spare: bool,
-}
-
-/// New connections on their way to one worker.
-pub(super) struct Inbox {
-    arrivals: Mutex<Vec<Arrival>>,
-    queue: Arc<AnswerQueue>,
-}
-
-impl Inbox {
-    pub(super) fn new(queue: Arc<AnswerQueue>) -> Self {
-        Self { arrivals: Mutex::default(), queue }
-    }
-
-    /// The answers to the same worker.
-    pub(super) fn queue(&self) -> &Arc<AnswerQueue> {
-        &self.queue
-    }
-
-    /// Takes what has arrived.
-    pub(super) fn take(&self) -> Vec<Arrival> {
-        std::mem::take(&mut *self.arrivals.lock())
-    }
-
-    fn push(&self, arrival: Arrival) {
-        let mut arrivals = self.arrivals.lock();
-        let was_empty = arrivals.is_empty();
-        arrivals.push(arrival);
-        drop(arrivals);
-        if was_empty {
-            self.queue.wake();
-        }
-    }
-}
-
 /// The thread that accepts.
 pub(super) struct Acceptor {
     poll: Poll,
-    waker: Arc<Waker>,
-    listeners: Vec<TcpListener>,
+    /// Wakes the thread when the front end stops.
+    pub(super) waker: Arc<Waker>,
+    listener: TcpListener,
     front: Arc<Front>,
     halt: Arc<Halt>,
     shared: Arc<Shared>,
-    inboxes: Vec<Arc<Inbox>>,
+    queues: Vec<Arc<AnswerQueue>>,
     /// The worker that gets the next connection.
     next: usize,
-    /// That all connections are taken.
+    /// Limits the warnings that all connections are taken.
     crowded: LogThrottle,
 }
 
 impl Acceptor {
     pub(super) fn new(
-        listeners: Vec<std::net::TcpListener>,
+        listener: std::net::TcpListener,
         front: Arc<Front>,
         halt: Arc<Halt>,
         shared: Arc<Shared>,
-        inboxes: Vec<Arc<Inbox>>,
+        queues: Vec<Arc<AnswerQueue>>,
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKE)?);
-        let mut registered = Vec::new();
-        for (index, listener) in listeners.into_iter().enumerate() {
-            listener.set_nonblocking(true)?;
-            // The standard library's queue is short for clients that all reconnect at once.
-            rustix::net::listen(&listener, BACKLOG)?;
-            let mut listener = TcpListener::from_std(listener);
-            poll.registry().register(&mut listener, Token(index), Interest::READABLE)?;
-            registered.push(listener);
-        }
+        listener.set_nonblocking(true)?;
+        // The standard library's queue is short for clients that all reconnect at once.
+        rustix::net::listen(&listener, BACKLOG)?;
+        let mut listener = TcpListener::from_std(listener);
+        poll.registry().register(&mut listener, Token(0), Interest::READABLE)?;
         let crowded = LogThrottle::default();
-        let listeners = registered;
-        Ok(Self { poll, waker, listeners, front, halt, shared, inboxes, next: 0, crowded })
-    }
-
-    /// Wakes the thread, to see that the front end is stopping.
-    pub(super) fn waker(&self) -> Arc<Waker> {
-        Arc::clone(&self.waker)
+        Ok(Self { poll, waker, listener, front, halt, shared, queues, next: 0, crowded })
     }
 
     /// Accepts until the front end stops.
@@ -124,35 +72,27 @@ impl Acceptor {
         let mut events = Events::with_capacity(16);
         let mut pause = None;
         while !self.halt.stopping.load(Ordering::Acquire) {
-            match self.poll.poll(&mut events, pause) {
-                Err(error) if error.kind() != ErrorKind::Interrupted => {
-                    // An event queue that fails will not get better; without one nobody is served.
-                    panic!("cannot wait for clients: {error}");
-                }
-                Ok(()) | Err(_) => {}
+            if let Err(error) = self.poll.poll(&mut events, pause) {
+                // An event queue that fails does not recover, and no client could be served.
+                assert!(error.kind() == ErrorKind::Interrupted, "cannot wait for clients: {error}");
             }
-            // Readiness is told once only, so each listener is emptied, whoever woke the loop.
-            pause = None;
-            for index in 0..self.listeners.len() {
-                if self.accept_all(index).is_err() {
-                    pause = Some(PAUSE);
-                }
-            }
+            // Events are edge-triggered, so the listener is emptied whatever woke the loop.
+            pause = self.accept_all();
         }
     }
 
-    /// Accepts until nobody waits; fails if the loop must pause.
-    fn accept_all(&mut self, index: usize) -> Result<(), ()> {
+    /// Accepts all waiting clients. After an error, returns how long to pause.
+    fn accept_all(&mut self) -> Option<Duration> {
         loop {
-            match self.listeners[index].accept() {
+            match self.listener.accept() {
                 Ok((stream, peer)) => self.admit(stream, peer),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
                 Err(error) if concerns_one_connection(&error) => {
                     tracing::debug!(%error, "a client was gone before it was accepted");
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept clients; trying again");
-                    return Err(());
+                    return Some(PAUSE);
                 }
             }
         }
@@ -180,8 +120,8 @@ impl Acceptor {
         if let Err(error) = prepare(&stream) {
             tracing::debug!(%error, %peer, "cannot set up a client's socket");
         }
-        self.inboxes[self.next].push(Arrival { stream, peer, is_spare });
-        self.next = (self.next + 1) % self.inboxes.len();
+        self.queues[self.next].push_arrival(Arrival { stream, peer, is_spare });
+        self.next = (self.next + 1) % self.queues.len();
     }
 }
 

@@ -1,55 +1,72 @@
-//! The queue of answers from the core to one worker.
+//! The queues of one worker: answers from the core, fetched keys, and new connections.
 
+use std::mem;
+use std::net::SocketAddr;
+
+use mio::net::TcpStream;
 use parking_lot::Mutex;
 use warlock_node::api::worker::Answer;
 
-/// Answers on their way to one worker.
+/// A connection that was accepted.
+pub(super) struct Arrival {
+    pub(super) stream: TcpStream,
+    pub(super) peer: SocketAddr,
+    /// It is beyond the limit, and only for operators.
+    pub(super) is_spare: bool,
+}
+
+/// What other threads send to one worker.
 pub(crate) struct AnswerQueue {
     answers: Mutex<Vec<Answer>>,
     /// Places of connections whose keys have come from the disk.
     fetched: Mutex<Vec<usize>>,
+    arrivals: Mutex<Vec<Arrival>>,
     waker: mio::Waker,
 }
 
 impl AnswerQueue {
     pub(super) fn new(waker: mio::Waker) -> Self {
-        Self { answers: Mutex::default(), fetched: Mutex::default(), waker }
+        let (answers, fetched, arrivals) = Default::default();
+        Self { answers, fetched, arrivals, waker }
     }
 
-    /// Queues `answer`, and wakes the worker if the queue was empty.
     pub(crate) fn push(&self, answer: Answer) {
-        let mut answers = self.answers.lock();
-        let was_empty = answers.is_empty();
-        answers.push(answer);
-        drop(answers);
-        if was_empty {
-            self.wake();
-        }
+        self.enqueue(&self.answers, answer);
     }
 
-    /// The same for a connection whose keys have come from the disk.
     pub(super) fn push_fetched(&self, place: usize) {
-        let mut fetched = self.fetched.lock();
-        fetched.push(place);
-        if fetched.len() == 1 {
-            drop(fetched);
-            self.wake();
-        }
+        self.enqueue(&self.fetched, place);
+    }
+
+    pub(super) fn push_arrival(&self, arrival: Arrival) {
+        self.enqueue(&self.arrivals, arrival);
+    }
+
+    pub(super) fn drain_into(&self, out: &mut Vec<Answer>) {
+        out.append(&mut self.answers.lock());
     }
 
     pub(super) fn take_fetched(&self) -> Vec<usize> {
-        std::mem::take(&mut self.fetched.lock())
+        mem::take(&mut self.fetched.lock())
     }
 
-    /// Makes the worker look around: for new connections, or because the front end is stopping.
+    pub(super) fn take_arrivals(&self) -> Vec<Arrival> {
+        mem::take(&mut self.arrivals.lock())
+    }
+
     pub(super) fn wake(&self) {
         if let Err(error) = self.waker.wake() {
             tracing::error!(%error, "cannot wake an I/O worker");
         }
     }
 
-    /// Moves all queued answers to `out`.
-    pub(super) fn drain_into(&self, out: &mut Vec<Answer>) {
-        out.append(&mut self.answers.lock());
+    /// Queues `item`, and wakes the worker if that queue was empty.
+    fn enqueue<T>(&self, queue: &Mutex<Vec<T>>, item: T) {
+        let mut queue = queue.lock();
+        queue.push(item);
+        if queue.len() == 1 {
+            drop(queue);
+            self.wake();
+        }
     }
 }

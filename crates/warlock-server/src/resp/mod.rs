@@ -1,17 +1,11 @@
 //! The RESP front end: sockets of clients on one side, the seam to the core on the other.
 //!
-//! One thread accepts, and `workers` threads each run an event loop over their share of the
-//! connections. A turn of a loop reads every ready socket once, parses all complete commands,
-//! answers reads and connection commands on the spot, sends all writes of all connections as one
-//! chunk to the core, and ends with one `write` per connection that has replies.
+//! One thread accepts, and each I/O worker runs an event loop over its share of the connections.
+//! [`warlock_node::client`] implements the protocol.
 //!
-//! The loops are on `mio` and not tasks of an async runtime, because the turn *is* the batch: one
-//! chunk per turn and one write per connection per batch come for free, and the thread sleeps
-//! once per turn. A task per connection would pay a wake, a channel send and a separate
-//! proposal for each command.
-//!
-//! What clients say and hear is the business of [`warlock_node::client`]; here are its sockets and
-//! threads.
+//! The loops use `mio` instead of async tasks, because a turn of the loop is the batch: it costs
+//! one chunk, one write per connection and one sleep. A task per connection would pay a wake, a
+//! channel send and a proposal for each command.
 
 mod accept;
 mod answers;
@@ -47,24 +41,11 @@ use accept::Acceptor;
 use process::Process;
 use worker::Worker;
 
-/// What the front end is started with.
-#[derive(Debug)]
-pub(crate) struct FrontOptions {
-    /// Bound sockets to accept clients on; at least one.
-    pub(crate) listeners: Vec<TcpListener>,
-    /// I/O workers, from 1.
-    pub(crate) workers: usize,
-    /// What clients may cost.
-    pub(crate) limits: Limits,
-    /// What this node says of itself.
-    pub(crate) identity: Identity,
-}
-
 /// A running front end.
 pub(crate) struct FrontHandle {
     /// The queue of answers to each worker, by worker index.
     pub(crate) queues: Vec<Arc<AnswerQueue>>,
-    addresses: Vec<SocketAddr>,
+    pub(crate) address: SocketAddr,
     halt: Arc<Halt>,
     acceptor: Arc<mio::Waker>,
     threads: Vec<JoinHandle<()>>,
@@ -86,42 +67,29 @@ impl Halt {
     }
 }
 
-/// Starts the front end on `options.listeners`.
-///
-/// # Errors
-/// The system gives no more threads, file descriptors or event queues, or there is no listener.
+/// Starts `workers` I/O workers, and the thread that accepts clients on `listener`.
 pub(crate) fn start(
-    options: FrontOptions,
+    listener: TcpListener,
+    workers: usize,
+    mut limits: Limits,
+    identity: Identity,
     shared: Arc<Shared>,
     asks: UnboundedSender<WorkerRequest>,
 ) -> io::Result<FrontHandle> {
-    let FrontOptions { listeners, workers, mut limits, identity } = options;
-    let addresses: Vec<_> =
-        listeners.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
-    let Some(first) = addresses.first() else {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "no listener for clients"));
-    };
+    let address = listener.local_addr()?;
     limits.connections = affordable_connections(limits.connections, shared.store.has_engine())?;
-    let surroundings = Box::new(Process);
-    let front = Arc::new(Front::new(limits, identity, first.port(), workers, surroundings));
-    let halt = Arc::new(Halt::default());
-
-    let mut inboxes = Vec::new();
-    let mut prepared = Vec::new();
+    let front = Arc::new(Front::new(limits, identity, address.port(), workers, Box::new(Process)));
+    let (halt, mut prepared) = (Arc::new(Halt::default()), Vec::new());
     for index in 0..front.workers {
         let turn = Turn::new(index, Arc::clone(&front), Arc::clone(&shared));
-        let worker = Worker::new(turn, Arc::clone(&halt), asks.clone())?;
-        inboxes.push(worker.inbox());
-        prepared.push(worker);
+        prepared.push(Worker::new(turn, Arc::clone(&halt), asks.clone())?);
     }
-    let queues: Vec<_> = inboxes.iter().map(|inbox| Arc::clone(inbox.queue())).collect();
-    let acceptor = Acceptor::new(listeners, front, Arc::clone(&halt), shared, inboxes)?;
-
-    let all = queues.clone();
-    let mut handle =
-        FrontHandle { queues, addresses, halt, acceptor: acceptor.waker(), threads: Vec::new() };
+    let queues: Vec<_> = prepared.iter().map(|worker| Arc::clone(&worker.queue)).collect();
+    let acceptor = Acceptor::new(listener, front, Arc::clone(&halt), shared, queues.clone())?;
+    let waker = Arc::clone(&acceptor.waker);
+    let mut handle = FrontHandle { queues, address, halt, acceptor: waker, threads: Vec::new() };
     for (index, worker) in prepared.into_iter().enumerate() {
-        let all = all.clone();
+        let all = handle.queues.clone();
         handle.spawn(format!("client-io-{index}"), move || worker.run(&all))?;
     }
     handle.spawn("client-accept".to_owned(), move || acceptor.run())?;
@@ -129,11 +97,6 @@ pub(crate) fn start(
 }
 
 impl FrontHandle {
-    /// Where clients connect to, first listener first.
-    pub(crate) fn local_addr(&self) -> SocketAddr {
-        self.addresses[0]
-    }
-
     /// Stops accepting connections and commands, lets replies of commands that were taken go out
     /// for at most `patience`, then closes all connections and waits for the threads to end.
     pub(crate) fn stop(mut self, patience: Span) {
@@ -156,9 +119,7 @@ impl FrontHandle {
         if let Err(error) = self.acceptor.wake() {
             tracing::error!(%error, "cannot wake the accepting thread");
         }
-        for queue in &self.queues {
-            queue.wake();
-        }
+        self.queues.iter().for_each(|queue| queue.wake());
     }
 }
 

@@ -1,4 +1,4 @@
-//! The thread that waits for a side server, so that its I/O worker need not.
+//! The thread that waits for a backing Redis, so that its I/O worker need not.
 
 use std::io;
 use std::sync::Arc;

@@ -7,7 +7,6 @@ use warlock_paxos::{Instant, LogTime};
 
 use crate::process::clock;
 
-/// The clocks and the process of the daemon.
 #[derive(Debug)]
 pub(super) struct Process;
 

@@ -1,6 +1,6 @@
 //! The socket of one client connection.
 
-use std::io::{self, ErrorKind, Read};
+use std::io::{ErrorKind, Read};
 use std::net::Shutdown;
 
 use mio::net::TcpStream;
@@ -11,7 +11,6 @@ use warlock_store::Fetch;
 
 use super::limits::{FAREWELL, READS_PER_TURN};
 
-/// A client connection of one worker, with its socket.
 pub(super) struct Socket {
     pub(super) stream: TcpStream,
     pub(super) connection: Connection,
@@ -27,10 +26,10 @@ pub(super) struct Socket {
     pub(super) fetching: Option<Deferred>,
 }
 
-/// What commands are that wait for the disk.
+/// The commands that wait for the disk.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Deferred {
-    /// They are about one key: somebody waits for exactly that.
+    /// They read one key, so a client waits for exactly that.
     Single,
     /// They read so many keys.
     Reads(usize),
@@ -38,7 +37,6 @@ pub(super) enum Deferred {
     Writes(usize),
 }
 
-/// What serving a connection led to.
 #[derive(Debug)]
 pub(super) enum Served {
     /// Nothing more can be done before an event or an answer.
@@ -70,7 +68,6 @@ impl Socket {
         self.connection.memory() + self.deferred.len()
     }
 
-    /// Notes what the kernel tells of the socket.
     pub(super) fn note_event(&mut self, readable: bool, hung_up: bool) {
         self.readable |= readable || hung_up;
         self.hung_up |= hung_up;
@@ -149,8 +146,7 @@ impl Socket {
         self.leaves_at.is_some_and(|at| now < at)
     }
 
-    /// Whether the client has hung up while it is parked, however much of what it sent before has
-    /// not been read: nothing must be given to it.
+    /// Whether a blocked client has hung up, even with input unread. It must not be served.
     pub(super) const fn is_deserted(&self) -> bool {
         self.hung_up && self.connection.is_parked()
     }
@@ -163,10 +159,5 @@ impl Socket {
     /// Whether the client has had its time to read the last reply.
     pub(super) fn has_left(&self, now: Instant) -> bool {
         self.leaves_at.is_some_and(|at| now >= at)
-    }
-
-    /// Sends what the socket takes, and tells whether the connection is still good.
-    pub(super) fn flush(&mut self, turn: &mut Turn) -> io::Result<()> {
-        self.connection.flush(&mut self.stream, turn)
     }
 }

@@ -100,7 +100,6 @@ impl Sockets {
         Some(&mut entry.socket)
     }
 
-    /// Counts the memory of a socket again.
     pub(super) fn count(&mut self, place: usize) {
         if let Some(entry) = &mut self.entries[place] {
             let before = mem::replace(&mut entry.memory, entry.socket.memory());

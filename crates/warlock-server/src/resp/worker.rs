@@ -23,8 +23,7 @@ use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 
 use super::Halt;
-use super::accept::{Arrival, Inbox};
-use super::answers::AnswerQueue;
+use super::answers::{AnswerQueue, Arrival};
 use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, READ_LENGTH};
 use super::passer;
 use super::socket::{Deferred, Served, Socket};
@@ -36,10 +35,9 @@ const WAKE: Token = Token(usize::MAX);
 /// How often connections are checked for being idle, stalled or without an answer.
 const SWEEP: Span = Span::from_millis(500);
 
-/// One I/O worker.
 pub(super) struct Worker {
     poll: Poll,
-    inbox: Arc<Inbox>,
+    pub(super) queue: Arc<AnswerQueue>,
     halt: Arc<Halt>,
     asks: UnboundedSender<WorkerRequest>,
     /// The thread that runs reads on the backing Redis, if there is one.
@@ -79,7 +77,7 @@ impl Worker {
             poll,
             polling: Polling::new(turn.front.limits.polling),
             passer: passer.transpose()?,
-            inbox: Arc::new(Inbox::new(queue)),
+            queue,
             halt,
             asks,
             sockets: Sockets::default(),
@@ -96,15 +94,7 @@ impl Worker {
         })
     }
 
-    /// Where new connections and answers for this worker go.
-    pub(super) fn inbox(&self) -> Arc<Inbox> {
-        Arc::clone(&self.inbox)
-    }
-
     /// Serves connections until the front end stops. `all` are the queues of all workers.
-    ///
-    /// # Panics
-    /// If the event queue fails: no client could be served any more.
     pub(super) fn run(mut self, all: &[Arc<AnswerQueue>]) {
         let mut events = Events::with_capacity(1024);
         loop {
@@ -128,7 +118,7 @@ impl Worker {
                 all.iter().for_each(|queue| queue.wake());
             }
             self.sweep();
-            if self.is_stopped() {
+            if self.turn.stopping && self.sockets.is_empty() {
                 return;
             }
         }
@@ -160,12 +150,9 @@ impl Worker {
         }
     }
 
-    /// Takes in what other clients send while this turn's commands for the log would leave: the
-    /// slot that they go into costs the same for one command as for a hundred.
-    ///
-    /// Clients that wait for each other's slots answer in bursts, so that the rest of a burst is
-    /// a moment behind its beginning. Nothing is waited for: the thread lets others run that want
-    /// to, and looks again only as long as it finds more such commands.
+    /// Collects more commands before this turn's chunk leaves: a slot costs the same for one
+    /// command as for a hundred, and clients that share slots send in bursts. It never sleeps: it
+    /// yields, and polls again only while it finds more.
     fn gather(&mut self, events: &mut Events) {
         let mut gathered = 0;
         for _ in 0..GATHERINGS_MAX {
@@ -203,25 +190,20 @@ impl Worker {
         for event in events {
             if event.token() == WAKE {
                 self.woken = true;
-            } else {
-                self.note_event(event);
+                continue;
             }
+            let place = event.token().0;
+            let Some(socket) = self.sockets.get(place) else { continue };
+            socket.note_event(event.is_readable(), event.is_read_closed() || event.is_error());
+            if event.is_writable() && socket.connection.unsent() > 0 {
+                self.sockets.list(Work::Flush, place);
+            }
+            self.sockets.list(Work::Serve, place);
         }
     }
 
-    fn note_event(&mut self, event: &mio::event::Event) {
-        let place = event.token().0;
-        let Some(socket) = self.sockets.get(place) else { return };
-        socket.note_event(event.is_readable(), event.is_read_closed() || event.is_error());
-        if event.is_writable() && socket.connection.unsent() > 0 {
-            self.sockets.list(Work::Flush, place);
-        }
-        self.sockets.list(Work::Serve, place);
-    }
-
-    /// Takes over connections that were accepted for this worker.
     fn adopt(&mut self) {
-        for arrival in self.inbox.take() {
+        for arrival in self.queue.take_arrivals() {
             let peer = arrival.peer;
             if let Err(error) = self.open(arrival) {
                 tracing::warn!(%error, %peer, "cannot serve a client");
@@ -252,9 +234,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Hands the host's answers to their connections.
     fn take_answers(&mut self) {
-        self.inbox.queue().drain_into(&mut self.answers);
+        self.queue.drain_into(&mut self.answers);
         for answer in self.answers.drain(..) {
             self.turn.take_answer(answer, &mut self.sockets);
         }
@@ -274,7 +255,7 @@ impl Worker {
     /// place of another may continue too early, and then reads from the disk by itself.
     fn take_fetched(&mut self) {
         let (now, mut singles) = (self.turn.now, Vec::new());
-        for place in self.inbox.queue().take_fetched() {
+        for place in self.queue.take_fetched() {
             match self.sockets.get(place).and_then(|socket| socket.fetching) {
                 Some(Deferred::Single) => singles.push(place),
                 Some(Deferred::Reads(keys)) => self.readers.push(now, place, keys),
@@ -304,14 +285,13 @@ impl Worker {
         self.was_flooded |= self.turn.flooded();
     }
 
-    /// Reads and parses what a client has sent.
     fn serve(&mut self, place: usize) {
         let Some(socket) = self.sockets.start(Work::Serve, place) else { return };
         match socket.serve(&mut self.scratch, &mut self.spans, &mut self.turn) {
             Served::Idle => {}
             Served::More => self.sockets.list(Work::Serve, place),
             Served::Waits(fetch) => {
-                let queue = Arc::clone(self.inbox.queue());
+                let queue = Arc::clone(&self.queue);
                 crate::backend::fetchers::submit(&fetch, move || queue.push_fetched(place));
             }
             Served::Broken => return self.close(place, None),
@@ -390,7 +370,8 @@ impl Worker {
     /// Sends the replies of a connection in one call, and closes it if it is done.
     fn flush(&mut self, place: usize) {
         let Some(socket) = self.sockets.start(Work::Flush, place) else { return };
-        if socket.flush(&mut self.turn).is_err() || socket.is_deserted() {
+        let sent = socket.connection.flush(&mut socket.stream, &mut self.turn);
+        if sent.is_err() || socket.is_deserted() {
             return self.close(place, None);
         }
         let (is_done, was_leaving) = (socket.connection.is_done(&self.turn), socket.is_leaving());
@@ -471,10 +452,6 @@ impl Worker {
             }
         }
         self.send_asks();
-    }
-
-    fn is_stopped(&self) -> bool {
-        self.turn.stopping && self.sockets.is_empty()
     }
 
     /// Closes a connection; `excess` says why, if it is not the client's own wish.

@@ -47,7 +47,6 @@ pub(crate) enum DiskEvent {
     Full,
     /// Writing failed; nothing further will be durable (P8).
     Failed(WalError),
-    /// The result of a snapshot job.
     Snapshot(SnapshotEvent),
     /// A part of a snapshot was sent to a peer.
     Sent(NodeId, SnapshotChunk),
@@ -186,7 +185,6 @@ pub(crate) struct SnapshotHandle {
 }
 
 impl SnapshotHandle {
-    /// Queues a job for one of the two threads.
     pub(crate) fn run(&self, job: SnapshotJob) {
         // A full disk must be noticed at once, so `Reserve` runs at normal priority too.
         let takes = matches!(
@@ -237,27 +235,14 @@ fn run_desk(
 ) {
     while take_jobs(&mut desk, queue, frees) {
         let (began, in_no_hurry) = (StdInstant::now(), desk.is_in_no_hurry());
-        if let Some(event) = desk.step() {
-            let _ = events.send(match event {
-                // The core need not carry the bytes.
-                SnapshotEvent::Read(Downloader::Peer(to), chunk) => {
-                    chunks.send(to, chunk.clone());
-                    DiskEvent::Sent(to, chunk)
-                }
-                event @ (SnapshotEvent::Read(Downloader::Client(..), _)
-                | SnapshotEvent::Taken(_)
-                | SnapshotEvent::Failed(_)
-                | SnapshotEvent::WrittenBack { .. }
-                | SnapshotEvent::Inexact
-                | SnapshotEvent::Damaged { .. }
-                | SnapshotEvent::Alone { .. }
-                | SnapshotEvent::Reserved { .. }
-                | SnapshotEvent::LogRead { .. }
-                | SnapshotEvent::Written { .. }
-                | SnapshotEvent::Received { .. }
-                | SnapshotEvent::Refused(_)
-                | SnapshotEvent::Probed { .. }) => DiskEvent::Snapshot(event),
-            });
+        match desk.step() {
+            // The core need not carry the bytes.
+            Some(SnapshotEvent::Read(Downloader::Peer(to), chunk)) => {
+                chunks.send(to, chunk.clone());
+                let _ = events.send(DiskEvent::Sent(to, chunk));
+            }
+            Some(event) => _ = events.send(DiskEvent::Snapshot(event)),
+            None => {}
         }
         if in_no_hurry {
             // Snapshots can follow each other closely; what they replace must not pile up.

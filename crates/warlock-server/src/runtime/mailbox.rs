@@ -24,7 +24,6 @@ impl<T> Default for Mailbox<T> {
 }
 
 impl<T> Mailbox<T> {
-    /// Queues `item`, and wakes the reader if it sleeps.
     pub(crate) fn push(&self, item: T) {
         self.items.borrow_mut().push_back(item);
         self.wake();

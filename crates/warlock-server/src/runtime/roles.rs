@@ -18,7 +18,6 @@ use crate::process::systemd::Reporter;
 /// While slots are decided within this time, only the quorum that decides them is asked at once.
 const QUICK_SLOT: Span = Span::from_millis(2);
 
-/// An item in the acceptor's mailbox.
 #[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
 pub(super) enum AcceptorItem {
     Input(Input),
@@ -27,7 +26,6 @@ pub(super) enum AcceptorItem {
     Synced(u64),
 }
 
-/// An item in the leader's mailbox.
 #[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
 pub(super) enum LeaderItem {
     Input(Input),
@@ -40,7 +38,6 @@ pub(super) enum LeaderItem {
     },
 }
 
-/// An item in the replica's mailbox.
 #[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
 pub(super) enum ReplicaItem {
     Input(Input),
@@ -49,7 +46,6 @@ pub(super) enum ReplicaItem {
     Report,
 }
 
-/// Starts the tasks of the three permanent roles.
 pub(crate) fn spawn(router: &Rc<Router>, roles: NodeState, reporter: Reporter) {
     spawn_local(run_replica(roles.replica, Rc::clone(router), reporter));
     spawn_local(run_acceptor(roles.acceptor, Rc::clone(router)));

@@ -152,7 +152,6 @@ impl Router {
         let _ = self.outlets.fatal.send(fatal);
     }
 
-    /// Ends all role tasks.
     pub(crate) fn close(&self) {
         self.acceptor.close();
         self.leader.close();
@@ -206,9 +205,7 @@ impl Router {
 
     /// Carries out the outputs of a role other than the replica, in order.
     pub(super) fn carry_out(self: &Rc<Self>, outputs: &mut Vec<Output>) {
-        for output in outputs.drain(..) {
-            self.carry_out_one(output);
-        }
+        outputs.drain(..).for_each(|output| self.carry_out_one(output));
         self.log.borrow_mut().flush();
     }
 
@@ -380,13 +377,9 @@ impl Embedder for &Router {
                 self.transport.enter(&membership, &self.addresses);
                 self.retirement.replace(Some(Retirement::new(membership)));
             }
-            Control::Join { address, observer } => {
-                let _ = self.outlets.joins.send((address, observer));
-            }
+            Control::Join { address, observer } => _ = self.outlets.joins.send((address, observer)),
             Control::Joined(ticket, reply) => self.joins.borrow_mut().answer(ticket, reply),
-            Control::HandedOver => {
-                let _ = self.outlets.handed_over.send(());
-            }
+            Control::HandedOver => _ = self.outlets.handed_over.send(()),
         }
     }
 

@@ -22,7 +22,6 @@ use crate::process::program;
 use crate::process::systemd;
 use crate::settings::keys;
 
-/// Name of the flag that makes a node stop when its standard input ends.
 pub(super) const LIFELINE_FLAG: &str = "--exit-with-stdin";
 
 /// The wait before a node is restarted doubles up to the maximum.
@@ -37,7 +36,6 @@ const STEADY: Duration = Duration::from_secs(30);
 /// Lines of a log that are shown when a node fails at its start.
 const LAST_WORDS: usize = 5;
 
-/// One node, running or not.
 pub(super) struct Child {
     pub(super) node: u16,
     pub(super) ports: Ports,
@@ -54,7 +52,6 @@ pub(super) struct Child {
     waits: ExponentialBackoff,
 }
 
-/// How a process ended.
 #[derive(Debug)]
 pub(super) struct Exit {
     pub(super) node: u16,
@@ -72,7 +69,13 @@ impl Exit {
 
 impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {} pid {} exited: {}", self.node, self.pid, describe(&self.status))
+        write!(f, "node {} pid {} exited: ", self.node, self.pid)?;
+        match self.status.as_ref().map(|status| (status.signal(), status.code(), status)) {
+            Ok((Some(signal), ..)) => write!(f, "signal {signal}"),
+            Ok((None, Some(code), _)) => write!(f, "code {code}"),
+            Ok((None, None, status)) => write!(f, "{status}"),
+            Err(error) => write!(f, "{error}"),
+        }
     }
 }
 
@@ -98,10 +101,6 @@ impl Child {
         self.process.is_some()
     }
 
-    pub(super) fn is_due(&self) -> bool {
-        self.due.is_some_and(|due| due <= Instant::now())
-    }
-
     /// Plans the next start; a node that fails again and again waits longer and longer.
     pub(super) fn start_later(&mut self) {
         if self.started.elapsed() >= STEADY {
@@ -110,32 +109,22 @@ impl Child {
         self.due = self.waits.next().map(|wait| Instant::now() + wait);
     }
 
-    pub(super) fn start_again(&mut self) -> Result<(), DevError> {
-        self.due = None;
-        self.launch()
-    }
-
     /// Ready when the process has ended, once for each process.
     pub(super) fn poll_exit(&mut self, context: &mut Context<'_>) -> Poll<Exit> {
-        let Some(process) = &mut self.process else {
-            return Poll::Pending;
-        };
+        let Some(process) = &mut self.process else { return Poll::Pending };
         let status = ready!(pin!(process.wait()).poll(context));
         self.process = None;
         Poll::Ready(Exit { node: self.node, pid: self.pid, status })
     }
 
-    /// Asks the process to stop.
     pub(super) fn terminate(&self) {
         let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
         if let (Some(pid), true) = (pid, self.runs()) {
-            // An error says that it is gone already: it is waited for, so that the number is
-            // not that of another process.
+            // Its pid is not reused until it is waited for. An error means that it has ended.
             let _ = kill_process(pid, Signal::TERM);
         }
     }
 
-    /// Returns when the process is gone.
     pub(super) async fn gone(&mut self) {
         if let Some(process) = &mut self.process {
             // Only a process that is not ours to wait for gives an error.
@@ -144,7 +133,6 @@ impl Child {
         }
     }
 
-    /// Ends the process at once.
     pub(super) async fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             let _ = process.kill().await;
@@ -161,15 +149,13 @@ impl Child {
     pub(super) fn last_words(&self) -> String {
         let log = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
-        let mut text = format!("its log {} ends:", self.log.display());
-        for line in &lines[lines.len().saturating_sub(LAST_WORDS)..] {
-            text.push_str("\n  ");
-            text.push_str(line);
-        }
-        text
+        let last = lines[lines.len().saturating_sub(LAST_WORDS)..].iter();
+        last.fold(format!("its log {} ends:", self.log.display()), |text, line| {
+            text + "\n  " + line
+        })
     }
 
-    fn launch(&mut self) -> Result<(), DevError> {
+    pub(super) fn launch(&mut self) -> Result<(), DevError> {
         let failed = |error| DevError::System(format!("cannot start node {}", self.node), error);
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
         let mut command = program::command();
@@ -180,10 +166,8 @@ impl Child {
             .stderr(log)
             // Ctrl-C on the terminal is for the parent, which then stops its children.
             .process_group(0);
-        for key in keys().iter().filter(|key| OWN_SETTINGS.contains(&key.path)) {
-            command.env_remove(key.variable());
-        }
-        for variable in systemd::VARIABLES {
+        let own = keys().iter().filter(|key| OWN_SETTINGS.contains(&key.path));
+        for variable in own.map(|key| key.variable()).chain(systemd::VARIABLES.map(String::from)) {
             command.env_remove(variable);
         }
         let mut process = Command::from(command).kill_on_drop(true).spawn().map_err(failed)?;
@@ -219,15 +203,4 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
     ];
     let own = own.into_iter().map(|(path, value)| (path.to_owned(), value));
     own.chain(options.settings.iter().cloned()).collect()
-}
-
-fn describe(status: &io::Result<ExitStatus>) -> String {
-    match status {
-        Ok(status) => match (status.signal(), status.code()) {
-            (Some(signal), _) => format!("signal {signal}"),
-            (None, Some(code)) => format!("code {code}"),
-            (None, None) => status.to_string(),
-        },
-        Err(error) => error.to_string(),
-    }
 }

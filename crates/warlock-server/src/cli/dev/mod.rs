@@ -11,34 +11,33 @@ use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::path::{Path, PathBuf};
+use std::task::Poll;
 use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep_until, timeout};
+use warlock_paxos::Ballot;
 
 use crate::first_release::is_first_release;
 use crate::process::shutdown::Shutdown;
 use crate::settings::Layers;
 
 use children::{Child, Exit};
-use watch::{BallotOrder, Watcher};
+use watch::Watcher;
 
 /// Distance between the ports of clients, peers and HTTP; also the most nodes' worth of ports.
 const PORT_SPAN: u16 = 100;
 
-/// Most nodes of a development cluster.
 pub(crate) const NODES_MAX: u16 = 7;
 
 /// How often people are told what a cluster that is not ready waits for.
 const REPORTED_EVERY: Duration = Duration::from_secs(5);
 
-/// How long a cluster may take to be ready.
 const READY_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// A cluster without a master for so long needs its operator.
 const ELECTION_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Name of the directory of a node in that of its cluster.
 fn directory(node: u16) -> String {
     format!("node-{node}")
 }
@@ -62,37 +61,37 @@ pub(crate) const OWN_SETTINGS: &[&str] = &[
     "http.listen",
 ];
 
-/// What kind of cluster to run.
-#[derive(Clone, Debug)]
-pub(crate) struct DevOptions {
-    /// How many nodes, 1 to [`NODES_MAX`].
-    pub(crate) nodes: u16,
-    /// Port for clients of node 1.
-    pub(crate) base_port: u16,
-    /// Where data is kept; `None` for a temporary directory.
-    pub(crate) data_dir: Option<PathBuf>,
-    /// Whether a node that exits is started again.
-    pub(crate) restart: bool,
+#[derive(Debug, clap::Args)]
+pub(super) struct DevOptions {
+    /// Number of nodes, 1 to 7
+    #[arg(long, value_name = "NUMBER", default_value_t = 3)]
+    nodes: u16,
+    /// Client port of node 1. Its peer port is 100 higher, and its HTTP port 200
+    #[arg(long, value_name = "PORT", default_value_t = 7001)]
+    base_port: u16,
+    /// Keep data and logs here [default: a temporary directory, removed at the end]
+    #[arg(id = "dev_data_dir", long = "data-dir", value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Restart nodes that exit
+    #[arg(long)]
+    restart: bool,
     /// Further settings for every node, by key path.
-    pub(crate) settings: Vec<(String, String)>,
+    #[arg(skip)]
+    pub(super) settings: Vec<(String, String)>,
 }
 
 /// Why a development cluster could not run, or ended by itself.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DevError {
-    /// The options are invalid.
     #[error("{0}")]
     Usage(String),
-    #[error("{0}")]
-    Port(String),
     #[error("{0}: {1}")]
     System(String, io::Error),
-    /// The nodes do not form a cluster, or have all exited.
+    /// A port is taken, or the nodes do not form a cluster, or have all exited.
     #[error("{0}")]
     Cluster(String),
 }
 
-/// Addresses of one node.
 #[derive(Clone, Copy, Debug)]
 struct Ports {
     client: u16,
@@ -112,13 +111,11 @@ fn loopback(port: u16) -> SocketAddr {
 }
 
 /// Runs a cluster until the operator stops it.
-pub(crate) fn run(options: &DevOptions) -> Result<(), DevError> {
+pub(super) fn run(options: &DevOptions) -> Result<(), DevError> {
     check(options)?;
     let data = Data::open(options.data_dir.as_deref())?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| DevError::System("cannot start".into(), error))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| DevError::System("cannot start".into(), error))?;
     let outcome = runtime.block_on(async {
         let mut shutdown = Shutdown::install()
             .and_then(Shutdown::with_terminal)
@@ -149,9 +146,8 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         let text = format!("--base-port {}: must be 1 to {base_max}", options.base_port);
         return Err(DevError::Usage(text));
     }
-    if let Some((own, _)) =
-        options.settings.iter().find(|(path, _)| OWN_SETTINGS.contains(&path.as_str()))
-    {
+    let is_own = |(path, _): &&(String, String)| OWN_SETTINGS.contains(&path.as_str());
+    if let Some((own, _)) = options.settings.iter().find(is_own) {
         let hint = if own == "data_dir" { "did you mean --data-dir?" } else { "leave it out" };
         let text = format!("--{own}: dev gives every node its own; {hint}");
         return Err(DevError::Usage(text));
@@ -175,7 +171,7 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         let uses = [("clients", ports.client), ("peers", ports.peer), ("HTTP", ports.http)];
         for (what, port) in uses {
             if let Err(error) = TcpListener::bind(loopback(port)) {
-                return Err(DevError::Port(format!(
+                return Err(DevError::Cluster(format!(
                     "port {port} ({what} of node {node}) cannot be used: {error}; \
                      stop what uses it or choose another --base-port"
                 )));
@@ -205,7 +201,6 @@ fn refuse_first_release(options: &DevOptions, data: &Path) -> Result<(), DevErro
     }
 }
 
-/// The directory of a cluster.
 enum Data {
     Kept(PathBuf),
     Temporary(TempDir),
@@ -213,20 +208,14 @@ enum Data {
 
 impl Data {
     fn open(path: Option<&Path>) -> Result<Self, DevError> {
-        match path {
-            Some(path) => {
-                let refused = |error| {
-                    DevError::System(format!("cannot use --data-dir {}", path.display()), error)
-                };
-                std::fs::create_dir_all(path).map_err(refused)?;
-                Ok(Self::Kept(path.canonicalize().map_err(refused)?))
-            }
-            None => tempfile::Builder::new()
-                .prefix("warlock-dev-")
-                .tempdir()
-                .map(Self::Temporary)
-                .map_err(|error| DevError::System("no temporary directory".into(), error)),
-        }
+        let Some(path) = path else {
+            let directory = tempfile::Builder::new().prefix("warlock-dev-").tempdir();
+            let failed = |error| DevError::System("no temporary directory".into(), error);
+            return directory.map(Self::Temporary).map_err(failed);
+        };
+        let failed = |it| DevError::System(format!("cannot use --data-dir {}", path.display()), it);
+        std::fs::create_dir_all(path).map_err(failed)?;
+        path.canonicalize().map(Self::Kept).map_err(failed)
     }
 
     fn path(&self) -> &Path {
@@ -236,29 +225,24 @@ impl Data {
         }
     }
 
-    /// Removes temporary data, unless somebody will want to see the logs.
+    /// Removes temporary data, unless its logs explain a failure.
     fn close(self, orderly: bool) {
-        let Self::Temporary(directory) = self else {
-            return;
-        };
-        if orderly {
-            if let Err(error) = directory.close() {
-                complain(&format!("cannot remove the temporary data: {error}"));
-            }
-        } else {
+        let Self::Temporary(directory) = self else { return };
+        if !orderly {
             complain(&format!("data and logs are kept in {}", directory.keep().display()));
+        } else if let Err(error) = directory.close() {
+            complain(&format!("cannot remove the temporary data: {error}"));
         }
     }
 }
 
-/// A running cluster.
 struct Cluster {
     children: Vec<Child>,
     data: PathBuf,
     /// They stay when the cluster ends.
     is_kept: bool,
     restart: bool,
-    master: Option<BallotOrder>,
+    master: Option<Ballot>,
 }
 
 impl Cluster {
@@ -281,7 +265,7 @@ impl Cluster {
             if let Some(ballot) = watcher.newest_master() {
                 led = Some(Instant::now());
                 if self.master.is_none_or(|known| known < ballot) {
-                    say(&format!("master {ballot}"));
+                    say(&format!("master {} {ballot}", ballot.node));
                     self.master = Some(ballot);
                 }
             } else if led.is_some_and(|led| led.elapsed() > ELECTION_TIME_MAX) {
@@ -292,7 +276,9 @@ impl Cluster {
             tokio::select! {
                 exit = next_exit(&mut self.children) => self.exited(exit)?,
                 () = watcher.poll() => {}
-                () = next_start(due) => self.start_again()?,
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                    self.start_again()?;
+                }
             }
         }
     }
@@ -380,19 +366,17 @@ impl Cluster {
 
     fn start_again(&mut self) -> Result<(), DevError> {
         for child in &mut self.children {
-            if child.is_due() {
-                child.start_again()?;
+            if child.due.take_if(|due| *due <= Instant::now()).is_some() {
+                child.launch()?;
                 say(&format!("node {} pid {} restarted", child.node, child.pid));
             }
         }
         Ok(())
     }
 
-    /// Ends all children: politely, and after a while not.
+    /// Asks all children to stop, and kills those that take too long.
     async fn stop(&mut self) {
-        for child in &self.children {
-            child.terminate();
-        }
+        self.children.iter().for_each(Child::terminate);
         let all_gone = async {
             for child in &mut self.children {
                 child.gone().await;
@@ -404,11 +388,9 @@ impl Cluster {
     }
 
     async fn kill(&mut self) {
-        for child in &mut self.children {
-            if child.runs() {
-                complain(&format!("node {} had not stopped yet, and was killed", child.node));
-                child.kill().await;
-            }
+        for child in self.children.iter_mut().filter(|child| child.runs()) {
+            complain(&format!("node {} had not stopped yet, and was killed", child.node));
+            child.kill().await;
         }
     }
 
@@ -425,22 +407,10 @@ impl Cluster {
 /// The next child to exit; for ever, if none runs.
 async fn next_exit(children: &mut [Child]) -> Exit {
     std::future::poll_fn(|context| {
-        for child in children.iter_mut() {
-            if let std::task::Poll::Ready(exit) = child.poll_exit(context) {
-                return std::task::Poll::Ready(exit);
-            }
-        }
-        std::task::Poll::Pending
+        let mut exits = children.iter_mut().map(|child| child.poll_exit(context));
+        exits.find(Poll::is_ready).unwrap_or(Poll::Pending)
     })
     .await
-}
-
-/// Returns when the next start is due; never, if there is none.
-async fn next_start(due: Option<Instant>) {
-    match due {
-        Some(due) => sleep_until(due).await,
-        None => std::future::pending().await,
-    }
 }
 
 /// Writes a line to standard output, which scripts read. A closed one is not an error.
@@ -448,7 +418,6 @@ fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-/// One line on standard error.
 fn complain(line: &str) {
     let _ = writeln!(io::stderr(), "warlockd dev: {line}");
 }

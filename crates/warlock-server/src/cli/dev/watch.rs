@@ -1,6 +1,5 @@
 //! Asks the nodes of a development cluster how they are.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use warlock_paxos::{Ballot, NodeId, View};
 
 /// Time between two rounds of questions while a node is not ready, and while all are.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -19,37 +19,17 @@ const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
 /// Longest answer that is read, in bytes.
 const ANSWER_LENGTH_MAX: u64 = 4096;
 
-/// A ballot `v1.b3.n2`, ordered as ballots are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct BallotOrder {
-    view: u64,
-    round: u64,
-    node: u16,
+/// Parses a ballot such as `v1.b3.n2`.
+fn parse_ballot(text: &str) -> Option<Ballot> {
+    let mut parts = text.split('.');
+    let view = View::new(parts.next()?.strip_prefix('v')?.parse().ok()?);
+    let round = parts.next()?.strip_prefix('b')?.parse().ok()?;
+    let node = NodeId::new(parts.next()?.strip_prefix('n')?.parse().ok()?);
+    parts.next().is_none().then_some(Ballot { view, round, node })
 }
 
-impl BallotOrder {
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        let mut parts = text.split('.');
-        let view = parts.next()?.strip_prefix('v')?.parse().ok()?;
-        let round = parts.next()?.strip_prefix('b')?.parse().ok()?;
-        let node = parts.next()?.strip_prefix('n')?.parse().ok()?;
-        parts.next().is_none().then_some(Self { view, round, node })
-    }
-}
-
-/// As in `master n2 v1.b3.n2`.
-impl fmt::Display for BallotOrder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { view, round, node } = self;
-        write!(f, "n{node} v{view}.b{round}.n{node}")
-    }
-}
-
-/// What a node answered last.
-enum Answer {
-    Ready(BallotOrder),
-    Unready(String),
-}
+/// The master's ballot as a ready node reports it, or the reason why the node is not ready.
+type Answer = Result<Ballot, String>;
 
 /// Asks all nodes, again and again.
 pub(super) struct Watcher {
@@ -59,11 +39,8 @@ pub(super) struct Watcher {
 
 impl Watcher {
     pub(super) fn new(https: impl IntoIterator<Item = SocketAddr>) -> Self {
-        let nodes = https
-            .into_iter()
-            .map(|address| (address, Answer::Unready("not asked yet".to_owned())))
-            .collect();
-        Self { nodes, waited: true }
+        let nodes = https.into_iter().map(|address| (address, Err("not asked yet".to_owned())));
+        Self { nodes: nodes.collect(), waited: true }
     }
 
     /// Waits a while, then asks all nodes. May be dropped and called again at any time.
@@ -73,50 +50,36 @@ impl Watcher {
             self.waited = true;
         }
         let mut asks = JoinSet::new();
-        for (position, (address, _)) in self.nodes.iter().enumerate() {
-            let address = *address;
+        for (position, &(address, _)) in self.nodes.iter().enumerate() {
             asks.spawn(async move { (position, ask(address).await) });
         }
         while let Some(Ok((position, answer))) = asks.join_next().await {
-            if let Some(node) = self.nodes.get_mut(position) {
-                node.1 = answer;
-            }
+            self.nodes[position].1 = answer;
         }
         self.waited = false;
     }
 
     pub(super) fn all_ready(&self) -> bool {
-        self.nodes.iter().all(|(_, answer)| matches!(answer, Answer::Ready(_)))
+        self.nodes.iter().all(|(_, answer)| answer.is_ok())
     }
 
     /// The highest ballot that a ready node names.
-    pub(super) fn newest_master(&self) -> Option<BallotOrder> {
-        let ballots = self.nodes.iter().filter_map(|(_, answer)| match answer {
-            Answer::Ready(ballot) => Some(*ballot),
-            Answer::Unready(_) => None,
-        });
-        ballots.max()
+    pub(super) fn newest_master(&self) -> Option<Ballot> {
+        self.nodes.iter().filter_map(|(_, answer)| answer.as_ref().ok()).max().copied()
     }
 
     /// Why which node is not ready.
     pub(super) fn reasons(&self) -> String {
-        let mut reasons = Vec::new();
-        for (position, (_, answer)) in self.nodes.iter().enumerate() {
-            if let Answer::Unready(reason) = answer {
-                reasons.push(format!("node {}: {reason}", position + 1));
-            }
-        }
-        reasons.join("; ")
+        let reasons = (1..).zip(&self.nodes).filter_map(|(node, (_, answer))| {
+            answer.as_ref().err().map(|reason| format!("node {node}: {reason}"))
+        });
+        reasons.collect::<Vec<_>>().join("; ")
     }
 }
 
 async fn ask(address: SocketAddr) -> Answer {
-    let answer = timeout(ANSWER_TIME_MAX, fetch(address)).await;
-    match answer {
-        Ok(Ok(response)) => judge(&response),
-        Ok(Err(error)) => Answer::Unready(error.to_string()),
-        Err(_) => Answer::Unready("no answer".to_owned()),
-    }
+    let fetched = timeout(ANSWER_TIME_MAX, fetch(address)).await.map_err(|_| "no answer")?;
+    judge(&fetched.map_err(|error| error.to_string())?)
 }
 
 async fn fetch(address: SocketAddr) -> std::io::Result<String> {
@@ -135,11 +98,8 @@ fn judge(response: &str) -> Answer {
         .lines()
         .find_map(|line| line.strip_prefix("master "))
         .and_then(|line| line.split_once(' '))
-        .and_then(|(_, ballot)| BallotOrder::parse(ballot));
-    match master {
-        Some(ballot) if head.starts_with("HTTP/1.1 200") => Answer::Ready(ballot),
-        _ => Answer::Unready(body.trim().to_owned()),
-    }
+        .and_then(|(_, ballot)| parse_ballot(ballot));
+    master.filter(|_| head.starts_with("HTTP/1.1 200")).ok_or_else(|| body.trim().to_owned())
 }
 
 #[cfg(test)]
@@ -149,27 +109,24 @@ mod tests {
     #[test]
     fn answers_of_the_ready_page_are_understood() {
         let ready = "HTTP/1.1 200 OK\r\na: b\r\n\r\nready\nmaster n2 v1.b3.n2\n";
-        let Answer::Ready(ballot) = judge(ready) else {
-            panic!("a ready answer");
-        };
-        assert_eq!(ballot.to_string(), "n2 v1.b3.n2");
+        assert_eq!(judge(ready).unwrap().to_string(), "v1.b3.n2");
         for unready in [
             "HTTP/1.1 503 Service Unavailable\r\n\r\nnot ready: no master\n",
             "HTTP/1.1 200 OK\r\n\r\nready\nmaster n0 \n",
             "HTTP/1.1 503 Service Unavailable\r\n\r\nready\nmaster n2 v1.b3.n2\n",
             "",
         ] {
-            assert!(matches!(judge(unready), Answer::Unready(_)), "{unready}");
+            assert!(judge(unready).is_err(), "{unready}");
         }
     }
 
     #[test]
     fn ballots_are_ordered_and_exact() {
-        let ballot = |text| BallotOrder::parse(text).unwrap();
+        let ballot = |text| parse_ballot(text).unwrap();
         assert!(ballot("v1.b10.n1") > ballot("v1.b9.n3"));
         assert!(ballot("v2.b1.n1") > ballot("v1.b9.n3"));
         for bad in ["", "v1.b1", "v1.b1.n1.x", "1.1.1", "v1.b1.n70000"] {
-            assert_eq!(BallotOrder::parse(bad), None, "{bad}");
+            assert_eq!(parse_ballot(bad), None, "{bad}");
         }
     }
 }

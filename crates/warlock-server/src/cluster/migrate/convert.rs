@@ -20,7 +20,6 @@ use crate::first_release::State;
 use crate::process::clock;
 use crate::settings::Settings;
 
-/// Keys between two lines of progress.
 const KEYS_PER_REPORT: u64 = 1_000_000;
 const KEYS_PER_BATCH: u64 = 1000;
 

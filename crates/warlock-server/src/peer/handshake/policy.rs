@@ -100,13 +100,9 @@ impl Hello {
             return differs("backend.kind", &remote.backend, &local.backend, remedy);
         }
         if remote.lease != local.lease {
+            let (theirs, own) = (remote.lease.millis(), local.lease.millis());
             let remedy = "a lease is safe only if all agree";
-            return differs(
-                "consensus.lease_ms",
-                &remote.lease.millis(),
-                &local.lease.millis(),
-                remedy,
-            );
+            return differs("consensus.lease_ms", &theirs, &own, remedy);
         }
         let (theirs, own) = (remote.clock_error_per_mille, local.clock_error_per_mille);
         if theirs != own {

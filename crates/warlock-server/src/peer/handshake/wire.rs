@@ -276,7 +276,6 @@ fn put_rejection(body: &mut Vec<u8>, rejection: Option<&Rejection>) {
     body.put_u8((*is_final).into());
 }
 
-/// `None` if it is malformed.
 #[expect(clippy::option_option, reason = "there may be none, and it may be malformed")]
 fn take_rejection(body: &mut &[u8]) -> Option<Option<Rejection>> {
     let misfit = match body.try_get_u8().ok()? {

@@ -184,7 +184,7 @@ fn a_start_is_given_more_time_only_while_it_gets_on() {
         Some(Progress { count, text: format!("at {count}") })
     };
     let pause = Duration::from_millis(1);
-    let watch = StartWatch::start_with_pause(&manager, pause, look).unwrap();
+    let watch = StartWatch::start(&manager, pause, look).unwrap();
     let message = || {
         let mut buffer = [0; 4096];
         let length = socket.recv(&mut buffer).unwrap();

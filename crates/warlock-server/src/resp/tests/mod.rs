@@ -33,7 +33,7 @@ use warlock_node::api::worker::{Answer, Chunk, Replies, Undelivered, WorkerReque
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
 
-use super::{FrontHandle, FrontOptions, start};
+use super::{FrontHandle, start};
 
 /// Longest wait for anything before a test fails.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -160,23 +160,18 @@ impl Node {
         let shared = Arc::new(Shared::new(reader, status(Some(1))));
         shared.recovered.store(true, Ordering::Relaxed);
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let options = FrontOptions {
-            listeners: vec![listener],
-            workers,
-            limits,
-            identity: Identity {
-                cluster: "test".to_owned(),
-                node: 1,
-                version: "0.0.1".to_owned(),
-                data_dir: PathBuf::from("/var/lib/warlock"),
-                settings_file: None,
-                run_id: "0".repeat(40),
-                started: clock::now(),
-                pose: warlock_node::client::Pose::Own,
-            },
+        let identity = Identity {
+            cluster: "test".to_owned(),
+            node: 1,
+            version: "0.0.1".to_owned(),
+            data_dir: PathBuf::from("/var/lib/warlock"),
+            settings_file: None,
+            run_id: "0".repeat(40),
+            started: clock::now(),
+            pose: warlock_node::client::Pose::Own,
         };
         let (asks, receiver) = unbounded_channel();
-        let front = start(options, Arc::clone(&shared), asks).unwrap();
+        let front = start(listener, workers, limits, identity, Arc::clone(&shared), asks).unwrap();
         let core = Arc::new(Mutex::new(Core {
             applier,
             reader: shared.store.clone(),
@@ -198,7 +193,7 @@ impl Node {
             let (core, changed) = (Arc::clone(&core), Arc::clone(&changed));
             move || run_core(receiver, &core, &changed)
         });
-        let address = front.local_addr();
+        let address = front.address;
         let node =
             Self { core, changed, shared, front: Some(front), address, thread: Some(thread) };
         node.hold_lease();
