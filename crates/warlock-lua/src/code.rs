@@ -50,7 +50,6 @@ impl Chunk {
     }
 }
 
-/// A compiled function.
 #[derive(Default, Debug)]
 pub(crate) struct Prototype {
     pub(crate) code: Vec<Op>,
@@ -128,8 +127,7 @@ pub(crate) enum Op {
     Prepare(usize),
     /// Gives the next number of that loop, or goes on at the instruction.
     Count(usize, usize),
-    /// Keeps the first value that the iterator in this slot has returned, or goes on at the
-    /// instruction if that is nil.
+    /// Keeps the first result of the iterator in this slot, or jumps if it is nil.
     Iterate(usize, usize),
     /// Calls the function in this slot with all that is above it.
     Call(usize, Wanted),

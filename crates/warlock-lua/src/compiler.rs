@@ -34,8 +34,7 @@ struct Compiler<'s> {
     function: Function<'s>,
     /// The functions around it, the outermost first.
     outer: Vec<Function<'s>>,
-    /// The local variables of each name that are in scope: the level of their function, and their
-    /// slot.
+    /// The local variables in scope, by name: the level of their function, and their slot.
     variables: BTreeMap<&'s [u8], Vec<(usize, usize)>>,
     nesting: usize,
     prototypes: Vec<Prototype>,
@@ -43,7 +42,6 @@ struct Compiler<'s> {
     string_places: BTreeMap<Vec<u8>, usize>,
 }
 
-/// A function that is being compiled.
 #[derive(Default)]
 struct Function<'s> {
     prototype: Prototype,
@@ -355,7 +353,6 @@ impl<'s> Compiler<'s> {
         Ok(place)
     }
 
-    /// The place of a string among those of the chunk.
     fn string(&mut self, bytes: &[u8]) -> usize {
         *self.string_places.entry(bytes.to_vec()).or_insert_with(|| {
             self.strings.push(Text::new(bytes));
@@ -422,15 +419,12 @@ impl<'s> Compiler<'s> {
 
     /// Expects the end of what was opened in a line.
     fn close(&mut self, symbol: &str, opened: &str, line: u32) -> Result<(), SyntaxError> {
-        match self.takes(symbol)? {
-            true => Ok(()),
-            false if line == self.lexer.line => {
-                Err(self.lexer.error(&format!("'{symbol}' expected")))
-            }
-            false => Err(self
-                .lexer
-                .error(&format!("'{symbol}' expected (to close '{opened}' at line {line})"))),
-        }
+        let text = match self.takes(symbol)? {
+            true => return Ok(()),
+            false if line == self.lexer.line => format!("'{symbol}' expected"),
+            false => format!("'{symbol}' expected (to close '{opened}' at line {line})"),
+        };
+        Err(self.lexer.error(&text))
     }
 
     fn name(&mut self) -> Result<&'s [u8], SyntaxError> {

@@ -144,7 +144,6 @@ impl Heap {
         self.bytes > self.threshold
     }
 
-    /// Bytes that are taken.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -200,7 +199,6 @@ impl Heap {
         Ok(table.slots(0).filter(|[_, value]| !value.is_nil()))
     }
 
-    /// The keys of a table.
     pub(crate) fn keys(&self, table: Id) -> Result<impl Iterator<Item = Value>, Exhausted> {
         Ok(self.entries(table)?.map(|[key, _]| key))
     }
@@ -268,17 +266,13 @@ impl Heap {
                 OBJECT_BYTES
             }
             Value::String(_) | Value::Table(_) | Value::Function(_) | Value::Thread(_) => 0,
-            Value::Cell(_)
-            | Value::Nil
-            | Value::False
-            | Value::True
-            | Value::Number(_)
-            | Value::Null => 0,
+            Value::Cell(_) | Value::Nil | Value::Null => 0,
+            Value::False | Value::True | Value::Number(_) => 0,
         }
     }
 }
 
-/// All strings, and the fuel: whoever compares keys needs both.
+/// All strings, and the fuel: comparing keys needs both.
 #[derive(Default, Debug)]
 pub(crate) struct Strings {
     texts: Arena<Text>,
@@ -329,7 +323,6 @@ impl Index<Id> for Strings {
     }
 }
 
-/// Objects of one type.
 #[derive(Default, Debug)]
 pub(crate) struct Arena<T> {
     slots: Vec<T>,

@@ -46,7 +46,6 @@ impl<'s> Lexer<'s> {
         Ok(std::mem::replace(&mut self.token, token))
     }
 
-    /// Says what is wrong at the token.
     pub(crate) fn error(&self, text: &str) -> SyntaxError {
         const SHOWN: usize = 80;
         let token = &self.source[self.start..self.end.min(self.start + SHOWN)];

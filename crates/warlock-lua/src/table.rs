@@ -8,12 +8,11 @@ use super::heap::Strings;
 use super::number;
 use super::value::{Id, Value};
 
-/// A table of Lua.
 #[derive(Default, Debug)]
 pub(crate) struct Table {
     /// The key behind its last one has no value in `entries`.
     array: Vec<Value>,
-    /// One whose value is nil keeps its place until room is needed, for whoever traverses.
+    /// An entry whose value is nil keeps its place until room is needed, for traversals.
     entries: Vec<Entry>,
     /// The newest entry of each chain; none while there are few entries.
     chains: Vec<Option<u32>>,
@@ -79,14 +78,13 @@ impl Table {
         if let Some(value) = index_of(key).and_then(|index| self.array.get(index)) {
             return *value;
         }
-        self.place_of(key, strings).map_or(Value::Nil, |place| self.entries[place].value)
+        self.place_of(key, strings).map_or(Value::Nil, |place| self.at(place))
     }
 
     /// The value of the key that is this string.
     pub(crate) fn field(&self, name: &[u8], strings: &Strings) -> Value {
         let is_it = |key| matches!(key, Value::String(id) if *strings[id].bytes == *name);
-        let place = self.search(xxh3_64(name), is_it, strings);
-        place.map_or(Value::Nil, |place| self.entries[place].value)
+        self.search(xxh3_64(name), is_it, strings).map_or(Value::Nil, |place| self.at(place))
     }
 
     /// A key with a value whose successor has none, or 0.

@@ -140,7 +140,7 @@ impl Default for Bytes {
 }
 
 impl Bytes {
-    /// Has these, which are none so far, be the given ones.
+    /// Sets the content of an empty string.
     #[inline]
     fn fill(&mut self, given: &[u8]) {
         match (&mut *self, u32::try_from(given.len())) {

@@ -90,7 +90,7 @@ struct Frame {
 
 #[derive(Default, Debug)]
 pub(crate) struct Coroutine {
-    /// Its own, or while it runs that of who resumed it.
+    /// Its own thread or, while it runs, that of its resumer.
     pub(crate) thread: Thread,
     pub(crate) status: Status,
 }

@@ -68,11 +68,8 @@ impl<'a> Conversion<'a> {
             }
             b's' => {
                 let text = arguments.string(vm, index)?;
-                self.padded(
-                    "",
-                    &text[..text.len().min(self.precision.unwrap_or(usize::MAX))],
-                    false,
-                )
+                let length = text.len().min(self.precision.unwrap_or(usize::MAX));
+                self.padded("", &text[..length], false)
             }
             b'q' => {
                 let text = arguments.string(vm, index)?;

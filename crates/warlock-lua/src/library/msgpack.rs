@@ -80,12 +80,11 @@ fn write_length(length: usize, (short, limit): (u8, u8), long: u8, out: &mut Vec
 
 fn write_table(vm: &Vm<'_>, table: Id, depth: usize, out: &mut Vec<u8>) -> Result<(), Fault> {
     let array = vm.heap.as_array(table)?;
-    if let Some((length, count)) =
-        array.filter(|(last, count)| last.unsigned_abs() == *count as u64)
-    {
+    let dense = array.filter(|(last, count)| last.unsigned_abs() == *count as u64);
+    if let Some((length, count)) = dense {
         write_length(count, (0x90, 16), 0xdc, out);
-        return (1..=length)
-            .try_for_each(|it| write(vm, vm.heap.get(table, integer(it)), depth, out));
+        let mut keys = (1..=length).map(integer);
+        return keys.try_for_each(|key| write(vm, vm.heap.get(table, key), depth, out));
     }
     write_length(vm.heap.count(table)?, (0x80, 16), 0xde, out);
     let mut position = 0;
@@ -105,9 +104,8 @@ fn unpack(vm: &mut Vm<'_>, arguments: Arguments, limit: i64, offset: i64) -> Res
     };
     let Some(mut rest) = packed.get(start..) else {
         let length = packed.len();
-        return Err(
-            vm.error(format_args!("Start offset {start} greater than input length {length}."))
-        );
+        let text = format!("Start offset {start} greater than input length {length}.");
+        return Err(vm.error(text));
     };
     let mut values = Vec::new();
     while !rest.is_empty() && (takes_all || values.len() < most) {
@@ -117,11 +115,8 @@ fn unpack(vm: &mut Vm<'_>, arguments: Arguments, limit: i64, offset: i64) -> Res
         values.push(read(vm, &mut rest, 0)?);
     }
     if !takes_all {
-        vm.push(if rest.is_empty() {
-            integer(-1)
-        } else {
-            Value::count(packed.len() - rest.len())
-        });
+        let next = packed.len() - rest.len();
+        vm.push(if rest.is_empty() { integer(-1) } else { Value::count(next) });
     }
     vm.give_all(values)
 }

@@ -47,9 +47,8 @@ impl<'a> Format<'a> {
                 }
             };
             if letter != b'c' && size > 32 {
-                return Err(
-                    vm.error(format_args!("integral size {size} is larger than limit of 32"))
-                );
+                let text = format!("integral size {size} is larger than limit of 32");
+                return Err(vm.error(text));
             }
             let alignment = if letter == b'c' { 1 } else { size.clamp(1, self.alignment) };
             let padding = offset.next_multiple_of(alignment) - offset;

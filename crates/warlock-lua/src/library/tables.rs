@@ -34,9 +34,8 @@ fn concat(vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
         let value = vm.heap.get(table, integer(index));
         let Some(text) = vm.heap.coerced(value) else {
             let kind = value.type_name();
-            return Err(vm.error(format_args!(
-                "invalid value ({kind}) at index {index} in table for 'concat'"
-            )));
+            let text = format!("invalid value ({kind}) at index {index} in table for 'concat'");
+            return Err(vm.error(text));
         };
         vm.extend(&mut out, &text)?;
         vm.extend(&mut out, if index < last { &between } else { &[] })?;

@@ -44,9 +44,8 @@ impl Vm<'_> {
             (_, Value::Nil) => "table index is nil",
             (_, Value::Number(number)) if number.is_nan() => "table index is NaN",
             _ => {
-                return Ok(self
-                    .heap
-                    .change(table, |table, strings| table.set(key, to, strings))?);
+                let changed = self.heap.change(table, |table, strings| table.set(key, to, strings));
+                return Ok(changed?);
             }
         };
         Err(self.error_at(0, refusal.as_bytes()))

@@ -9,7 +9,6 @@ use crate::Error;
 use crate::format::{CHECKSUM, LENGTH_32, LENGTH_64};
 use crate::limits::{LZF_EXPANSION_MAX, STRING_LENGTH_MAX};
 
-/// The unread bytes.
 pub(super) struct Input<'a> {
     bytes: &'a mut dyn BufRead,
     mode: Mode<'a>,

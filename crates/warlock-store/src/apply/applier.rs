@@ -31,6 +31,9 @@ use crate::log::entry::{Entries, Head, Kind, User};
 use crate::snapshot::write_back::WriteBack;
 
 /// Applies batches. There is exactly one for each state; readers may run beside it.
+///
+/// The methods that apply an entry or [end a batch](Self::end_batch) panic unless a batch [has
+/// begun](Self::begin_batch) (P5).
 #[derive(Debug)]
 pub struct Applier {
     keyspace: Keyspace,
@@ -157,9 +160,7 @@ impl Applier {
 
     /// Sends the first of these entries to the backing Redis, as many as it can execute together.
     /// Each part comes with whether a client waits for its replies. They must be applied next.
-    ///
-    /// # Panics
-    /// Outside a batch, or unless it [may](Self::may_send_ahead).
+    /// Panics unless it [may](Self::may_send_ahead).
     pub fn send_ahead<'e>(&mut self, parts: impl Iterator<Item = (Entries<'e>, bool)>) {
         assert!(self.batch.is_some(), "{IN_BATCH}");
         self.executor.send_ahead(&mut self.keyspace.scope(0), parts, None);
@@ -167,20 +168,14 @@ impl Applier {
 
     /// Prefetches the keys of the next [`LOOKED_AHEAD`](crate::limits::LOOKED_AHEAD) `commands`.
     pub fn look_ahead(&self, commands: &Entries<'_>) {
-        prefetch::commands(
-            &self.keyspace.shared,
-            Some(&self.keyspace.state.touched),
-            commands.first_words(),
-        );
+        let Keyspace { shared, state } = &self.keyspace;
+        prefetch::commands(shared, Some(&state.touched), commands.first_words());
     }
 
     /// Executes one entry at the log time of the batch, and then the commands of those who waited
     /// for what it brings. It writes exactly one reply, unless its caller is blocked: that gets an
     /// [`Event::Woken`] later. A command that does not exist, or that only the front end knows,
     /// gets an error.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
     pub fn apply(&mut self, head: Head, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
         self.execute(head, request, reply);
         self.serve_blocked();
@@ -188,9 +183,6 @@ impl Applier {
 
     /// Like [`apply`](Self::apply), but scripts draw on `fuel`. If that is not enough, it returns
     /// `false`: nothing has happened, and the entry is still to be applied.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
     #[must_use]
     pub fn try_apply(
         &mut self,
@@ -258,8 +250,7 @@ impl Applier {
         blocked::serve(&mut self.keyspace, &mut self.executor);
     }
 
-    /// The directive with these words; [`Directive::Nothing`] if the feature version in force has
-    /// no such directive.
+    /// Parses a directive. One that the feature version in force lacks is [`Directive::Nothing`].
     #[must_use]
     pub fn directive<'a>(&self, request: &Request<'a>) -> Directive<'a> {
         match Version(self.keyspace.shared.version()).has_directive(request.name()) {
@@ -288,33 +279,21 @@ impl Applier {
     }
 
     /// Stores a part of a long command under a name that no other part has.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
     pub fn keep_part(&mut self, name: &[u8], part: &[u8]) {
         parts::keep(&mut self.scope(PARTS), name, part);
     }
 
     /// Removes the parts with these names and concatenates them; `None` if one has expired.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
     pub fn take_parts<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
         parts::take(&mut self.scope(PARTS), names)
     }
 
     /// Whether the node with this id may discard its state: no other node has just done so.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
     pub fn allow_reset(&mut self, node: &[u8]) -> bool {
         parts::allow_reset(&mut self.scope(PARTS), node)
     }
 
     /// Applies a [`Directive::Limit`] with this content.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
     pub fn limit_memory(&mut self, bytes: &[u8]) {
         assert!(self.batch.is_some(), "{IN_BATCH}");
         let exists = self.setting_exists();
@@ -339,9 +318,6 @@ impl Applier {
     }
 
     /// Ends the batch: from here on its slot counts as applied.
-    ///
-    /// # Panics
-    /// P5: outside a batch.
     pub fn end_batch(&mut self) {
         let Batch { slot, seed, commands } = self.batch.expect("P5: a batch ends that began");
         self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands);
@@ -373,11 +349,8 @@ impl Applier {
     /// The seed of the key hash. It is secret, and equal on all replicas because the order of
     /// `SCAN` depends on it.
     fn hash_seed(&self, first: u64) -> u64 {
-        let own = if mutant!(HashOrderOfNode) {
-            Arc::as_ptr(&self.keyspace.shared).addr() as u64
-        } else {
-            0
-        };
+        let address = Arc::as_ptr(&self.keyspace.shared).addr() as u64;
+        let own = if mutant!(HashOrderOfNode) { address } else { 0 };
         (first ^ own).max(1)
     }
 

@@ -29,10 +29,8 @@ pub enum Backend {
     Redis(Arc<RedisBackend>),
 }
 
-/// Makes an empty state: the half that writes it and the half that reads it. All replicas of a
-/// cluster have the same number of shards: a power of two, from 1 to 65536; usually [`SHARDS`].
-///
-/// [`SHARDS`]: crate::base::limits::SHARDS
+/// Creates an empty state with its applier and its reader. All replicas of a cluster have the same
+/// number of shards, usually [`SHARDS`](crate::base::limits::SHARDS).
 ///
 /// # Panics
 /// If the number of shards is not a power of two up to 65536.

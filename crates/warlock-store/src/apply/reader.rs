@@ -156,8 +156,7 @@ impl Reader {
         self.shared.long_reads.try_write().map(ShortReads)
     }
 
-    /// Gets the memory that the first of these reads will need on its way to the processor. Each is
-    /// its name, a key, and the word behind that.
+    /// Prefetches for the first of these reads. Each is its name, its key, and the next word.
     pub fn look_ahead<'k>(&self, db: u8, reads: impl Iterator<Item = [&'k [u8]; 3]>) {
         let reads = reads.map(|[name, key, word]| (db, [name, key, word, &[]]));
         prefetch::commands(&self.shared, None, reads);
@@ -211,8 +210,7 @@ impl Reader {
         loaded.map(|(name, version)| (name.as_str(), *version))
     }
 
-    /// Whether a [`RedisBackend`](crate::RedisBackend) holds the keys: any batch may wait for it
-    /// then.
+    /// Whether a [`RedisBackend`](crate::RedisBackend) holds the keys. Batches may wait for it.
     #[must_use]
     #[inline]
     pub fn has_redis(&self) -> bool {
@@ -243,8 +241,7 @@ impl Reader {
         self.shared.clock().log_time_us
     }
 
-    /// Digest of the state after the last applied slot; to compare it with another replica's, take
-    /// [`checkpoint`](Self::checkpoint).
+    /// The digest of the last [`checkpoint`](Self::checkpoint).
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.checkpoint().digest
@@ -293,8 +290,7 @@ impl Reader {
         self.shared.evicted.load(Ordering::Relaxed)
     }
 
-    /// A hash of a key that nobody outside the cluster can make collide. It is another one before
-    /// the first slot is applied.
+    /// The secret hash of a key, which clients cannot make collide. It changes with the first slot.
     #[must_use]
     pub fn hash(&self, key: &[u8]) -> u64 {
         self.shared.hasher().hash(key)

@@ -18,7 +18,6 @@ impl Deadline {
         Self(if is_date { ms | DATE } else { ms })
     }
 
-    /// The last one by log time.
     pub(crate) const MAX_MS: u64 = DATE - 1;
 
     pub(crate) const fn from_bytes(bytes: [u8; 8]) -> Self {
@@ -72,8 +71,7 @@ impl Clock {
         deadline.ms().saturating_sub(self.shown_us(deadline).div_ceil(MICROSECONDS))
     }
 
-    /// Log time when the date will be so many milliseconds since the Unix epoch, as far as is known
-    /// now.
+    /// The log time of a date, both in milliseconds, as far as it is known now.
     pub(crate) const fn log_ms(self, date_ms: u64) -> u64 {
         date_ms.saturating_add_signed((self.date_ahead_us / MICROSECONDS as i64).saturating_neg())
     }

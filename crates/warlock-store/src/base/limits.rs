@@ -20,43 +20,39 @@ pub(crate) const TABLES: usize = DATABASES + 3;
 /// second.
 pub(crate) const TOUCHED_GROUPS: usize = 8192;
 
-/// Milliseconds after which a part of a command is forgotten: no command takes so long to arrive,
-/// but a node can die in the middle of one.
+/// How long a part of a command is kept, in case its node dies before it has sent the rest.
 pub(crate) const PART_KEPT_MS: u64 = 20 * 60 * 1000;
 
-/// Milliseconds between two nodes that forget their state: until then the second has noticed that
-/// the first one holds nothing any more.
+/// The pause between resets of two nodes, in which the second notices that the first is empty.
 pub const RESETS_APART_MS: u64 = 5000;
 
-/// Shards when nothing else is asked for: enough that readers rarely meet the applier, few enough
-/// that locking all of them takes microseconds.
+/// The usual number of shards: readers rarely meet the applier, and locking all takes microseconds.
 pub const SHARDS: usize = 1024;
 
-/// Commands whose keys are looked up side by side: about as many reads of memory as a processor has
-/// under way at once, and few enough that all is still in the nearest cache when its turn comes.
+/// Commands that are prefetched together: about as many cache misses as a processor overlaps, and
+/// few enough to stay in the L1 cache.
 pub const LOOKED_AHEAD: usize = 16;
 
 /// Bytes of the longest string value. Redis allows 512 MiB, which no client gets there in one
 /// request; with the longest key it has to fit into a chunk of a snapshot.
 pub const STRING_LENGTH_MAX: usize = 128 * 1024 * 1024;
 
-/// The highest position of a bit that a command may name: the last one in the longest string of
-/// Redis. Behind the end of a string there are zeros.
+/// The highest bit offset, as in Redis. Bits after the end of a string are zero.
 pub(crate) const BIT_OFFSET_MAX: usize = u32::MAX as usize;
 
 /// Bytes of the longest reply to a read, unless [`Reader::limit_replies`](crate::Reader) says less.
 pub const REPLY_LENGTH_MAX: usize = 256 * 1024 * 1024;
 
-/// Elements that one step may look at: some seconds of work, for which everything behind it in the
-/// log waits. A few words could ask for hours, or for more memory than there is.
+/// Elements that one step may visit: a few seconds, during which the log waits. Without a limit, a
+/// short command could take hours, or all memory.
 pub const STEP_WORK_MAX: u64 = 8 * 1024 * 1024;
 
 /// The same for a transaction, which need not be one: a second of work, even for one that is
 /// refused in the end and sent again and again.
 pub const TRANSACTION_WORK_MAX: u64 = STEP_WORK_MAX / 4;
 
-/// What a step holds while it works grows with the elements: about a quarter of the memory that the
-/// data may take if it looks at one for so many bytes of that. Transactions need no less.
+/// A step may visit one element for this many bytes of the memory limit, and then holds about a
+/// quarter of that limit. [`TRANSACTION_WORK_MAX`] is always allowed.
 pub(crate) const MEMORY_PER_WORK: u64 = 256;
 
 /// So many bytes that a command copies or reads closely count as an element.
@@ -65,19 +61,17 @@ pub(crate) const ELEMENT_BYTES: u64 = 32;
 /// Bytes by which values grow or shrink in the time that it takes to look at an element.
 pub(crate) const MOVED_BYTES: u64 = 512;
 
-/// Bytes of the longest name of a group of consumers, and of a consumer. Both are kept with each
-/// entry that waits for its confirmation.
+/// Bytes of the name of a consumer group or a consumer. Each pending entry stores both.
 pub const CONSUMER_NAME_MAX: usize = 1024;
 
-/// The work of a reader that holds locks, and is not [long](crate::Reader::keep_short): about a
-/// millisecond.
+/// The work of a read that is not [long](crate::Reader::keep_short): about a millisecond.
 pub(crate) const SHORT_READ: u64 = 5000;
 
 /// Values up to this length, in bytes, are returned by many commands at once.
 pub const SHORT_VALUE: usize = 8 * 1024;
 
-/// Due keys that one batch removes. More of them wait for the next batch, unseen by anybody, so
-/// that a million keys with the same deadline do not stop the log for a second.
+/// Due keys that one batch removes, so that mass expiry does not block the log. The rest stay
+/// invisible until a later batch.
 pub const EXPIRED_PER_BATCH: usize = 1000;
 /// Fields of one hash that are removed at a time when they are due.
 pub const FIELDS_EXPIRED: usize = 100;
@@ -114,8 +108,7 @@ pub const SUBSCRIPTIONS_MAX: u64 = 1_000_000;
 /// may take a hundred times its length in memory.
 pub const PATTERNS_LENGTH_MAX: u64 = 1024 * 1024;
 
-/// Patterns to try, or keys of waiting clients to look at, for one change, from which on a short
-/// command is no short step.
+/// With more patterns or blocked keys than this to check for a change, no step counts as short.
 pub(crate) const CROWD: u64 = 1000;
 
 /// So many places in queues are given up in the time that one key is looked at for a command.
@@ -181,12 +174,10 @@ pub(crate) const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
 /// Bytes at which a chunk of a snapshot is full. A larger entry makes a larger chunk.
 pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;
 
-/// Bytes that a snapshot copies in one step, under the lock of their shard; a larger item alone is
-/// more. The applier may have to wait for one step.
+/// Bytes that a snapshot copies per step, or one larger item. The applier may wait for one step.
 pub const SNAPSHOT_STEP_LENGTH: usize = 128 * 1024;
 
-/// Keys of a segment, on average over a table, at which its segments are split: bounds what one
-/// `SCAN` looks at per page, and what one step of a snapshot sorts.
+/// The average keys per segment at which a table splits. Bounds a `SCAN` page and a snapshot step.
 pub const SEGMENT_KEYS: usize = 800;
 
 /// Commands that a backing Redis is sent at once, and the bytes of their words after which there is

@@ -19,7 +19,7 @@ const MIXED_MAX: usize = 64;
 /// Bytes of the longest stretch that is looked for with vector instructions whatever the text.
 const QUICK_MAX: usize = 32;
 
-/// A pattern that was read.
+/// A parsed pattern.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     head: Stretch,
@@ -68,7 +68,6 @@ impl Pattern {
         }
     }
 
-    /// How often a byte of a text may be looked at.
     pub(crate) const fn tries(&self) -> u64 {
         self.tries
     }
@@ -160,8 +159,7 @@ impl Element {
         }
     }
 
-    /// As [`parse`](Self::parse) for a class without its `[`. One that is not closed ends with the
-    /// pattern.
+    /// Parses a class after its `[`. One that is not closed ends with the pattern.
     fn parse_class(class: &[u8]) -> (Self, &[u8]) {
         let (negated, mut rest) = match class {
             [b'^', rest @ ..] => (true, rest),

@@ -18,8 +18,7 @@ pub(crate) struct Key<'a> {
 
 /// Places keys: equal on all replicas, because seed and number of shards are.
 ///
-/// The seed is a secret of the state machine, and the hash is made for that: whoever chooses keys
-/// and sees cursors cannot find keys that fall into one place.
+/// The seed is secret, so clients that choose keys and see cursors cannot force collisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hasher {
     /// Zero until the first batch brings it.
@@ -63,7 +62,6 @@ impl Default for Order {
 }
 
 impl Order {
-    /// The place of the table of a database.
     pub(crate) fn table(self, db: usize) -> usize {
         match db < DATABASES {
             true => usize::try_from(self.0 >> (PLACE_BITS * db) & PLACE).expect("a few bits"),

@@ -1,5 +1,4 @@
-//! Stores the cluster settings, the memory limit and the feature version in a hidden database, and
-//! loads them from it.
+//! Keeps the cluster settings, the memory limit and the feature version in a hidden database.
 
 use warlock_resp::ReplyWriter;
 

@@ -52,8 +52,7 @@ pub(crate) fn change_redis(scope: &Scope<'_>, mut exchange: Exchange) {
     }
 }
 
-/// Removes the shadow that `next` finds in any database, if that `is_over`; gives its database
-/// and key.
+/// Removes a shadow that `next` finds and that `is_over`. Returns its database and key.
 fn take_shadow(
     scope: &mut Scope<'_>,
     next: impl Fn(&Deadlines) -> Option<(Deadline, u64)>,

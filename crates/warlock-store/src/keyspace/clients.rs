@@ -63,13 +63,11 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// All that a node can have.
     fn all_of(node: u16) -> std::ops::RangeInclusive<Self> {
         let client = |id| Self { node, connection: ConnectionId(id) };
         client(0)..=client(u64::MAX)
     }
 
-    /// The key of an item of this kind about it.
     pub(crate) fn key(self, kind: u8) -> Vec<u8> {
         [&[kind], &self.node.to_le_bytes()[..], &self.connection.0.to_le_bytes()].concat()
     }
@@ -221,7 +219,6 @@ impl Clients {
     }
 }
 
-/// Kinds of items.
 pub(crate) const NODE: u8 = b'N';
 pub(crate) const BLOCKED: u8 = b'P';
 pub(crate) const SUBSCRIPTION: u8 = b'S';

@@ -117,7 +117,7 @@ impl Events {
         self.list.len()
     }
 
-    /// Takes back all but the first so many: what they tell has not happened.
+    /// Discards all events after the first `length`, except dismissals: their step was undone.
     pub(crate) fn take_back_to(&mut self, length: usize) {
         let is_dismissal = |event: &Event| matches!(event, Event::Dismissed { .. });
         let dismissals: Vec<Event> = self.list.drain(length..).filter(is_dismissal).collect();
@@ -129,8 +129,7 @@ impl Events {
     }
 }
 
-/// In the place of a long reply for which there is no room: a command cannot be taken back.
-/// Ordinary errors say that nothing was done, so this is none.
+/// Replaces a long reply that does not fit. It is not an `ERR`, because the command took effect.
 pub const LOST_REPLY: &str = "UNKNOWN the command was executed, but there is no room for its long \
                               reply beside those that wait to be sent (client.memory_max)";
 
@@ -208,7 +207,6 @@ impl Classes {
         })
     }
 
-    /// Whether it has any of these.
     pub(crate) const fn has(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }

@@ -22,9 +22,9 @@ pub(crate) type Place = (usize, u64);
 /// The state that the applier shares with one snapshot.
 #[derive(Debug)]
 pub(crate) struct Image {
-    /// By shard. Each is locked by who holds the lock of the shard itself, so nobody ever waits.
+    /// By shard. Each is locked only under the lock of its shard, so it is never contended.
     parts: Box<[Mutex<Part>]>,
-    /// The stream is finished or was dropped: nobody needs what was any more.
+    /// The stream has finished or was dropped, so old versions are no longer needed.
     closed: AtomicBool,
 }
 
@@ -39,10 +39,7 @@ pub(crate) struct Part {
     pub(crate) taken: Vec<(usize, Holder)>,
 }
 
-/// The old versions of changed keys.
-///
-/// It is unordered, because every change looks into it and a range is read once for hundreds of
-/// keys.
+/// The old versions of changed keys. Unordered, because lookups are far more common than ranges.
 #[derive(Debug, Default)]
 pub(crate) struct Past {
     keys: HashTable<Before>,
@@ -63,7 +60,7 @@ impl Past {
         }
     }
 
-    /// One without keys, which has the memory of this one if that is little.
+    /// An empty set, which reuses this allocation if it is small.
     pub(crate) fn emptied(mut self) -> Self {
         const KEPT: usize = 16;
         if self.keys.capacity() > KEPT {
@@ -73,18 +70,15 @@ impl Past {
         Self { tables: 0, ..self }
     }
 
-    /// Whether this key has changed.
     pub(crate) fn has(&self, place: Place, key: &[u8]) -> bool {
         let is_it = |before: &Before| before.place == place && before.key() == key;
         self.keys.find(spread(place.1), is_it).is_some()
     }
 
-    /// The keys of a range of places.
     pub(crate) fn within(&self, range: Range<Place>) -> impl Iterator<Item = &Before> {
         self.keys.iter().filter(move |before| range.contains(&before.place))
     }
 
-    /// Takes out the keys before a place.
     pub(crate) fn take_before(&mut self, place: Place) -> Vec<Before> {
         let taken = self.keys.extract_if(|before| before.place < place).collect();
         if self.keys.is_empty() {
@@ -94,7 +88,6 @@ impl Past {
     }
 }
 
-/// The old version of a key.
 #[derive(Debug)]
 pub(crate) struct Before {
     pub(crate) place: Place,
@@ -108,7 +101,6 @@ impl Before {
         self.item.key()
     }
 
-    /// The item, if there was one.
     pub(crate) fn item(&self) -> Option<&Item> {
         self.was_there.then_some(&self.item)
     }
@@ -132,13 +124,11 @@ impl Image {
         self.closed.store(true, Ordering::Release);
     }
 
-    /// One shard; to be called by who holds its lock.
     pub(crate) fn part(&self, shard: usize) -> MutexGuard<'_, Part> {
         self.parts[shard].lock()
     }
 
-    /// Keeps what `key` of database `db` is before it changes, unless the stream has passed it or
-    /// it was kept before. The caller has locked `shard` for writing.
+    /// Saves an item that is about to change, if the stream needs it. `shard` is write-locked.
     pub(crate) fn keep(&self, shard: usize, db: usize, key: Key<'_>, item: Option<&Item>) {
         let mut part = self.part(shard);
         let place = (db, key.hash);
@@ -148,8 +138,7 @@ impl Image {
         part.before.keep_first(db, key, item);
     }
 
-    /// Keeps a table of `shard` that was emptied under the shard's lock; gives it back if the
-    /// stream does not need it.
+    /// Saves a table that was emptied under its shard's lock, or returns it if it is not needed.
     pub(crate) fn keep_table(&self, shard: usize, db: usize, table: Holder) -> Option<Holder> {
         let mut part = self.part(shard);
         if self.is_closed() || part.next.0 > db || part.is_taken(db) {

@@ -31,7 +31,6 @@ impl Keyspace {
         Scope::of_writer(&self.shared, db, &mut self.state, 0)
     }
 
-    /// Opens a scope that only reads.
     pub(crate) fn view(&self, db: usize) -> Scope<'_> {
         Scope::of_log(&self.shared, db, &self.state, 0)
     }

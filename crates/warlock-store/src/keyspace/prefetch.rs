@@ -19,9 +19,9 @@ use crate::value::sorted::score_key;
 use crate::value::tree::Descent;
 use crate::value::{Kind, fields, packed};
 
-/// Of fewer keys the waits would not add up to more than the looking ahead costs.
+/// With fewer keys, prefetching costs more than it saves.
 const KEYS_MIN: usize = 4;
-/// What more keys need would push what the first ones need out of the cache.
+/// More keys would evict the first ones from the cache.
 const KEYS_MAX: usize = 1024;
 /// Steps from a table to the place of an item.
 const STEPS: usize = 3;
@@ -37,7 +37,6 @@ struct Lookup<'c> {
     words: [&'c [u8]; 2],
 }
 
-/// Where a key is.
 #[derive(Clone, Copy, Debug, Default)]
 struct Place {
     table: usize,
@@ -45,8 +44,7 @@ struct Place {
     ends: Ends,
 }
 
-/// Looks up what the first [`LOOKED_AHEAD`] of these commands name, each with its database and its
-/// first words. Only the applier has `touched`.
+/// Prefetches for the first [`LOOKED_AHEAD`] commands. Only the applier has `touched`.
 pub(crate) fn commands<'c>(
     shared: &Shared,
     touched: Option<&Touched>,
@@ -113,8 +111,7 @@ pub(crate) fn keys<'c>(shared: &Shared, db: usize, keys: impl Iterator<Item = &'
     }
 }
 
-/// Goes on into large values: to the field or member that a command seems to name and, if it is to
-/// be `applied`, to the old and the new place of that among scores.
+/// Prefetches the named field or member of large values and, for a write, its score positions.
 fn elements<'a>(
     found: impl Iterator<Item = (&'a Item, [&'a [u8]; 2])>,
     hasher: Hasher,

@@ -49,7 +49,6 @@ pub(crate) fn is_listed(db: usize, item: &Item) -> bool {
     item.trees().len() <= item.kind().trees() && (db < DATABASES || record(db, item).is_some())
 }
 
-/// The kind of an item of a hidden database.
 pub(crate) fn record(db: usize, item: &Item) -> Option<&'static str> {
     let key = item.key();
     let matches = |keys| match keys {

@@ -49,7 +49,6 @@ impl Budget {
     }
 }
 
-/// A command's access to the keyspace, while it runs.
 #[derive(Debug)]
 pub(crate) struct Scope<'a> {
     pub(crate) shared: &'a Shared,
@@ -82,7 +81,6 @@ pub(crate) struct Scope<'a> {
     locks: Locks<'a>,
 }
 
-/// Who executes the command.
 #[derive(Debug)]
 enum Role<'a> {
     /// A reader outside the log.
@@ -93,8 +91,7 @@ enum Role<'a> {
 }
 
 impl<'a> Scope<'a> {
-    /// For a reader. `now_us` is what log time would be if a batch were made now.
-    /// The shard `first` is locked at once.
+    /// For a reader. `now_us` is the log time of a batch made now. Locks the shard `first` at once.
     pub(crate) fn of_reader(
         shared: &'a Shared,
         db: usize,
@@ -165,8 +162,7 @@ impl<'a> Scope<'a> {
         if self.is_outside_log() { None } else { Some(self.moment.log) }
     }
 
-    /// Log time in milliseconds, rounded up: what a relative time to live starts from, so that
-    /// no key expires early.
+    /// Log time in milliseconds, rounded up so that no key with a relative TTL expires early.
     pub(crate) const fn now_ms(&self) -> u64 {
         self.moment.log.log_time_us.div_ceil(MICROSECONDS)
     }
@@ -184,7 +180,7 @@ impl<'a> Scope<'a> {
             || (state.is_full() && state.settings.eviction == Policy::None)
     }
 
-    /// How many keys are there.
+    /// The number of keys that have not expired.
     pub(crate) fn keys(&self) -> Outcome<u64> {
         if self.is_outside_log() {
             let keys = self.shared.keys(self.table);
@@ -232,14 +228,13 @@ impl<'a> Scope<'a> {
         Ok(item.map(|item| V::of(item.encoding(), item.value(), hasher).at(log)))
     }
 
-    /// The same for who needs it for longer than it is locked. What is large costs no more.
+    /// Like [`view`](Self::view), for use after the lock is released. Large values are shared.
     pub(crate) fn copy<V: View<'static>>(&mut self, key: Key<'_>) -> Outcome<Option<V>> {
         let (hasher, log) = (self.hasher, self.moment.log);
         let item = self.of_kind(key, V::NEW.kind())?;
         Ok(item.map(|item| V::of(item.encoding(), item.value().into_owned(), hasher).at(log)))
     }
 
-    /// The string that `key` holds, if it is there.
     #[inline]
     pub(crate) fn string(&mut self, key: Key<'_>) -> Outcome<Option<Text<'_>>> {
         self.view(key)
@@ -254,8 +249,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Has a command hold up nobody any more, once it has copies of all that it needs. Nobody but
-    /// the applier changes anything meanwhile.
+    /// Releases the locks of a command that has copied all it needs, unless it has changed keys.
     pub(crate) fn release(&mut self) -> Outcome {
         if !self.is_consistent() {
             return Err(CommandError::Contended(self.first_lock()));
@@ -266,8 +260,8 @@ impl<'a> Scope<'a> {
         Ok(())
     }
 
-    /// Takes into account that the command is about to look at so many elements, or does what costs
-    /// as much. That depends on the state and the words only, so all replicas refuse the same.
+    /// Charges for visiting `amount` elements. The charge depends only on the state and the
+    /// command, so all replicas refuse the same commands.
     pub(crate) fn work(&mut self, amount: u64) -> Outcome {
         self.note_work(amount);
         if self.is_exhausted() && !mutant!(AnyAmountOfWork) {
@@ -277,8 +271,7 @@ impl<'a> Scope<'a> {
         if is_long { self.take_long() } else { Ok(()) }
     }
 
-    /// The same for elements that are about to be copied, of which `each` costs so much unless it
-    /// is long. It goes through no more of them than the step may work on.
+    /// Charges `each` for every element, or more for a long one. Stops when the budget is used up.
     pub(crate) fn work_on<'e>(
         &mut self,
         mut elements: impl Iterator<Item = &'e [u8]>,
@@ -293,7 +286,7 @@ impl<'a> Scope<'a> {
         if is_announced { Ok(()) } else { Err(CommandError::Long) }
     }
 
-    /// The same for what has a limit of its own: only those behind it are refused.
+    /// Charges for work that has its own limit. Only later work is refused.
     pub(crate) const fn note_work(&mut self, amount: u64) {
         self.budget.spent = self.budget.spent.saturating_add(amount);
     }
@@ -320,7 +313,6 @@ impl<'a> Scope<'a> {
         u64::try_from(product >> u64::BITS).expect("the upper half")
     }
 
-    /// Goes on in another database.
     pub(crate) fn select(&mut self, db: usize) {
         (self.db, self.table) = (db, self.order.table(db));
         self.touched |= 1 << self.table;
@@ -353,7 +345,6 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The deadline of `key`, if it is there and has one.
     pub(crate) fn deadline(&mut self, key: Key<'_>) -> Outcome<Option<Deadline>> {
         Ok(self.get(key)?.and_then(Item::deadline))
     }
@@ -365,8 +356,7 @@ impl<'a> Scope<'a> {
         (0..self.shared.shards()).try_for_each(|shard| self.lock(shard).map(|_| ()))
     }
 
-    /// All keys, there or due, in the order of their bytes, if the backend has them so. None comes
-    /// or goes for the rest of the command.
+    /// The ordered index of all keys, due ones included, if the backend has one. It stays locked.
     pub(crate) fn index(&mut self) -> Outcome<Option<Tree>> {
         if !self.shared.has_index {
             return Ok(None);
@@ -467,8 +457,7 @@ impl Drop for Scope<'_> {
     }
 }
 
-/// The shards that a command has touched, in ascending order. Most touch one, and
-/// perhaps that of an index; those on locks touch four.
+/// The locked shards, in ascending order. Most commands lock one or two, lock commands four.
 type Locks<'a> = SmallVec<[(usize, Guard<'a>); 4]>;
 
 const WRITER: &str = "only the applier changes keys, in commands that may";

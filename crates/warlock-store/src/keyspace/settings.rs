@@ -32,8 +32,7 @@ impl Settings {
         Ok(())
     }
 
-    /// What [`Directive::Configure`](crate::Directive) says to have those with these names be as
-    /// they are here.
+    /// Encodes the settings with these names for [`Directive::Configure`](crate::Directive).
     pub fn encode<'n>(self, names: impl Iterator<Item = &'n str>) -> Vec<u8> {
         names.flat_map(|name| format!("{name}\n{}\n", self.get(name)).into_bytes()).collect()
     }

@@ -156,12 +156,10 @@ impl Shared {
         self.shards[shard].try_read()
     }
 
-    /// Bytes of the longest reply to a read.
     pub(crate) fn reply_max(&self) -> usize {
         self.reply_max.load(Ordering::Relaxed)
     }
 
-    /// The feature version in force.
     #[inline]
     pub(crate) fn version(&self) -> u32 {
         self.version.load(Ordering::Acquire)
@@ -175,7 +173,7 @@ impl Shared {
         self.work_max.load(Ordering::Relaxed)
     }
 
-    /// Has steps do no more than fits beside data of so many bytes.
+    /// Limits the work of a step to what fits beside `memory_max` bytes of data.
     pub(crate) fn limit_work(&self, memory_max: Option<u64>) {
         let fitting = memory_max.unwrap_or(u64::MAX) / MEMORY_PER_WORK;
         self.work_max.store(fitting.clamp(TRANSACTION_WORK_MAX, STEP_WORK_MAX), Ordering::Relaxed);

@@ -22,7 +22,6 @@ use crate::value::item::Item;
 pub(crate) struct State {
     pub(crate) stats: KeyspaceStats,
     pub(crate) order: Order,
-    /// When keys were touched last.
     pub(crate) touched: Touched,
     /// The slot of the current batch.
     pub(crate) slot: u64,
@@ -33,20 +32,17 @@ pub(crate) struct State {
     /// Nodes reject commands that need space. They cannot see those in scripts, so the state must.
     pub(crate) lacks_room: bool,
     pub(crate) settings: Settings,
-    /// Blocked and subscribed clients.
     pub(crate) clients: Clients,
     /// The client that sent the current entry, if the entry names it.
     pub(crate) caller: Option<Caller>,
     /// The connection of this node whose command is executed, if its entry names it.
     pub(crate) author: Option<ConnectionId>,
-    /// Events for the clients of this node that the host has not taken yet.
     pub(crate) events: Events,
     /// The snapshot under way.
     pub(crate) image: Option<Arc<Image>>,
     /// The number of snapshots so far, including that one.
     pub(crate) images: u64,
-    /// By how much values have grown since the last write-back, or how large new ones are, in
-    /// bytes.
+    /// Bytes that values have grown or added since the last write-back.
     pub(crate) grown_bytes: u64,
     /// How to take back what the running transaction has done.
     pub(crate) undo: Option<Undo>,
@@ -84,8 +80,7 @@ pub(crate) struct Flushed {
     pub(crate) db_stats: DatabaseStats,
 }
 
-/// Data that was removed as a whole. Dropping it frees every item, so do that on a background
-/// thread.
+/// Data that was removed as a whole. Drop it on a background thread: that frees every item.
 #[derive(Debug, Default)]
 pub struct Replaced {
     pub(crate) tables: Vec<Holder>,
@@ -107,20 +102,18 @@ impl State {
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= most)
     }
 
-    /// Whether the data takes far more memory than it may. Who sends a command refuses it at the
-    /// limit; this is for those that were on their way, of which each may add a lot.
+    /// Whether the data is far beyond its limit, which commands in flight can cause.
     pub(crate) fn is_overfull(&self) -> bool {
         let limit = |most: u64| most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE));
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= limit(most))
     }
 
-    /// Whether anybody needs to know what keys were.
+    /// Whether a snapshot or a transaction needs the old versions of keys.
     pub(crate) const fn keeps(&self) -> bool {
         self.image.is_some() || self.undo.is_some()
     }
 
-    /// Lets the transaction and the snapshot under way keep what `key` is, which is about to
-    /// change. The caller has locked `shard` for writing.
+    /// Saves an item that is about to change, for undo and snapshots. `shard` is write-locked.
     pub(crate) fn keep(&mut self, shard: usize, db: usize, key: Key<'_>, item: Option<&Item>) {
         match &mut self.undo {
             Some(undo) if undo.has_flushed(db) => return,

@@ -18,7 +18,6 @@ pub(crate) struct KeyspaceStats {
     pub(crate) used_bytes: u64,
 }
 
-/// The statistics of one database.
 #[derive(Debug, Default)]
 pub(crate) struct DatabaseStats {
     pub(crate) keys: u64,
@@ -34,12 +33,10 @@ pub(crate) struct DatabaseStats {
     used_bytes: u64,
 }
 
-/// Deadline and hash of each volatile key. Keys that share both share one element;
-/// [`Table::find_hash`] finds them all.
+/// Deadline and hash of each volatile key. [`Table::find_hash`] finds keys that share both.
 #[derive(Debug, Default)]
 pub(crate) struct Deadlines {
-    /// First of keys that may be evicted, then of pinned ones; of each what goes by log time, and
-    /// what goes by the date.
+    /// Indexed by whether the key is pinned, then by whether the deadline is a date.
     sets: [[BTreeSet<(Deadline, u64)>; 2]; 2],
 }
 
@@ -50,7 +47,6 @@ impl Deadlines {
         firsts.min_by_key(|(deadline, _)| clock.due_us(*deadline)).copied()
     }
 
-    /// How many are due.
     pub(crate) fn due(&self, clock: Clock) -> usize {
         let due = |of_clock: &BTreeSet<(Deadline, u64)>| {
             of_clock.iter().take_while(|(deadline, _)| clock.is_due(*deadline)).count()
@@ -89,7 +85,6 @@ impl FromIterator<Volatile> for Deadlines {
     }
 }
 
-/// What one item contributes to the statistics.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contribution {
     pub(crate) digest: u64,
@@ -146,7 +141,6 @@ impl DatabaseStats {
 }
 
 impl KeyspaceStats {
-    /// The accounts of all databases.
     pub(crate) fn of(databases: [DatabaseStats; TABLES]) -> Self {
         let used_bytes = databases.iter().map(|db_stats| db_stats.used_bytes).sum();
         Self { databases, used_bytes }
@@ -213,7 +207,6 @@ impl KeyspaceStats {
         digests.fold(0, u64::wrapping_add)
     }
 
-    /// Number of keys in all databases.
     pub(crate) fn keys(&self) -> u64 {
         self.databases.iter().map(|db_stats| db_stats.keys).sum()
     }

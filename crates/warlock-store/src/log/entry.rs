@@ -155,7 +155,6 @@ impl<'a> Entries<'a> {
         self.rest.is_empty()
     }
 
-    /// The bytes of what is left.
     pub(crate) const fn rest(&self) -> &'a [u8] {
         self.rest
     }

@@ -88,8 +88,7 @@ pub struct Audit(Restore);
 pub struct Contents {
     /// The state that it restores.
     pub checkpoint: Checkpoint,
-    /// Keys in all databases; `None` if they are in the data of a backing Redis, which is not
-    /// looked into.
+    /// Keys in all databases; `None` if they are in the opaque data of a backing Redis.
     pub keys: Option<u64>,
 }
 
@@ -196,8 +195,7 @@ impl Restore {
         Ok(())
     }
 
-    /// Takes in the items of a chunk, as many at a time as follow each other in one table: a
-    /// stream gives them in that order.
+    /// Adds the items of a chunk, one table at a time: a stream writes them in that order.
     fn items(&self, hasher: Hasher, body: &[u8]) -> Result<(), RestoreError> {
         let mut spill = self.spill.as_ref().map(Mutex::lock);
         let records = self.small_items(hasher, body, spill.as_deref_mut())?;
@@ -263,7 +261,6 @@ impl Restore {
         Ok(records)
     }
 
-    /// Takes in elements of a large value.
     fn elements(&self, record: &[u8], spill: Option<&mut Spill>) -> Result<(), RestoreError> {
         let cut = Malformed("cut elements");
         let (number, rest) = record.split_first_chunk().ok_or(cut.clone())?;
@@ -282,10 +279,7 @@ impl Restore {
         }
         spill.map_or(Ok(()), |spill| spill.store(&mut leaves))?;
         let leaves = if self.keeps_items { leaves } else { leaves.hollowed() };
-        match self.progress.lock().elements.insert(place, leaves) {
-            Some(_) => Err(Malformed("elements twice")),
-            None => Ok(()),
-        }
+        once(self.progress.lock().elements.insert(place, leaves), "elements twice")
     }
 
     /// Takes in a large item, whose elements may come before or after it.
@@ -298,22 +292,16 @@ impl Restore {
         Ok(())
     }
 
-    /// Takes in a part of the data of a backing Redis.
     fn rdb(&self, body: &[u8]) -> Result<(), RestoreError> {
         let (start, part) = body.split_first_chunk().ok_or(Malformed("cut part of an RDB"))?;
         let part = (part.len() as u64, if self.keeps_items { part.to_vec() } else { Vec::new() });
-        match self.progress.lock().rdb.insert(u64::from_le_bytes(*start), part) {
-            Some(_) => Err(Malformed("a part of an RDB twice")),
-            None => Ok(()),
-        }
+        let start = u64::from_le_bytes(*start);
+        once(self.progress.lock().rdb.insert(start, part), "a part of an RDB twice")
     }
 
     fn end(&self, body: &[u8]) -> Result<(), RestoreError> {
         let count = body.try_into().map_err(|_| Malformed("a last chunk of another length"))?;
-        match self.progress.lock().announced.replace(u64::from_le_bytes(count)) {
-            Some(_) => Err(Malformed("two last chunks")),
-            None => Ok(()),
-        }
+        once(self.progress.lock().announced.replace(u64::from_le_bytes(count)), "two last chunks")
     }
 }
 
@@ -367,12 +355,16 @@ fn make_room(bytes: usize) {
 /// Longer chunks are of one long value, which has memory of its own.
 const ROOM_MAX: usize = 256 * 1024;
 
-/// One item of a chunk.
 #[derive(Debug)]
 struct Record<'a> {
     db: usize,
     hash: u64,
     bytes: &'a [u8],
+}
+
+/// Fails if something has replaced an `earlier` one of its kind.
+fn once<T>(earlier: Option<T>, fault: &'static str) -> Result<(), RestoreError> {
+    earlier.map_or(Ok(()), |_| Err(Malformed(fault)))
 }
 
 fn database(number: u8) -> Result<usize, RestoreError> {

@@ -41,8 +41,7 @@ use crate::value::tree::Sequence;
 /// The result of one step of a [`SnapshotStream`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum SnapshotStep {
-    /// The next chunk, about [`SNAPSHOT_CHUNK_LENGTH`] long; longer if it is the single item of
-    /// a larger value.
+    /// The next chunk: about [`SNAPSHOT_CHUNK_LENGTH`] bytes, or one longer item.
     Chunk(Vec<u8>),
     /// Something was done, but no chunk is full yet.
     More,
@@ -54,10 +53,7 @@ pub enum SnapshotStep {
     Failed(String),
 }
 
-/// The chunks of one snapshot. Independent of the applier; may be read on another thread.
-///
-/// Dropping it early abandons the snapshot, which then lacks its last chunk and cannot be
-/// restored.
+/// The chunks of one snapshot, readable on any thread. Dropping it abandons the snapshot.
 #[derive(Debug)]
 pub struct SnapshotStream {
     shared: Arc<Shared>,
@@ -135,7 +131,9 @@ impl SnapshotStream {
     /// Does a little: holds no lock for longer than it takes to copy a few hundred items.
     pub fn step(&mut self) -> SnapshotStep {
         if let Some(header) = self.header.take() {
-            return SnapshotStep::Chunk(encode_header(&header));
+            let header = wincode::serialize(&header).expect("every header has an encoding");
+            let version = SNAPSHOT_VERSION.to_le_bytes();
+            return SnapshotStep::Chunk([&[HEADER][..], &version, &header].concat());
         }
         if let Some((saving, given)) = &mut self.rdb {
             let mut chunk = [&[RDB][..], &given.to_le_bytes()].concat();
@@ -143,9 +141,8 @@ impl SnapshotStream {
                 Ok(0) => self.rdb = None,
                 Ok(length) => *given += length as u64,
                 Err(error) => {
-                    return SnapshotStep::Failed(format!(
-                        "the backing Redis cannot save its data: {error}"
-                    ));
+                    let reason = format!("the backing Redis cannot save its data: {error}");
+                    return SnapshotStep::Failed(reason);
                 }
             }
             return SnapshotStep::Chunk(chunk);
@@ -174,19 +171,7 @@ impl SnapshotStream {
         SnapshotStep::Chunk([&[END][..], &self.given.0.to_le_bytes()].concat())
     }
 
-    /// The next chunk; `None` after the last.
-    pub fn next_chunk(&mut self) -> Option<Vec<u8>> {
-        loop {
-            match self.step() {
-                SnapshotStep::Chunk(chunk) => return Some(chunk),
-                SnapshotStep::More => {}
-                SnapshotStep::End | SnapshotStep::Inexact | SnapshotStep::Failed(_) => return None,
-            }
-        }
-    }
-
-    /// Gives items that the walk has taken until it is enough for one step: whoever takes a
-    /// snapshot rests after each, for longer than a few elements take.
+    /// Writes one step's worth of waiting items. The caller pauses after each step.
     fn give_some(&mut self) {
         let mut bytes = 0;
         while bytes < SNAPSHOT_STEP_LENGTH / 4 {
@@ -258,7 +243,7 @@ impl SnapshotStream {
         let emptied = part.pass_taken();
         drop(part);
         drop(shard);
-        // Nobody needs to wait until this is freed.
+        // Freed outside the locks.
         drop((passed, emptied));
         bytes
     }
@@ -267,8 +252,7 @@ impl SnapshotStream {
 /// Shards that one step goes through at most, if they hold little.
 const SHARDS_PER_STEP: usize = 64;
 
-/// The items of a range of places, those that changed as they were before; in the order of hash
-/// and key.
+/// The items of a range as the snapshot must see them, ordered by hash and key.
 fn as_they_were<'a>(
     mut items: Vec<(u64, Cow<'a, Item>)>,
     part: &'a Part,
@@ -290,7 +274,13 @@ impl Iterator for SnapshotStream {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
-        self.next_chunk()
+        loop {
+            match self.step() {
+                SnapshotStep::Chunk(chunk) => return Some(chunk),
+                SnapshotStep::More => {}
+                SnapshotStep::End | SnapshotStep::Inexact | SnapshotStep::Failed(_) => return None,
+            }
+        }
     }
 }
 
@@ -363,7 +353,6 @@ impl Chunks {
         Self { full: VecDeque::new(), open: Vec::new(), capacity }
     }
 
-    /// Adds a record that consists of these parts.
     fn push(&mut self, kind: u8, parts: &[&[u8]]) {
         let length: usize = parts.iter().map(|part| part.len()).sum();
         if !self.open.is_empty() && self.open.len() + RECORD_HEADER + length > SNAPSHOT_CHUNK_LENGTH
@@ -383,11 +372,6 @@ impl Chunks {
     fn take_open(&mut self) -> Option<Vec<u8>> {
         (!self.open.is_empty()).then(|| std::mem::take(&mut self.open))
     }
-}
-
-fn encode_header(header: &Header) -> Vec<u8> {
-    let header = wincode::serialize(header).expect("every header has an encoding");
-    [&[HEADER][..], &SNAPSHOT_VERSION.to_le_bytes(), &header].concat()
 }
 
 pub(crate) const HEADER: u8 = b'H';

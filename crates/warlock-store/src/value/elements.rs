@@ -7,7 +7,6 @@ use super::tree::{Iter, Leaves, Sequence, Tree, backwards};
 use super::{Value, packed};
 use crate::base::limits::ELEMENT_BYTES;
 
-/// Elements in their order.
 #[derive(Clone, Debug)]
 pub(crate) enum Elements<'a> {
     Packed(Cow<'a, [u8]>),
@@ -62,7 +61,7 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// What it costs to put all of them together anew, in short elements.
+    /// The cost of rebuilding all elements, in short elements.
     pub(crate) fn rebuilding(&self) -> u64 {
         self.len() + self.bytes() / ELEMENT_BYTES
     }
@@ -71,7 +70,6 @@ impl<'a> Elements<'a> {
         self.iter_from(index).next()
     }
 
-    /// All elements from `index` on.
     pub(crate) fn iter_from(&self, index: u64) -> ElementsIter<'_> {
         match self {
             Self::Packed(packed) => ElementsIter::Packed(&packed[packed::offset(packed, index)..]),
@@ -84,8 +82,7 @@ impl<'a> Elements<'a> {
         backwards(index, |start| self.iter_from(start))
     }
 
-    /// How many elements `is_before` holds of, if it does of none behind the first of which it does
-    /// not.
+    /// The number of leading elements for which `is_before` holds, as in a slice.
     pub(crate) fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> u64 {
         match self {
             Self::Packed(packed) => {
@@ -103,8 +100,7 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// As [`partition_point`](Self::partition_point); if the condition comes and goes, it finds a
-    /// place that depends on nothing but the elements.
+    /// A binary search whose result does not depend on the tree's shape, even if unsorted.
     pub(crate) fn search(&self, is_before: impl Fn(&[u8]) -> bool) -> u64 {
         let (mut start, mut end) = (0, self.len());
         while start < end {
@@ -215,7 +211,7 @@ impl<'a> Elements<'a> {
 
 /// Bytes of elements that are packed: a change copies them all.
 pub(crate) const PACKED_MAX: usize = 1024;
-/// To remove more than one element in so many costs more than to put the others together anew.
+/// Removing more than this fraction (1/n) of the elements costs more than rebuilding.
 const REBUILT_SHARE: u64 = 32;
 
 #[derive(Clone, Debug)]

@@ -1,9 +1,7 @@
 //! What hashes and sets are made of: fields, each with a value or with none.
 //!
-//! Few short ones are packed one behind the other, in the order in which they came. Once they are
-//! too long together, they go into a tree, in the order of a keyed hash, and stay there: so whoever
-//! walks through them needs no more than a hash to go on, and nobody can choose fields that fall
-//! into one place.
+//! A few short fields are packed in insertion order. Beyond that they move permanently into a tree,
+//! ordered by a keyed hash: a hash then suffices as a cursor, and clients cannot force collisions.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -19,7 +17,6 @@ use crate::base::placement::Hasher;
 /// Bytes of the hash in front of a field.
 const HASH: usize = 4;
 
-/// The fields of a hash, or the members of a set.
 #[derive(Clone, Debug)]
 pub(crate) struct Fields<'a> {
     elements: Elements<'a>,
@@ -114,12 +111,10 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// What places the fields.
     pub(crate) const fn hasher(&self) -> Hasher {
         self.hasher
     }
 
-    /// The hash by which a field is placed.
     pub(crate) fn hash(&self, field: &[u8]) -> u32 {
         hash(field, self.hasher)
     }
@@ -173,14 +168,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Puts them into a tree if they are packed.
     pub(crate) fn unpack(&mut self) {
         if self.is_packed() {
             self.elements = in_tree(self.iter_from(0), self.hasher);
         }
     }
 
-    /// Elements of a field while it is packed.
     const fn width(&self) -> u64 {
         if self.has_values { 2 } else { 1 }
     }

@@ -37,8 +37,7 @@ pub(crate) struct Large {
     /// As a small item would be with this key, encoding and deadline, and an empty value.
     head: SmallVec<[u8; HEAD_INLINE]>,
     pub(crate) trees: SmallVec<[Tree; TREES_INLINE]>,
-    /// The last image that needs no more word of its changes, by number: to ask costs as much as a
-    /// change. No part of the state.
+    /// The last snapshot known to have the old version. Saves a lookup; not part of the state.
     kept_for: u64,
 }
 
@@ -86,7 +85,6 @@ impl Stub {
 const _: () = assert!(size_of::<Item>() == 2 * size_of::<usize>());
 
 impl Item {
-    /// The item with this key and all that belongs to it.
     pub(crate) fn new(
         key: &[u8],
         encoding: Encoding,
@@ -103,7 +101,6 @@ impl Item {
         }
     }
 
-    /// An item with this key and nothing else.
     pub(crate) fn named(key: &[u8]) -> Self {
         Self::Small(packed(key, Encoding::String, NOTHING, None))
     }
@@ -133,8 +130,7 @@ impl Item {
         *flags = if is_pinned { *flags | PINNED } else { *flags & !PINNED };
     }
 
-    /// Whether one element of its value may have more than [`SHORT_VALUE`] bytes and a kilobyte, or
-    /// all of a string.
+    /// Whether a string, or one element above a kilobyte, may exceed [`SHORT_VALUE`] bytes.
     pub(crate) fn is_long(&self) -> bool {
         self.value().long_bytes() > SHORT_VALUE as u64
     }
@@ -177,7 +173,7 @@ impl Item {
         }
     }
 
-    /// Whether all fields of a hash are due, so that it is there for nobody.
+    /// Whether all fields of a hash are due, so that the key is absent.
     pub(crate) fn is_over(&self, log: Clock) -> bool {
         match self {
             Self::Large(large) if self.kind() == Kind::Hash => hash::is_over(&large.trees, log),
@@ -185,7 +181,7 @@ impl Item {
         }
     }
 
-    /// Whether it is there for nobody any more when the log shows this time.
+    /// Whether the key has expired at this time.
     pub(crate) fn is_due(&self, log: Clock) -> bool {
         self.deadline().is_some_and(|deadline| log.is_due(deadline)) || self.is_over(log)
     }
@@ -198,8 +194,7 @@ impl Item {
         }
     }
 
-    /// Writes a small value of the same encoding and deadline over the old one if both need the
-    /// same space, and says whether it did.
+    /// Overwrites a small value in place if encoding and size are equal. Returns whether it did.
     pub(crate) fn overwrite(
         &mut self,
         encoding: Encoding,
@@ -223,8 +218,7 @@ impl Item {
         Value::Packed(Cow::Owned(Vec::with_capacity(trailer_length(0) + key.len())))
     }
 
-    /// Takes the value out, to be changed and [put back](Self::set_value). Until then this is no
-    /// item.
+    /// Takes the value out. The item is invalid until the value is [put back](Self::set_value).
     pub(crate) fn take_value(&mut self) -> Value<'static> {
         match self {
             // Its memory goes with it, and comes back.
@@ -286,12 +280,10 @@ impl Item {
         item
     }
 
-    /// Those of its value, if that is large.
     pub(crate) fn trees(&self) -> &[Tree] {
         if let Self::Large(large) = self { &large.trees } else { &[] }
     }
 
-    /// The same item under another key.
     pub(crate) fn renamed(mut self, key: &[u8]) -> Self {
         let (encoding, deadline, is_pinned) = (self.encoding(), self.deadline(), self.is_pinned());
         match &mut self {
@@ -334,8 +326,7 @@ impl Item {
         digest_in(db, contents)
     }
 
-    /// Gets it on its way from memory, one place further with each `depth`. Says whether there is
-    /// more to get.
+    /// Prefetches one more pointer with each `depth`. Returns whether there is more to fetch.
     pub(crate) fn prefetch(&self, depth: usize, ends: Ends) -> bool {
         let Self::Large(large) = self else {
             prefetch::all(self.head());
@@ -482,8 +473,7 @@ const WHOLE: &str = "an item has all its parts";
 /// Allocators note something with each block, and round it.
 const BLOCK_HEADER: usize = 8;
 const BLOCK_UNIT: usize = 16;
-/// Bytes of a place in the tables of keys, and of one in those of deadlines, as full as they are on
-/// average.
+/// Bytes of an entry in the table of keys and in that of deadlines, at their average load.
 const PLACE: usize = 28;
 const DEADLINE_PLACE: usize = 24;
 /// What belongs to a large value besides its trees.

@@ -8,7 +8,6 @@ use super::tree::Sequence;
 use super::{Encoding, Value, View};
 use crate::base::placement::Hasher;
 
-/// What a list holds.
 #[derive(Clone, Debug)]
 pub(crate) struct List<'a>(Elements<'a>);
 
@@ -42,17 +41,14 @@ impl List<'_> {
         self.0.get(index)
     }
 
-    /// All elements from `index` on.
     pub(crate) fn iter_from(&self, index: u64) -> impl Iterator<Item = &[u8]> {
         self.0.iter_from(index)
     }
 
-    /// All elements, from the last to the first.
     pub(crate) fn iter_back(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter_back(self.len())
     }
 
-    /// Puts an element at one end.
     pub(crate) fn push(&mut self, end: End, element: &[u8]) {
         self.insert(if end == End::Left { 0 } else { self.len() }, element);
     }
@@ -95,7 +91,6 @@ impl List<'_> {
     }
 }
 
-/// One of the two ends of a list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum End {
     Left,

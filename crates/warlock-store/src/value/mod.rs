@@ -25,7 +25,6 @@ use self::tree::{Sequence, Tree};
 use crate::base::deadline::Clock;
 use crate::base::placement::Hasher;
 
-/// The type of a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
     String,
@@ -68,8 +67,7 @@ impl Kind {
     }
 }
 
-/// The type of a value, and how Redis would keep it. Nothing here depends on that, but clients can
-/// ask for it, and it tells what the value once was: so it is part of the state.
+/// How Redis would store a value. It affects only replies, but depends on history, so it is state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Encoding {
     String,
@@ -192,7 +190,6 @@ impl Value<'_> {
         }
     }
 
-    /// The same, independent of where it was.
     pub(crate) fn into_owned(self) -> Value<'static> {
         match self {
             Self::Packed(bytes) => Value::Packed(Cow::Owned(bytes.into_owned())),

@@ -9,7 +9,6 @@ use smallvec::SmallVec;
 
 use super::tree::{Sequence, Summary};
 
-/// Appends a string.
 pub(crate) fn append(element: &[u8], out: &mut Vec<u8>) {
     out.reserve(length(element));
     append_number(element.len(), out);
@@ -23,7 +22,6 @@ pub(crate) fn element(packed: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(length)
 }
 
-/// All strings.
 pub(crate) fn elements(mut packed: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (first, rest) = element(packed)?;

@@ -6,7 +6,6 @@ use super::fields::Fields;
 use super::{Encoding, Value, View};
 use crate::base::placement::Hasher;
 
-/// What a set holds.
 #[derive(Clone, Debug)]
 pub(crate) struct Set<'a> {
     members: Fields<'a>,
@@ -49,7 +48,6 @@ impl<'a> Set<'a> {
         self.members.get(member).is_some()
     }
 
-    /// All members, from the one at `index` on.
     pub(crate) fn iter_from(&self, index: u64) -> impl Iterator<Item = &[u8]> {
         self.members.iter_from(index).map(|(member, _)| member)
     }
@@ -63,7 +61,6 @@ impl<'a> Set<'a> {
         is_new
     }
 
-    /// Removes a member; returns whether it was there.
     pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         self.members.remove(member)
     }

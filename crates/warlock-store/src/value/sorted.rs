@@ -15,7 +15,6 @@ use super::tree::{Leaves, Sequence, Tree};
 use super::{Encoding, Value, View};
 use crate::base::placement::Hasher;
 
-/// What a sorted set holds.
 #[derive(Clone, Debug)]
 pub(crate) struct SortedSet<'a> {
     by_score: Elements<'a>,
@@ -85,7 +84,6 @@ impl SortedSet<'_> {
         Some((self.by_score.lower_bound(&element(member, score)), score))
     }
 
-    /// All members with their scores, from the one at `index` on.
     pub(crate) fn iter_from(&self, index: u64) -> impl Iterator<Item = (&[u8], f64)> {
         self.by_score.iter_from(index).map(parts)
     }
@@ -95,8 +93,7 @@ impl SortedSet<'_> {
         self.by_score.iter_back(index).map(parts)
     }
 
-    /// How many members have scores that `is_before` holds of: none behind the first of which it
-    /// does not.
+    /// The number of leading members for whose score `is_before` holds.
     pub(crate) fn before_score(&self, is_before: impl Fn(f64) -> bool) -> u64 {
         self.by_score.partition_point(|element| is_before(parts(element).1))
     }
@@ -135,7 +132,6 @@ impl SortedSet<'_> {
         old
     }
 
-    /// Removes a member; returns whether it was there.
     pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         let Some((rank, _)) = self.rank(member) else { return false };
         self.remove_range(rank..rank + 1);
@@ -162,7 +158,7 @@ impl SortedSet<'_> {
     }
 }
 
-/// To remove more than one member in so many costs more than to put the others together anew.
+/// Removing more than this fraction (1/n) of the members costs more than rebuilding.
 const REBUILT_SHARE: u64 = 4;
 
 /// Makes a sorted set of members that are all different.

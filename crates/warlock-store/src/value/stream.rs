@@ -33,12 +33,10 @@ impl Id {
         Self { ms: (number >> 64) as u64, sequence: number as u64 }
     }
 
-    /// The next higher one, unless this is the last.
     pub(crate) fn next(self) -> Option<Self> {
         self.number().checked_add(1).map(Self::from_number)
     }
 
-    /// The next lower one, unless this is the first.
     pub(crate) fn previous(self) -> Option<Self> {
         self.number().checked_sub(1).map(Self::from_number)
     }
@@ -103,7 +101,6 @@ impl Pending {
     }
 }
 
-/// What a stream holds.
 #[derive(Clone, Debug)]
 pub(crate) struct Stream<'a>(Cow<'a, [Tree]>);
 
@@ -178,7 +175,6 @@ impl Stream<'_> {
         self.tree_mut(HEAD).put(&[], bytes.as_flattened());
     }
 
-    /// The id of the first entry.
     pub(crate) fn first(&self) -> Option<Id> {
         self.tree(ENTRIES).get(0).map(|entry| Id::take(entry).0)
     }
@@ -205,7 +201,6 @@ impl Stream<'_> {
         find(self.tree(ENTRIES), &id.to_bytes()).map(Words)
     }
 
-    /// Adds an entry behind all others.
     pub(crate) fn push<'w>(&mut self, id: Id, words: impl Iterator<Item = &'w [u8]>) {
         let mut entry = Vec::with_capacity(2 * packed::SHORT);
         entry.extend_from_slice(&id.to_bytes());
@@ -228,12 +223,11 @@ impl Stream<'_> {
         is_gone
     }
 
-    /// Removes the first entries.
     pub(crate) fn remove_first(&mut self, count: u64) {
         self.0.to_mut()[ENTRIES].remove_range(0..count);
     }
 
-    /// Whether an entry behind `id` may have been deleted, so that nobody can count on.
+    /// Whether an entry after `id` may have been deleted, which makes counts unreliable.
     fn has_gaps_behind(&self, id: Id) -> bool {
         let deleted = self.head().deleted;
         self.len() > 0 && deleted != Id::MIN && id <= deleted
@@ -260,7 +254,7 @@ impl Stream<'_> {
         let read = group.read.filter(|_| !self.has_gaps_behind(group.delivered));
         match self.first() {
             None => Some(0),
-            // What was trimmed away is given to nobody.
+            // Trimmed entries are never delivered.
             Some(first) if group.delivered.max(self.head().deleted) < first => Some(self.len()),
             Some(_) => read
                 .or_else(|| self.added_up_to(group.delivered))
@@ -331,7 +325,7 @@ impl Stream<'_> {
         held.len() as u64
     }
 
-    /// What nobody of a group has confirmed, from `id` on.
+    /// The pending entries of a group, from `id` on.
     pub(crate) fn pending(&self, group: &[u8], id: Id) -> impl Iterator<Item = (Id, Pending)> {
         with_prefix(self.tree(PENDING), names(&[group]), &id.to_bytes()).map(|rest| {
             let (id, rest) = Id::take(rest);
@@ -339,7 +333,7 @@ impl Stream<'_> {
         })
     }
 
-    /// The last id that nobody of a group has confirmed.
+    /// The last pending id of a group.
     pub(crate) fn last_pending(&self, group: &[u8]) -> Option<Id> {
         let (tree, prefix) = (self.tree(PENDING), names(&[group]));
         let last = tree.get(range_of(tree, &prefix).next_back()?)?;
@@ -371,7 +365,7 @@ impl Stream<'_> {
         held.map(|rest| Id::take(rest).0)
     }
 
-    /// Takes note that a consumer was given an entry, whoever had it before.
+    /// Records the delivery of an entry to a consumer, which takes it from any other.
     pub(crate) fn deliver(&mut self, group: &[u8], id: Id, pending: &Pending) {
         self.confirm(group, id);
         let mut rest = names(&[&pending.consumer]);
@@ -381,7 +375,7 @@ impl Stream<'_> {
         put(self.tree_mut(HELD), &held_key(group, &pending.consumer, id), &[]);
     }
 
-    /// Forgets that an entry was given to somebody; returns to whom.
+    /// Removes a pending entry, and returns it.
     pub(crate) fn confirm(&mut self, group: &[u8], id: Id) -> Option<Pending> {
         let pending = self.pending_entry(group, id)?;
         remove(self.tree_mut(PENDING), &pending_key(group, id));

@@ -19,7 +19,6 @@ const BLOCK: usize = 4 * 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct Text<'a>(Value<'a>);
 
-/// The value of a string with these bytes.
 pub(crate) fn value_of(bytes: &[u8]) -> Value<'_> {
     if bytes.len() <= PACKED_MAX { Value::Packed(Cow::Borrowed(bytes)) } else { in_blocks(bytes) }
 }
@@ -63,7 +62,6 @@ impl Text<'_> {
         }
     }
 
-    /// The bytes, in one piece.
     pub(crate) fn bytes(&self) -> Cow<'_, [u8]> {
         match self.whole() {
             Some(bytes) => Cow::Borrowed(bytes),

@@ -47,7 +47,6 @@ impl Tree {
         leaves.into_tree()
     }
 
-    /// Number, size and digest of all elements.
     pub(crate) const fn summary(&self) -> &Summary {
         &self.root.summary
     }
@@ -62,7 +61,7 @@ impl Tree {
     /// Gets its first or its second level on the way from memory.
     pub(crate) fn prefetch(&self, is_second: bool) {
         match (&self.root.node, is_second) {
-            (Node::Leaf(leaf), false) => leaf.prefetch(),
+            (Node::Leaf(leaf), false) => prefetch::all(leaf),
             (Node::Leaf(_), true) | (Node::Stored(_), _) => {}
             (Node::Inner(inner), false) => prefetch::one(&**inner),
             (Node::Inner(inner), true) => {
@@ -72,8 +71,7 @@ impl Tree {
         }
     }
 
-    /// The same for the way to the ends of a queue, `depth` places from the root on. Says whether
-    /// there is more to get.
+    /// Prefetches `depth` steps towards the ends of a queue. Returns whether there is more.
     pub(crate) fn prefetch_ends(&self, depth: usize, ends: Ends) -> bool {
         let lowest = match (&self.root.node, depth) {
             (Node::Inner(inner), 0) => {
@@ -103,12 +101,10 @@ impl Tree {
         false
     }
 
-    /// The element at `index`, if there are so many.
     pub(crate) fn get(&self, index: u64) -> Option<&[u8]> {
         self.iter_from(index).next()
     }
 
-    /// All elements from `index` on.
     pub(crate) fn iter_from(&self, index: u64) -> Iter<'_> {
         let mut iter = Iter { above: SmallVec::new(), leaf: &[] };
         iter.descend(&self.root, index);
@@ -120,8 +116,7 @@ impl Tree {
         backwards(index, |start| self.iter_from(start))
     }
 
-    /// How many elements `is_before` holds of, if it does of none behind the first of which it does
-    /// not.
+    /// The number of leading elements for which `is_before` holds, as in a slice.
     pub(crate) fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> u64 {
         let (mut child, mut index) = (&self.root, 0);
         loop {
@@ -141,8 +136,7 @@ impl Tree {
         }
     }
 
-    /// The first element that is not smaller than `key`, if elements are in the order of their
-    /// bytes.
+    /// The first element that is not smaller than `key`, in a sorted tree.
     pub(crate) fn find(&self, key: &[u8]) -> Option<&[u8]> {
         self.seek::<false>(key).1
     }
@@ -174,17 +168,13 @@ impl Tree {
         }
     }
 
-    /// Puts an element before the one at `index`, or behind the last.
-    ///
-    /// # Panics
-    /// If there are fewer elements.
+    /// Inserts an element before `index`, which is at most the length.
     pub(crate) fn insert(&mut self, index: u64, element: &[u8]) {
         assert!(index <= self.root.summary.count, "an element is put behind others");
         self.edit(Spot::Before(index), Some(element), Sequence::Given, |_| ());
     }
 
-    /// Puts an element in its place among sorted ones, and in that of the one that begins with
-    /// `key` as it does. Says whether there was none.
+    /// Inserts a sorted element, replacing one that begins with `key`. Returns whether it is new.
     pub(crate) fn put(&mut self, key: &[u8], element: &[u8]) -> bool {
         self.swap(key, element, |_| ()).is_none()
     }
@@ -200,8 +190,7 @@ impl Tree {
         self.edit(Spot::Key(Sought::new(key, false)), Some(element), Sequence::Sorted, read)
     }
 
-    /// Puts an element in its place among sorted ones, of which some may begin as others do. Says
-    /// whether it was not there.
+    /// Inserts a sorted element that may share a prefix with others. Returns whether it is new.
     pub(crate) fn add(&mut self, element: &[u8]) -> bool {
         let spot = Spot::Key(Sought::new(element, true));
         self.edit(spot, Some(element), Sequence::Sorted, |_| ()).is_none()
@@ -212,28 +201,19 @@ impl Tree {
         self.edit(Spot::Key(Sought::new(key, is_whole)), None, Sequence::Sorted, |_| ()).is_some()
     }
 
-    /// Puts an element in the place of the one at `index`.
-    ///
-    /// # Panics
-    /// If there is none.
+    /// Replaces the element at `index`, which must exist.
     pub(crate) fn replace(&mut self, index: u64, element: &[u8]) {
         assert!(index < self.root.summary.count, "there is an element");
         self.edit(Spot::At(index), Some(element), Sequence::Given, |_| ());
     }
 
-    /// Removes the element at `index`, after `read` has seen it.
-    ///
-    /// # Panics
-    /// If there is none.
+    /// Removes the element at `index`, which must exist, after `read` has seen it.
     pub(crate) fn remove(&mut self, index: u64, read: impl FnMut(&[u8])) {
         assert!(index < self.root.summary.count, "there is an element");
         self.edit(Spot::At(index), None, self.root.summary.sequence(), read);
     }
 
-    /// Removes all elements of a range.
-    ///
-    /// # Panics
-    /// If there are fewer.
+    /// Removes a range of elements, which must exist.
     pub(crate) fn remove_range(&mut self, range: Range<u64>) {
         assert!(range.end <= self.root.summary.count, "there are so many elements");
         if range.start < range.end {
@@ -301,7 +281,6 @@ impl Leaves {
         Self { full: Vec::new(), open: Default::default(), sequence }
     }
 
-    /// Adds an element behind the others.
     pub(crate) fn push(&mut self, element: &[u8]) {
         let (packed, summary) = &self.open;
         if !fits(summary.count + 1, packed.len() + packed::length(element), self.sequence) {
@@ -330,7 +309,6 @@ impl Leaves {
         Self { full: vec![Child { summary, ..Child::default() }], ..Self::new(self.sequence) }
     }
 
-    /// The tree of these elements.
     pub(crate) fn into_tree(mut self) -> Tree {
         self.close();
         let mut level = self.full;
@@ -353,7 +331,6 @@ impl Leaves {
     }
 }
 
-/// Elements in their order.
 #[derive(Clone, Debug)]
 pub(crate) struct Iter<'a> {
     /// What comes later, the next last.

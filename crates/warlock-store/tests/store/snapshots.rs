@@ -192,7 +192,7 @@ fn large_items_are_found_and_given_many_at_a_time() {
         write(&mut replica, key, "between");
     }
     let mut stream = replica.applier.snapshot();
-    let header = stream.next_chunk().unwrap();
+    let header = stream.next().unwrap();
     assert!(matches!(stream.step(), SnapshotStep::More));
     assert!(matches!(stream.progress(), (200.., 201)), "{:?}", stream.progress());
     let (mut chunks, mut steps) = (vec![header], 0);
@@ -243,7 +243,7 @@ fn an_abandoned_snapshot_lets_another_be_taken() {
     let mut replica = Replica::new(small());
     fill(&mut replica, 100);
     let mut abandoned: SnapshotStream = replica.applier.snapshot();
-    assert!(abandoned.next_chunk().is_some());
+    assert!(abandoned.next().is_some());
     assert!(replica.applier.is_snapshotting());
     drop(abandoned);
     assert!(!replica.applier.is_snapshotting());

@@ -57,15 +57,11 @@ impl Applier {
         image.is_some_and(|image| !image.is_closed())
     }
 
-    /// Makes an empty state beside this one, to take a snapshot in. Independent of the applier; may
-    /// be filled on other threads.
+    /// Creates an empty state to restore a snapshot into, on any threads.
     #[must_use]
     pub fn restore(&self) -> Restore {
-        Restore::new(
-            self.keyspace.shared.hasher(),
-            &*self.keyspace.shared.storage,
-            Some(self.keyspace.shared.redis.is_some()),
-        )
+        let shared = &self.keyspace.shared;
+        Restore::new(shared.hasher(), &*shared.storage, Some(shared.redis.is_some()))
     }
 
     /// Replaces the state by a snapshot, in one step for every reader. The old state is returned,

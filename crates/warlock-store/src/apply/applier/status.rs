@@ -20,14 +20,11 @@ impl Applier {
         let State { stats, clients, clock, .. } = &self.keyspace.state;
         let key = stats.first_deadline(*clock).map(|(deadline, ..)| clock.due_us(deadline));
         let eviction = self.is_evicting.then_some(clock.log_time_us);
-        [key, clients.next_deadline_us(), self.locks.first_due_us, eviction]
-            .into_iter()
-            .flatten()
-            .min()
+        let deadlines = [key, clients.next_deadline_us(), self.locks.first_due_us, eviction];
+        deadlines.into_iter().flatten().min()
     }
 
-    /// How many keys are due when log time is `log_time_us` and the date is so many microseconds
-    /// ahead of that.
+    /// How many keys are due at this log time, with the date this far ahead of it.
     #[must_use]
     pub fn keys_due_at(&self, log_time_us: u64, date_ahead_us: i64) -> u64 {
         let clock = Clock { log_time_us, date_ahead_us };

@@ -46,7 +46,6 @@ pub(crate) fn subscribe(
     scope.state().clients.topics.counts(client)
 }
 
-/// The opposite.
 pub(crate) fn unsubscribe(
     scope: &mut Scope<'_>,
     caller: Caller,

@@ -52,7 +52,6 @@ pub(crate) struct Invocation<'a> {
     pub(crate) arguments: &'a [&'a [u8]],
 }
 
-/// Runs scripts, one at a time.
 #[derive(Debug)]
 pub(crate) struct Interpreter {
     lua: warlock_lua::Interpreter,

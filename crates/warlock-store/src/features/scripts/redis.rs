@@ -147,7 +147,6 @@ impl Flags {
     }
 }
 
-/// A function of a library.
 #[derive(Debug)]
 pub(crate) struct Registered {
     pub(crate) name: String,
@@ -163,7 +162,6 @@ pub(super) struct Buffers {
     reply: Vec<u8>,
 }
 
-/// The name of a script.
 pub(crate) fn sha1_hex(bytes: &[u8]) -> [u8; 40] {
     let digest = Sha1::digest(bytes);
     let digit = |place: usize| digest[place / 2] >> (4 - 4 * (place % 2)) & 15;
@@ -218,10 +216,8 @@ fn gather(
         }
         spans.push(start..words.len());
     }
-    Ok(match arguments.count {
-        0 => Err("ERR Please specify at least one argument for this redis lib call"),
-        _ => Ok(()),
-    })
+    let none = "ERR Please specify at least one argument for this redis lib call";
+    Ok(if arguments.count == 0 { Err(none) } else { Ok(()) })
 }
 
 fn execute(redis: &mut Redis<'_>, vm: &Vm<'_>, buffers: &mut Buffers) -> Result<(), Fault> {

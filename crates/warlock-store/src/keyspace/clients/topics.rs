@@ -15,7 +15,6 @@ use crate::keyspace::events::{Classes, Event, Events, Notification};
 use crate::keyspace::state::State;
 use crate::log::entry::ConnectionId;
 
-/// The kind of a subscription.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Topic {
     Channel,
@@ -56,7 +55,7 @@ struct Subscribers {
 }
 
 impl Topics {
-    /// Says whether the subscription is new.
+    /// Returns whether the subscription is new.
     pub(crate) fn insert(
         &mut self,
         client: Client,
@@ -88,7 +87,6 @@ impl Topics {
         true
     }
 
-    /// Says whether there was such a subscription.
     pub(crate) fn remove(
         &mut self,
         client: Client,
@@ -120,7 +118,6 @@ impl Topics {
         true
     }
 
-    /// Whether any client of this process listens.
     #[inline]
     pub(crate) const fn has_own(&self) -> bool {
         self.own > 0
@@ -140,7 +137,6 @@ impl Topics {
         std::array::from_fn(|topic| self.by_name[topic].len() as u64)
     }
 
-    /// The names that have subscribers.
     pub(crate) fn names(&self, topic: Topic) -> impl Iterator<Item = &Arc<[u8]>> {
         self.by_name[topic as usize].keys()
     }
@@ -163,7 +159,6 @@ impl Topics {
         std::array::from_fn(|topic| names.map_or(0, |names| names[topic].len()))
     }
 
-    /// Refuses subscriptions to these names if there is no room for all of them.
     pub(crate) fn admit<'n>(
         &self,
         is_overfull: bool,
@@ -198,7 +193,7 @@ impl Topics {
         self.tries.saturating_mul(1 + channel_length as u64 / (4 * ELEMENT_BYTES))
     }
 
-    /// Has a message delivered to those of this process; says how many get it anywhere.
+    /// Delivers a message to the subscribers of this process, and counts those of all nodes.
     pub(crate) fn publish(
         &self,
         topic: Topic,
@@ -254,8 +249,7 @@ impl State {
         }
     }
 
-    /// Publishes what a step has done to the subscribers of this process. The step cannot be
-    /// refused for whoever listens.
+    /// Publishes a change to the subscribers of this process. This never fails the step.
     pub(crate) fn announce(&mut self, channel: &[u8], message: &[u8]) {
         let topics = &self.clients.topics;
         let tries = topics.cost(channel.len()) <= TRANSACTION_WORK_MAX;

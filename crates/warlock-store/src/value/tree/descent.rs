@@ -1,5 +1,4 @@
-//! The way down a sorted tree in steps, of which none waits for memory: each asks for what the
-//! next one reads. Many are made side by side (see [`prefetch`]).
+//! Descends several sorted trees side by side. Each step [prefetches](prefetch) for the next.
 
 use super::Tree;
 use super::node::{Child, Inner, Node};

@@ -10,7 +10,7 @@ use super::Sequence;
 use crate::base::prefetch;
 use crate::value::packed;
 
-/// Most elements in a leaf: whoever wants one in the middle passes those before it.
+/// The most elements in a leaf. Finding one means skipping those before it.
 pub(super) const ELEMENTS_MAX: usize = 128;
 /// A leaf that is moved gets room for an eighth more, and for so many bytes.
 const ROOM: usize = 32;
@@ -26,7 +26,7 @@ pub(super) const fn fits(count: u64, bytes: usize, sequence: Sequence) -> bool {
     count <= ELEMENTS_MAX as u64 && bytes <= bytes_max(sequence)
 }
 
-/// Whoever seeks an element reads half a leaf, and whoever knows its position only the lengths.
+/// A search reads half a leaf, while access by position reads only the lengths.
 const fn bytes_max(sequence: Sequence) -> usize {
     match sequence {
         Sequence::Given => 8192,
@@ -115,12 +115,7 @@ impl Leaf {
         }
     }
 
-    /// Gets it on its way from memory.
-    pub(super) fn prefetch(&self) {
-        prefetch::all(self);
-    }
-
-    /// The same for what a change at its start needs.
+    /// Prefetches what a change at the start needs.
     pub(super) fn prefetch_start(&self) {
         prefetch::around(&self.buffer, self.start as usize);
     }

@@ -74,11 +74,8 @@ impl Child {
     pub(super) fn inner(children: Vec<Self>) -> Self {
         let (mark, summary) = (children[0].mark, summary_of(&children));
         let guides = children.iter().map(Guide::to).collect();
-        Self {
-            mark,
-            summary,
-            node: Node::Inner(Arc::new(Inner { guides, children, middle: None })),
-        }
+        let node = Node::Inner(Arc::new(Inner { guides, children, middle: None }));
+        Self { mark, summary, node }
     }
 
     /// Makes a change. Gives the nodes that stand behind this one from now on.
@@ -327,8 +324,7 @@ impl Inner {
         self.children.first().map_or(Mark::default(), |first| first.mark)
     }
 
-    /// Takes in the nodes that were split off a child. If they are too many then, gives the node
-    /// that stands behind this one from now on.
+    /// Adopts the nodes split off a child. Returns the new right sibling if this node overflows.
     fn adopt(&mut self, child: usize, siblings: Vec<Child>) -> Option<Child> {
         let (behind, is_last) = (child + 1..child + 1, child + 1 == self.children.len());
         self.middle = None;
@@ -336,7 +332,7 @@ impl Inner {
         self.children.splice(behind, siblings);
         let kept = match self.children.len() {
             0..=FANOUT => return None,
-            // Whoever only ever adds at an end leaves full nodes behind.
+            // Appending at an end leaves full nodes behind.
             _ if is_last => FANOUT,
             all if child == 0 => all - FANOUT,
             _ => FANOUT / 2,
@@ -393,7 +389,7 @@ impl Spot<'_> {
             Self::At(index) => (index, 1),
         };
         if index > 0 {
-            leaf.prefetch();
+            prefetch::all(leaf);
         }
         let start = offset(leaf, index);
         start..start + offset(&leaf[start..], removed)

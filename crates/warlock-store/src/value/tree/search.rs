@@ -70,8 +70,7 @@ impl<'k> Sought<'k> {
     }
 }
 
-/// The first words of the first element below a node. Most comparisons with that need no more, and
-/// so no look at another place in memory.
+/// The first words of a node's first element. Most comparisons need no other memory access.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Mark(pub(super) [u64; 3]);
 

@@ -23,7 +23,6 @@ use super::search::Mark;
 use super::{Leaves, Summary, Tree};
 use crate::value::packed::{elements, offset};
 
-/// Where stored nodes are.
 pub(crate) trait Source: Debug + Send + Sync {
     fn read(&self, id: u64) -> Vec<u8>;
 
@@ -113,8 +112,7 @@ impl Tree {
         Reference::decode_all(references).map(|it| Self { root: it.into_child(source) }).collect()
     }
 
-    /// Shows the elements from `index` on, until it is enough. Unlike an iterator it leaves nothing
-    /// in memory that it has read.
+    /// Visits the elements from `index` on. Unlike an iterator, it keeps no stored node in memory.
     pub(crate) fn visit(&self, index: u64, mut see: impl FnMut(&[u8]) -> ControlFlow<()>) {
         let _ended = self.root.visit(index, &mut see);
     }

@@ -1,5 +1,4 @@
-//! Number, size and digest of elements, in a form that is put together and taken apart without a
-//! look at them.
+//! Count, size and digest of elements, which can be combined and split without reading them.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -8,13 +7,10 @@ use super::leaf::ELEMENTS_MAX;
 /// An element of more bytes than this is a long one.
 const SHORT_MAX: u64 = 1024;
 
-/// What there is to know of elements that follow each other. It depends on them and their order,
-/// and never on how they are spread over nodes.
+/// Describes consecutive elements. It depends on their order, never on the shape of the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Summary {
-    /// How many there are.
     pub(crate) count: u64,
-    /// Their lengths together.
     pub(crate) bytes: u64,
     /// The lengths of the long ones together.
     pub(crate) long_bytes: u64,
@@ -28,10 +24,9 @@ pub(crate) struct Summary {
 /// Where the order of elements comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sequence {
-    /// Somebody chose it, and the digest depends on it.
+    /// Clients chose it, and the digest depends on it.
     Given,
-    /// They are in the order of their bytes. The digest is a sum, so that a change of one costs no
-    /// look at the others.
+    /// Byte order. The digest is a sum, so one element can change without reading the others.
     Sorted,
 }
 
