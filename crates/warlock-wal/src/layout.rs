@@ -29,6 +29,13 @@ pub(crate) fn segment_first(file: &str) -> Option<u64> {
     (segment_name(first) == file).then_some(first)
 }
 
+/// The first sequence numbers of the segments among the file `names`, ascending.
+pub(crate) fn segments_of(names: &[String]) -> Vec<u64> {
+    let mut firsts: Vec<u64> = names.iter().filter_map(|name| segment_first(name)).collect();
+    firsts.sort_unstable();
+    firsts
+}
+
 /// The file of the snapshot of the slots below `slot`.
 pub(crate) fn snapshot_name(slot: Slot) -> String {
     format!("snapshot-{:016x}.snap", slot.position())

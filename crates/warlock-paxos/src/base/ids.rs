@@ -5,6 +5,7 @@
 
 use core::fmt;
 
+use bytes::{Buf, BufMut};
 use wincode::{SchemaRead, SchemaWrite};
 
 /// Identifies a node of the cluster, starting at 1. A node id is never reused (P7).
@@ -174,6 +175,20 @@ impl Ballot {
         }
         let round = self.round.checked_add(1).expect("a view has fewer than 2^64 rounds");
         Self { view, round, node }
+    }
+
+    /// Appends the form in which files store a ballot: view, round and node, in 18 bytes.
+    pub fn encode(self, out: &mut impl BufMut) {
+        out.put_u64_le(self.view.0);
+        out.put_u64_le(self.round);
+        out.put_u16_le(self.node.0);
+    }
+
+    /// Reads the form of [`encode`](Self::encode). Panics if fewer than 18 bytes are left.
+    #[must_use]
+    pub fn decode(from: &mut impl Buf) -> Self {
+        let (view, round) = (View(from.get_u64_le()), from.get_u64_le());
+        Self { view, round, node: NodeId(from.get_u16_le()) }
     }
 }
 

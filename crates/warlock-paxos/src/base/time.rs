@@ -5,7 +5,7 @@ use core::fmt;
 use bytes::{Buf, BufMut};
 use wincode::{SchemaRead, SchemaWrite};
 
-use crate::base::{Ballot, NodeId, View};
+use crate::base::Ballot;
 
 /// A reading of CLOCK_BOOTTIME in nanoseconds (L1): it counts suspend and never goes back.
 ///
@@ -171,11 +171,8 @@ impl LogTime {
 
     /// Appends the encoded form.
     pub fn encode(self, out: &mut impl BufMut) {
-        let Run { master, part } = self.run;
-        out.put_u64_le(master.view.number());
-        out.put_u64_le(master.round);
-        out.put_u16_le(master.node.number());
-        out.put_u32_le(part);
+        self.run.master.encode(out);
+        out.put_u32_le(self.run.part);
         out.put_u64_le(self.micros);
         out.put_u64_le(self.date_micros);
     }
@@ -186,9 +183,7 @@ impl LogTime {
     /// If fewer than [`LENGTH`](Self::LENGTH) bytes are left.
     #[must_use]
     pub fn decode(from: &mut impl Buf) -> Self {
-        let (view, round) = (View::new(from.get_u64_le()), from.get_u64_le());
-        let master = Ballot { view, round, node: NodeId::new(from.get_u16_le()) };
-        let run = Run { master, part: from.get_u32_le() };
+        let run = Run { master: Ballot::decode(from), part: from.get_u32_le() };
         Self { run, micros: from.get_u64_le(), date_micros: from.get_u64_le() }
     }
 

@@ -305,7 +305,7 @@ impl FsFile {
             file: File::open(path)?,
             part: None,
             bytes_read: Arc::default(),
-            freeing: Arc::new(Mutex::new(Reclaimer::none())),
+            freeing: Arc::default(),
             syncs: true,
         })
     }

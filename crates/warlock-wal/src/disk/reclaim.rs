@@ -31,7 +31,7 @@ const SMALL_BYTES: u64 = 8 * STEP_BYTES;
 const PRESENT_MAX: usize = 32;
 
 /// Tracks the files that are safe to truncate, and the directory's reserve of space.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Reclaimer {
     /// Where space is set aside.
     place: PathBuf,
@@ -56,33 +56,19 @@ impl Untouched {
         self.file.metadata().is_ok_and(|metadata| metadata.nlink() > 0)
     }
 
-    /// Gives some of its space back; false if there is nothing left to do.
+    /// Frees one step of the file's space. Returns whether there is more to free.
     fn shrink(&self) -> bool {
-        let length = self.file.metadata().map_or(0, |metadata| metadata.len());
-        let shorter = length.saturating_sub(STEP_BYTES);
+        let shorter = length(&self.file).saturating_sub(STEP_BYTES);
         // If this fails, the system frees the rest of it at once.
         !self.has_name() && self.file.set_len(shorter).is_ok() && shorter > 0
     }
 }
 
 impl Reclaimer {
-    /// Knows of nothing but what an earlier process set aside in the file at `reserve`.
+    /// Adopts the reserve that an earlier process left in the file at `place`, if any.
     pub(crate) fn new(place: PathBuf) -> Self {
         let reserve = OpenOptions::new().write(true).open(&place).ok();
-        Self { place, reserve, ..Self::none() }
-    }
-
-    /// Knows of nothing.
-    pub(crate) const fn none() -> Self {
-        let place = PathBuf::new();
-        Self {
-            place,
-            reserve: None,
-            kept: 0,
-            signs: None,
-            present: Vec::new(),
-            removed: Vec::new(),
-        }
+        Self { place, reserve, ..Self::default() }
     }
 
     /// Begins to watch a file that was just created at `path`. Where that is not possible, its
@@ -116,10 +102,7 @@ impl Reclaimer {
     /// Takes over files that have no name any more, if they are large.
     pub(crate) fn note_removed(&mut self) {
         let removed = self.present.extract_if(.., |file| !file.has_name());
-        let is_large = |file: &Untouched| {
-            file.file.metadata().is_ok_and(|metadata| metadata.len() > SMALL_BYTES)
-        };
-        self.removed.extend(removed.filter(is_large));
+        self.removed.extend(removed.filter(|it| length(&it.file) > SMALL_BYTES));
     }
 
     /// Makes one file a step shorter; says whether there was any.
@@ -140,7 +123,7 @@ impl Reclaimer {
             return true;
         }
         let Some(reserve) = &self.reserve else { return false };
-        let length = reserve.metadata().map_or(0, |metadata| metadata.len());
+        let length = length(reserve);
         length > 0 && reserve.set_len(length.saturating_sub(bytes.max(STEP_BYTES))).is_ok()
     }
 
@@ -149,7 +132,6 @@ impl Reclaimer {
         let Some(reserve) = self.reserve.as_ref().filter(|_| self.kept > 0) else {
             return Ok(true);
         };
-        let length = |file: &File| file.metadata().map_or(0, |metadata| metadata.len());
         let removed: u64 = self.removed.iter().map(|file| length(&file.file)).sum();
         let there_is = free_bytes(reserve)? + length(reserve) + removed + self.temporary_bytes()?;
         let is_left = there_is >= bytes.saturating_add(self.kept);
@@ -218,7 +200,12 @@ impl Reclaimer {
     }
 }
 
-/// What is free where `file` is.
+/// The length of `file`, or 0 if it cannot be found.
+fn length(file: &File) -> u64 {
+    file.metadata().map_or(0, |metadata| metadata.len())
+}
+
+/// The free bytes of the file system that holds `file`.
 pub(crate) fn free_bytes(file: &File) -> io::Result<u64> {
     let space = fstatvfs(file)?;
     Ok(space.f_bavail.saturating_mul(space.f_frsize))
@@ -231,7 +218,7 @@ mod tests {
     #[test]
     fn a_long_log_takes_no_more_open_files() {
         let directory = tempfile::tempdir().unwrap();
-        let mut freeing = Reclaimer::none();
+        let mut freeing = Reclaimer::default();
         for number in 0..2 * PRESENT_MAX {
             let path = directory.path().join(number.to_string());
             freeing.watch(&File::create(&path).unwrap(), &path);

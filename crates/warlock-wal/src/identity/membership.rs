@@ -3,18 +3,18 @@
 //! The membership changes rarely and must outlive every truncation of the log, so it has its own
 //! file, which is replaced as a whole. It is made durable before the frame that depends on it.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::path::Path;
 
 use bytes::{Buf, BufMut};
 use warlock_paxos::{
-    Ballot, MembershipRecord, NodeId, Reconfiguration, View, decode_membership, encode_membership,
+    Ballot, MembershipRecord, Reconfiguration, decode_membership, encode_membership,
 };
 
 use crate::disk::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
-use crate::layout::{MEMBERSHIP_FILE, TEMPORARY_SUFFIX};
+use crate::layout::MEMBERSHIP_FILE;
 use crate::limits::{MEMBERSHIP_BYTES_MAX, PAGE};
 
 const MAGIC: &[u8; 8] = b"WLKviews";
@@ -59,14 +59,7 @@ impl StoredMembership {
 
     /// Replaces the file.
     pub(crate) fn store<D: Disk>(&self, disk: &D) -> Result<(), IoError> {
-        let temporary = format!("{MEMBERSHIP_FILE}{TEMPORARY_SUFFIX}");
-        let block = self.encode();
-        let file = disk.create(&temporary).doing("create", &temporary)?;
-        file.write_at(&mut [IoSlice::new(&block), IoSlice::new(&block)], 0)
-            .doing("write", &temporary)?;
-        file.sync_data().doing("sync", &temporary)?;
-        disk.rename(&temporary, MEMBERSHIP_FILE).doing("rename", &temporary)?;
-        disk.sync_directory().doing("sync", ".")
+        block::replace_file(disk, MEMBERSHIP_FILE, &self.encode(), 2).map(drop)
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -77,9 +70,7 @@ impl StoredMembership {
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).expect("memberships are limited");
         let mut block = block::begin(MAGIC, VERSION);
         block.put_u32_le(self.edition);
-        block.put_u64_le(ballot.view.number());
-        block.put_u64_le(ballot.round);
-        block.put_u16_le(ballot.node.number());
+        ballot.encode(&mut block);
         block.put_u16_le(0);
         block.put_u32_le(length(&in_force));
         block.put_u32_le(length(&accepted));
@@ -93,28 +84,19 @@ fn decode(block: &[u8]) -> Result<StoredMembership, WalError> {
     let mut from = &block[12..];
     let version = from.get_u32_le();
     if version > VERSION {
-        return Err(WalError::NewerVersion {
-            file: MEMBERSHIP_FILE.to_owned(),
-            version,
-            known: VERSION,
-        });
+        let file = MEMBERSHIP_FILE.to_owned();
+        return Err(WalError::NewerVersion { file, version, known: VERSION });
     }
     from.advance(4);
     let edition = from.get_u32_le();
-    let ballot = Ballot {
-        view: View::new(from.get_u64_le()),
-        round: from.get_u64_le(),
-        node: NodeId::new(from.get_u16_le()),
-    };
+    let ballot = Ballot::decode(&mut from);
     from.advance(2);
     let in_force_length = from.get_u32_le() as usize;
     let accepted_length = from.get_u32_le() as usize;
     let mut membership_record = |length: usize| -> Result<Option<MembershipRecord>, WalError> {
-        let bytes = from.get(..length).ok_or(WalError::MembershipLost)?;
-        from.advance(length);
-        match length {
-            0 => Ok(None),
-            _ => decode_membership(bytes).map(Some).map_err(|_| WalError::MembershipLost),
+        match from.split_off(..length).ok_or(WalError::MembershipLost)? {
+            [] => Ok(None),
+            bytes => decode_membership(bytes).map(Some).map_err(|_| WalError::MembershipLost),
         }
     };
     let in_force = membership_record(in_force_length)?;

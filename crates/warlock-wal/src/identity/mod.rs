@@ -14,11 +14,11 @@ use warlock_paxos::{
 };
 
 use self::format::{VERSION, decode};
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, block};
 use crate::error::{Doing, IoError};
 use crate::identity::key::{ClusterKey, Secret};
 use crate::identity::lineage::{Lineage, Rivals};
-use crate::layout::{IDENTITY_FILE, INITIAL_STATE_FILE, TEMPORARY_SUFFIX, shows_use};
+use crate::layout::{IDENTITY_FILE, INITIAL_STATE_FILE, shows_use};
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, MET_MAX, PAGE_BYTES};
 
 /// More than any file of this version.
@@ -79,8 +79,7 @@ impl Owner {
 
     /// The newest start on record.
     pub(crate) const fn newest_boot(&self) -> Boot {
-        let [newest, _] = self.starts;
-        newest
+        self.starts[0]
     }
 
     /// Whether a log that was opened last when `start` was the newest on record is the newest log:
@@ -119,11 +118,8 @@ impl<D: Disk> Identity<D> {
         let found = Self::read(disk)?;
         if let Some(identity) = &found {
             // A process that was killed may have written this and not synced it.
-            identity
-                .disk
-                .open(IDENTITY_FILE)
-                .and_then(|file| file.sync_data())
-                .doing("sync", IDENTITY_FILE)?;
+            let file = identity.disk.open(IDENTITY_FILE);
+            file.and_then(|file| file.sync_data()).doing("sync", IDENTITY_FILE)?;
         }
         Ok(found)
     }
@@ -132,14 +128,11 @@ impl<D: Disk> Identity<D> {
         let file = match disk.open(IDENTITY_FILE) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let names = disk.list().doing("list", ".")?;
-                let has = |is: fn(&str) -> bool| names.iter().any(|name| is(name));
-                return match () {
-                    () if has(shows_use) => Err(IdentityError::Damaged),
-                    () if has(|name| name == INITIAL_STATE_FILE) => {
-                        Err(IdentityError::IncompleteRestore)
-                    }
-                    () => Ok(None),
-                };
+                if names.iter().any(|name| shows_use(name)) {
+                    return Err(IdentityError::Damaged);
+                }
+                let is_restoring = names.iter().any(|name| name == INITIAL_STATE_FILE);
+                return if is_restoring { Err(IdentityError::IncompleteRestore) } else { Ok(None) };
             }
             other => other.doing("open", IDENTITY_FILE)?,
         };
@@ -408,22 +401,10 @@ impl<D: Disk> Identity<D> {
                 }
                 file
             }
-            None => self.replace(&block)?,
+            None => block::replace_file(&self.disk, IDENTITY_FILE, &block, 2)?,
         };
         self.file = Some((file, block.len()));
         Ok(())
-    }
-
-    fn replace(&self, block: &[u8]) -> Result<D::File, IdentityError> {
-        let temporary = format!("{IDENTITY_FILE}{TEMPORARY_SUFFIX}");
-        let file = self.disk.create(&temporary).doing("create", &temporary)?;
-        // Two copies on pages of their own: one damaged page must not cost the node its identity.
-        file.write_at(&mut [IoSlice::new(block), IoSlice::new(block)], 0)
-            .doing("write", &temporary)?;
-        file.sync_data().doing("sync", &temporary)?;
-        self.disk.rename(&temporary, IDENTITY_FILE).doing("rename", &temporary)?;
-        self.disk.sync_directory().doing("sync", ".")?;
-        Ok(file)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::disk::block::{self, HEAD_LENGTH};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::NO_BOOT;
-use crate::layout::{LOG_END_FILE, TEMPORARY_SUFFIX};
+use crate::layout::LOG_END_FILE;
 use crate::limits::{PAGE, PAGE_BYTES, SECTOR};
 
 const MAGIC: &[u8; 8] = b"WLKlgend";
@@ -95,7 +95,7 @@ impl End {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut block = head(MAGIC, PAGE);
+        let mut block = block::begin(MAGIC, VERSION);
         block.put_u64_le(self.edition);
         block.put_u64_le(self.segment);
         block.put_u64_le(self.frame);
@@ -104,7 +104,7 @@ impl End {
         block.put_u32_le(u32::from(self.state_lost));
         block.put_u64_le(self.start.count);
         block.put_u64_le(self.start.number);
-        filled(block, PAGE)
+        block::seal(block)
     }
 
     fn decode(mut from: &[u8]) -> Self {
@@ -123,16 +123,9 @@ impl End {
 impl<F: DiskFile> EndFile<F> {
     /// Makes the file anew, durably, in the place of an old one.
     pub(crate) fn create<D: Disk<File = F>>(disk: &D, mut end: End) -> Result<Self, IoError> {
-        let temporary = format!("{LOG_END_FILE}{TEMPORARY_SUFFIX}");
         end.edition += 1;
-        let block = end.encode();
-        let file = disk.create(&temporary).doing("create", &temporary)?;
-        // The fifth takes the place of the newest frame: it is no copy that is read.
-        let mut copies = [(); 5].map(|()| IoSlice::new(&block));
-        file.write_at(&mut copies, 0).doing("write", &temporary)?;
-        file.sync_data().doing("sync", &temporary)?;
-        disk.rename(&temporary, LOG_END_FILE).doing("rename", &temporary)?;
-        disk.sync_directory().doing("sync", ".")?;
+        // The fifth copy only allocates the page of the newest frame, and is never read.
+        let file = block::replace_file(disk, LOG_END_FILE, &end.encode(), 5)?;
         Ok(Self { file, end })
     }
 
@@ -142,9 +135,9 @@ impl<F: DiskFile> EndFile<F> {
 
     /// Notes that every frame up to this one is durable. Losing power may lose the note.
     pub(crate) fn note_frame(&self, frame: u64) -> Result<(), IoError> {
-        let mut block = head(NEWEST_MAGIC, SECTOR);
+        let mut block = block::begin(NEWEST_MAGIC, VERSION);
         block.put_u64_le(frame);
-        let block = filled(block, SECTOR);
+        let block = block::seal_at(block, SECTOR);
         self.file.write_at(&mut [IoSlice::new(&block)], NEWEST_START).doing("write", LOG_END_FILE)
     }
 
@@ -159,21 +152,4 @@ impl<F: DiskFile> EndFile<F> {
         self.end = end;
         Ok(())
     }
-}
-
-/// Begins a block of `length` bytes.
-fn head(magic: &[u8], length: usize) -> Vec<u8> {
-    let mut block = Vec::with_capacity(length);
-    block.put_slice(magic);
-    block.put_u32_le(0);
-    block.put_u32_le(VERSION);
-    block.put_u32_le(u32::try_from(length).expect("a page is short"));
-    block
-}
-
-fn filled(mut block: Vec<u8>, length: usize) -> Vec<u8> {
-    block.resize(length, 0);
-    let checksum = block::checksum(&block);
-    block[8..12].copy_from_slice(&checksum.to_le_bytes());
-    block
 }

@@ -144,7 +144,7 @@ impl PendingFrame {
     }
 
     fn zero_sectors(&self) -> u32 {
-        let mut counter = ZeroSectors::new();
+        let mut counter = ZeroSectors::default();
         // The marks are not encoded yet, but never zero.
         counter.feed(&[1; MARK_LENGTH]);
         counter.feed(&self.head[MARK_LENGTH..]);
@@ -161,26 +161,23 @@ impl PendingFrame {
 ///
 /// A sector that was never written reads as zeros, so that a frame of which a part was not written
 /// has more of them than its mark says, while one that was damaged later has not.
+#[derive(Default)]
 struct ZeroSectors {
     count: u32,
+    /// Bytes seen of the current sector, and whether any was not zero.
     filled: usize,
-    is_zero: bool,
+    has_data: bool,
 }
 
 impl ZeroSectors {
-    const fn new() -> Self {
-        Self { count: 0, filled: 0, is_zero: true }
-    }
-
     fn feed(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let (part, rest) = bytes.split_at(bytes.len().min(SECTOR - self.filled));
-            self.is_zero = self.is_zero && is_zero(part);
+            self.has_data = self.has_data || !is_zero(part);
             self.filled += part.len();
             if self.filled == SECTOR {
-                self.count += u32::from(self.is_zero);
-                self.filled = 0;
-                self.is_zero = true;
+                self.count += u32::from(!self.has_data);
+                (self.filled, self.has_data) = (0, false);
             }
             bytes = rest;
         }
@@ -189,7 +186,7 @@ impl ZeroSectors {
 
 /// How many sectors of `frame` consist of zeros.
 pub(crate) fn zero_sectors(frame: &[u8]) -> u32 {
-    let mut counter = ZeroSectors::new();
+    let mut counter = ZeroSectors::default();
     counter.feed(frame);
     counter.count
 }

@@ -2,7 +2,7 @@
 //! See `docs/internals/format-log.md`.
 
 use bytes::{Buf, BufMut};
-use warlock_paxos::{Ballot, NodeId, Slot, SlotRange, View, mutant};
+use warlock_paxos::{Ballot, Slot, SlotRange, mutant};
 
 use crate::limits::PAGE_BYTES;
 
@@ -46,9 +46,7 @@ impl Summary {
     }
 
     pub(crate) fn encode(&self, out: &mut impl BufMut) {
-        out.put_u64_le(self.ballot.view.number());
-        out.put_u64_le(self.ballot.round);
-        out.put_u16_le(self.ballot.node.number());
+        self.ballot.encode(out);
         out.put_u16_le(0);
         out.put_u32_le(self.edition);
         out.put_u64_le(self.decided.position());
@@ -57,11 +55,7 @@ impl Summary {
     }
 
     pub(crate) fn decode(from: &mut impl Buf) -> Self {
-        let ballot = Ballot {
-            view: View::new(from.get_u64_le()),
-            round: from.get_u64_le(),
-            node: NodeId::new(from.get_u16_le()),
-        };
+        let ballot = Ballot::decode(from);
         from.advance(2);
         let edition = from.get_u32_le();
         Self {

@@ -3,9 +3,8 @@
 //! The first step changes nothing on disk, so a node that refuses to start finds the same state at
 //! its next attempt.
 
-use std::io;
-
 use std::collections::VecDeque;
+use std::io;
 
 use warlock_paxos::{Ballot, MembershipRecord, Slot, SlotRange, decode_membership, mutant};
 
@@ -13,14 +12,14 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::Owner;
 use crate::identity::membership::StoredMembership;
-use crate::layout::{MEMBERSHIP_FILE, TEMPORARY_SUFFIX, segment_first, segment_name};
+use crate::layout::{MEMBERSHIP_FILE, TEMPORARY_SUFFIX, segment_name, segments_of};
 use crate::limits::{LOST_FRAMES, PAGE_BYTES, SEGMENT_BYTES_MIN};
 use crate::log::end::{End, EndFile};
 use crate::log::mark::Summary;
 use crate::log::recovered::{Note, Recovered, Slots, Tail};
 use crate::log::recovery::{self, LastSegment, Scan};
-use crate::log::segment::SegmentHeader;
-use crate::log::writer::{Active, Closed, Wal, WalOptions, write_seal};
+use crate::log::segment::{Closed, SegmentHeader};
+use crate::log::writer::{Active, Wal, WalOptions, write_seal};
 use crate::snapshot::{SnapshotMeta, Snapshots};
 
 /// A log that was read and not touched.
@@ -245,12 +244,7 @@ fn judge<F>(scan: Scan<F>, logged: Ballot, state_lost: bool) -> (Found<F>, Recov
         forgotten = slots.accepted_from(first);
         slots.damage(SlotRange { first, last: Slot::new(u64::MAX) });
     }
-    let closed = segments.into_iter().map(|segment| Closed {
-        first: segment.first,
-        length: segment.length,
-        highest: segment.highest,
-    });
-    let found = Found { summary, logged, closed: closed.collect(), last, sequence };
+    let found = Found { summary, logged, closed: segments.into(), last, sequence };
     let recovered = Recovered { state_lost, tail, notes, forgotten, ..slots.finish(&summary) };
     (found, recovered)
 }
@@ -263,11 +257,4 @@ fn newest_membership(
     let of_snapshot = snapshot.and_then(|meta| decode_membership(&meta.membership).ok());
     let known = views.in_force.iter().chain(&of_snapshot);
     known.max_by_key(|record| record.view).cloned()
-}
-
-/// First sequences of the segments among `names`, ascending.
-fn segments_of(names: &[String]) -> Vec<u64> {
-    let mut firsts: Vec<u64> = names.iter().filter_map(|name| segment_first(name)).collect();
-    firsts.sort_unstable();
-    firsts
 }

@@ -11,7 +11,7 @@ use warlock_paxos::{Batch, Slot};
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
-use crate::layout::{segment_first, segment_name};
+use crate::layout::{segment_name, segments_of};
 use crate::limits::{PAGE, PAGE_BYTES};
 use crate::log::frame::{self, Entry};
 use crate::log::mark::{Kind, MARK_LENGTH, Mark};
@@ -165,10 +165,7 @@ impl<D: Disk> LogReader<D> {
     }
 
     fn segments(&self) -> Result<Vec<u64>, IoError> {
-        let names = self.disk.list().doing("list", ".")?;
-        let mut firsts: Vec<u64> = names.iter().filter_map(|name| segment_first(name)).collect();
-        firsts.sort_unstable();
-        Ok(firsts)
+        Ok(segments_of(&self.disk.list().doing("list", ".")?))
     }
 
     /// A segment at its first frame; `None` if its header cannot be read or it is just gone.

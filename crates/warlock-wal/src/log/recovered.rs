@@ -1,7 +1,6 @@
 //! The state that a node recovers from its disk at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use warlock_paxos::{
     Ballot, Batch, MembershipRecord, PValue, Reconfiguration, Slot, SlotRange, mutant,
@@ -123,50 +122,65 @@ pub enum Tail {
 }
 
 /// Something that an operator should know.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Note {
-    /// A frame is damaged; what of it cannot be read is unknown.
+    /// A frame is damaged, and its unreadable slots are unknown.
+    #[error("{segment}: frame {sequence} is damaged, abstaining for its slots")]
     DamagedFrame {
         /// The segment.
         segment: String,
         /// Sequence of the frame.
         sequence: u64,
     },
-    /// One of two copies of a frame's mark was damaged; nothing is lost.
+    /// One of two copies of a frame's mark was damaged.
+    #[error("{segment}: frame {sequence} is damaged in one place, nothing is lost")]
     RepairedFrame {
         /// The segment.
         segment: String,
         /// Sequence of the frame.
         sequence: u64,
     },
-    /// Frames that were there cannot be found; the slots that they may hold are unknown.
+    /// Frames that were written cannot be found; the slots that they may hold are unknown.
+    #[error(
+        "{segment}: frames from {sequence} on are lost, abstaining for all slots that they may hold"
+    )]
     LostFrames {
         /// The segment in which they should be, or the one after them.
         segment: String,
         /// Sequence of the first of them.
         sequence: u64,
     },
-    /// The header of a segment is damaged; `lost` says whether both copies are.
+    /// The header of a segment is damaged.
+    #[error("{segment}: {}", match .lost {
+        true => "the header is damaged",
+        false => "one copy of the header is damaged, nothing is lost",
+    })]
     DamagedHeader {
         /// The segment.
         segment: String,
-        /// Whether no copy is left.
+        /// Both copies are damaged.
         lost: bool,
     },
     /// A snapshot is damaged; an older one or none is used.
+    #[error("{file} is damaged, or of another cluster, and not used")]
     DamagedSnapshot {
         /// The file.
         file: String,
     },
     /// The log ends with a frame that was never acknowledged and is dropped.
+    #[error("{segment}: dropped the unfinished frame {sequence} at the end")]
     TornTail {
         /// The segment.
         segment: String,
         /// Sequence of the frame.
         sequence: u64,
     },
-    /// The end of the log is gone, or unreadable, see [`Tail::Lost`].
+    /// The end of the log is gone or unreadable; see [`Tail::Lost`].
+    #[error(
+        "{segment}: the end of the log is gone from frame {sequence} on, and promises to other \
+         nodes with it"
+    )]
     LostEnd {
         /// The segment in which it should be.
         segment: String,
@@ -174,71 +188,32 @@ pub enum Note {
         sequence: u64,
     },
     /// Segments before this one are gone although no snapshot covers what they held.
+    #[error("{segment}: the log before is gone, abstaining for slots up to {highest}")]
     LostSegments {
         /// The oldest segment that is there.
         segment: String,
         /// The highest slot that they may have held.
         highest: Slot,
     },
-    /// The machine lost power, or was started anew, while the settings had the node keep what it
-    /// wrote in memory.
+    /// The machine lost power or was restarted while the node ran without syncs.
+    #[error(
+        "the machine was restarted, and [durability] had the node not write everything to disk: \
+         promises to other nodes may be gone"
+    )]
     LostPower,
-    /// The files of the log are not those that this directory had last: they are older, or those of
-    /// another directory.
+    /// The log files are not the ones that this directory had last.
+    #[error(
+        "the files of the log are older than the rest of the directory, or come from another one: \
+         promises to other nodes may be gone"
+    )]
     OtherLog,
 }
 
-impl fmt::Display for Note {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::DamagedFrame { segment, sequence } => {
-                write!(f, "{segment}: frame {sequence} is damaged, abstaining for its slots")
-            }
-            Self::RepairedFrame { segment, sequence } => {
-                write!(f, "{segment}: frame {sequence} is damaged in one place, nothing is lost")
-            }
-            Self::LostFrames { segment, sequence } => write!(
-                f,
-                "{segment}: frames from {sequence} on are lost, abstaining for all slots that \
-                 they may hold"
-            ),
-            Self::DamagedHeader { segment, lost: false } => {
-                write!(f, "{segment}: one copy of the header is damaged, nothing is lost")
-            }
-            Self::DamagedHeader { segment, lost: true } => {
-                write!(f, "{segment}: the header is damaged")
-            }
-            Self::DamagedSnapshot { file } => {
-                write!(f, "{file} is damaged, or of another cluster, and not used")
-            }
-            Self::TornTail { segment, sequence } => {
-                write!(f, "{segment}: dropped the unfinished frame {sequence} at the end")
-            }
-            Self::LostEnd { segment, sequence } => write!(
-                f,
-                "{segment}: the end of the log is gone from frame {sequence} on, and promises to \
-                 other nodes with it"
-            ),
-            Self::LostSegments { segment, highest } => {
-                write!(f, "{segment}: the log before is gone, abstaining for slots up to {highest}")
-            }
-            Self::LostPower => f.write_str(
-                "the machine was restarted, and [durability] had the node not write everything to \
-                 disk: promises to other nodes may be gone",
-            ),
-            Self::OtherLog => f.write_str(
-                "the files of the log are older than the rest of the directory, or come from \
-                 another one: promises to other nodes may be gone",
-            ),
-        }
-    }
-}
-
 /// The newest events of each slot, gathered while the log is read in order.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Slots {
     /// Slots below are covered by a snapshot and not gathered.
-    base: Option<Slot>,
+    base: Slot,
     accepted: BTreeMap<Slot, (Ballot, Batch)>,
     learned: BTreeMap<Slot, Batch>,
     /// Accepted when their slots were known to be decided, so perhaps not what was decided.
@@ -248,17 +223,14 @@ pub(crate) struct Slots {
 
 impl Slots {
     pub(crate) fn new(base: Slot) -> Self {
-        Self { base: Some(base), ..Self::default() }
-    }
-
-    fn base(&self) -> Slot {
-        self.base.unwrap_or(Slot::FIRST)
+        let (accepted, learned) = (BTreeMap::new(), BTreeMap::new());
+        Self { base, accepted, learned, late: BTreeSet::new(), unknown: Ranges::default() }
     }
 
     /// A slot below `decided`, the watermark on record before, says nothing of what is decided: the
     /// node has lost that, and may hear of a ballot that lost.
     pub(crate) fn accept(&mut self, slot: Slot, ballot: Ballot, batch: Batch, decided: Slot) {
-        if slot >= self.base() {
+        if slot >= self.base {
             if slot < decided {
                 self.late.insert(slot);
             } else {
@@ -288,7 +260,7 @@ impl Slots {
     /// A learned batch tells what is decided, but not what a lost record had accepted: a slot that
     /// was unknown to the acceptor stays so until it is below the first slot not held.
     pub(crate) fn learn(&mut self, slot: Slot, batch: Batch) {
-        if slot >= self.base() {
+        if slot >= self.base {
             self.learned.insert(slot, batch);
         }
     }
@@ -296,7 +268,7 @@ impl Slots {
     /// Notes that a record for any slot of `range` may be lost here. What older records say about
     /// these slots may have been replaced by it, so it counts no more.
     pub(crate) fn damage(&mut self, range: SlotRange) {
-        let first = range.first.max(self.base());
+        let first = range.first.max(self.base);
         if first > range.last {
             return;
         }
@@ -309,7 +281,7 @@ impl Slots {
     /// Ends the reading, after which `summary` is true.
     pub(crate) fn finish(mut self, summary: &Summary) -> Recovered {
         let Summary { ballot, decided, floor, .. } = *summary;
-        let base = self.base();
+        let base = self.base;
         let logged = decided.max(floor);
         let decided = logged.max(base);
         let mut held = base;
@@ -351,14 +323,10 @@ impl Slots {
     /// learned since.
     fn add_missing(&mut self, held: Slot, decided: Slot, floor: Slot) {
         let mut missing = held;
-        let present: Vec<Slot> = {
-            let accepted = self.accepted.range(held..).map(|(slot, _)| *slot);
-            let learned = self.learned.range(held.max(floor)..).map(|(slot, _)| *slot);
-            let mut present: Vec<Slot> = accepted.chain(learned).collect();
-            present.push(decided.max(held));
-            present.sort_unstable();
-            present
-        };
+        let accepted = self.accepted.range(held..).map(|(slot, _)| *slot);
+        let learned = self.learned.range(held.max(floor)..).map(|(slot, _)| *slot);
+        let mut present: Vec<Slot> = accepted.chain(learned).chain([decided.max(held)]).collect();
+        present.sort_unstable();
         for slot in present.into_iter().take_while(|slot| *slot <= decided) {
             if missing < slot {
                 self.unknown.add(SlotRange { first: missing, last: before(slot) });

@@ -17,7 +17,7 @@ use crate::log::end::End;
 use crate::log::frame::{self, Entry};
 use crate::log::mark::{Found, Kind, MARK_LENGTH, Mark, Summary};
 use crate::log::recovered::{Note, Slots, Tail};
-use crate::log::segment::{self, HeaderPage, SegmentHeader};
+use crate::log::segment::{self, Closed, HeaderPage, SegmentHeader};
 
 /// What was read from all segments.
 pub(crate) struct Scan<F> {
@@ -25,19 +25,11 @@ pub(crate) struct Scan<F> {
     pub(crate) summary: Summary,
     pub(crate) tail: Tail,
     pub(crate) notes: Vec<Note>,
-    pub(crate) segments: Vec<ScannedSegment>,
+    pub(crate) segments: Vec<Closed>,
     /// The last segment, still open, if there is any.
     pub(crate) last: Option<LastSegment<F>>,
     /// The last frame that counts.
     pub(crate) sequence: u64,
-}
-
-/// One segment as far as truncation needs to know it.
-pub(crate) struct ScannedSegment {
-    pub(crate) first: u64,
-    pub(crate) length: u64,
-    /// No slot above is held, or may have been held, by this segment.
-    pub(crate) highest: Option<Slot>,
 }
 
 /// The segment in which writing may resume.
@@ -112,15 +104,15 @@ fn open_segment<D: Disk>(
     }
     let length = file.length().doing("look at", &name)?;
     let mut page = vec![0; PAGE];
-    let mut found = None;
+    let (mut header, mut intact) = (None, false);
     for start in [0, length.saturating_sub(PAGE_BYTES)] {
         let filled = file.read_at(&mut page, start).doing("read", &name)?;
         match HeaderPage::decode(&page[..filled]) {
             // One with another salt was written in another directory.
-            HeaderPage::Header { header, intact }
-                if header.first == first && header.salt == salt =>
+            HeaderPage::Header { header: found, intact: is_intact }
+                if found.first == first && found.salt == salt =>
             {
-                found = Some((header, intact && start == 0));
+                (header, intact) = (Some(found), is_intact && start == 0);
                 break;
             }
             HeaderPage::Header { .. } | HeaderPage::Damaged => {}
@@ -133,7 +125,6 @@ fn open_segment<D: Disk>(
             }
         }
     }
-    let (header, intact) = found.map_or((None, false), |(header, intact)| (Some(header), intact));
     Ok(OpenSegment { name, first, length, header, intact, file })
 }
 
@@ -143,7 +134,7 @@ struct Reading {
     summary: Summary,
     tail: Tail,
     notes: Vec<Note>,
-    segments: Vec<ScannedSegment>,
+    segments: Vec<Closed>,
     sequence: u64,
     /// The last frame of the segment read last, and where it stands.
     frame: Option<(Mark, u64)>,
@@ -178,11 +169,7 @@ impl Reading {
         limit: Option<u64>,
         salt: u64,
     ) -> Result<u64, IoError> {
-        self.segments.push(ScannedSegment {
-            first: segment.first,
-            length: segment.length,
-            highest: None,
-        });
+        self.segments.push(Closed { first: segment.first, length: segment.length, highest: None });
         self.frame = None;
         self.header(segment);
         let mut reader = Reader {
@@ -335,12 +322,8 @@ impl Reading {
 
     fn lose_frames(&mut self, index: usize, segment: &str, sequence: u64) {
         self.notes.push(Note::LostFrames { segment: segment.to_owned(), sequence });
-        self.open_gap(index);
-    }
-
-    fn open_gap(&mut self, segment: usize) {
         let first = self.summary.decided.max(self.summary.floor);
-        self.gap.get_or_insert(Gap { first, segment });
+        self.gap.get_or_insert(Gap { first, segment: index });
     }
 
     /// Takes over what a readable mark or header says about everything before it.
@@ -464,8 +447,7 @@ impl<F: DiskFile> Reader<'_, F> {
     fn is_sealed(&mut self, end: u64, sequence: u64) -> Result<bool, IoError> {
         let salt = self.salt;
         let page = self.page(end)?;
-        let sealed = seals(page, salt, end).any(|found| found.mark.sequence == sequence);
-        Ok(sealed)
+        Ok(seals(page, salt, end).any(|found| found.mark.sequence == sequence))
     }
 
     /// What stands behind the frame with `sequence`, which is the last one readable.

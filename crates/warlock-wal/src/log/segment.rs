@@ -3,8 +3,9 @@
 use std::io::IoSlice;
 
 use bytes::{Buf, BufMut};
-use warlock_paxos::mutant;
+use warlock_paxos::{Slot, mutant};
 
+use crate::disk::block::checksum;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError};
 use crate::layout::{TEMPORARY_SUFFIX, segment_name};
@@ -32,6 +33,15 @@ pub(crate) struct SegmentHeader {
     pub(crate) length: u64,
     /// What is true before the first frame.
     pub(crate) summary: Summary,
+}
+
+/// What truncation needs to know of a segment that is no longer written.
+#[derive(Debug)]
+pub(crate) struct Closed {
+    pub(crate) first: u64,
+    pub(crate) length: u64,
+    /// No slot above is held, or may have been held, by this segment.
+    pub(crate) highest: Option<Slot>,
 }
 
 /// What the first page of a segment holds.
@@ -100,10 +110,6 @@ impl HeaderPage {
 
 fn is_good(copy: &[u8]) -> bool {
     copy[..8] == MAGIC[..] && (&copy[8..]).get_u32_le() == checksum(copy)
-}
-
-fn checksum(copy: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&copy[..8]), &copy[12..])
 }
 
 /// Makes a segment that is durably there with its header, or not at all. `makes_room` if older ones

@@ -15,7 +15,7 @@ use crate::log::frame::PendingFrame;
 use crate::log::mark::{Kind, MARK_LENGTH, Mark, Summary};
 use crate::log::open::FoundLog;
 use crate::log::recovered::{Recovered, before};
-use crate::log::segment::{self, SegmentHeader};
+use crate::log::segment::{self, Closed, SegmentHeader};
 
 /// How to keep the log.
 #[derive(Clone, Copy, Debug)]
@@ -101,14 +101,6 @@ pub struct Wal<D: Disk> {
     stats: WalStats,
 }
 
-/// A segment that is not written to any more.
-#[derive(Debug)]
-pub(crate) struct Closed {
-    pub(crate) first: u64,
-    pub(crate) length: u64,
-    pub(crate) highest: Option<Slot>,
-}
-
 /// The segment that is being written.
 #[derive(Debug)]
 pub(crate) struct Active<F> {
@@ -178,34 +170,15 @@ impl<D: Disk> Wal<D> {
         self.is_dirty |= !is_probe;
         match record {
             Record::Probe => {}
-            Record::Promise { ballot } => {
-                assert!(
-                    *ballot >= self.summary.ballot,
-                    "P2: promise {ballot} after {}",
-                    self.summary.ballot
-                );
-                self.summary.ballot = *ballot;
-            }
+            Record::Promise { ballot } => self.raise_ballot("promise", *ballot),
             Record::Accept(pvalue) => {
-                assert!(
-                    pvalue.ballot >= self.summary.ballot,
-                    "P2: accept {} after {}",
-                    pvalue.ballot,
-                    self.summary.ballot
-                );
-                self.summary.ballot = pvalue.ballot;
+                self.raise_ballot("accept", pvalue.ballot);
                 self.gathered.push(pvalue.slot, Some(pvalue.ballot), &pvalue.batch);
             }
             Record::Learn { slot, batch } => self.gathered.push(*slot, None, batch),
             Record::Decided { slot } => self.summary.decided = self.summary.decided.max(*slot),
             Record::AcceptView(accepted) => {
-                assert!(
-                    accepted.ballot >= self.summary.ballot,
-                    "P2: accept {} after {}",
-                    accepted.ballot,
-                    self.summary.ballot
-                );
-                self.summary.ballot = accepted.ballot;
+                self.raise_ballot("accept", accepted.ballot);
                 self.views.accepted = Some(accepted.clone());
                 self.views_are_dirty = true;
             }
@@ -217,13 +190,7 @@ impl<D: Disk> Wal<D> {
                 self.views_are_dirty = true;
             }
             Record::Reminded(memory) => {
-                assert!(
-                    memory.ballot >= self.summary.ballot,
-                    "P2: reminded of {} after {}",
-                    memory.ballot,
-                    self.summary.ballot
-                );
-                self.summary.ballot = memory.ballot;
+                self.raise_ballot("reminded of", memory.ballot);
                 if memory.reconfiguration.is_some() {
                     self.views.accepted.clone_from(&memory.reconfiguration);
                     self.views_are_dirty = true;
@@ -258,10 +225,7 @@ impl<D: Disk> Wal<D> {
                 wal.active.file.sync_data().doing("sync", &wal.active.name)?;
             }
             wal.is_probed = false;
-            match wal.reminded.take() {
-                Some(end) => wal.leave_room_for_loss(end),
-                None => Ok(()),
-            }
+            wal.reminded.take().map_or(Ok(()), |end| wal.leave_room_for_loss(end))
         })
     }
 
@@ -356,6 +320,15 @@ impl<D: Disk> Wal<D> {
     #[must_use]
     pub const fn stats(&self) -> WalStats {
         self.stats
+    }
+
+    fn raise_ballot(&mut self, record: &str, ballot: Ballot) {
+        assert!(
+            ballot >= self.summary.ballot,
+            "P2: {record} {ballot} after {}",
+            self.summary.ballot
+        );
+        self.summary.ballot = ballot;
     }
 
     fn guarded(
@@ -457,14 +430,10 @@ impl<D: Disk> Wal<D> {
         let makes_room = self.summary.floor > self.synced.floor;
         let active =
             Active::create(&self.disk, &header, makes_room).map_err(WalError::of_new_file)?;
-        let old = std::mem::replace(&mut self.active, active);
+        let Active { first, length, highest, .. } = std::mem::replace(&mut self.active, active);
         // A segment without a frame has the same name and is replaced.
-        if old.first < self.active.first {
-            self.closed.push_back(Closed {
-                first: old.first,
-                length: old.length,
-                highest: old.highest,
-            });
+        if first < self.active.first {
+            self.closed.push_back(Closed { first, length, highest });
         }
         self.stats.segments_created += 1;
         Ok(self.note_end(self.end.end().state_lost)?)
@@ -525,17 +494,8 @@ impl<F: DiskFile> Active<F> {
         header: &SegmentHeader,
         makes_room: bool,
     ) -> Result<Self, IoError> {
-        Ok(Self {
-            file: segment::create(disk, header, makes_room)?,
-            name: segment_name(header.first),
-            first: header.first,
-            length: header.length,
-            salt: header.salt,
-            follows: header.follows,
-            position: PAGE_BYTES,
-            prepared: PAGE_BYTES,
-            highest: None,
-        })
+        let file = segment::create(disk, header, makes_room)?;
+        Ok(Self::resume(file, header, header.follows, PAGE_BYTES, None))
     }
 }
 

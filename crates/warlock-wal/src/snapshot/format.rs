@@ -1,9 +1,10 @@
 //! Encodes and decodes the header, chunks and footer of a snapshot file.
 
 use bytes::{Buf, BufMut};
-use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot, View};
+use warlock_paxos::{Ballot, FeatureVersion, LogTime, NodeId, Slot};
 
 use super::SnapshotMeta;
+use crate::disk::block;
 use crate::identity::key::ClusterKey;
 use crate::identity::lineage::Lineage;
 use crate::layout::SNAPSHOT_VERSION;
@@ -92,9 +93,7 @@ pub(super) fn encode_header(
     header.put_u32_le(0);
     header.put_u32_le(SNAPSHOT_VERSION);
     header.put_u64_le(slot.position());
-    header.put_u64_le(ballot.view.number());
-    header.put_u64_le(ballot.round);
-    header.put_u16_le(ballot.node.number());
+    ballot.encode(&mut header);
     header.put_u16_le(node.number());
     header.put_u32_le(feature_version.number());
     log_time.encode(&mut header);
@@ -107,7 +106,7 @@ pub(super) fn encode_header(
     header.put_slice(membership);
     header.put_slice(cluster.as_bytes());
     header.put_slice(&past);
-    let checksum = header_checksum(&header);
+    let checksum = block::checksum(&header);
     header[8..12].copy_from_slice(&checksum.to_le_bytes());
     let tally = Tally::new(header.len() as u64, checksum);
     (header, tally)
@@ -138,7 +137,7 @@ pub(super) fn header_length(fixed: &[u8]) -> Option<usize> {
 pub(super) fn decode_header(header: &[u8]) -> Header {
     let mut from = &header[8..];
     let checksum = from.get_u32_le();
-    if checksum != header_checksum(header) {
+    if checksum != block::checksum(header) {
         return Header::Damaged;
     }
     let version = from.get_u32_le();
@@ -146,11 +145,7 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
         return Header::Newer(version);
     }
     let slot = Slot::new(from.get_u64_le());
-    let ballot = Ballot {
-        view: View::new(from.get_u64_le()),
-        round: from.get_u64_le(),
-        node: NodeId::new(from.get_u16_le()),
-    };
+    let ballot = Ballot::decode(&mut from);
     let node = NodeId::new(from.get_u16_le());
     let feature_version = FeatureVersion::new(from.get_u32_le());
     let log_time = LogTime::decode(&mut from);
@@ -165,8 +160,4 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
     let membership = membership.to_vec();
     let meta = SnapshotMeta { cluster, node, slot, ballot, log_time, feature_version, membership };
     Header::Good(Box::new(meta), (ended, lineage), Tally::new(header.len() as u64, checksum))
-}
-
-fn header_checksum(header: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&header[..8]), &header[12..])
 }

@@ -81,42 +81,6 @@ impl<D: Disk> Snapshots<D> {
         Self { disk }
     }
 
-    /// Begins a snapshot of this node's state.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`].
-    ///
-    /// # Panics
-    /// If the membership is too long.
-    pub fn begin(&self, meta: &SnapshotMeta) -> Result<SnapshotWriter<D>, SnapshotError> {
-        SnapshotWriter::begin(self.clone(), meta)
-    }
-
-    /// Begins to write the state that the cluster `id` shall be founded with. It is no snapshot of
-    /// this directory before [`Identity::bootstrap`](crate::Identity::bootstrap) makes it one.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`].
-    ///
-    /// # Panics
-    /// If the membership is too long.
-    pub fn begin_initial(
-        &self,
-        meta: &SnapshotMeta,
-        key: &ClusterKey,
-        lineage: &Lineage,
-    ) -> Result<SnapshotWriter<D>, SnapshotError> {
-        SnapshotWriter::begin_initial(self.clone(), meta, key, lineage)
-    }
-
-    /// Begins to receive the file of a peer's snapshot, which is `length` bytes long.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`], also if there is no space for it.
-    pub fn receive(&self, slot: Slot, length: u64) -> Result<SnapshotReceiver<D>, SnapshotError> {
-        SnapshotReceiver::begin(self.clone(), slot, length)
-    }
-
     /// The disk that they are on.
     #[must_use]
     pub const fn disk(&self) -> &D {
@@ -141,7 +105,8 @@ impl<D: Disk> Snapshots<D> {
     /// # Errors
     /// [`SnapshotError`].
     pub fn open(&self, slot: Slot) -> Result<SnapshotReader<D::File>, SnapshotError> {
-        self.open_file(&snapshot_name(slot))
+        let name = snapshot_name(slot);
+        Self::reader(self.disk.open(&name), &name)
     }
 
     /// The same, to be read for a peer part by part, which hardly delays the log.
@@ -214,10 +179,6 @@ impl<D: Disk> Snapshots<D> {
         Ok(slots)
     }
 
-    fn open_file(&self, name: &str) -> Result<SnapshotReader<D::File>, SnapshotError> {
-        Self::reader(self.disk.open(name), name)
-    }
-
     fn reader(
         opened: io::Result<D::File>,
         name: &str,
@@ -232,14 +193,11 @@ impl<D: Disk> Snapshots<D> {
 
     /// Reads a file to its end, if it is of the cluster with this id.
     fn verify(&self, name: &str, id: ClusterId) -> Result<SnapshotMeta, SnapshotError> {
-        let mut reader = self.open_file(name)?;
+        let mut reader = Self::reader(self.disk.open(name), name)?;
         if reader.ended().id != id && !mutant!(SnapshotOfAnyCluster) {
             return Err(SnapshotError::Damaged { file: name.to_owned(), offset: 0 });
         }
-        if mutant!(SnapshotWithoutRename) {
-            return Ok(reader.meta().clone());
-        }
-        while reader.next_chunk()?.is_some() {}
+        while !mutant!(SnapshotWithoutRename) && reader.next_chunk()?.is_some() {}
         Ok(reader.meta().clone())
     }
 

@@ -16,6 +16,39 @@ use crate::identity::lineage::Lineage;
 use crate::layout::{INITIAL_STATE_FILE, TEMPORARY_SUFFIX, snapshot_name};
 use crate::limits::{SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
 
+impl<D: Disk> Snapshots<D> {
+    /// Begins a snapshot of this node's state.
+    ///
+    /// # Panics
+    /// If the membership is too long.
+    pub fn begin(&self, meta: &SnapshotMeta) -> Result<SnapshotWriter<D>, SnapshotError> {
+        let Owner { ended, lineage, .. } = Owner::load(self.disk())?;
+        let temporary = Temporary::create(self.clone(), Origin::Own, meta.slot)?;
+        SnapshotWriter::write_header(temporary, meta, &ended, &lineage)
+    }
+
+    /// Like [`begin`](Self::begin), for the initial state of the new cluster with this `key`. It
+    /// becomes a snapshot only through [`Identity::bootstrap`](crate::Identity::bootstrap).
+    pub fn begin_initial(
+        &self,
+        meta: &SnapshotMeta,
+        key: &ClusterKey,
+        lineage: &Lineage,
+    ) -> Result<SnapshotWriter<D>, SnapshotError> {
+        let temporary = Temporary::create(self.clone(), Origin::InitialState, meta.slot)?;
+        SnapshotWriter::write_header(temporary, meta, &key.ended(), lineage)
+    }
+
+    /// Begins to receive a peer's snapshot of `length` bytes. Fails if there is no space for it.
+    pub fn receive(&self, slot: Slot, length: u64) -> Result<SnapshotReceiver<D>, SnapshotError> {
+        let temporary = Temporary::create(self.clone(), Origin::Peer, slot)?;
+        // The complete snapshot frees much of the log.
+        temporary.file.allocate(length, true).doing("allocate", &temporary.name)?;
+        let (verifier, bytes) = (Verifier::new(length), BytesMut::new());
+        Ok(SnapshotReceiver { temporary, slot, length, received: 0, verifier, bytes })
+    }
+}
+
 /// A snapshot being written. Until [`finish`](Self::finish) returned it does not exist; dropping
 /// the writer gives it up.
 #[derive(Debug)]
@@ -28,25 +61,6 @@ pub struct SnapshotWriter<D: Disk> {
 }
 
 impl<D: Disk> SnapshotWriter<D> {
-    pub(super) fn begin(
-        snapshots: Snapshots<D>,
-        meta: &SnapshotMeta,
-    ) -> Result<Self, SnapshotError> {
-        let Owner { ended, lineage, .. } = Owner::load(snapshots.disk())?;
-        let temporary = Temporary::create(snapshots, Origin::Own, meta.slot)?;
-        Self::write_header(temporary, meta, &ended, &lineage)
-    }
-
-    pub(super) fn begin_initial(
-        snapshots: Snapshots<D>,
-        meta: &SnapshotMeta,
-        key: &ClusterKey,
-        lineage: &Lineage,
-    ) -> Result<Self, SnapshotError> {
-        let temporary = Temporary::create(snapshots, Origin::InitialState, meta.slot)?;
-        Self::write_header(temporary, meta, &key.ended(), lineage)
-    }
-
     fn write_header(
         temporary: Temporary<D>,
         meta: &SnapshotMeta,
@@ -131,18 +145,6 @@ pub struct SnapshotReceiver<D: Disk> {
 }
 
 impl<D: Disk> SnapshotReceiver<D> {
-    pub(super) fn begin(
-        snapshots: Snapshots<D>,
-        slot: Slot,
-        length: u64,
-    ) -> Result<Self, SnapshotError> {
-        let temporary = Temporary::create(snapshots, Origin::Peer, slot)?;
-        // Much of the log goes when it is complete.
-        temporary.file.allocate(length, true).doing("allocate", &temporary.name)?;
-        let (verifier, bytes) = (Verifier::new(length), BytesMut::new());
-        Ok(Self { temporary, slot, length, received: 0, verifier, bytes })
-    }
-
     /// Takes bytes of the peer's file from `offset` on. What they hold is to be asked for with
     /// [`next_chunk`](Self::next_chunk) before more come, as it is kept until then.
     ///
