@@ -313,11 +313,9 @@ impl Node {
                     self.commanders.insert((ballot, slot), commander);
                     self.carry_out(now, RoleName::Commander(ballot, slot), out);
                 }
-                Output::RetireScout(ballot) => {
-                    self.scouts.remove(&ballot);
-                }
+                Output::RetireScout(ballot) => drop(self.scouts.remove(&ballot)),
                 Output::RetireCommander(ballot, slot) => {
-                    self.commanders.remove(&(ballot, slot));
+                    drop(self.commanders.remove(&(ballot, slot)))
                 }
                 Output::Notify(notice) => self.effects.push(NodeEffect::Notify(notice)),
             }

@@ -1,22 +1,27 @@
 //! The faults that a node can have while it still answers heartbeats.
 
-use core::fmt;
-
+use thiserror::Error;
 use wincode::{SchemaRead, SchemaWrite};
 
 /// What is wrong with a node that answers heartbeats.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, SchemaRead, SchemaWrite, Error,
+)]
 pub enum Fault {
     /// Its disk takes longer than a lease period to confirm writes.
+    #[error("its disk does not confirm writes in time")]
     Disk,
-    /// Reads from its disk hang. The node keeps working, but cannot restart or help a peer catch
-    /// up.
+    /// Disk reads hang. The node keeps working, but cannot restart or help a peer catch up.
+    #[error("its disk does not answer reads")]
     Reads,
-    /// It is missing many decided slots and is not catching up.
+    /// It is missing many decided slots.
+    #[error("it lags far behind and is not catching up")]
     Behind,
-    /// Its state differs from that of the majority, so its memory or its snapshot is damaged.
+    /// Its memory or its snapshot is damaged.
+    #[error("its state differs from the majority's")]
     Contradicted,
-    /// Its state differs from that of another node, and no state has a majority.
+    /// Its state cannot be confirmed.
+    #[error("its state differs from other nodes, and no state has a majority")]
     InDoubt,
 }
 
@@ -25,17 +30,5 @@ impl Fault {
     #[must_use]
     pub const fn is_absence(self) -> bool {
         matches!(self, Self::Disk | Self::Behind)
-    }
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Disk => "its disk does not confirm writes in time",
-            Self::Reads => "its disk does not answer reads",
-            Self::Behind => "it lags far behind and is not catching up",
-            Self::Contradicted => "its state differs from the majority's",
-            Self::InDoubt => "its state differs from other nodes, and no state has a majority",
-        })
     }
 }

@@ -1,8 +1,7 @@
 //! Decides whether this node may campaign, when, and with which ballot (P2, M4).
 
 use super::LeaderState;
-use crate::base::SplitMix64;
-use crate::base::{Ballot, Instant, NodeId, Span, Timing};
+use crate::base::{Ballot, Instant, NodeId, Span, SplitMix64, Timing};
 use crate::membership::Membership;
 
 /// This node as a candidate in elections.

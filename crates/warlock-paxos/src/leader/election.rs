@@ -151,11 +151,8 @@ impl Leader {
             Some(lead) => {
                 let (ballot, successor) =
                     (lead.ballot(), lead.successor_in_view(&self.context, now));
-                self.step_down(
-                    now,
-                    if admitted { Reason::ViewChanged } else { Reason::Retired },
-                    out,
-                );
+                let reason = if admitted { Reason::ViewChanged } else { Reason::Retired };
+                self.step_down(now, reason, out);
                 let message = Message::HandOver(HandOver { ballot });
                 out.extend(successor.map(|to| Output::Send { to, message }));
             }

@@ -174,18 +174,14 @@ impl FailureDetector {
     }
 
     pub(super) fn connected(&self, now: Instant) -> impl Iterator<Item = NodeId> + '_ {
-        self.peers.iter().filter_map(move |(&node, peer)| {
-            let fresh = peer.round_trip.is_some_and(|at| now.since(at) < self.patience);
-            fresh.then_some(node)
-        })
+        self.peers.keys().copied().filter(move |&node| self.reaches(now, node))
     }
 
     /// Whether `node` has answered no heartbeat for the whole timeout. It may still be heard, but
     /// it does not hear this node. False until this node has sent heartbeats for that long.
     pub(super) fn is_deaf(&self, now: Instant, node: NodeId) -> bool {
         let asked = self.rounds.front().is_some_and(|(_, sent)| now.since(*sent) >= self.patience);
-        let answers = self.connected(now).any(|connected| connected == node);
-        asked && node != self.node && !answers
+        asked && !self.reaches(now, node)
     }
 
     /// Whether any heartbeat of `node` has arrived recently.

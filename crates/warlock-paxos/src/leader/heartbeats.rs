@@ -6,8 +6,7 @@ use alloc::vec::Vec;
 
 use super::leadership::Leadership;
 use super::{Context, Leader, Support};
-use crate::base::SplitMix64;
-use crate::base::{Instant, NodeId, Slot};
+use crate::base::{Instant, NodeId, Slot, SplitMix64};
 use crate::role::{Emit, Mastership, Notice, Output, Outputs, Reason, Tell};
 use crate::wire::{Ack, Heartbeat, InForce, Message, ReadIndex, ReadIndexed, Shortage, Standing};
 

@@ -35,8 +35,7 @@ use self::leadership::{Leadership, StepDown};
 use self::progress::ApplyProgress;
 pub use self::upgrade::Support;
 use self::upgrade::Upgrade;
-use crate::base::SplitMix64;
-use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, Timing};
+use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, SplitMix64, Timing};
 use crate::membership::{ChangeRequest, Membership, Refusal, Verdict};
 use crate::role::{Emit, Input, Notice, Outputs, Tell};
 use crate::wire::{
@@ -273,9 +272,8 @@ impl Leader {
     pub fn judge(&self, now: Instant, request: &ChangeRequest) -> Result<Membership, Refusal> {
         let Some(lead) = self.leadership().filter(|lead| lead.is_master(now)) else {
             let master = self.master(now).map(|ballot| ballot.node);
-            return Err(Refusal::NotMaster {
-                master: master.filter(|&it| it != self.context.node),
-            });
+            let master = master.filter(|&it| it != self.context.node);
+            return Err(Refusal::NotMaster { master });
         };
         lead.judge(&self.context, now, request)
     }

@@ -1,5 +1,6 @@
 //! The membership changes that a host can request, and their outcomes.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -93,24 +94,32 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Why a change was refused.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// Why a change was refused. Released tools match some of the texts, which `warlock-errors` lists.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Refusal {
     /// This node is not the master.
+    #[error("{}", .master.map_or("no master is known".into(), |it| format!("{it} is the master")))]
     NotMaster {
         /// The master, as far as this node sees one.
         master: Option<NodeId>,
     },
     /// The master has not yet secured what earlier masters decided (M3). Retry at once.
+    #[error("the master was just elected")]
     NotSettled,
     /// Another change is in flight (M1), or the membership is still transitional. Retry soon.
+    #[error("another change is in progress")]
     ChangeInFlight,
     /// The membership has changed since the requester read it (M1).
+    #[error("{in_force} is in force, look again")]
     WrongView {
         /// The view in force.
         in_force: View,
     },
     /// Fewer than a quorum of the new voters are reachable and healthy.
+    #[error(
+        "of the new voters only {present} can be counted on, {quorum} are needed{}",
+        .faulty.map(advice).unwrap_or_default()
+    )]
     WouldLoseQuorum {
         /// How many new voters count now.
         present: usize,
@@ -120,15 +129,19 @@ pub enum Refusal {
         faulty: Option<(NodeId, Fault)>,
     },
     /// Every id was used before (P7).
+    #[error("all node ids are used up")]
     NoIdLeft,
     /// The node is not a member.
+    #[error("{node} is no member")]
     UnknownNode {
         /// The node.
         node: NodeId,
     },
-    /// Nothing would change.
+    /// The membership is already as requested.
+    #[error("nothing would change")]
     NoChange,
     /// The node has not caught up (M6). Retry once it has.
+    #[error("{node} has not caught up: it is at {held}, the log at {decided}")]
     NotCaughtUp {
         /// The node.
         node: NodeId,
@@ -137,12 +150,14 @@ pub enum Refusal {
         /// Every slot below is decided.
         decided: Slot,
     },
-    /// The node does not answer (M6).
+    /// The node is unreachable (M6).
+    #[error("{node} does not answer")]
     NotRunning {
         /// The node.
         node: NodeId,
     },
     /// The node responds, but has a fault.
+    #[error("{node} answers, but {fault}")]
     Faulty {
         /// The node.
         node: NodeId,
@@ -150,6 +165,7 @@ pub enum Refusal {
         fault: Fault,
     },
     /// The node was not found at its new address.
+    #[error("{node} is not at {address}: {found}")]
     NotThere {
         /// The node.
         node: NodeId,
@@ -158,13 +174,17 @@ pub enum Refusal {
         /// What was found instead.
         found: String,
     },
-    /// There would be no voter left.
+    /// The change removes the last voter.
+    #[error("there would be no voter left")]
     NoVoters,
     /// There would be more voters than [`VOTERS_MAX`].
+    #[error("more than {VOTERS_MAX} voters")]
     TooManyVoters,
     /// There would be more observers than [`OBSERVERS_MAX`].
+    #[error("more than {OBSERVERS_MAX} observers: remove unused ones")]
     TooManyObservers,
     /// The address is longer than [`ADDRESS_BYTES_MAX`].
+    #[error("the address has more than {ADDRESS_BYTES_MAX} bytes")]
     AddressTooLong,
 }
 
@@ -193,45 +213,8 @@ impl Refusal {
     }
 }
 
-/// Released tools match some of these phrases, which `warlock-errors` lists.
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotMaster { master: Some(node) } => write!(f, "{node} is the master"),
-            Self::NotMaster { master: None } => f.write_str("no master is known"),
-            Self::NotSettled => f.write_str("the master was just elected"),
-            Self::ChangeInFlight => f.write_str("another change is in progress"),
-            Self::WrongView { in_force } => write!(f, "{in_force} is in force, look again"),
-            Self::WouldLoseQuorum { present, quorum, faulty } => {
-                write!(
-                    f,
-                    "of the new voters only {present} can be counted on, {quorum} are needed"
-                )?;
-                faulty.map_or(Ok(()), |(node, fault)| {
-                    write!(f, ": {node} answers, but {fault}; fix it first, or remove {node}")
-                })
-            }
-            Self::NoIdLeft => f.write_str("all node ids are used up"),
-            Self::UnknownNode { node } => write!(f, "{node} is no member"),
-            Self::NoChange => f.write_str("nothing would change"),
-            Self::NotCaughtUp { node, held, decided } => {
-                write!(f, "{node} has not caught up: it is at {held}, the log at {decided}")
-            }
-            Self::NotRunning { node } => write!(f, "{node} does not answer"),
-            Self::NotThere { node, address, found } => {
-                write!(f, "{node} is not at {address}: {found}")
-            }
-            Self::Faulty { node, fault } => write!(f, "{node} answers, but {fault}"),
-            Self::NoVoters => f.write_str("there would be no voter left"),
-            Self::TooManyVoters => write!(f, "more than {VOTERS_MAX} voters"),
-            Self::TooManyObservers => {
-                write!(f, "more than {OBSERVERS_MAX} observers: remove unused ones")
-            }
-            Self::AddressTooLong => {
-                write!(f, "the address has more than {ADDRESS_BYTES_MAX} bytes")
-            }
-        }
-    }
+fn advice((node, fault): (NodeId, Fault)) -> String {
+    format!(": {node} answers, but {fault}; fix it first, or remove {node}")
 }
 
 impl Membership {

@@ -148,10 +148,9 @@ impl Membership {
         view: View,
         voters: impl IntoIterator<Item = (NodeId, String, Incarnation)>,
     ) -> Result<Self, MalformedMembership> {
-        let seat = Seat::Voter;
         let member = |(node, address, incarnation)| Member {
             node,
-            seat,
+            seat: Seat::Voter,
             voted: false,
             address,
             incarnation,
@@ -166,20 +165,8 @@ impl Membership {
     /// until a member sends it the one in force.
     #[must_use]
     pub fn unknown() -> Self {
-        let nobody: Arc<[NodeId]> = Arc::new([]);
-        let record = MembershipRecord {
-            view: View::new(0),
-            transitional: false,
-            used: UsedIds::NONE,
-            members: Vec::new(),
-        };
-        Self(Arc::new(Body {
-            record,
-            voters: nobody.clone(),
-            previous: None,
-            electors: nobody.clone(),
-            everyone: nobody,
-        }))
+        let (view, members) = (View::new(0), Vec::new());
+        Self::indexed(MembershipRecord { view, transitional: false, used: UsedIds::NONE, members })
     }
 
     /// Validates `record`.
@@ -188,11 +175,15 @@ impl Membership {
     /// [`MalformedMembership`] if it is inconsistent or exceeds a limit.
     pub fn from_record(record: MembershipRecord) -> Result<Self, MalformedMembership> {
         record.check()?;
+        Ok(Self::indexed(record))
+    }
+
+    fn indexed(record: MembershipRecord) -> Self {
         let voters = record.nodes(|member| member.seat == Seat::Voter);
         let previous = record.transitional.then(|| record.nodes(|member| member.voted));
         let electors = record.nodes(|member| member.seat == Seat::Voter || member.voted);
         let everyone = record.nodes(|_| true);
-        Ok(Self(Arc::new(Body { record, voters, previous, electors, everyone })))
+        Self(Arc::new(Body { record, voters, previous, electors, everyone }))
     }
 
     /// Takes a record that the protocol itself has built, and that must therefore be valid.

@@ -185,8 +185,7 @@ impl CatchUp {
             return;
         }
         let (node, decided) = ahead[self.turn % ahead.len()];
-        let event = Event::CatchingUp { from: applied, to: decided, node };
-        out.log(event);
+        out.log(Event::CatchingUp { from: applied, to: decided, node });
         self.ask(now, node, Learn { from: applied, wait: false }, out);
     }
 
@@ -257,25 +256,22 @@ impl CatchUp {
             return;
         };
         assert!(!self.installing, "P5: a snapshot is fetched while another is installed");
-        if fetching.node == from && bytes.is_empty() {
-            // The peer no longer has the snapshot, or is busy serving other nodes.
-            (self.fetching, self.partial) = (None, None);
-            self.note_fruitless(now, applied, false);
+        if fetching.node != from {
             return;
         }
-        let is_ours = fetching.node == from
-            && (offset == fetching.received
-                || (fetching.received..fetching.requested).contains(&offset))
-            && fetching.slot.is_none_or(|known| known == slot);
-        if !is_ours {
+        if bytes.is_empty() {
+            // The peer no longer has the snapshot, or is busy serving other nodes.
+            return self.abandon_snapshot(now, applied);
+        }
+        let is_due = offset == fetching.received
+            || (fetching.received..fetching.requested).contains(&offset);
+        if !is_due || fetching.slot.is_some_and(|known| known != slot) {
             return;
         }
         let end = offset + bytes.len() as u64;
         let old = slot <= applied && !mutant!(OlderSnapshotInstalled);
         if end > total || old {
-            (self.fetching, self.partial) = (None, None);
-            self.note_fruitless(now, applied, false);
-            return;
+            return self.abandon_snapshot(now, applied);
         }
         fetching.slot = Some(slot);
         fetching.total = total;
@@ -296,6 +292,11 @@ impl CatchUp {
             self.installing = true;
             out.notify(Notice::InstallSnapshot { slot });
         }
+    }
+
+    fn abandon_snapshot(&mut self, now: Instant, applied: Slot) {
+        (self.fetching, self.partial) = (None, None);
+        self.note_fruitless(now, applied, false);
     }
 
     /// Records that the host has written the snapshot up to byte `end`.
@@ -432,11 +433,9 @@ impl CatchUp {
                 return;
             }
             fetching.requested += fetching.part.max(1);
-            if fetching.early.contains_key(&offset) {
-                continue;
+            if !fetching.early.contains_key(&offset) {
+                out.send(to, Message::SnapshotFetch(SnapshotFetch { slot, offset }));
             }
-            let message = Message::SnapshotFetch(SnapshotFetch { slot, offset });
-            out.send(to, message);
         }
     }
 }

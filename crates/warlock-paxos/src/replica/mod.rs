@@ -164,8 +164,7 @@ impl Replica {
         if !self.retired && self.submissions.submit(ticket, commands, deadline) {
             self.submissions.flush(now, self.mastership, self.applied, out);
         } else {
-            let fate = Fate::NotExecuted;
-            out.notify(Notice::Failed { ticket, fate });
+            out.notify(Notice::Failed { ticket, fate: Fate::NotExecuted });
         }
     }
 
@@ -197,8 +196,7 @@ impl Replica {
         if slot < self.applied {
             return;
         }
-        let newer = self.accepted.get(&slot).is_none_or(|(known, _)| *known <= ballot);
-        if newer {
+        if self.accepted.get(&slot).is_none_or(|(known, _)| *known <= ballot) {
             self.accepted.insert(slot, (ballot, batch));
         }
         self.advance(now, out);

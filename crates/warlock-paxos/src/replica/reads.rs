@@ -55,17 +55,7 @@ impl Reads {
 
     /// Allows the reads whose index is applied.
     pub(super) fn release(&mut self, applied: Slot, out: &mut Outputs) {
-        if self.reads.is_empty() {
-            return;
-        }
-        self.reads.retain(|_, read| {
-            let ready = read.index.is_some_and(|index| index <= applied);
-            if ready {
-                let ticket = read.ticket;
-                out.notify(Notice::ReadReady { ticket, allowed: true });
-            }
-            !ready
-        });
+        self.answer(true, |read| read.index.is_some_and(|index| index <= applied), out);
     }
 
     /// Sends the unconfirmed reads to a new master.
@@ -75,9 +65,7 @@ impl Reads {
 
     /// Refuses all reads, because this node will get no more replies.
     pub(super) fn give_up(&mut self, out: &mut Outputs) {
-        for (_, Read { ticket, .. }) in core::mem::take(&mut self.reads) {
-            out.notify(Notice::ReadReady { ticket, allowed: false });
-        }
+        self.answer(false, |_| true, out);
     }
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
@@ -91,17 +79,17 @@ impl Reads {
         master: Option<NodeId>,
         out: &mut Outputs,
     ) {
-        self.reads.retain(|_, read| {
-            let overdue = read.deadline <= now;
-            if overdue {
-                let ticket = read.ticket;
-                out.notify(Notice::ReadReady { ticket, allowed: false });
-            }
-            !overdue
-        });
+        self.answer(false, |read| read.deadline <= now, out);
         let due =
             |read: &Read| read.index.is_none() && read.ask_again_at.is_some_and(|at| at <= now);
         self.repeat(now, master, due, out);
+    }
+
+    /// Removes the reads that are `due`, and allows or refuses them.
+    fn answer(&mut self, allowed: bool, due: impl Fn(&Read) -> bool, out: &mut Outputs) {
+        for (_, Read { ticket, .. }) in self.reads.extract_if(.., |_, read| due(read)) {
+            out.notify(Notice::ReadReady { ticket, allowed });
+        }
     }
 
     fn repeat(
@@ -130,8 +118,7 @@ impl Reads {
         let earlier = self.reads.insert(id, read);
         assert!(earlier.is_none(), "L3: the read index request #{id} is used twice");
         if let Some(to) = master {
-            let message = Message::ReadIndex(ReadIndex { asker: self.node, id });
-            out.send(to, message);
+            out.send(to, Message::ReadIndex(ReadIndex { asker: self.node, id }));
         }
     }
 }

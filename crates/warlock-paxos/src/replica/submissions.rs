@@ -88,10 +88,7 @@ impl Submissions {
             return;
         };
         // The proposed submissions are at the front of the queue, all under one ballot.
-        let proven = match mutant!(NoReproposal) {
-            false => applied >= barrier || mutant!(WriteRetried),
-            true => false,
-        };
+        let proven = !mutant!(NoReproposal) && (applied >= barrier || mutant!(WriteRetried));
         if proven && self.proposed_to().is_some_and(|earlier| earlier < ballot) {
             self.waiting.iter_mut().for_each(|waiting| waiting.sent = None);
         }
@@ -141,8 +138,7 @@ impl Submissions {
         let next = |waiting: &VecDeque<Submission>| Some(waiting.front()?.sent?.sequence);
         while next(&self.waiting).is_some_and(|sequence| sequence < origin.sequence) {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
-            let fate = Fate::NotExecuted;
-            out.notify(Notice::Failed { ticket, fate });
+            out.notify(Notice::Failed { ticket, fate: Fate::NotExecuted });
         }
         if next(&self.waiting)? > origin.sequence {
             return None;
@@ -158,8 +154,7 @@ impl Submissions {
     pub(super) fn handle_skipped(&mut self, out: &mut Outputs) {
         while self.proposed_to().is_some() {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
-            let fate = Fate::Unknown;
-            out.notify(Notice::Failed { ticket, fate });
+            out.notify(Notice::Failed { ticket, fate: Fate::Unknown });
         }
     }
 
@@ -168,8 +163,7 @@ impl Submissions {
         self.handle_skipped(out);
         while let Some(Submission { ticket, sent, .. }) = self.pop() {
             assert!(sent.is_none(), "Fate: a proposed submission is reported as not executed");
-            let fate = Fate::NotExecuted;
-            out.notify(Notice::Failed { ticket, fate });
+            out.notify(Notice::Failed { ticket, fate: Fate::NotExecuted });
         }
     }
 

@@ -102,8 +102,7 @@ impl Commander {
             }
             return;
         }
-        let lower = p2b.promised < self.ballot && !mutant!(OldBallotAnswersCount);
-        if lower {
+        if p2b.promised < self.ballot && !mutant!(OldBallotAnswersCount) {
             return;
         }
         let counted = self.accepts.add(&self.membership, from);
@@ -121,12 +120,8 @@ impl Commander {
     }
 
     fn request(&self) -> Message {
-        Message::P2a(P2a {
-            ballot: self.ballot,
-            slot: self.slot,
-            batch: self.batch.clone(),
-            decided: self.decided,
-        })
+        let Self { ballot, slot, decided, .. } = *self;
+        Message::P2a(P2a { ballot, slot, batch: self.batch.clone(), decided })
     }
 
     fn finish(&mut self) {

@@ -245,7 +245,7 @@ impl Leadership {
     }
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        let transfer = self.transfer.map(Transfer::deadline);
+        let transfer = self.transfer.map(|transfer| transfer.deadline);
         transfer.into_iter().chain(self.reconfigurer.next_timeout()).min()
     }
 

@@ -10,19 +10,13 @@ use crate::wire::Message;
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) struct Transfer {
     /// When to step down even if slots are still in flight.
-    deadline: Instant,
+    pub(super) deadline: Instant,
     /// The successor that the operator named.
     to: Option<NodeId>,
     /// This node is not part of the next membership, and must get that decided first (M5).
     is_retiring: bool,
     /// The host waits for the end of the transfer.
     is_requested: bool,
-}
-
-impl Transfer {
-    pub(super) const fn deadline(self) -> Instant {
-        self.deadline
-    }
 }
 
 impl Leadership {
@@ -46,11 +40,8 @@ impl Leadership {
 
     /// Begins the transfer of a master that is not part of the next membership (M5).
     pub(super) fn begin_retiring(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
-        let deadline = now.after(cx.timing.heartbeat());
-        self.stop_serving(
-            Transfer { deadline, to: None, is_retiring: true, is_requested: false },
-            out,
-        );
+        let (deadline, to) = (now.after(cx.timing.heartbeat()), None);
+        self.stop_serving(Transfer { deadline, to, is_retiring: true, is_requested: false }, out);
         if self.window.is_empty() {
             self.retire(cx, now, out);
         }
@@ -85,12 +76,8 @@ impl Leadership {
         cx: &Context,
         now: Instant,
     ) -> Option<NodeId> {
-        let named = self.transfer.and_then(|transfer| transfer.to);
-        self.successor(
-            cx,
-            now,
-            named.filter(|&it| cx.membership.is_voter(it) && cx.is_healthy(now, it)),
-        )
+        let is_fit = |&node: &NodeId| cx.membership.is_voter(node) && cx.is_healthy(now, node);
+        self.successor(cx, now, self.transfer.and_then(|transfer| transfer.to).filter(is_fit))
     }
 
     pub(crate) const fn is_leaving(&self) -> bool {
