@@ -79,8 +79,7 @@ impl LogClockCell {
     #[must_use]
     pub fn at(&self, now: Instant) -> Option<LogTime> {
         let (time, at) = (*self.anchor.read())?;
-        let elapsed: Span = now.since(at);
-        Some(time.after(elapsed))
+        Some(time.after(now.since(at)))
     }
 
     /// Forgets what was heard before this run began.

@@ -17,7 +17,7 @@ pub use warlock_store::entry::{Caller, ConnectionId};
 use crate::api::operations::Operation;
 
 /// Commands for the log that one worker parsed in one turn, of any number of connections.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Chunk {
     /// Index of the worker that waits for the replies.
     pub worker: usize,
@@ -33,16 +33,11 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// What the node itself has to say; nobody waits for a reply.
+    /// A directive of the node itself, for which no client waits.
     pub(crate) fn of(directive: Directive<'_>) -> Self {
-        let mut entries = Vec::new();
-        directive.encode(&mut entries);
-        Self::unanswered(entries)
-    }
-
-    /// The same for any entries.
-    pub(crate) const fn unanswered(entries: Vec<u8>) -> Self {
-        Self { worker: 0, entries, calls: Vec::new(), weight: 0, cancelled: Vec::new() }
+        let mut chunk = Self::default();
+        directive.encode(&mut chunk.entries);
+        chunk
     }
 }
 

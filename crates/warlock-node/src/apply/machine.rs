@@ -186,11 +186,8 @@ impl Machine {
 
     /// Waits for the engine if it does not keep up with the changes.
     fn make_room(&self) -> std::io::Result<()> {
-        let job = self
-            .executor
-            .applier
-            .writing_back()
-            .filter(|_| self.executor.applier.pressure() == Pressure::Full);
+        let applier = &self.executor.applier;
+        let job = applier.writing_back().filter(|_| applier.pressure() == Pressure::Full);
         job.map_or(Ok(()), WriteBack::write)
     }
 

@@ -214,14 +214,11 @@ impl Uploads {
         if let Some((_, done)) = &mut self.busy {
             *done += part.length;
         }
-        let upload = self.waiting.iter_mut().find(|upload| upload.number == part.upload);
-        let names = match upload {
-            Some(upload) => {
-                upload.kept += part.length;
-                &mut upload.names
-            }
-            None => &mut self.orphans,
-        };
+        let mut names = &mut self.orphans;
+        if let Some(upload) = self.waiting.iter_mut().find(|upload| upload.number == part.upload) {
+            upload.kept += part.length;
+            names = &mut upload.names;
+        }
         names.extend_from_slice(&name_of(origin));
     }
 
@@ -265,12 +262,11 @@ impl Uploads {
         }
         let time_of = |bytes: usize| span.nanos().saturating_mul(bytes as u64) / done as u64;
         let mut ahead = 0;
-        let found = self.waiting.iter().find_map(|upload| {
+        let (number, takes) = self.waiting.iter().find_map(|upload| {
             ahead += upload.chunk.entries.len() - upload.kept;
             let takes = now.since(upload.began).plus(Span::from_nanos(time_of(ahead)));
             (takes > patience).then_some((upload.number, takes))
-        });
-        let (number, takes) = found?;
+        })?;
         let chunk = self.give_up(|upload| upload.number == number)?;
         let alone = Span::from_nanos(time_of(chunk.entries.len()));
         Some(Hopeless { chunk, takes, alone })

@@ -102,12 +102,6 @@ impl Limits {
     }
 }
 
-impl Default for Limits {
-    fn default() -> Self {
-        Self::DEFAULT
-    }
-}
-
 /// Connections beyond the limit that may still ask how the node is, and operate it: whoever has to
 /// find out why there are so many must get in.
 pub const CONNECTIONS_SPARE: usize = 16;

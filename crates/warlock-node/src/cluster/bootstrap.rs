@@ -41,7 +41,7 @@ pub enum BootstrapReply {
 }
 
 /// The state of one node in the bootstrap of its cluster.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Bootstrap {
     own: Option<Statement>,
     /// What others said last, or why it does not count.
@@ -63,9 +63,10 @@ pub struct Bootstrap {
 /// Whether members of an existing cluster are looking for a peer at this address. If the settings
 /// name no such member, only their calls reveal that an empty directory is lost or not mounted
 /// rather than new.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 enum Seekers {
     /// They may not have had the time to call yet.
+    #[default]
     Unknown,
     None,
     Some(String),
@@ -113,17 +114,8 @@ impl Bootstrap {
 
     /// The state of a node that bootstraps nothing and belongs to no cluster yet.
     #[must_use]
-    pub const fn none() -> Self {
-        Self {
-            own: None,
-            heard: BTreeMap::new(),
-            met: BTreeMap::new(),
-            refused: BTreeMap::new(),
-            answering: BTreeSet::new(),
-            recorded: None,
-            cluster: None,
-            seekers: Seekers::Unknown,
-        }
+    pub fn none() -> Self {
+        Self::default()
     }
 
     /// The state of a node that belongs to a cluster.
@@ -150,16 +142,12 @@ impl Bootstrap {
     /// Handles the statement of another node.
     pub fn hear(&mut self, said: Statement) -> BootstrapReply {
         if let Some(cluster) = self.cluster {
-            return if said.recorded == Some(cluster) {
-                BootstrapReply::InForce
-            } else {
-                BootstrapReply::Taken
-            };
+            let is_same = said.recorded == Some(cluster);
+            return if is_same { BootstrapReply::InForce } else { BootstrapReply::Taken };
         }
         let Some(own) = &self.own else {
-            return BootstrapReply::Differs(
-                "this node founds no cluster by its settings".to_owned(),
-            );
+            let why = "this node founds no cluster by its settings";
+            return BootstrapReply::Differs(why.to_owned());
         };
         if let Some(why) = self.mistaken(own, &said) {
             return BootstrapReply::Differs(why);
@@ -240,7 +228,8 @@ impl Bootstrap {
         }
         let said = |node| if node == own.node { Some(own) } else { self.heard_of(node) };
         let mut all: Vec<&Statement> = own.founders.keys().filter_map(|node| said(*node)).collect();
-        if all.len() < own.founders.len() && !(mutant!(FoundedByMajority) && is_most(&all, own)) {
+        let is_most = 2 * all.len() > own.founders.len();
+        if all.len() < own.founders.len() && !(mutant!(FoundedByMajority) && is_most) {
             return None;
         }
         all.sort_unstable_by_key(|said| said.node);
@@ -394,10 +383,6 @@ impl Seekers {
             )),
         }
     }
-}
-
-fn is_most(heard: &[&Statement], own: &Statement) -> bool {
-    2 * heard.len() > own.founders.len()
 }
 
 /// In what the lists of two founders differ.

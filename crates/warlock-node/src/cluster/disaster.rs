@@ -4,6 +4,7 @@
 //! Either way, the new cluster is one node with an initial state, and other nodes join it. It has a
 //! new id, so it cannot mix with what is left of the old one.
 
+use std::cmp::max_by_key;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -40,12 +41,10 @@ pub fn restore<D: Disk, F: DiskFile>(
     refuse_used(&disk)?;
     let meta = backup.meta().clone();
     let node = options.node;
-    // Nobody knows more of the clock of the machine on which it was made.
-    let clocks = Some(meta.log_time);
-    let past = Past { lineage: lineage_after(&backup, address, claim), clocks };
-    start_cluster(disk, options, (node, address), past, meta, || {
-        backup.next_chunk().map_err(RecoveryError::from)
-    })
+    // Nothing else is known of the clock of the machine that made the backup.
+    let past =
+        Past { lineage: lineage_after(&backup, address, claim), clocks: Some(meta.log_time) };
+    start_cluster(disk, options, (node, address), past, meta, || Ok(backup.next_chunk()?))
 }
 
 /// The lineage of a cluster that starts at `address` from a backup.
@@ -64,10 +63,8 @@ pub fn lineage_after<F: DiskFile>(
 fn refuse_used(disk: &impl Disk) -> Result<(), RecoveryError> {
     let names = disk.list()?;
     let is_nothing = |name: &&String| name.ends_with(".tmp") || *name == "lost+found";
-    match names.iter().find(|name| !is_nothing(name)) {
-        None => Ok(()),
-        Some(name) => Err(RecoveryError::NotEmpty(name.clone())),
-    }
+    let used = names.iter().find(|name| !is_nothing(name));
+    used.map_or(Ok(()), |name| Err(RecoveryError::NotEmpty(name.clone())))
 }
 
 /// What a new cluster inherits from the old one, beside the state.
@@ -98,8 +95,7 @@ fn start_cluster<D: Disk>(
     founding.listened();
     let (key, first) = founding.due().expect("F1: a single node bootstraps without any peer");
     let audit = Audit::new(options.shards);
-    let writer = Snapshots::new(disk.clone()).begin_initial(&meta, &key, &lineage);
-    let mut writer = writer?;
+    let mut writer = Snapshots::new(disk.clone()).begin_initial(&meta, &key, &lineage)?;
     while let Some(chunk) = chunks()? {
         audit.chunk(&chunk)?;
         writer.write_chunk(&chunk)?;
@@ -113,9 +109,8 @@ fn start_cluster<D: Disk>(
     let wish = Some(options.node).filter(|wish| *wish != node);
     let foundation = InitialState { key, lineage, clocks, first, requested_id: wish, slot };
     let incarnation = incarnation_of(&seed);
-    Identity::bootstrap(disk, options.cluster, node, incarnation, seed, foundation)
-        .map(drop)
-        .map_err(RecoveryError::from)
+    Identity::bootstrap(disk, options.cluster, node, incarnation, seed, foundation)?;
+    Ok(())
 }
 
 /// The data that one node still has of a cluster that has lost its majority.
@@ -196,11 +191,8 @@ impl<D: Disk> Survivor<D> {
         }
         for (&slot, &batch) in batches.range(self.slot..) {
             while self.slot < slot {
-                let stamp = Stamp {
-                    log_time: self.machine.log_time(),
-                    seed: 0,
-                    feature_version: FeatureVersion::FIRST,
-                };
+                let (log_time, feature_version) = (self.machine.log_time(), FeatureVersion::FIRST);
+                let stamp = Stamp { log_time, seed: 0, feature_version };
                 self.machine.replay(self.slot, Batch::no_op(stamp));
                 self.slot = self.slot.next();
                 self.lost += 1;
@@ -265,10 +257,7 @@ impl<D: Disk> Survivor<D> {
         let lineage = self.identity.lineage().continued(claim, end, members);
         // The clock of this node may have been wrong, or the date: what says less counts.
         let noted = self.identity.notes().clocks.filter(|it| it.run() >= meta.log_time.run());
-        let clocks = noted.map(|it| match it.date_ahead() < meta.log_time.date_ahead() {
-            true => meta.log_time,
-            false => it,
-        });
+        let clocks = noted.map(|it| max_by_key(meta.log_time, it, |it| it.date_ahead()));
         let past = Past { lineage, clocks };
         start_cluster(self.disk, options, (self.node, address), past, meta, chunks)
     }

@@ -134,8 +134,7 @@ impl<D: Disk> Recovery<D> {
         let wal_options = wal_options(options, Some(&identity));
         let applier = options.with_any_engine();
         let kept = kept(&applier, identity.incarnation())?;
-        let found = FoundLog::read_beside(disk.clone(), wal_options, &[], kept);
-        let found = found?;
+        let found = FoundLog::read_beside(disk.clone(), wal_options, &[], kept)?;
         let recovered = found.recovered();
         let covered = recovered.snapshot.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
         // Others count on what it has, and after a loss it does not know all of that itself.
@@ -171,7 +170,9 @@ impl<D: Disk> Recovery<D> {
             warlock_store::with_backend(options.shards, options.backend.clone());
         let (found, kept) = read_state(&disk, options, (wal_options, incarnation), &mut applier)?;
         let membership = known_membership(found.recovered())?;
-        report(found.recovered());
+        for note in &found.recovered().notes {
+            tracing::warn!(%note, "found while reading the log");
+        }
         refuse_alone(node, membership.as_ref(), found.recovered())?;
         // From here on the disk is written to, and nothing but the disk can be a reason to stop.
         let seed = options.seed.clone();
@@ -181,8 +182,7 @@ impl<D: Disk> Recovery<D> {
         let (mut wal, mut recovered) = open(found, &identity, membership.is_some())?;
         // Only now: a first start that ends before it has a log may make one the next time.
         let earlier_grant = identity.longest_grant();
-        let begun = identity.record_boot(options.entropy, options.grant);
-        begun?;
+        identity.record_boot(options.entropy, options.grant)?;
         if !options.syncs {
             // Peers will know this start, and take a directory without it for an older copy.
             snapshots.disk().sync_all()?;
@@ -271,13 +271,6 @@ fn known_membership(recovered: &Recovered) -> Result<Option<Membership>, Recover
     known.map(Membership::from_record).transpose().map_err(RecoveryError::from)
 }
 
-/// Logs what an operator should know.
-fn report(recovered: &Recovered) {
-    for note in &recovered.notes {
-        tracing::warn!(%note, "found while reading the log");
-    }
-}
-
 /// Opens the log for writing.
 ///
 /// A node that never had a cluster has promised nothing, so it need not recover a lost acceptor
@@ -363,25 +356,23 @@ fn role_states(
     earlier_grant: Span,
     leader: LeaderState,
 ) -> RoleStates {
-    RoleStates {
-        acceptor: AcceptorState {
-            ballot: recovered.ballot,
-            pvalues: recovered.undecided_pvalues(),
-            decided: recovered.held,
-            unknown: recovered.unknown.clone(),
-            known: recovered.decided,
-            earlier_grant: (starts > 1).then_some(earlier_grant),
-            incarnation,
-            reconfiguration: recovered.reconfiguration.clone(),
-            state_lost: recovered.state_lost,
-        },
-        leader,
-        replica: ReplicaState {
-            incarnation,
-            first_sequence: (starts << SEQUENCE_BITS) + 1,
-            snapshot: leader.applied,
-            log_time: leader.log_time,
-            decided: recovered.decided_batches(),
-        },
-    }
+    let acceptor = AcceptorState {
+        ballot: recovered.ballot,
+        pvalues: recovered.undecided_pvalues(),
+        decided: recovered.held,
+        unknown: recovered.unknown.clone(),
+        known: recovered.decided,
+        earlier_grant: (starts > 1).then_some(earlier_grant),
+        incarnation,
+        reconfiguration: recovered.reconfiguration.clone(),
+        state_lost: recovered.state_lost,
+    };
+    let replica = ReplicaState {
+        incarnation,
+        first_sequence: (starts << SEQUENCE_BITS) + 1,
+        snapshot: leader.applied,
+        log_time: leader.log_time,
+        decided: recovered.decided_batches(),
+    };
+    RoleStates { acceptor, leader, replica }
 }

@@ -409,10 +409,7 @@ impl StartRegister {
     #[must_use]
     pub fn misfit(&self) -> Option<&StartRejection> {
         let told = self.rejections.values().max_by_key(|(told, _)| told.is_final);
-        match told {
-            Some((rejection, _)) => Some(&rejection.misfit),
-            None => self.is_barred.then_some(&StartRejection::Barred),
-        }
+        told.map(|(it, _)| &it.misfit).or(self.is_barred.then_some(&StartRejection::Barred))
     }
 
     /// Lets time pass; to be called some times in a `patience`. Says whether all members are to be

@@ -56,6 +56,6 @@ impl Succession {
                 entry::encode(Head::command(0), arguments.into_iter(), &mut entries);
             }
         }
-        Some(Chunk::unanswered(entries))
+        Some(Chunk { entries, ..Chunk::default() })
     }
 }

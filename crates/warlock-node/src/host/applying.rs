@@ -158,8 +158,6 @@ impl Host {
     }
 
     fn report_expiry(&mut self, out: &mut Vec<Effect>) {
-        if let Some(expiry) = self.runner.changed_expiry() {
-            out.push(Effect::Leader(ToLeader::Expiry(expiry)));
-        }
+        out.extend(self.runner.changed_expiry().map(|it| Effect::Leader(ToLeader::Expiry(it))));
     }
 }

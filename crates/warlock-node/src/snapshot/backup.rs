@@ -28,10 +28,8 @@ impl Backup {
         let meta = reader.meta().clone();
         let known = FeatureVersion::new(warlock_store::FEATURE_VERSION);
         if meta.feature_version > known {
-            return Err(BackupError::Newer(format!(
-                "{}, this program supports {known}",
-                meta.feature_version
-            )));
+            let versions = format!("{}, this program supports {known}", meta.feature_version);
+            return Err(BackupError::Newer(versions));
         }
         let audit = Audit::new(SHARDS);
         while let Some(chunk) = reader.next_chunk()? {
@@ -85,15 +83,8 @@ impl From<SnapshotError> for BackupError {
 
 impl From<RestoreError> for BackupError {
     fn from(error: RestoreError) -> Self {
-        match error {
-            RestoreError::Version(_) => Self::Newer(error.to_string()),
-            RestoreError::Malformed(_)
-            | RestoreError::Foreign
-            | RestoreError::OtherKind
-            | RestoreError::Incomplete
-            | RestoreError::Digest
-            | RestoreError::Engine(_) => Self::Malformed(error.to_string()),
-        }
+        let is_newer = matches!(error, RestoreError::Version(_));
+        if is_newer { Self::Newer(error.to_string()) } else { Self::Malformed(error.to_string()) }
     }
 }
 

@@ -204,10 +204,7 @@ impl<D: Disk> SnapshotWorker<D> {
         };
         let Taking { slot, writer, .. } = self.taking.take()?;
         let outcome = outcome.and_then(|()| writer.finish().map_err(|error| error.to_string()));
-        Some(match outcome {
-            Ok(()) => SnapshotEvent::Taken(slot),
-            Err(error) => SnapshotEvent::Failed(error),
-        })
+        Some(outcome.map_or_else(SnapshotEvent::Failed, |()| SnapshotEvent::Taken(slot)))
     }
 
     fn probe(&self) -> std::io::Result<()> {

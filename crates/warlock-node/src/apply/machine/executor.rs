@@ -64,13 +64,11 @@ impl Executor {
         }
         match fuel {
             Some(fuel) => {
-                self.applier.try_apply(head, request, reply, fuel).then_some(()).ok_or(OutOfFuel)
+                self.applier.try_apply(head, request, reply, fuel).then_some(()).ok_or(OutOfFuel)?
             }
-            None => {
-                self.applier.apply(head, request, reply);
-                Ok(())
-            }
+            None => self.applier.apply(head, request, reply),
         }
+        Ok(())
     }
 
     /// Does what a directive wants of the node; says whether that is all.

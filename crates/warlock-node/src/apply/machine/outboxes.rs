@@ -98,32 +98,31 @@ impl Outboxes {
 
     /// Runs an entry and keeps its reply, which follows so many `events`. An entry that fails has
     /// written no reply.
-    pub(super) fn collect<T, E>(
+    pub(super) fn collect<E>(
         &mut self,
         recipient: Option<Recipient<'_>>,
         events: usize,
-        run: impl FnOnce(&mut ReplyWriter<'_>) -> Result<T, E>,
-    ) -> Result<T, E> {
+        run: impl FnOnce(&mut ReplyWriter<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
         let Some(recipient) = recipient else { return run(&mut discarding(&mut self.discarded)) };
         let is_refused = self.refuses(recipient);
         let outbox = &mut self.workers[recipient.worker];
         let before = outbox.bytes.len();
         let mut reply = ReplyWriter::new(&mut outbox.bytes, recipient.caller.protocol);
-        let done = if is_refused {
-            let done = run(&mut discarding(&mut self.discarded))?;
+        if is_refused {
+            run(&mut discarding(&mut self.discarded))?;
             reply.error(TOO_MANY_REPLIES);
-            done
         } else {
             reply.bound(self.room.saturating_sub(self.replied).max(self.limits.always_bytes));
-            run(&mut reply)?
-        };
+            run(&mut reply)?;
+        }
         if reply.is_out_of_bounds() {
             reply.take_back_to(before);
             reply.error(LOST_REPLY);
         }
         self.replied += outbox.bytes.len() - before;
         outbox.note_reply(recipient.caller.connection, events);
-        Ok(done)
+        Ok(())
     }
 
     /// Whether the recipient gets an error in the place of the reply to its read.

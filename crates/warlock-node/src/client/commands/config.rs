@@ -181,24 +181,21 @@ fn set(call: &mut Call<'_>) -> Outcome {
         numbers.push(number.map_err(|why| refusal(name, &why))?);
     }
     for (((name, first, change), value), number) in found.into_iter().zip(numbers) {
-        match (change, number) {
-            (Change::SlowLog { apply, .. }, Some(number)) => apply(&front.slow_log, number),
-            (Kept, _) => {
-                let value = String::from_utf8_lossy(value).to_ascii_lowercase();
-                let mut kept = front.kept.lock();
-                match value == first(front) {
-                    true => kept.remove(name),
-                    false => kept.insert(name, value),
-                };
-            }
-            (Setting(_) | Never(_) | Cluster | Change::SlowLog { .. }, _) => {}
+        if let (Change::SlowLog { apply, .. }, Some(number)) = (change, number) {
+            apply(&front.slow_log, number);
+        } else if matches!(change, Kept) {
+            let value = String::from_utf8_lossy(value).to_ascii_lowercase();
+            let mut kept = front.kept.lock();
+            match value == first(front) {
+                true => kept.remove(name),
+                false => kept.insert(name, value),
+            };
         }
     }
     if named.is_empty() {
-        call.ok()
-    } else {
-        Ok(Next::Configure(settings.encode(named.into_iter())))
+        return call.ok();
     }
+    Ok(Next::Configure(settings.encode(named.into_iter())))
 }
 
 fn refusal(name: &str, why: &str) -> String {

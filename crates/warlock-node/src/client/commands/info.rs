@@ -3,13 +3,14 @@
 use std::fmt::{Display, Write as _};
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::Instant;
+use warlock_paxos::Span;
 use warlock_resp::Request;
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::command_table;
 use super::row::{Row, command};
 use crate::api::status::{NodeStatus, State, Status};
+use crate::client::front::stats::Count;
 use crate::client::state::DATABASES;
 use crate::util::address::split_address;
 
@@ -42,9 +43,7 @@ const SECTIONS: &[Section] = &[
     ("Modules", |_, _| ()),
     (COMMAND_STATS, command_stats),
     ("Errorstats", error_stats),
-    ("Cluster", |node, page| {
-        page.line("cluster_enabled", u8::from(node.mode() == "cluster"));
-    }),
+    ("Cluster", |node, page| page.line("cluster_enabled", u8::from(node.mode() == "cluster"))),
     ("Keyspace", keyspace),
     ("Warlock", warlock),
 ];
@@ -226,19 +225,14 @@ pub(super) fn last_save(node: NodeView<'_>) -> u64 {
 fn snapshots(node: NodeView<'_>, page: &mut Page) {
     let history = *node.shared.snapshots.lock();
     let applied = node.shared.counters.commands_applied.load(Ordering::Relaxed);
-    let seconds = |since: Instant| node.now.since(since).millis() / 1000;
+    let seconds = |span: Option<Span>| span.map_or(-1, |span| integer(span.millis() / 1000));
+    let running = history.running.map(|(since, _)| node.now.since(since));
     page.line("rdb_changes_since_last_save", applied.saturating_sub(history.commands));
-    page.line("rdb_bgsave_in_progress", u8::from(history.running.is_some()));
+    page.line("rdb_bgsave_in_progress", u8::from(running.is_some()));
     page.line("rdb_last_save_time", last_save(node));
     page.line("rdb_last_bgsave_status", if history.has_failed { "err" } else { "ok" });
-    match history.last {
-        Some((_, took)) => page.line("rdb_last_bgsave_time_sec", took.millis() / 1000),
-        None => page.line("rdb_last_bgsave_time_sec", -1),
-    }
-    match history.running {
-        Some((since, _)) => page.line("rdb_current_bgsave_time_sec", seconds(since)),
-        None => page.line("rdb_current_bgsave_time_sec", -1),
-    }
+    page.line("rdb_last_bgsave_time_sec", seconds(history.last.map(|(_, took)| took)));
+    page.line("rdb_current_bgsave_time_sec", seconds(running));
     page.line("rdb_saves", node.shared.counters.snapshots.load(Ordering::Relaxed));
 }
 
@@ -273,14 +267,9 @@ fn replication(node: NodeView<'_>, page: &mut Page) {
         page.line("role", "master");
         page.line("connected_slaves", followers.len());
         for (index, (host, port, node)) in followers.into_iter().enumerate() {
-            page.line(
-                &format!("slave{index}"),
-                format_args!(
-                    "ip={host},port={port},state={},offset={},lag=0",
-                    link_state(node),
-                    node.applied
-                ),
-            );
+            let (state, offset) = (link_state(node), node.applied);
+            let link = format_args!("ip={host},port={port},state={state},offset={offset},lag=0");
+            page.line(&format!("slave{index}"), link);
         }
     } else {
         let master = master_address(&status);
@@ -323,19 +312,11 @@ fn cpu(node: NodeView<'_>, page: &mut Page) {
 /// The time that commands cost the workers. The log is not included, just as Redis omits the disk.
 fn command_stats(node: NodeView<'_>, page: &mut Page) {
     for (name, count) in node.front.totals.stats().commands(command_table()) {
-        let hundredths = count.nanos / count.calls.max(1) / 10;
-        page.line(
-            &format!("cmdstat_{name}"),
-            format_args!(
-                "calls={},usec={},usec_per_call={}.{:02},rejected_calls={},failed_calls={}",
-                count.calls,
-                count.nanos / 1000,
-                hundredths / 100,
-                hundredths % 100,
-                count.rejected,
-                count.failed
-            ),
-        );
+        let Count { calls, nanos, rejected, failed } = count;
+        let (usec, per_call) = (nanos / 1000, two_decimals((nanos / calls.max(1) / 10).into()));
+        let times = format_args!("calls={calls},usec={usec},usec_per_call={per_call}");
+        let errors = format_args!("rejected_calls={rejected},failed_calls={failed}");
+        page.line(&format!("cmdstat_{name}"), format_args!("{times},{errors}"));
     }
 }
 
@@ -350,10 +331,9 @@ fn keyspace(node: NodeView<'_>, page: &mut Page) {
     for database in 0..DATABASES {
         let keys = store.keys(database);
         if keys > 0 {
-            page.line(
-                &format!("db{database}"),
-                format_args!("keys={keys},expires={},avg_ttl=0", store.keys_with_expiry(database)),
-            );
+            let expires = store.keys_with_expiry(database);
+            let counts = format_args!("keys={keys},expires={expires},avg_ttl=0");
+            page.line(&format!("db{database}"), counts);
         }
     }
 }
@@ -363,10 +343,7 @@ fn warlock(node: NodeView<'_>, page: &mut Page) {
     page.line("cluster", &node.front.identity.cluster);
     page.line("node", node.front.identity.node);
     page.line("view", status.view);
-    match status.master {
-        Some(master) => page.line("master", master),
-        None => page.line("master", "none"),
-    }
+    page.line("master", status.master.map_or("none".to_owned(), |master| master.to_string()));
     page.line("ballot", &status.ballot);
     page.line("members", status.nodes.len());
     page.line("applied", node.applied());
@@ -375,8 +352,11 @@ fn warlock(node: NodeView<'_>, page: &mut Page) {
 
 /// `part` of `whole` in the form of Redis.
 fn percent(part: u64, whole: u64) -> String {
-    let hundredths = u128::from(part) * 10_000 / u128::from(whole.max(1));
-    format!("{}.{:02}%", hundredths / 100, hundredths % 100)
+    two_decimals(u128::from(part) * 10_000 / u128::from(whole.max(1))) + "%"
+}
+
+fn two_decimals(hundredths: u128) -> String {
+    format!("{}.{:02}", hundredths / 100, hundredths % 100)
 }
 
 /// Ticks per second of processor time.
@@ -384,18 +364,12 @@ const TICKS: u64 = 100;
 
 /// A size in the form of Redis: two decimals and a unit.
 fn human(bytes: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "K", "M", "G", "T"];
-    let mut unit = 0;
-    let mut scale = 1u64;
-    while unit + 1 < UNITS.len() && bytes / scale >= 1024 {
-        scale *= 1024;
-        unit += 1;
+    match (bytes.max(1).ilog(1024) as usize).min(4) {
+        0 => format!("{bytes}B"),
+        unit => {
+            two_decimals((u128::from(bytes) * 100) >> (10 * unit)) + ["K", "M", "G", "T"][unit - 1]
+        }
     }
-    if unit == 0 {
-        return format!("{bytes}B");
-    }
-    let hundredths = u128::from(bytes) * 100 / u128::from(scale);
-    format!("{}.{:02}{}", hundredths / 100, hundredths % 100, UNITS[unit])
 }
 
 #[cfg(test)]

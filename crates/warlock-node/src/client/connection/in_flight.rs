@@ -32,9 +32,8 @@ pub(super) struct InFlight {
 
 impl InFlight {
     pub(super) const fn new(now: Instant) -> Self {
-        let commands = VecDeque::new();
         Self {
-            commands,
+            commands: VecDeque::new(),
             given_up: 0,
             answered: 0,
             bytes: 0,

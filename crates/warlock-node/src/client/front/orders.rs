@@ -26,18 +26,9 @@ pub(crate) struct Pause {
 }
 
 impl Orders {
-    fn issued(&self) -> u64 {
-        self.issued.load(Ordering::Acquire)
-    }
-
     /// Has every worker go through its connections.
     pub(crate) fn issue(&self) {
         self.issued.fetch_add(1, Ordering::Release);
-    }
-
-    /// The last pause that was ordered; it may be over.
-    fn pause(&self) -> Option<Pause> {
-        *self.pause.lock()
     }
 
     /// Orders a pause, and returns the one in force. As in Redis, two pauses combine to the later
@@ -70,10 +61,10 @@ pub(crate) struct WorkerOrders {
 impl WorkerOrders {
     /// Picks up new orders. Returns whether there were any, or a pause has ended.
     pub(crate) fn follow(&mut self, orders: &Orders, now: Instant, is_stopping: bool) -> bool {
-        let issued = orders.issued();
+        let issued = orders.issued.load(Ordering::Acquire);
         let is_new = issued != self.seen;
         if is_new {
-            (self.seen, self.pause) = (issued, orders.pause());
+            (self.seen, self.pause) = (issued, *orders.pause.lock());
         }
         self.pause.take_if(|pause| is_stopping || pause.until <= now).is_some() || is_new
     }
@@ -94,7 +85,7 @@ impl WorkerOrders {
     }
 
     pub(crate) fn is_behind(&self, orders: &Orders) -> bool {
-        orders.issued() != self.seen
+        orders.issued.load(Ordering::Acquire) != self.seen
     }
 }
 

@@ -106,10 +106,8 @@ impl SlowLog {
 /// What is kept of a request: as much as Redis keeps, and no secrets.
 fn words(request: Request<'_>) -> Vec<Vec<u8>> {
     let secrets = first_secret(request);
-    let kept = match request.len() {
-        length if length > SLOW_LOG_ARGUMENTS => SLOW_LOG_ARGUMENTS - 1,
-        length => length,
-    };
+    let is_cut = request.len() > SLOW_LOG_ARGUMENTS;
+    let kept = if is_cut { SLOW_LOG_ARGUMENTS - 1 } else { request.len() };
     let shown = request.args().take(kept).enumerate().map(|(index, word)| {
         if index >= secrets {
             return b"(redacted)".to_vec();
@@ -122,7 +120,7 @@ fn words(request: Request<'_>) -> Vec<Vec<u8>> {
         shown
     });
     let mut words: Vec<Vec<u8>> = shown.collect();
-    if kept < request.len() {
+    if is_cut {
         words.push(format!("... ({} more arguments)", request.len() - kept).into_bytes());
     }
     words

@@ -200,9 +200,7 @@ impl Rates {
         if self.samples.back().is_some_and(|(last, _)| now.since(*last) < SAMPLE) {
             return;
         }
-        while self.samples.front().is_some_and(|(first, _)| now.since(*first) > WINDOW) {
-            self.samples.pop_front();
-        }
+        while self.samples.pop_front_if(|(first, _)| now.since(*first) > WINDOW).is_some() {}
         self.samples.push_back((now, totals));
     }
 
@@ -211,11 +209,9 @@ impl Rates {
         let is_recent = |(at, _): &&(Instant, Traffic)| now.since(*at) <= WINDOW;
         let Some((since, before)) = self.samples.iter().find(is_recent) else { return [0; 3] };
         let millis = now.since(*since).millis().max(SAMPLE.millis());
-        let mut rates = totals;
-        for (rate, before) in rates.iter_mut().zip(before) {
-            *rate = rate.saturating_sub(*before).saturating_mul(1000) / millis;
-        }
-        rates
+        std::array::from_fn(|it| {
+            totals[it].saturating_sub(before[it]).saturating_mul(1000) / millis
+        })
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) mod tracked_keys;
 
 use std::sync::Arc;
 
-use warlock_paxos::Instant;
+use warlock_paxos::{Instant, LogTime};
 use warlock_resp::RequestSpans;
 
 use self::batcher::Batcher;
@@ -179,10 +179,8 @@ impl Turn {
     /// because a TTL is a lower bound.
     pub(super) fn log_time_us(&mut self) -> u64 {
         let shared = &self.shared;
-        *self.log_time_us.get_or_insert_with(|| match shared.log_clock.at(self.front.now()) {
-            Some(time) => time.micros(),
-            // Without an estimate, the log decides about every key that has a deadline.
-            None => u64::MAX,
-        })
+        // Without an estimate, the log decides about every key that has a deadline.
+        let estimate = || shared.log_clock.at(self.front.now()).map_or(u64::MAX, LogTime::micros);
+        *self.log_time_us.get_or_insert_with(estimate)
     }
 }

@@ -23,9 +23,7 @@ pub struct Reads {
 
 impl Reads {
     pub(crate) fn new(worker: usize, now_us: u64) -> Self {
-        let (entries, calls, cancelled) = (Vec::new(), Vec::new(), Vec::new());
-        let chunk = Chunk { worker, entries, calls, weight: 0, cancelled };
-        Self { chunk, now_us, needs_lease: false }
+        Self { chunk: Chunk { worker, ..Chunk::default() }, now_us, needs_lease: false }
     }
 
     /// Adds a read in database `db`, and gives its length in bytes.
