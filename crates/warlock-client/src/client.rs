@@ -16,8 +16,7 @@ use crate::link::{Link, Listener};
 use crate::options::Options;
 use crate::reply::FromValue;
 
-/// Commands that change what the connection itself does. Other callers share it, and some of
-/// these are answered with more or less than one reply.
+/// Commands that change the shared connection. Some also get no reply, or several.
 const CONNECTION_COMMANDS: &[&[&str]] = &[
     &["CLIENT", "REPLY"],
     &["HELLO"],

@@ -81,8 +81,7 @@ impl Error {
         }
     }
 
-    /// Whether the same command can be sent again without another effect than its own, and
-    /// with a chance of another answer.
+    /// Whether sending the command again is safe, and may get another answer.
     pub(crate) const fn is_worth_repeating(&self) -> bool {
         matches!(self, Self::Connect { .. } | Self::Refused(_))
     }

@@ -19,10 +19,7 @@ pub struct Violation {
     pub found: String,
 }
 
-/// Checks everything that one node alone can break.
-///
-/// # Errors
-/// The first [`Violation`] found.
+/// Checks everything that one node alone can break, and returns the first violation.
 pub fn check(node: &Node) -> Result<(), Violation> {
     ballots_are_promised_before_use(node)?;
     applied_is_ahead_of_what_was_told_of_it(node)?;

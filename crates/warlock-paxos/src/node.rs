@@ -171,8 +171,7 @@ impl Node {
         self.heads().len()
     }
 
-    /// Delivers one waiting input: the `choice`-th of those that may come next. False if none
-    /// waits.
+    /// Delivers the `choice`-th of the inputs that may come next. Returns false if none waits.
     pub fn deliver(&mut self, now: Instant, choice: usize) -> bool {
         let heads = self.heads();
         let Some(&index) = heads.get(choice % heads.len().max(1)) else { return false };

@@ -4,8 +4,7 @@ use core::iter;
 
 use crate::parser::read_short_number;
 
-/// The first three words of each of the requests in `input`, as far as they are easy to find. For
-/// whoever prepares what they will need: nothing else may depend on them.
+/// The first three words of each simple request in `input`. Only a hint, for prefetching.
 pub fn glance(mut input: &[u8]) -> impl Iterator<Item = [&[u8]; 3]> + Clone {
     iter::from_fn(move || {
         let count = take_number(&mut input, b'*').filter(|count| *count <= GLANCED_ARGUMENTS)?;

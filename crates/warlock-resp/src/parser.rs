@@ -282,8 +282,8 @@ enum Number {
     Value(i64),
 }
 
-/// Reads the usual line: a type byte, one to eight digits and a line end. Returns the value and
-/// the length of the line with its end; `None` leaves the judgement to the thorough way.
+/// Reads the usual line of one to eight digits: its value, and its length with the line end.
+/// Returns `None` for any other line.
 #[inline]
 pub(crate) fn read_short_number(line: &[u8]) -> Option<(i64, usize)> {
     let digits = line.get(1..)?;
@@ -304,6 +304,5 @@ pub(crate) fn read_short_number(line: &[u8]) -> Option<(i64, usize)> {
 /// Digits that [`read_short_number`] handles: enough for every length below 100 MB.
 const SHORT_NUMBER_DIGITS: usize = 8;
 
-/// No valid count or length line is longer, in bytes without its end; a caller's limit on line
-/// length never goes below it.
+/// The longest valid count or length line, in bytes without its end. No limit goes below it.
 const NUMBER_LINE_LENGTH_MAX: usize = 21;

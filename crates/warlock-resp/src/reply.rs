@@ -44,16 +44,14 @@ impl<'a> ReplyWriter<'a> {
         self.is_out_of_bounds
     }
 
-    /// Leaves strings out, from now on, that would make the reply longer than `room` bytes. A
-    /// stricter limit stays.
+    /// From now on omits strings that would take the reply past `room` bytes, or a stricter limit.
     pub fn limit(&mut self, room: usize) {
         self.start = self.out.len();
         self.room = self.room.min(room);
         self.is_cut = false;
     }
 
-    /// Begins the next of several replies that are one: it has limits of its own, unless it is for
-    /// nobody.
+    /// Begins the next part of a compound reply. It has its own limits, unless it is discarded.
     pub fn begin_part(&mut self) {
         self.start = self.out.len();
         self.room = if self.is_for_nobody() { 0 } else { usize::MAX };
@@ -219,8 +217,7 @@ impl<'a> ReplyWriter<'a> {
         append_header(self.resp3_or(b'>', b'*'), length, self.out);
     }
 
-    /// Writes a floating point number by the shortest digits that read back as the same. RESP2: a
-    /// bulk string.
+    /// Writes a float in the shortest digits that read back the same. RESP2: a bulk string.
     pub fn double(&mut self, value: f64) {
         let text = DoubleText::new(value);
         match self.protocol {

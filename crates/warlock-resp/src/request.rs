@@ -32,8 +32,7 @@ impl RequestSpans {
         self.inline
     }
 
-    /// Adds an argument that stands at these bytes of the input: for whoever keeps requests in a
-    /// form of his own.
+    /// Adds an argument at these bytes of the input, for callers with their own request format.
     ///
     /// # Panics
     /// Beyond 4 GiB.

@@ -20,19 +20,15 @@ pub const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 /// The shortest segment in bytes: its header, a frame, a seal and the header again, a page each.
 pub const SEGMENT_BYTES_MIN: u64 = 4 * PAGE_BYTES;
 
-/// How many zeros are written at once ahead of the frames, in bytes; in a short segment a quarter
-/// of it.
-///
-/// More at once makes one sync longer, less makes more syncs longer. At 8 KiB a frame one sync in
-/// 32 carries them.
+/// Bytes of zeros written ahead of the frames at once, but at most a quarter of a segment. More
+/// makes one sync longer, less makes more syncs longer. With 8 KiB frames, one in 32 carries them.
 pub const PREPARE_BYTES: u64 = 256 * 1024;
 
 /// How many frames are left out where the end of the log was lost: more than can have been there,
 /// so that what comes back later is never taken for what was written since.
 pub const LOST_FRAMES: u64 = 1 << 32;
 
-/// Snapshots that are kept: the newest, and the one before, from which a node goes on with its log
-/// should the newest be damaged.
+/// Snapshots that are kept: the newest, and the one before it in case the newest is damaged.
 pub const SNAPSHOTS_KEPT: usize = 2;
 
 /// The longest chunk of a snapshot in bytes; a longer length in a file is damage.
@@ -41,11 +37,8 @@ pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 257 * 1024 * 1024;
 /// The longest encoded membership in a snapshot in bytes.
 pub const MEMBERSHIP_BYTES_MAX: usize = 64 * 1024;
 
-/// The snapshot that a node takes is synced each time that this many bytes were written.
-///
-/// Otherwise the sync at its end would have to write everything at once, and the syncs of the log,
-/// which share the file system's journal with it, would wait for that. The less at once, the less a
-/// write of a client ever waits; below this a step costs more processor time than disk time.
+/// A node syncs its snapshot after this many bytes. One large final sync would delay the log's,
+/// which share its journal. Smaller steps would cost more processor time than disk time.
 pub const SNAPSHOT_SYNC_BYTES: u64 = 128 * 1024;
 
 /// The longest name of a cluster in bytes.

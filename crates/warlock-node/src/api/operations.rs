@@ -122,10 +122,7 @@ impl MembershipEdit {
 const SYNTAX: &str = "ERR syntax error. Try WARLOCK HELP.";
 
 impl Operation {
-    /// Parses `SAVE` or a `WARLOCK` command; `None` if the command is not an operation.
-    ///
-    /// # Errors
-    /// The error reply.
+    /// Parses `SAVE` or a `WARLOCK` command, or gives the error reply; `None` for other commands.
     pub fn parse(request: Request<'_>) -> Option<Result<Self, String>> {
         if request.name().eq_ignore_ascii_case(b"SAVE") {
             return Some(Ok(Self::Save));

@@ -11,8 +11,7 @@ use crate::api::status::Status;
 
 /// The master lease as workers see it (L3).
 ///
-/// The leader role stores the end of its lease here while its phase 1 is done and everything that
-/// it recovered is applied, and zero otherwise; the comparison with the clock is made at each read.
+/// Holds the end of the lease while the leader serves reads, and zero otherwise.
 #[derive(Debug, Default)]
 pub struct LeaseCell {
     end: AtomicU64,

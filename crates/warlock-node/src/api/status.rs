@@ -22,11 +22,10 @@ pub struct Status {
     pub feature_version: u32,
     /// Every member, by node id.
     pub nodes: Vec<NodeStatus>,
-    /// The node that says all this; not part of the JSON.
+    /// The reporting node; not part of the JSON.
     #[serde(skip)]
     pub local: u16,
-    /// The ballot of the master, in its `Display` form; empty if there is none. Not part of the
-    /// JSON.
+    /// The master's ballot as text, or empty if there is none; not part of the JSON.
     #[serde(skip)]
     pub ballot: String,
     /// When this was true; not part of the JSON.
@@ -41,7 +40,7 @@ impl Status {
         [USUAL].into_iter().chain(Some(self.cluster.as_str()).filter(|name| *name != USUAL))
     }
 
-    /// What is wrong with the node that says all this, if anything is.
+    /// What is wrong with the reporting node, if anything.
     #[must_use]
     pub fn own_trouble(&self) -> Option<&Trouble> {
         self.nodes.iter().find(|node| node.id == self.local)?.trouble.as_ref()
@@ -74,8 +73,7 @@ pub struct NodeStatus {
     /// Milliseconds by which the node's wall clock is ahead of the date of the log, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,
-    /// The snapshot that the node receives, as far as the node knows that says all this: it is the
-    /// one that receives, or the one that sends.
+    /// The snapshot that the node is receiving, if the reporting node is its sender or receiver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<SnapshotProgress>,
     /// Whether its disk is nearly full, as it said last.

@@ -25,8 +25,7 @@ pub struct Chunk {
     pub entries: Vec<u8>,
     /// One for each entry.
     pub calls: Vec<Caller>,
-    /// It is one command that may hold up what comes behind it in the log, and so waits for its
-    /// turn: the bytes of it, and of the values that it may look at. Else 0.
+    /// If this is one command that may delay others: its bytes plus those of its values. Else 0.
     pub weight: usize,
     /// The connections that it cancels: if it fails, another one has to.
     pub cancelled: Vec<ConnectionId>,
@@ -46,8 +45,7 @@ impl Chunk {
 pub enum WorkerRequest {
     /// Put these commands into the log, apply them, and answer each with its reply.
     Write(Chunk),
-    /// Find a slot at which reads that the worker holds back are linearizable. The ticket is never
-    /// used twice.
+    /// Find a slot at which the worker's waiting reads are linearizable. Tickets are never reused.
     Index {
         /// Index of the asking worker.
         worker: usize,
@@ -82,8 +80,7 @@ pub enum WorkerRequest {
         /// The connection.
         connection: ConnectionId,
     },
-    /// Take this connection out of the state, behind all that it has sent: it neither waits nor
-    /// listens any more.
+    /// Unblock and unsubscribe this connection in the state, after all commands that it has sent.
     Cancel(ConnectionId),
     /// Tell all workers this: it is for connections that any of them may have.
     Tell(Vec<Bulletin>),

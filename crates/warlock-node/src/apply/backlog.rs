@@ -8,10 +8,9 @@ use warlock_paxos::{Message, Span};
 
 use crate::api::limits::UNWRITTEN_BYTES_MAX;
 
-/// Whether a node takes a message in while so many bytes wait for its disk and its state machine.
+/// Whether to accept a message while `waiting` bytes are unwritten or unapplied. Senders retry.
 ///
-/// What it leaves out is told again. What it has missed gets half of the room only, so that it can
-/// vote while it catches up. That there is a snapshot for it is never left out, as that makes room.
+/// Catch-up gets half of the room, so that the node can still vote. A snapshot offer frees room.
 #[must_use]
 pub fn takes_in(message: &Message, waiting: usize) -> bool {
     if let Message::Learned(learned) = message {
@@ -22,16 +21,15 @@ pub fn takes_in(message: &Message, waiting: usize) -> bool {
 
 /// For how long a node keeps a message back, if at all, while so many decided bytes are unapplied.
 ///
-/// It grows with the square: a pause of the state machine costs clients little, and a quorum that
-/// is slow for good finds its pace long before it has to leave anything out.
+/// The delay grows quadratically: a brief pause costs clients little, and a quorum that stays
+/// slow finds its pace long before it has to drop messages.
 #[must_use]
 pub fn vote_delay(message: &Message, unapplied: usize) -> Option<Span> {
     let steps = (unapplied.min(UNWRITTEN_BYTES_MAX) / STEP_BYTES) as u64;
     (steps > 0 && matches!(message, Message::P2b(_))).then(|| Span::from_millis(steps * steps))
 }
 
-/// So many bytes delay a vote by a millisecond. The most is 256 ms, which is less than the lease
-/// that a master waits by default before it asks again.
+/// Bytes per step of the delay. Its maximum, 256 ms, is below a master's default retry interval.
 const STEP_BYTES: usize = UNWRITTEN_BYTES_MAX / 16;
 
 #[cfg(test)]

@@ -34,8 +34,7 @@ impl HeldBack {
         self.hung_up.insert((worker, connection));
     }
 
-    /// The next chunk for the log, with the end of its time; without a master only one whose time
-    /// is up, as the log refuses commands in their order.
+    /// The next chunk and its deadline. Without a master only an overdue one: refusals keep order.
     pub(crate) fn pop(
         &mut self,
         now: Instant,

@@ -1,8 +1,7 @@
-//! Applies decided batches to the state machine, and gathers each reply for the worker that waits
-//! for it.
+//! Applies decided batches to the state machine, and gathers the replies for the workers.
 //!
-//! Most batches take microseconds and are applied where the roles run: to hand them over would cost
-//! more than they do. One that may take long is a [`Work`], for a thread of its own.
+//! Most batches take microseconds, less than a hand-over, and are applied where the roles run. One
+//! that may take long becomes a [`Work`] for another thread.
 
 mod executor;
 mod outboxes;
@@ -56,8 +55,7 @@ impl Work {
         Self { machine, decided, began, progress: Progress::default(), answers: Vec::new() }
     }
 
-    /// What the batch needs of an engine, if there is one, for the clients of other nodes. Those of
-    /// this one have [seen to it](crate::client::Connection::fetch) before.
+    /// What the batch needs from an engine for other nodes' clients. Local ones fetched their own.
     #[must_use]
     pub fn fetch(&self, store: &Reader) -> Option<Fetch> {
         let (mut fetch, mut spans) = (store.fetch()?, RequestSpans::default());
@@ -132,8 +130,7 @@ impl Machine {
         &mut self.executor.applier
     }
 
-    /// Whether `batch` may take long: it has so many bytes, or a command that costs more than its
-    /// words.
+    /// Whether `batch` may take long: it has at least `bytes` bytes, or a heavy command.
     pub(crate) fn is_long(&mut self, batch: &Batch, bytes: usize) -> bool {
         if batch.as_bytes().len() >= bytes || self.executor.applier.is_crowded() {
             return true;
@@ -202,7 +199,6 @@ impl Machine {
         mem::take(&mut self.executor.relayed)
     }
 
-    /// How many I/O workers it answers.
     pub(crate) const fn workers(&self) -> usize {
         self.outboxes.workers()
     }
@@ -224,9 +220,8 @@ impl Machine {
         self.executor.log_time = log_time;
     }
 
-    /// Applies the entries of a proposal but the first so many, up to one that takes too long;
-    /// gives the place of that. `later` are the proposals behind it, and whether each is of this
-    /// node.
+    /// Applies a proposal after its `skipped` entries. Returns the index of one that needs more
+    /// fuel. `later` are the following proposals, each with whether it is from this node.
     fn apply_commands<'p>(
         &mut self,
         (proposal, chunk): (&'p Proposal, Option<&Chunk>),

@@ -59,10 +59,7 @@ impl Proposer {
         ToReplica::Submit { ticket, commands: commands.into(), deadline }
     }
 
-    /// Closes a submission that was decided or has failed, and returns its callers.
-    ///
-    /// # Panics
-    /// If tickets are resolved out of order (P5).
+    /// Closes a decided or failed submission, and returns its callers. Panics if out of order (P5).
     pub(crate) fn resolve(&mut self, ticket: u64) -> Chunk {
         let (front, bytes, chunk) = self.pending.pop_front().expect("every ticket has a chunk");
         assert!(front == ticket, "P5: ticket {ticket} resolved before {front}");

@@ -118,7 +118,6 @@ impl Uploads {
         }
     }
 
-    /// Whether there is nothing to do.
     pub(crate) fn is_idle(&self) -> bool {
         self.waiting.is_empty() && self.in_flight.is_empty() && self.running.is_empty()
     }
@@ -133,8 +132,7 @@ impl Uploads {
         self.waiting.push_back(Upload { number, chunk, began: now, sent: kept, kept, names });
     }
 
-    /// Whether a command of this `weight` may take its turn: those of all clients have half of the
-    /// time at most, if they take long.
+    /// Whether a command of this `weight` may run. Slow commands get at most half of the time.
     fn may_run(&self, now: Instant, weight: usize) -> bool {
         let weights = self.running.iter().map(|running| running.weight);
         let is_light = weights.sum::<usize>().saturating_add(weight) <= WEIGHT_MAX;
@@ -201,8 +199,7 @@ impl Uploads {
         self.trail.iter().map(|(_, length)| length).sum()
     }
 
-    /// The log has taken in `slot` what was submitted with this ticket, as `origin`. Tickets come
-    /// in order.
+    /// Records that the submission with this ticket was applied in `slot`. Tickets come in order.
     pub(crate) fn applied(&mut self, now: Instant, slot: Slot, ticket: u64, origin: Origin) {
         if let Some(Running { began, .. }) = self.running.pop_front_if(|it| it.ticket == ticket) {
             let took = now.since(began);
@@ -222,8 +219,7 @@ impl Uploads {
         names.extend_from_slice(&name_of(origin));
     }
 
-    /// The log stood still from `since` on, as a long batch was applied: that says nothing of the
-    /// links.
+    /// Discounts the time `since` a long batch stopped the log, which says nothing about the links.
     pub(crate) fn note_standstill(&mut self, now: Instant, since: Instant) {
         let later = |at: Instant| at.after(now.since(at.max(since)));
         self.in_flight.iter_mut().for_each(|part| part.sent = later(part.sent));
@@ -232,8 +228,7 @@ impl Uploads {
         }
     }
 
-    /// The log does not take what was submitted with this ticket, as far as is known: gives the
-    /// command back whose part it was.
+    /// Records that this ticket's submission failed. Returns the command that it was part of.
     pub(crate) fn failed(&mut self, ticket: u64) -> Option<Chunk> {
         self.running.retain(|running| running.ticket != ticket);
         let part = self.in_flight.pop_front_if(|part| part.ticket == ticket)?;

@@ -15,9 +15,8 @@ use crate::api::limits::LONG_COMMAND;
 /// What clients may cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Open client connections, from 1. One more gets `-ERR max number of clients reached`, but
-    /// [`CONNECTIONS_SPARE`] of them only when they want more than to operate the node.
-    /// Lowered at start to what the limit of open files leaves.
+    /// Open client connections, from 1; lowered at startup to fit the limit of open files. Further
+    /// ones are refused, except that [`CONNECTIONS_SPARE`] of them may operate the node.
     pub connections: usize,
     /// What one request of an authenticated connection may be.
     pub request: RequestLimits,
@@ -26,19 +25,16 @@ pub struct Limits {
     /// Commands of one connection that have no reply yet, from 1. At the limit its socket is not
     /// read, so a longer pipeline waits in the kernel and then in the client.
     pub pipeline_depth: usize,
-    /// Bytes of commands of one connection that have no reply yet, in bytes. Checked before a
-    /// command is taken, so that a single one of any permitted length always fits.
+    /// Bytes of a connection's unanswered commands. Checked before each, so one always fits.
     pub pipeline_bytes: usize,
-    /// How long the log may take for a command. Most that take longer it gives up by itself; where
-    /// it is too busy for that, the client hears a moment later that the fate of its command is
-    /// open.
+    /// How long the log may take for a command. If the log is too busy to time it out, the client
+    /// is told shortly afterwards that the outcome is unknown.
     pub answer: Span,
     /// Bytes of commands of all connections that the log has not answered, in bytes. At the limit
     /// no socket is read, so that a slow disk or a lost quorum costs no more memory than this.
     pub in_flight_total: usize,
-    /// Unsent replies of one connection, in bytes, from which on its socket is not read.
-    /// High, because a client that sends its whole pipeline before it reads would otherwise wait
-    /// for the node while the node waits for it.
+    /// Bytes of unsent replies at which a connection is no longer read. High, because a client that
+    /// sends its whole pipeline before it reads would otherwise deadlock with the node.
     pub output_soft: usize,
     /// Unsent replies of one connection, in bytes, past which it is closed.
     pub output_hard: usize,
@@ -52,8 +48,7 @@ pub struct Limits {
     pub output_crowded: usize,
     /// A connection at its soft limit that takes no byte for this long is closed.
     pub output_stall: Span,
-    /// A connection that sends nothing for this long while it waits for no reply is closed;
-    /// `None` (the default, as in Redis) never does.
+    /// Closes a connection that neither sends nor waits for this long. Off by default, as in Redis.
     pub idle: Option<Span>,
     /// For how long a worker [polls](crate::client::Polling) for the answer to a few commands.
     pub polling: Span,
@@ -102,14 +97,13 @@ impl Limits {
     }
 }
 
-/// Connections beyond the limit that may still ask how the node is, and operate it: whoever has to
-/// find out why there are so many must get in.
+/// Connections beyond the limit that may run connection commands, so that an operator can get in.
 pub const CONNECTIONS_SPARE: usize = 16;
 
-/// How long such a connection is kept: whoever is silent must not bar the next operator.
+/// How long a spare connection is kept, so that an idle one does not lock out the next operator.
 pub const SPARE_MAX: Span = Span::from_millis(3000);
 
-/// Longest pause that a client can order (`CLIENT PAUSE`): a slip of the pen must not stop a node.
+/// The longest `CLIENT PAUSE`, so that a typing error does not stop a node.
 pub const PAUSE_MAX: Span = Span::from_millis(3_600_000);
 
 /// The refusal of a connection beyond the limit.
@@ -124,22 +118,20 @@ pub const UNAUTHENTICATED_OUTPUT: usize =
 /// Capacity of an input or output buffer, in bytes, that an idle connection keeps.
 pub const BUFFER_RETAINED: usize = 16 * 1024;
 
-/// Length of a chunk, in bytes, from which it is sent before the turn ends: with one more command,
-/// which is no long one, it stays within a batch.
+/// Bytes at which a chunk is sent before the turn ends. One more short command still fits a batch.
 pub const CHUNK_LENGTH: usize = 112 * 1024;
 
 /// Longest request in bytes, whatever the settings say: that of the longest value.
 pub const REQUEST_LENGTH_MAX: usize = STRING_LENGTH_MAX;
 
-/// Bytes of commands that one connection may have in the log at first. It becomes more while that
-/// delays nobody, up to [`Limits::pipeline_bytes`], and less if it does.
+/// A connection's initial bytes in the log. It adapts to delay, up to [`Limits::pipeline_bytes`].
 pub const PIPELINE_BYTES: usize = 256 * 1024;
 
 /// The least that it becomes: a slot's worth on the slowest links.
 pub const PIPELINE_BYTES_MIN: usize = 64 * 1024;
 
-/// Bytes of commands of one worker that keep the log of a back end on disk busy: for each
-/// microsecond that a round takes at best, and at least. More only adds to the wait of others.
+/// Bytes of a worker's commands that keep a disk backend's log busy: per microsecond of the fastest
+/// round, and at least. More would only delay other clients.
 pub(crate) const ADMITTED_BYTES_PER_MICRO: u64 = 24;
 pub(crate) const ADMITTED_BYTES_MIN: usize = 40 * 1024;
 
@@ -150,8 +142,7 @@ pub(crate) const ADMISSION_WAIT_MAX: Span = Span::from_millis(200);
 /// not wait for the chunk before. To apply them takes as long as a sync, so two slots overlap.
 pub const CHUNK_COMMANDS: usize = 400;
 
-/// Length of a chunk, in bytes, from which it does not wait for the answers to the chunk before:
-/// it pays for a slot of its own.
+/// Bytes at which a chunk is worth its own slot, and no longer waits for earlier answers.
 pub const CHUNK_HELD_LENGTH: usize = 16 * 1024;
 
 /// How long a chunk waits at most for the answers to the chunk before: longer than a round of a
@@ -161,12 +152,10 @@ pub const CHUNK_HELD_MAX: Span = Span::from_millis(2);
 /// The same for a chunk that has nothing but renewals of sessions.
 pub(crate) const UNHURRIED_HELD_MAX: Span = Span::from_millis(10);
 
-/// A worker polls for the answers to so many commands at most. More share the cost of a wake, and
-/// have work for the processor.
+/// A worker polls for the answers to at most this many commands. More share the cost of a wake-up.
 pub(crate) const POLLED_COMMANDS_MAX: usize = 4;
 
-/// Commands that take long run for so long in one turn; then it is the turn of other connections,
-/// each of which runs one at least.
+/// How long slow commands may run in one turn. Each other connection then runs at least one.
 pub const TURN_MAX: Span = Span::from_millis(5);
 
 /// To write a reply of so many bytes may take long.
@@ -175,8 +164,7 @@ pub const HEAVY_REPLY: usize = 64 * 1024;
 /// For so long after a reply that did not fit into memory, no long one is begun.
 pub const ROOM_PAUSE: Span = Span::from_millis(100);
 
-/// A client that takes no byte of its replies for so long is taken for one that sends its whole
-/// pipeline before it reads.
+/// A client that reads nothing for this long is assumed to send its whole pipeline first.
 pub const SENDS_FIRST_MIN: Span = Span::from_millis(500);
 
 /// Memory that is set aside for the next chunk at most, in bytes, judging by the last one.

@@ -46,8 +46,7 @@ pub struct Bootstrap {
     own: Option<Statement>,
     /// What others said last, or why it does not count.
     heard: BTreeMap<NodeId, Result<Statement, String>>,
-    /// The directories of those that answered at their addresses: a statement counts only if it is
-    /// of the same.
+    /// The directories that answered at their addresses. A statement counts only if it matches.
     met: BTreeMap<NodeId, Incarnation>,
     /// Why others do not take what this node says.
     refused: BTreeMap<NodeId, String>,
@@ -161,8 +160,7 @@ impl Bootstrap {
 
     /// Takes the answer of another founder, or the reason why there is none.
     ///
-    /// # Errors
-    /// What an operator has to do, if this node can never found a cluster.
+    /// The remedy, if this node can never bootstrap a cluster.
     pub fn answered(
         &mut self,
         by: NodeId,
@@ -251,8 +249,7 @@ impl Bootstrap {
         Some((ClusterKey { id, secret: Secret::new(secret) }, first.record().clone()))
     }
 
-    /// The founding is durable here: from now on the founders are those that it names, whatever the
-    /// settings say, and their directories too.
+    /// Records that the first membership is durable. Its members now override the settings.
     pub fn recorded(&mut self, key: ClusterKey, first: Membership) {
         let Some(own) = &mut self.own else { return };
         own.recorded = Some(key.id);

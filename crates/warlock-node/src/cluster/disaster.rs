@@ -125,8 +125,7 @@ pub struct Survivor<D: Disk> {
     pub membership: Membership,
     /// It has every slot below, as far as they are not `lost`.
     pub slot: Slot,
-    /// The highest slot for which anything was ever written here, and the one behind it: what
-    /// compares with what other nodes have.
+    /// The slot after the highest one ever written here, for comparison with other nodes.
     pub recorded: Slot,
     /// Slots at the end that this node accepted and does not know to be decided.
     pub undecided: u64,
@@ -141,11 +140,8 @@ pub struct Survivor<D: Disk> {
 }
 
 impl<D: Disk> Survivor<D> {
-    /// Reads the data directory on `disk`, and changes nothing there. What the node accepted and
-    /// does not know to be decided counts: its clients may have been told that it is done.
-    ///
-    /// # Errors
-    /// What is wrong and what to do, for the operator.
+    /// Reads the data directory on `disk` without changing it. Accepted slots count even if they
+    /// are not known to be decided, because clients may have been answered.
     pub fn read(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, RecoveryError> {
         let identity = own_identity(&disk, options)?.ok_or(RecoveryError::NoData)?;
         let mut applier = options.with_any_engine();

@@ -22,9 +22,6 @@ impl Transcript {
     pub const PROOF_LENGTH: usize = 32;
 
     /// A handshake under `secret` that begins with `first`, which proves nothing yet.
-    ///
-    /// # Panics
-    /// Never in practice: a key of any length will do.
     #[must_use]
     pub fn new(secret: &Secret, first: &[u8]) -> Self {
         let mac = Hmac::new_from_slice(secret.expose()).expect("a key of any length will do");
@@ -49,8 +46,7 @@ impl Transcript {
         (is_proven || mutant!(ProofNotChecked)).then_some(message)
     }
 
-    /// Takes note of what was said and proves nothing, or not here. The length makes it impossible
-    /// to read two messages as one, or one as two.
+    /// Adds a message without a proof. Its length is included, so that boundaries cannot be moved.
     pub fn note(&mut self, message: &[u8]) {
         self.0.update(&(message.len() as u64).to_le_bytes());
         self.0.update(message);
@@ -64,10 +60,7 @@ pub const WRONG_CLUSTER: &str = "wrong cluster: ";
 pub const NO_CLUSTER: &str = "this node belongs to no cluster yet";
 
 /// Compares the clusters of two nodes that meet, before either tells the other anything: names, ids
-/// and addresses may be the same in both.
-///
-/// # Errors
-/// What to tell the one that belongs to `theirs`, if the other does not belong to it.
+/// and addresses may be the same in both. The error is the refusal for the node of `theirs`.
 pub fn compare_clusters(theirs: Option<ClusterId>, own: Option<ClusterId>) -> Result<(), String> {
     match (theirs, own) {
         (Some(theirs), Some(own)) if theirs != own => {
@@ -78,8 +71,7 @@ pub fn compare_clusters(theirs: Option<ClusterId>, own: Option<ClusterId>) -> Re
     }
 }
 
-/// The public number of the data directory that has this seed (P7): whoever repeats the number does
-/// not know the seed.
+/// The public number of the data directory with this seed (P7). It does not reveal the seed.
 #[must_use]
 pub fn incarnation_of(seed: &Secret) -> Incarnation {
     Incarnation::new(leading(&derived(b"directory", [&seed.expose()[..]])))

@@ -30,8 +30,7 @@ pub struct RecoveryOptions<'a> {
     pub shards: usize,
     /// What keeps the data.
     pub backend: Backend,
-    /// The engine that an earlier start has used, if this one has none. What it holds becomes a
-    /// snapshot, and it is of no use once the directory is [read](Recovery::run).
+    /// The engine of an earlier start, if this one has none. [`Recovery::run`] moves its data out.
     pub former: Option<DiskOptions>,
     /// Becomes the seed of a directory that is new (P7): random, never given twice.
     pub seed: Secret,
@@ -45,8 +44,7 @@ pub struct RecoveryOptions<'a> {
     pub boot: u128,
     /// Whether a sync of the disk is one: if not, what was written is lost with the power.
     pub syncs: bool,
-    /// Calls what it is given on as many threads as may help, at least once, and returns when all
-    /// calls have: a large snapshot is restored by all of them.
+    /// Runs its argument on one or more threads and waits for all, to restore a large snapshot.
     pub crew: fn(&(dyn Fn() + Sync)),
 }
 
@@ -96,16 +94,13 @@ pub struct Recovery<D: Disk> {
     pub last_time: LogTime,
     /// Every slot below is on disk, decided or not.
     pub recorded: Slot,
-    /// The log on disk counts from here on. If the snapshot that covers what is below cannot be
-    /// read this is above what is applied.
+    /// The first slot of the log on disk; above what is applied if the snapshot is unreadable.
     pub log_start: Slot,
-    /// Should the newest snapshot be damaged, the node can go on from here by itself: there is an
-    /// older one, or nothing is dropped yet.
+    /// Where the node could recover from without its newest snapshot: an older one, or the start.
     pub fallback: Option<Slot>,
     /// Its engine, if it has one, holds every slot below.
     pub kept: Slot,
-    /// The newest membership that this node knows to be in force; `None` if it belongs
-    /// to no cluster yet.
+    /// The newest membership known to be in force; `None` if the node belongs to no cluster yet.
     pub membership: Option<Membership>,
     /// Which data directory this is (P7).
     pub incarnation: Incarnation,
@@ -122,9 +117,6 @@ impl<D: Disk> Recovery<D> {
     /// If a snapshot has replaced some of those meanwhile, nothing is discarded.
     ///
     /// An interruption leaves a part of the previous state.
-    ///
-    /// # Errors
-    /// If the directory cannot be used.
     pub fn forget(
         disk: D,
         options: &RecoveryOptions<'_>,
@@ -153,9 +145,6 @@ impl<D: Disk> Recovery<D> {
 
     /// Reads the data directory on `disk`, or initializes it if it is empty. A refusal leaves the
     /// directory unchanged, so the next start is refused too.
-    ///
-    /// # Errors
-    /// If the directory cannot be used.
     pub fn run(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, RecoveryError> {
         let known = own_identity(&disk, options)?;
         // The cluster may have given it another id than the settings wish.
@@ -306,9 +295,8 @@ fn refuse_alone(
     Err(RecoveryError::LogEndLost(notes.join("; ")))
 }
 
-/// Has the log count from the newest snapshot on if it does not lead there: that of a peer, should
-/// the node have ended before the log did so; or one of its own, should the log have lost power
-/// before it was synced. What is written later would hide the hole.
+/// Starts the log at the newest snapshot if it does not reach it: after a crash while installing a
+/// peer's, or a power loss before the log was synced. Later writes would hide the gap.
 fn begin_at_snapshot<D: Disk>(
     wal: &mut Wal<D>,
     recovered: &mut Recovered,
@@ -323,8 +311,7 @@ fn begin_at_snapshot<D: Disk>(
     Ok(())
 }
 
-/// Sets aside what is damaged, and says where the node could go on from without its newest
-/// snapshot.
+/// Sets damaged snapshots aside, and returns where the node could recover without its newest one.
 fn fallback<D: Disk>(
     snapshots: &Snapshots<D>,
     recovered: &Recovered,
@@ -340,8 +327,7 @@ fn fallback<D: Disk>(
         if slot < covered {
             older.push(slot);
         } else if slot > covered && covered >= recovered.floor {
-            // It is newer than the newest good one. Where it is missed it stays as it is, for the
-            // next start or for an operator.
+            // It is newer than the newest good one. A needed one stays, for a retry or a repair.
             snapshots.set_aside(slot)?;
         }
     }

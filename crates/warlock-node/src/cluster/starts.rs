@@ -61,7 +61,6 @@ pub struct StartRegister {
 /// The boot of one member that this node has on record.
 #[derive(Debug)]
 struct MemberBoot {
-    /// The start on record.
     start: Boot,
     /// The record is durable.
     is_recorded: bool,
@@ -93,8 +92,7 @@ struct MemberBoot {
 }
 
 impl StartRegister {
-    /// The register of `node`, whose directory has had this `life` and has these `notes`. Silence
-    /// of `patience` makes a copy dead.
+    /// The register of `node`. A copy that is silent for `patience` counts as dead.
     #[must_use]
     pub fn new(
         node: NodeId,
@@ -149,12 +147,9 @@ impl StartRegister {
         self.recount(now);
     }
 
-    /// Judges who answers at the address of a member. If that is a start which is not on record,
-    /// it is to be [`recorded`](Self::recorded). `before` is what [`memory`](Self::memory) said
-    /// before the member was asked.
-    ///
-    /// # Errors
-    /// The [`Rejection`] that the member should be told.
+    /// Judges the process at a member's address, and returns the [`Rejection`] to send it, if any.
+    /// A new boot must then be [`recorded`](Self::recorded). `before` is the member's
+    /// [`memory`](Self::memory) from before it was asked.
     pub fn meet(
         &mut self,
         now: Instant,
@@ -187,9 +182,6 @@ impl StartRegister {
 
     /// Checks a node that introduces itself as a member. If its boot is not on record yet, its
     /// messages are not taken until it was [met](Self::meet) at its address.
-    ///
-    /// # Errors
-    /// The [`Rejection`] to send it.
     pub fn judge(&self, now: Instant, node: NodeId, life: &BootReport) -> Result<(), Rejection> {
         let newest = newest(life)?;
         let is_other = |known: &&MemberBoot| known.start != newest && !mutant!(StartsNotCompared);
@@ -289,8 +281,7 @@ impl StartRegister {
         known.led.take().filter(|ballot| ballot.node == node)
     }
 
-    /// Handles what a start of a member says of the others. If it says something new of one that
-    /// this node cannot reach itself, that is to be [`recorded`](Self::recorded).
+    /// Handles a member's report on others. News of unreachable ones must be [`Self::recorded`].
     pub fn handle_met(&mut self, now: Instant, from: NodeId, start: Boot, met: &Met) {
         let on_record = |known: &&mut MemberBoot| known.start == start && known.is_recorded;
         let Some(sender) = self.members.get_mut(&from).filter(on_record) else { return };
@@ -372,8 +363,7 @@ impl StartRegister {
         self.write_at = now;
     }
 
-    /// What to tell a member: when it connects, when something was recorded, and when
-    /// [`handle_tick`](Self::handle_tick) says so.
+    /// What to tell a member: on connecting, after recording, and when [`Self::handle_tick`] asks.
     #[must_use]
     pub fn met(&self, to: NodeId) -> Met {
         let told = self.members.get(&to).map(|known| &known.told);
@@ -412,8 +402,7 @@ impl StartRegister {
         told.map(|(it, _)| &it.misfit).or(self.is_barred.then_some(&StartRejection::Barred))
     }
 
-    /// Lets time pass; to be called some times in a `patience`. Says whether all members are to be
-    /// told again whom this node has [met](Self::met): messages get lost.
+    /// Call several times per `patience`. Returns whether to resend [`Self::met`] in case of loss.
     pub fn handle_tick(&mut self, now: Instant) -> bool {
         let counts =
             |told: &(Rejection, Instant)| told.0.is_final || now.since(told.1) < WORD_COUNTS;
@@ -526,7 +515,6 @@ const fn older_copy() -> Rejection {
     Rejection { misfit: StartRejection::OlderCopy, is_final: true }
 }
 
-/// The start that speaks.
 fn newest(life: &BootReport) -> Result<Boot, Rejection> {
     // Whoever runs has started.
     life.starts.newest().ok_or_else(older_copy)

@@ -73,9 +73,8 @@ pub struct Overview {
 }
 
 impl Overview {
-    /// The cluster `cluster` before anything was heard of its members; `addresses` are those for
-    /// peers that the settings name. `own` says what this node, `local`, is; silence of `patience`
-    /// makes a member down.
+    /// A cluster whose members were not heard yet. `addresses` are the peer addresses from the
+    /// settings, and `own` describes the node `local`. A member silent for `patience` is down.
     #[must_use]
     pub fn new(
         local: NodeId,
@@ -106,7 +105,6 @@ impl Overview {
         overview
     }
 
-    /// The name of the cluster.
     pub(crate) fn cluster(&self) -> &str {
         &self.cluster
     }
@@ -200,7 +198,6 @@ impl Overview {
         self.local
     }
 
-    /// Whether this node is the master.
     pub(crate) fn is_master(&self) -> bool {
         self.master.is_some_and(|ballot| ballot.node == self.local)
     }
@@ -233,7 +230,6 @@ impl Overview {
         }
     }
 
-    /// Whether this node is excluded from its cluster.
     pub(crate) const fn is_excluded(&self) -> bool {
         self.exclusion.is_some()
     }
@@ -277,7 +273,6 @@ impl Overview {
         }
     }
 
-    /// Takes note of the feature versions that this node supports.
     pub(crate) const fn note_support(&mut self, support: Support) {
         self.own_support = Some(support);
     }
@@ -323,8 +318,7 @@ impl Overview {
         }
     }
 
-    /// The first slot that a node needs from the log, of those that answer and are not so far
-    /// behind that they need a snapshot anyway: at or above `start`.
+    /// The first slot that a reachable peer needs. Peers below `start` need a snapshot instead.
     pub(crate) fn lowest_needed(&self, now: Instant, start: Slot) -> Option<Slot> {
         let others = self.members.iter().filter(|(node, _)| **node != self.local);
         let answering = others.filter(|(_, member)| self.is_up(now, member));

@@ -20,9 +20,6 @@ pub struct Backup {
 
 impl Backup {
     /// Reads all of it: each checksum, and each record by the code that restores it.
-    ///
-    /// # Errors
-    /// [`BackupError`].
     pub fn read<F: DiskFile>(file: F) -> Result<Self, BackupError> {
         let mut reader = SnapshotReader::open(file, NAME)?;
         let meta = reader.meta().clone();

@@ -110,8 +110,7 @@ pub enum SnapshotEvent {
     Inexact,
     /// A part of a snapshot. It is empty if there is no such snapshot, so that a peer asks again.
     Read(Downloader, SnapshotChunk),
-    /// The requested snapshot was found to be damaged. It is no longer offered, and needs a
-    /// successor.
+    /// The requested snapshot is damaged. It is no longer offered, and must be replaced.
     Damaged {
         /// The requester.
         to: Downloader,

@@ -11,7 +11,6 @@ use crate::api::limits::{
 use crate::api::status::{SnapshotProgress, SnapshotStage, Status};
 use crate::util::throttle::LogThrottle;
 
-/// Snapshots on their way.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
     streams: BTreeMap<NodeId, Stream>,
@@ -31,8 +30,7 @@ struct Stream {
 }
 
 impl Stream {
-    /// Whether the peer is at it. What it was sent is remembered longer than that, as it needs the
-    /// log from there on.
+    /// Whether the peer is still downloading. The stream is kept longer, to retain the log for it.
     fn takes_room(&self, now: Instant) -> bool {
         let is_complete = self.total > 0 && self.sent >= self.total;
         !is_complete && now.since(self.asked_at) <= SNAPSHOT_STREAM_PAUSE

@@ -213,8 +213,7 @@ impl<D: Disk> SnapshotWorker<D> {
         file.read_at(&mut [0; PROBE_BYTES], 0).map(drop)
     }
 
-    /// A part for somebody. What cannot be read is as bad as what is damaged, but for a file that
-    /// is not there any more.
+    /// Reads a part for a downloader. An unreadable file counts as damaged, unless it was removed.
     fn read(&mut self, to: Downloader, slot: Option<Slot>, offset: u64) -> SnapshotEvent {
         let newest = || self.snapshots.slots().ok().and_then(|slots| slots.last().copied());
         let slot = slot.or_else(newest).unwrap_or(Slot::FIRST);

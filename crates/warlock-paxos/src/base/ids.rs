@@ -49,10 +49,7 @@ impl View {
         self.0
     }
 
-    /// The view after this one.
-    ///
-    /// # Panics
-    /// After 2^64 - 1 views.
+    /// The view after this one. Panics after 2^64 - 1 views.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.checked_add(1).expect("there are fewer than 2^64 views"))
@@ -103,10 +100,7 @@ impl Slot {
         self.0
     }
 
-    /// The slot after this one.
-    ///
-    /// # Panics
-    /// After 2^64 - 1 slots.
+    /// The slot after this one. Panics after 2^64 - 1 slots.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.checked_add(1).expect("the log has fewer than 2^64 slots"))
@@ -163,10 +157,7 @@ impl Ballot {
     /// Lower than every ballot that a node can lead with.
     pub const ZERO: Self = Self { view: View(0), round: 0, node: NodeId(0) };
 
-    /// The lowest ballot of `node` in `view` that is higher than this one.
-    ///
-    /// # Panics
-    /// After 2^64 - 1 rounds in one view.
+    /// The lowest ballot of `node` in `view` above this one. Panics after 2^64 - 1 rounds.
     #[must_use]
     pub fn next_for(self, view: View, node: NodeId) -> Self {
         assert!(view >= self.view, "P2: no ballot of {view} is higher than {self}");

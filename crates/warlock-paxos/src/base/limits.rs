@@ -23,8 +23,7 @@ pub const MESSAGE_LENGTH_MAX: usize = 8 * 1024 * 1024;
 /// of 10 Mbit/s.
 pub const BATCH_BYTES: usize = 240 * 1024;
 
-/// Bytes of commands in a leader's queue. Further proposals are dropped, and their senders repeat
-/// them.
+/// Bytes of commands in a leader's queue. Further proposals are dropped, and later resent.
 pub const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Bytes of decided batches that a replica keeps in memory while no connected peer is missing them.
@@ -57,8 +56,7 @@ pub const SNAPSHOT_WINDOW_BYTES: u64 = 8 * SNAPSHOT_CHUNK_BYTES;
 /// Bytes of submissions that wait for their outcome on one node. Further ones are refused.
 pub const SUBMISSIONS_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// Read index requests that a new master defers until it serves reads. Further ones are refused,
-/// and their senders repeat them.
+/// Read index requests that a new master defers until it serves. Further ones must be retried.
 pub const READS_ASKED_MAX: usize = 4096;
 
 /// The exclusive bound on slots, views, rounds and lengths in a message. No cluster counts this

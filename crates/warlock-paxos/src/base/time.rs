@@ -177,10 +177,7 @@ impl LogTime {
         out.put_u64_le(self.date_micros);
     }
 
-    /// Reads the encoded form.
-    ///
-    /// # Panics
-    /// If fewer than [`LENGTH`](Self::LENGTH) bytes are left.
+    /// Reads the encoded form. Panics if fewer than [`LENGTH`](Self::LENGTH) bytes are left.
     #[must_use]
     pub fn decode(from: &mut impl Buf) -> Self {
         let run = Run { master: Ballot::decode(from), part: from.get_u32_le() };
@@ -226,8 +223,7 @@ impl LogTime {
         }
     }
 
-    /// The lower log time and the earlier date of two readings. If their runs differ, the reading
-    /// of the later run.
+    /// The lower log time and earlier date of two readings; if their runs differ, the later run's.
     pub(crate) fn lower(self, other: Self) -> Self {
         if self.run != other.run {
             return if self.run > other.run { self } else { other };

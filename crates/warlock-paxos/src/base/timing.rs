@@ -33,9 +33,6 @@ impl Timing {
     };
 
     /// Validates the durations.
-    ///
-    /// # Errors
-    /// [`TimingError`] with the relation that does not hold.
     pub fn new(
         lease: Span,
         heartbeat: Span,
@@ -82,8 +79,7 @@ impl Timing {
         span.per_mille(1000 - 2 * self.clock_error_per_mille)
     }
 
-    /// The timeout of the failure detector: how long a silent node still counts as connected, or as
-    /// master.
+    /// The failure detector's timeout: how long a silent node counts as connected, or as master.
     #[must_use]
     pub const fn patience(&self) -> Span {
         self.lease.per_mille(800)

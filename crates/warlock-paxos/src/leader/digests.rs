@@ -14,8 +14,7 @@ use crate::membership::Membership;
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Digests {
     said: BTreeMap<NodeId, BTreeMap<Slot, u64>>,
-    /// For each node, the newest slot at which it was judged, and the newest at which it was
-    /// correct.
+    /// For each node, the newest slot at which it was judged, and at which it was last correct.
     judged: BTreeMap<NodeId, (Slot, Option<Slot>)>,
 }
 
@@ -46,8 +45,7 @@ impl Digests {
         Some((slot, digest))
     }
 
-    /// The newest slot before which the state of `node` matched the majority, since that node
-    /// started.
+    /// The newest slot before which the state of `node` matched the majority since its start.
     pub(super) fn right(&self, node: NodeId) -> Option<Slot> {
         self.judged.get(&node).and_then(|&(_, right)| right)
     }

@@ -102,8 +102,7 @@ impl FailureDetector {
         })
     }
 
-    /// Treats `node` as down without waiting for the timeout, although a closed connection is no
-    /// proof.
+    /// Treats `node` as down before the timeout, although a closed connection is no proof.
     pub(super) fn note_down(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             *peer = Peer::default();

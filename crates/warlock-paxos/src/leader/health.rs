@@ -131,8 +131,7 @@ impl Health {
         self.lagging.retain(|(lagging, _), _| *lagging != node);
     }
 
-    /// Records the positions in this node's `own` heartbeat, and notifies the host of changed
-    /// faults.
+    /// Records the positions in this node's `own` heartbeat, and reports changed faults.
     pub(super) fn publish(
         &mut self,
         now: Instant,

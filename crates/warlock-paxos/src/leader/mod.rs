@@ -265,10 +265,7 @@ impl Leader {
         timeouts.into_iter().flatten().min()
     }
 
-    /// The membership that `request` would propose now. Changes nothing, so it serves `--dry-run`.
-    ///
-    /// # Errors
-    /// The [`Refusal`] that the request would get.
+    /// The membership that `request` would propose now, or its refusal. It serves `--dry-run`.
     pub fn judge(&self, now: Instant, request: &ChangeRequest) -> Result<Membership, Refusal> {
         let Some(lead) = self.leadership().filter(|lead| lead.is_master(now)) else {
             let master = self.master(now).map(|ballot| ballot.node);

@@ -220,9 +220,6 @@ fn advice((node, fault): (NodeId, Fault)) -> String {
 impl Membership {
     /// The membership that results from `change`. This checks only the membership itself, for a
     /// `--dry-run` and as the master's first step.
-    ///
-    /// # Errors
-    /// The [`Refusal`].
     pub fn changed(&self, change: &Change) -> Result<Self, Refusal> {
         if self.is_transitional() {
             return Err(Refusal::ChangeInFlight);

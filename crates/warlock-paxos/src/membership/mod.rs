@@ -128,10 +128,7 @@ pub struct Membership(Arc<Body>);
 
 impl Membership {
     /// A stable membership for models and tests. Each voter has no address, and its id as its
-    /// incarnation.
-    ///
-    /// # Panics
-    /// Without a single voter.
+    /// incarnation. Panics without a voter.
     #[must_use]
     pub fn new(view: View, voters: impl IntoIterator<Item = NodeId>) -> Self {
         let directory = |node: NodeId| Incarnation::new(u128::from(node.number()));
@@ -142,8 +139,7 @@ impl Membership {
     /// The stable membership on which the initial members of a cluster agree. `voters` gives their
     /// ids, addresses and data directories, in any order.
     ///
-    /// # Errors
-    /// [`MalformedMembership`] without a single voter, with too many, or with one named twice.
+    /// Fails without a voter, with too many, or with one named twice.
     pub fn founded(
         view: View,
         voters: impl IntoIterator<Item = (NodeId, String, Incarnation)>,
@@ -169,10 +165,7 @@ impl Membership {
         Self::indexed(MembershipRecord { view, transitional: false, used: UsedIds::NONE, members })
     }
 
-    /// Validates `record`.
-    ///
-    /// # Errors
-    /// [`MalformedMembership`] if it is inconsistent or exceeds a limit.
+    /// Validates `record`: it must be consistent and within the limits.
     pub fn from_record(record: MembershipRecord) -> Result<Self, MalformedMembership> {
         record.check()?;
         Ok(Self::indexed(record))
@@ -215,8 +208,7 @@ impl Membership {
         self.0.previous.as_ref()
     }
 
-    /// Whether the voters differ from the previous ones, so that the stable membership must follow
-    /// next (M3).
+    /// Whether the voters have just changed, so that the stable membership must follow next (M3).
     #[must_use]
     pub fn is_transitional(&self) -> bool {
         self.0.record.transitional
@@ -304,8 +296,7 @@ impl Membership {
         majority_of(self.0.voters.len())
     }
 
-    /// Whether the nodes that satisfy `belongs` are a majority of the voters, which is enough to
-    /// choose a value (P4).
+    /// Whether the nodes in `belongs` are a majority of the voters, which can choose a value (P4).
     pub fn is_quorum(&self, belongs: impl Fn(NodeId) -> bool) -> bool {
         has_majority(&self.0.voters, belongs)
     }
@@ -324,10 +315,7 @@ impl Membership {
         self.is_quorum(&belongs) || previous.is_some_and(|nodes| has_majority(nodes, &belongs))
     }
 
-    /// The stable membership that follows this transitional one: the previous voters are dropped.
-    ///
-    /// # Panics
-    /// If this one is stable already.
+    /// The stable membership after this transitional one. Panics if this one is already stable.
     #[must_use]
     pub fn stabilised(&self) -> Self {
         assert!(self.is_transitional(), "M3: {self} is stable already");

@@ -45,8 +45,7 @@ impl UsedIds {
         other.0.iter().all(includes)
     }
 
-    /// The id for a joining node: `wish` if it was never used, or else the lowest unused id. `None`
-    /// if all are used.
+    /// The id for a joining node: `wish` if it was never used, or else the lowest unused one.
     #[must_use]
     pub fn free(&self, wish: Option<NodeId>) -> Option<NodeId> {
         let is_free = |wish: &NodeId| {

@@ -189,8 +189,7 @@ impl CatchUp {
         self.ask(now, node, Learn { from: applied, wait: false }, out);
     }
 
-    /// Handles a reply whose batches the replica has already taken, and asks for more if there is
-    /// more.
+    /// Handles a reply whose batches the replica has taken, and asks for more if there are any.
     pub(super) fn handle_learned(
         &mut self,
         now: Instant,
@@ -241,8 +240,7 @@ impl CatchUp {
         }
     }
 
-    /// Handles a chunk of a snapshot. Requests the next ones, or has the complete snapshot
-    /// installed.
+    /// Handles a chunk of a snapshot. Requests the next ones, or has the snapshot installed.
     pub(super) fn handle_chunk(
         &mut self,
         now: Instant,

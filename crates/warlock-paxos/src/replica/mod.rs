@@ -1,5 +1,4 @@
-//! The replica: takes the commands of clients, learns what is decided and has it applied (PMMC
-//! 2.1).
+//! The replica: submits commands, learns what is decided, and has it applied (PMMC 2.1).
 //!
 //! Each slot is applied exactly once, in order (P5). An accepted pvalue counts as decided only if
 //! the watermark of the same ballot has passed it.
@@ -151,8 +150,7 @@ impl Replica {
         }
     }
 
-    /// Submits the encoded commands of clients. Outcomes are reported with `ticket`, in the order
-    /// of submission.
+    /// Submits encoded commands. Outcomes are reported with `ticket`, in the order of submission.
     pub fn handle_submit(
         &mut self,
         now: Instant,

@@ -123,9 +123,8 @@ impl Submissions {
 
     /// Removes a proposal that is being applied, and returns its ticket unless it has timed out.
     ///
-    /// A master puts one node's proposals into the log in order. So earlier proposals that are
-    /// still waiting will never be applied: a later master has filled their slots with something
-    /// else.
+    /// A master logs one node's proposals in order. So earlier ones that still wait will never be
+    /// applied: a later master has filled their slots with something else.
     pub(super) fn applied(
         &mut self,
         now: Instant,

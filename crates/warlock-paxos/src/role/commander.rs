@@ -1,7 +1,6 @@
 //! The commander: phase 2 for one slot under one ballot (PMMC 2.3).
 //!
-//! Duplicate replies, replies for other ballots or slots, and replies of non-voters never count
-//! (P4).
+//! Duplicate replies, replies of non-voters, and replies for other pvalues never count (P4).
 
 use crate::base::{Ballot, Instant, NodeId, Slot, Span};
 use crate::membership::{Membership, Tally};
@@ -59,8 +58,7 @@ impl Commander {
         self.slot
     }
 
-    /// Sends `P2a` to every member, including observers. The host calls this once, when it starts
-    /// the commander.
+    /// Sends `P2a` to every member, including observers. The host calls this once.
     pub fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.everyone().clone();
@@ -73,8 +71,7 @@ impl Commander {
         self.retry_at
     }
 
-    /// Repeats `P2a` to the voters that have not accepted. The request or the reply may have been
-    /// lost.
+    /// Repeats `P2a` to the voters that have not accepted, in case request or reply was lost.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Outputs) {
         if self.retry_at.is_none_or(|at| now < at) {
             return;

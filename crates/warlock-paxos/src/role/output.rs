@@ -353,8 +353,7 @@ pub enum Notice {
     /// This membership is in force from now on, and durable: the host must connect to its nodes at
     /// their addresses, and to no others.
     InForce(Membership),
-    /// This node is permanently excluded from the membership (M4). The host must stop serving
-    /// clients.
+    /// This node is permanently excluded (M4). The host must stop serving clients.
     ///
     /// It must keep answering peers, even after a restart. It may be the only node that knows the
     /// new view, and without its vote the others could elect no master in the previous one. Its
@@ -420,8 +419,7 @@ pub enum Event {
     },
     /// Too few of the nodes that promised can read the slot. More nodes must promise.
     Unreadable(Slot),
-    /// The slot is decided and every elector has answered, but too few can read it. No node can
-    /// lead.
+    /// The slot is decided and all electors answered, but too few can read it. No node can lead.
     Lost(Slot),
     /// This node has lost acceptor state, and does not vote until its peers have answered.
     StateLost {

@@ -6,9 +6,8 @@ use std::io::{self, IoSlice};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
-/// Bytes written at once. While one part is written nothing else is asked of the disk, so that the
-/// log's writes wait for one part at most; a kernel that writes behind has dozens queued before
-/// them.
+/// Bytes written at once, and so the most that a write of the log waits for. The kernel's own
+/// write-behind would queue dozens of such parts ahead of it.
 const PART_BYTES: usize = 256 * 1024;
 
 /// What direct writes are aligned to, in memory and in the file; hardly a disk has larger blocks.
@@ -32,10 +31,7 @@ impl Part {
         Self { memory, first, start: 0, filled: 0 }
     }
 
-    /// Takes all `slices`, one behind the other, and has `write` write each part that is full.
-    ///
-    /// # Errors
-    /// `InvalidInput` if they do not follow what was taken before; whatever `write` returns.
+    /// Appends `slices`, and has `write` write each full part. `offset` must continue the file.
     pub(crate) fn take(
         &mut self,
         slices: &[IoSlice<'_>],
@@ -64,9 +60,6 @@ impl Part {
     }
 
     /// Has `write` write what was taken and is not written.
-    ///
-    /// # Errors
-    /// Whatever `write` returns.
     pub(crate) fn write_out(
         &mut self,
         write: impl Fn(&[u8], u64) -> io::Result<()>,

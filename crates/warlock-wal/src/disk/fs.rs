@@ -85,30 +85,26 @@ impl FsDisk {
         })
     }
 
-    /// The same directory, but the space of large files that are removed is given back only by
-    /// [`free_some`](Self::free_some), and when the process ends.
+    /// The same directory, but only [`Self::free_some`] or the exit frees large removed files.
     #[must_use]
     pub fn freeing_slowly(mut self) -> Self {
         self.frees_slowly = true;
         self
     }
 
-    /// Gives a little of the space of removed files back; false if there are none. To be called
-    /// again and again, with pauses in which the disk has time for others.
+    /// Frees a little of the removed files, if any. Call it with pauses, for the log's sake.
     #[must_use]
     pub fn free_some(&self) -> bool {
         locked(&self.freeing).step()
     }
 
-    /// A copy of the descriptor by which files are watched. Whoever closes the last one waits for
-    /// the kernel, 20 ms at times.
+    /// A copy of the descriptor that watches files. Closing the last copy can block for 20 ms.
     #[must_use]
     pub fn slow_to_close(&self) -> Option<OwnedFd> {
         locked(&self.freeing).signs().and_then(OwnedFd::try_clone).ok()
     }
 
-    /// The same directory, but syncing does nothing: what is written survives the process, and not
-    /// the machine.
+    /// The same directory without syncs: writes survive the process, but not the machine.
     #[must_use]
     pub fn without_sync(mut self) -> Self {
         self.syncs = false;
@@ -122,18 +118,12 @@ impl FsDisk {
     }
 
     /// Size of the file system that the directory is on, in bytes.
-    ///
-    /// # Errors
-    /// Whatever the system reports.
     pub fn size(&self) -> io::Result<u64> {
         let space = rustix::fs::statvfs(&*self.directory.path)?;
         Ok(space.f_blocks.saturating_mul(space.f_frsize))
     }
 
     /// Bytes of it that are free.
-    ///
-    /// # Errors
-    /// Whatever the system reports.
     pub fn free(&self) -> io::Result<u64> {
         crate::disk::reclaim::free_bytes(&self.directory.handle)
     }
@@ -297,9 +287,6 @@ impl DiskFile for FsFile {
 
 impl FsFile {
     /// Opens a file to be read that belongs to no data directory.
-    ///
-    /// # Errors
-    /// What the file system reports.
     pub fn open(path: &Path) -> io::Result<Self> {
         Ok(Self {
             file: File::open(path)?,
@@ -310,8 +297,8 @@ impl FsFile {
         })
     }
 
-    /// Does `step`; when the disk is full, again with the space of removed files, and then with
-    /// what is set aside. Nobody else takes what is made free.
+    /// Runs `step`. On a full disk it retries with the space of removed files, then the reserve,
+    /// and holds the lock so that no other thread takes that space.
     fn with_space<T>(&self, bytes: u64, step: impl Fn() -> Result<T, Errno>) -> Result<T, Errno> {
         let mut freeing = None;
         loop {
@@ -338,8 +325,7 @@ impl FsFile {
         Ok(())
     }
 
-    /// Writes a part of a file past the cache; if the file system has no way past it, then so that
-    /// the cache has nothing left to write.
+    /// Writes a part with direct I/O or, if that is unsupported, through the cache with a sync.
     fn write_part(&self, part: &[u8], offset: u64) -> io::Result<()> {
         match self.write_all(&mut [IoSlice::new(part)], offset) {
             Err(error) if is_misaligned(&error) && is_past_cache(&self.file)? => {
@@ -385,8 +371,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Makes a new directory itself durable, with all that is above it: this process may have made
-/// that too, or one that was killed before it came to this.
+/// Syncs all ancestors of a new directory, which this process or a killed one may have created.
 fn sync_above(path: &Path) -> io::Result<()> {
     for above in fs::canonicalize(path)?.ancestors().skip(1) {
         match File::open(above).and_then(|above| above.sync_all()) {

@@ -71,8 +71,7 @@ impl Reclaimer {
         Self { place, reserve, ..Self::default() }
     }
 
-    /// Begins to watch a file that was just created at `path`. Where that is not possible, its
-    /// space will be freed at once.
+    /// Watches a file that was just created at `path`. If that fails, it will be freed at once.
     pub(crate) fn watch(&mut self, file: &File, path: &Path) {
         self.heed_signs();
         // Others took the place of some.
@@ -115,9 +114,8 @@ impl Reclaimer {
         true
     }
 
-    /// Lets go of all files that were removed or, if there are none, of some of what is set aside;
-    /// says whether there was any. Of that it takes about `bytes`, so that nothing is left for
-    /// others.
+    /// Frees all removed files or, if there are none, only about `bytes` of the reserve, so that
+    /// other writers get none of it. Returns whether there was anything to free.
     pub(crate) fn make_room(&mut self, bytes: u64) -> bool {
         if !core::mem::take(&mut self.removed).is_empty() {
             return true;

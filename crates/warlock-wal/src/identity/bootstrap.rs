@@ -35,14 +35,8 @@ pub struct InitialState {
 }
 
 impl<D: Disk> Identity<D> {
-    /// Makes the directory that of a new cluster of `node` alone, and discards its old content.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`]. The directory is then what it was, or belongs to the new cluster.
-    ///
-    /// # Panics
-    /// If the name of the cluster is longer than
-    /// [`CLUSTER_NAME_BYTES_MAX`](crate::limits::CLUSTER_NAME_BYTES_MAX).
+    /// Like [`create`](Self::create), for a new cluster of `node` alone. Discards the old content.
+    /// After an error the directory is unchanged, or belongs to the new cluster.
     pub fn bootstrap(
         disk: D,
         cluster: &str,
@@ -64,11 +58,8 @@ impl<D: Disk> Identity<D> {
         Ok(identity)
     }
 
-    /// Ends what [`bootstrap`](Self::bootstrap) began, if it could not. To be called before
-    /// anything else in the directory is read.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`]; it can be tried again.
+    /// Completes an interrupted [`bootstrap`](Self::bootstrap). Call it before reading anything
+    /// else in the directory. It can be retried after an error.
     pub fn complete_bootstrap(&mut self) -> Result<(), IdentityError> {
         let Some(slot) = self.initial_state else { return Ok(()) };
         let (disk, name) = (self.disk.clone(), snapshot_name(slot));

@@ -73,9 +73,8 @@ impl ClusterKey {
     pub(crate) const NONE: Self =
         Self { id: ClusterId::new(0), secret: Secret::new([0; Secret::LENGTH]) };
 
-    /// What proves to members that somebody goes on with the state of their cluster, which ends it.
-    /// It stands in every snapshot, so that a restored backup can say so; the key does not follow
-    /// from it.
+    /// The proof for members that another cluster has taken over their state, which ends theirs.
+    /// Every snapshot has it, so that a restored backup can show it. It does not reveal the key.
     #[must_use]
     pub fn ended(&self) -> Self {
         let mut hash = Sha256::new_with_prefix(b"ended");

@@ -31,8 +31,7 @@ impl Lineage {
     pub const LENGTH_MAX: usize =
         11 + ENDS_MAX * ClusterKey::LENGTH + ADDRESSES_MAX * (2 + ADDRESS_BYTES_MAX);
 
-    /// That of a cluster which goes on with the state of the one that has this lineage, this
-    /// [end](ClusterKey::ended), and members at these addresses.
+    /// The lineage of a successor to the cluster with this [end](ClusterKey::ended) and `members`.
     #[must_use]
     pub fn continued<'a>(
         &'a self,
@@ -84,9 +83,6 @@ impl Lineage {
     }
 
     /// Appends it to `out`. See `docs/internals/format-identity.md`.
-    ///
-    /// # Panics
-    /// Never: there is no lineage beyond its limits.
     pub fn encode(&self, out: &mut Vec<u8>) {
         const FEW: &str = "a lineage is limited";
         out.put_u8(self.claim.rivals as u8);

@@ -23,8 +23,7 @@ const FIXED_LENGTH: usize = HEAD_LENGTH + 4 + 8 + 8 + 2 + 2 + 4 + 4;
 /// More than any file of this version: two blocks with two memberships each.
 const FILE_BYTES_MAX: u64 = 4 * (MEMBERSHIP_BYTES_MAX as u64 + PAGE as u64);
 
-/// Whether the data directory at `path` holds a membership: its node belongs, or belonged, to a
-/// cluster that it knows by itself. Whether it is in order only reading the directory shows.
+/// Whether the data directory at `path` has a membership file. It is not checked for damage.
 #[must_use]
 pub fn holds_membership(path: &Path) -> bool {
     path.join(MEMBERSHIP_FILE).is_file()
@@ -42,10 +41,7 @@ pub(crate) struct StoredMembership {
 }
 
 impl StoredMembership {
-    /// Reads the file; nothing if there is none.
-    ///
-    /// # Errors
-    /// [`WalError::MembershipLost`] if both copies are damaged.
+    /// Reads the file, if there is one. The membership is lost if both copies are damaged.
     pub(crate) fn load<D: Disk>(disk: &D) -> Result<Self, WalError> {
         let file = match disk.open(MEMBERSHIP_FILE) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),

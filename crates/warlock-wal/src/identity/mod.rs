@@ -92,8 +92,7 @@ impl Owner {
 /// Stands for the newest start of a directory that was never started.
 pub(crate) const NO_BOOT: Boot = Boot { count: 0, number: 0 };
 
-/// The newest known boot of each member, and a lower bound of what that boot, or the one before,
-/// had persisted.
+/// The newest known boot of each member, and the least that it, or the one before, had persisted.
 pub type PeerBoots = BTreeMap<NodeId, (Boot, Durable)>;
 
 /// What a node has observed of its peers and its clocks.
@@ -101,8 +100,7 @@ pub type PeerBoots = BTreeMap<NodeId, (Boot, Durable)>;
 pub struct Notes {
     /// The boots of its peers.
     pub met: PeerBoots,
-    /// The directory is permanently excluded: its cluster has seen a later boot or a clone of it,
-    /// or has ended.
+    /// The directory is excluded forever: its cluster has ended, or saw a later boot or a clone.
     pub is_barred: bool,
     /// The log time, with the wall-clock time as its date. `None` if the wall clock was never set,
     /// and so cannot measure the downtime.
@@ -110,10 +108,7 @@ pub struct Notes {
 }
 
 impl<D: Disk> Identity<D> {
-    /// Reads the identity; `None` if the directory has none, because it is new.
-    ///
-    /// # Errors
-    /// [`IdentityError`]; a directory without an identity but with a log is damaged, not new.
+    /// Reads the identity; `None` if the directory is new. One that has only a log is damaged.
     pub fn load(disk: D) -> Result<Option<Self>, IdentityError> {
         let found = Self::read(disk)?;
         if let Some(identity) = &found {
@@ -142,14 +137,10 @@ impl<D: Disk> Identity<D> {
         decode(disk, &bytes[..filled]).map(Some)
     }
 
-    /// Makes an identity for a new directory. It has not been started yet.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
+    /// Stores the identity of a new directory, which has not been started yet.
     ///
     /// # Panics
-    /// If the name of the cluster is longer than
-    /// [`CLUSTER_NAME_BYTES_MAX`].
+    /// If the name of the cluster is longer than [`CLUSTER_NAME_BYTES_MAX`].
     pub fn create(
         disk: D,
         cluster: &str,
@@ -193,10 +184,7 @@ impl<D: Disk> Identity<D> {
         }
     }
 
-    /// Compares the identity with what the settings say.
-    ///
-    /// # Errors
-    /// [`IdentityError::OtherCluster`] or [`IdentityError::OtherNode`].
+    /// Checks that the directory belongs to the cluster and the node that the settings name.
     pub fn expect(&self, cluster: &str, node: NodeId) -> Result<(), IdentityError> {
         if self.cluster != cluster {
             return Err(IdentityError::OtherCluster {
@@ -210,12 +198,8 @@ impl<D: Disk> Identity<D> {
         Ok(())
     }
 
-    /// Durably records a boot with the random `number`, which grants leases of duration
-    /// `grant`. To be called once the log is open, so that a directory that was started
-    /// has a log.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
+    /// Durably records a boot with the random `number`, which grants leases of duration `grant`.
+    /// Call it once the log is open, so that a directory that was started always has a log.
     pub fn record_boot(&mut self, number: u64, grant: Span) -> Result<(), IdentityError> {
         self.starts.push(number);
         self.longest_grant = self.longest_grant.max(grant);
@@ -228,11 +212,7 @@ impl<D: Disk> Identity<D> {
         self.longest_grant
     }
 
-    /// Records that all leases of earlier boots have ended; this boot grants leases of duration
-    /// `grant`.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
+    /// Records that the leases of earlier boots have ended, and that this one's last for `grant`.
     pub fn end_earlier_grants(&mut self, grant: Span) -> Result<(), IdentityError> {
         if self.longest_grant == grant {
             return Ok(());
@@ -242,9 +222,6 @@ impl<D: Disk> Identity<D> {
     }
 
     /// Replaces the notes. A barred directory stays barred.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
     ///
     /// # Panics
     /// If more than [`MET_MAX`] were met.
@@ -263,11 +240,7 @@ impl<D: Disk> Identity<D> {
         stored
     }
 
-    /// Records the founding of a cluster, with its first membership. It is not in force before all
-    /// founders have said that they did.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
+    /// Records a cluster's first membership, which is in force once all its members have done so.
     pub fn record_founding(
         &mut self,
         key: ClusterKey,
@@ -279,9 +252,6 @@ impl<D: Disk> Identity<D> {
     }
 
     /// Records that a cluster has taken the node in, as `node`.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
     pub fn record_admission(
         &mut self,
         node: NodeId,
@@ -347,9 +317,6 @@ impl<D: Disk> Identity<D> {
 
     /// Records that another cluster may have a prior claim: one of its members looked for a node
     /// at this address while there was none.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
     pub fn note_contested(&mut self) -> Result<(), IdentityError> {
         if std::mem::replace(&mut self.lineage.claim.rivals, Rivals::Anybody) != Rivals::Anybody {
             self.store()?;
@@ -358,9 +325,6 @@ impl<D: Disk> Identity<D> {
     }
 
     /// Records that the node has reached the role that it joined for.
-    ///
-    /// # Errors
-    /// [`IdentityError::Io`].
     pub fn note_seated(&mut self) -> Result<(), IdentityError> {
         if !std::mem::replace(&mut self.is_seated, true) {
             self.store()?;

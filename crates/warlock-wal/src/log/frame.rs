@@ -111,8 +111,7 @@ impl PendingFrame {
         }
     }
 
-    /// Puts the header in its place and calls `write` with the whole frame and `zeros` zeros behind
-    /// it.
+    /// Fills in the header, and calls `write` with the whole frame followed by `zeros` zeros.
     pub(crate) fn write<T>(
         &mut self,
         mark: &Mark,
@@ -157,10 +156,8 @@ impl PendingFrame {
     }
 }
 
-/// Counts the sectors that consist of zeros.
-///
-/// A sector that was never written reads as zeros, so that a frame of which a part was not written
-/// has more of them than its mark says, while one that was damaged later has not.
+/// Counts the sectors of zeros. Unwritten sectors read as zeros, so a torn frame has more of them
+/// than its mark says, and one that was damaged later does not.
 #[derive(Default)]
 struct ZeroSectors {
     count: u32,

@@ -47,20 +47,13 @@ struct Found<F> {
 }
 
 impl<D: Disk> FoundLog<D> {
-    /// Reads the log on `disk`. The snapshots of the slots `distrusted` count as damaged: their
-    /// bytes are what was written, and yet no state could be made of them.
-    ///
-    /// # Errors
-    /// [`WalError`]; reading can be tried again after any of them.
+    /// Reads the log on `disk`; it can be retried after an error. The `distrusted` snapshots count
+    /// as damaged: their checksums are right, but they could not be restored.
     pub fn read(disk: D, options: WalOptions, distrusted: &[Slot]) -> Result<Self, WalError> {
         Self::read_beside(disk, options, distrusted, None)
     }
 
-    /// The same beside a state that is `kept` elsewhere, which counts as a snapshot that is in
-    /// order. It is the one that is recovered unless there is a newer one.
-    ///
-    /// # Errors
-    /// As for [`read`](Self::read).
+    /// Like [`read`](Self::read). The state `kept` in an engine counts as an intact snapshot.
     pub fn read_beside(
         disk: D,
         options: WalOptions,
@@ -134,11 +127,8 @@ impl<D: Disk> FoundLog<D> {
         &self.recovered
     }
 
-    /// Opens the log for writing, and makes a new one if there is none. To be called before any
-    /// snapshot is begun, because it removes incomplete files.
-    ///
-    /// # Errors
-    /// Whatever the disk reports; then all of it can be tried again.
+    /// Opens the log for writing, or creates one; it can be retried after an error. It removes
+    /// incomplete files, so call it before any snapshot is begun.
     pub fn open(self) -> Result<(Wal<D>, Recovered), IoError> {
         let Self { disk, options, names, end, owner, views, found, recovered } = self;
         for name in names.iter().filter(|name| name.ends_with(TEMPORARY_SUFFIX)) {
@@ -177,11 +167,9 @@ impl<D: Disk> FoundLog<D> {
 }
 
 impl<F: DiskFile> Found<F> {
-    /// Goes on behind the last frame or, if that is not in order, in a new segment, so that what is
-    /// damaged stays where it is and is found damaged again.
-    ///
-    /// A segment without a frame is made anew: if a sync of the directory failed when it was made,
-    /// nothing will ever write its name, and with the power would go all that was put there since.
+    /// Resumes after the last frame or, if that is damaged, in a new segment, so that the damage
+    /// stays and is found again. An empty segment is recreated: if its directory sync failed, its
+    /// name would never become durable, and a power loss would take all later frames.
     fn go_on<D: Disk<File = F>>(
         mut self,
         disk: &D,

@@ -48,11 +48,8 @@ impl<D: Disk> LogReader<D> {
         Self { disk, place: None, held: BTreeMap::new(), decided: Slot::FIRST, next: Slot::FIRST }
     }
 
-    /// Decided batches of consecutive slots from `from` on, about `bytes` of them; at least one if
-    /// the log holds it. The caller sees to it that the log still counts from there on.
-    ///
-    /// # Errors
-    /// Whatever the disk reports.
+    /// Reads about `bytes` of consecutive decided batches from `from` on; at least one if the log
+    /// has it. The caller must ensure that `from` is not below the start of the log.
     pub fn read(&mut self, from: Slot, bytes: usize) -> Result<Vec<Batch>, IoError> {
         if self.place.is_none() || from != self.next {
             self.seek(from)?;

@@ -22,13 +22,12 @@ pub struct Recovered {
     /// a snapshot had them, or a peer's did, and then they may be of ballots that lost. What was
     /// written for such slots afterwards, when that snapshot was gone, counts.
     pub floor: Slot,
-    /// From `floor` up to here the log has a record of every slot. A snapshot of this node may be
-    /// ahead of it: what was learned is applied before it is written.
+    /// The log has all slots from `floor` to here. A snapshot may be ahead, as applying precedes
+    /// writing.
     pub logged: Slot,
     /// The newest accepted pvalue of each slot that the snapshot does not cover, by slot.
     pub pvalues: Vec<PValue>,
-    /// Slots whose pvalue was accepted when they were known to be decided, so that it need not be
-    /// what was decided.
+    /// Slots that were accepted after they were decided, so their pvalue may not be the decided one.
     pub late: BTreeSet<Slot>,
     /// What was accepted for slots that are not known to be decided, if `state_lost` is set. No
     /// vote may come of it, but clients may have been told that it is done.
@@ -40,8 +39,7 @@ pub struct Recovered {
     pub unknown: Vec<SlotRange>,
     /// The newest undamaged snapshot.
     pub snapshot: Option<SnapshotMeta>,
-    /// The newest membership known to be in force, of the log or of the snapshot; `None` if the
-    /// node belongs to no cluster yet.
+    /// The newest membership in force, from log or snapshot; `None` without a cluster.
     pub membership: Option<MembershipRecord>,
     /// What was accepted for the reconfiguration slot after it.
     pub reconfiguration: Option<Reconfiguration>,
@@ -55,8 +53,7 @@ pub struct Recovered {
 }
 
 impl Recovered {
-    /// The decided batches from the end of the snapshot on, by slot. Those behind `held` count once
-    /// a peer has told what is missing before them.
+    /// The decided batches after the snapshot. Those beyond `held` count once the gap is filled.
     #[must_use]
     pub fn decided_batches(&self) -> BTreeMap<Slot, Batch> {
         let accepted = self.pvalues.iter().map(|pvalue| (pvalue.slot, &pvalue.batch));
@@ -107,14 +104,12 @@ pub enum Tail {
         /// Sequence of the frame.
         sequence: u64,
     },
-    /// With a frame that was written completely and damaged later. Its unreadable slots are
-    /// unknown.
+    /// With a complete frame that was damaged later. Its unreadable slots are unknown.
     Damaged {
         /// Sequence of the frame.
         sequence: u64,
     },
-    /// Before it was over: the log is known to have gone on, or ends with something of which nobody
-    /// can say what it was.
+    /// Too early: the log is known to have continued, or ends with something unreadable.
     Lost {
         /// Sequence of the first frame that may have been there.
         sequence: u64,

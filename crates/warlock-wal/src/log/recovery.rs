@@ -160,8 +160,7 @@ impl Reading {
         }
     }
 
-    /// Reads one segment, and returns where its last frame ends. `limit` is the last frame before
-    /// the next segment; the last segment has none.
+    /// Reads one segment up to the frame `limit`, if any. Returns where its last frame ends.
     fn segment<F: DiskFile>(
         &mut self,
         index: usize,

@@ -112,8 +112,7 @@ fn is_good(copy: &[u8]) -> bool {
     copy[..8] == MAGIC[..] && (&copy[8..]).get_u32_le() == checksum(copy)
 }
 
-/// Makes a segment that is durably there with its header, or not at all. `makes_room` if older ones
-/// will go because of it.
+/// Atomically and durably creates a segment. It `makes_room` if older ones will go because of it.
 pub(crate) fn create<D: Disk>(
     disk: &D,
     header: &SegmentHeader,

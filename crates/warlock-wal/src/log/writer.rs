@@ -23,9 +23,8 @@ pub struct WalOptions {
     /// Length of a segment in bytes, at least
     /// [`SEGMENT_BYTES_MIN`](crate::limits::SEGMENT_BYTES_MIN); a larger frame makes a larger one.
     pub segment_bytes: u64,
-    /// A number that clients cannot guess, the same for the life of a data directory, such as a
-    /// part of its incarnation. It keeps values that look like a piece of a log from being taken
-    /// for one when damage is searched through.
+    /// A number that is fixed for a data directory and that clients cannot guess. It keeps a value
+    /// that looks like a frame from being taken for one in a damaged log.
     pub salt: u64,
     /// Reads what is there though the membership is lost, for a cluster that ends.
     pub salvages: bool,
@@ -119,10 +118,7 @@ pub(crate) struct Active<F> {
 }
 
 impl<D: Disk> Wal<D> {
-    /// Opens the log on `disk`, and makes a new one if there is none, whatever is found.
-    ///
-    /// # Errors
-    /// [`WalError`]; opening can be tried again after any of them.
+    /// Opens or creates the log on `disk`, whatever is found. It can be retried after an error.
     pub fn open(disk: D, options: WalOptions) -> Result<(Self, Recovered), WalError> {
         Ok(FoundLog::read(disk, options, &[])?.open()?)
     }
@@ -212,11 +208,7 @@ impl<D: Disk> Wal<D> {
         self.seal()
     }
 
-    /// The part of [`sync`](Self::sync) for which everybody waits. [`seal`](Self::seal) is to
-    /// follow once they were told.
-    ///
-    /// # Errors
-    /// As for [`sync`](Self::sync).
+    /// The part of [`sync`](Self::sync) that replies wait for. Call [`Self::seal`] after them.
     pub fn commit(&mut self) -> Result<(), WalError> {
         self.guarded(|wal| {
             if wal.is_dirty {
@@ -229,11 +221,7 @@ impl<D: Disk> Wal<D> {
         })
     }
 
-    /// Says on disk, without a sync, that the last frame was synced: damage to it is known from a
-    /// write that never ended.
-    ///
-    /// # Errors
-    /// As for [`sync`](Self::sync).
+    /// Marks the last frame as synced, without another sync, to tell damage from a torn write.
     pub fn seal(&mut self) -> Result<(), WalError> {
         self.guarded(|wal| Ok(wal.seal_frame()?))
     }
@@ -258,9 +246,6 @@ impl<D: Disk> Wal<D> {
     /// repeats it (P2). After the installation of a snapshot of another node this must be called
     /// before the next [`Record::Decided`] is appended: records below the snapshot may be of
     /// ballots that lost.
-    ///
-    /// # Errors
-    /// As for [`sync`](Self::sync).
     pub fn truncate_below(&mut self, slot: Slot) -> Result<(), WalError> {
         self.cover_below(slot);
         self.guarded(|wal| {
@@ -286,9 +271,6 @@ impl<D: Disk> Wal<D> {
     /// Ends the log, and says apart from it where, so that an older copy of a file is recognised.
     /// If syncs do nothing, everything is made durable now: a planned restart of the machine loses
     /// nothing.
-    ///
-    /// # Errors
-    /// As for [`sync`](Self::sync).
     pub fn close(mut self) -> Result<(), WalError> {
         self.sync()?;
         self.note_end(self.end.end().state_lost)?;

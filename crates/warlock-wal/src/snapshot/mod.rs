@@ -35,9 +35,8 @@ pub struct SnapshotMeta {
     pub log_time: LogTime,
     /// The rules in force after it.
     pub feature_version: FeatureVersion,
-    /// The membership in force, encoded by the host, or nothing in the state that a cluster is
-    /// founded with; at most
-    /// [`MEMBERSHIP_BYTES_MAX`](crate::limits::MEMBERSHIP_BYTES_MAX) long.
+    /// The membership in force, encoded by the host; empty in a cluster's initial state. It has at
+    /// most [`MEMBERSHIP_BYTES_MAX`](crate::limits::MEMBERSHIP_BYTES_MAX) bytes.
     pub membership: Vec<u8>,
 }
 
@@ -88,9 +87,6 @@ impl<D: Disk> Snapshots<D> {
     }
 
     /// Removes every snapshot, durably; the log must not count on any of them.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`].
     pub fn remove_all(&self) -> Result<(), SnapshotError> {
         for slot in self.slots()? {
             let file = snapshot_name(slot);
@@ -101,34 +97,23 @@ impl<D: Disk> Snapshots<D> {
     }
 
     /// Opens the snapshot of the slots below `slot`.
-    ///
-    /// # Errors
-    /// [`SnapshotError`].
     pub fn open(&self, slot: Slot) -> Result<SnapshotReader<D::File>, SnapshotError> {
         let name = snapshot_name(slot);
         Self::reader(self.disk.open(&name), &name)
     }
 
     /// The same, to be read for a peer part by part, which hardly delays the log.
-    ///
-    /// # Errors
-    /// [`SnapshotError`].
     pub fn open_for_peer(&self, slot: Slot) -> Result<SnapshotReader<D::File>, SnapshotError> {
         let name = snapshot_name(slot);
         Self::reader(self.disk.open_for_parts(&name), &name)
     }
 
-    /// Finds the newest snapshot of this cluster of which every byte is in order.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`] or [`SnapshotError::NewerVersion`]; damage is not an error here, and
-    /// neither is a file that the disk cannot read.
+    /// Finds the newest intact snapshot of this cluster. Damaged or unreadable files are no error.
     pub fn newest(&self) -> Result<NewestSnapshot, SnapshotError> {
         self.newest_without(&[], None)
     }
 
-    /// The same, but the snapshots of these slots count as damaged, and one that is `kept`
-    /// elsewhere counts too.
+    /// The same, but `distrusted` snapshots count as damaged, and the one `kept` elsewhere counts.
     pub(crate) fn newest_without(
         &self,
         distrusted: &[Slot],
@@ -153,9 +138,6 @@ impl<D: Disk> Snapshots<D> {
 
     /// Takes the name of a damaged snapshot away, so that it is neither kept in the place of a good
     /// one nor sent to a peer. Its bytes stay until there is a newer snapshot.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`].
     pub fn set_aside(&self, slot: Slot) -> Result<(), SnapshotError> {
         let name = snapshot_name(slot);
         let aside = format!("{name}{DAMAGED_SUFFIX}");
@@ -167,11 +149,7 @@ impl<D: Disk> Snapshots<D> {
         Ok(self.disk.sync_directory().doing("sync", ".")?)
     }
 
-    /// The slots of all snapshot files, ascending, without those that were [set
-    /// aside](Self::set_aside).
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`].
+    /// The slots of all snapshot files that are not [set aside](Self::set_aside), ascending.
     pub fn slots(&self) -> Result<Vec<Slot>, SnapshotError> {
         let names = self.disk.list().doing("list", ".")?;
         let mut slots: Vec<Slot> = names.iter().filter_map(|name| snapshot_slot(name)).collect();
@@ -225,10 +203,7 @@ impl<D: Disk> Snapshots<D> {
         self.drop_below(slots[oldest_kept])
     }
 
-    /// Removes all snapshots but this one once it was read to its end.
-    ///
-    /// # Errors
-    /// [`SnapshotError`]; a damaged one is set aside, and the others stay.
+    /// Verifies this snapshot and removes the others. If it is damaged, it is set aside instead.
     pub fn keep_only(&self, slot: Slot) -> Result<(), SnapshotError> {
         let cluster = Owner::load(&self.disk)?.ended.id;
         match self.verify(&snapshot_name(slot), cluster) {
@@ -240,11 +215,7 @@ impl<D: Disk> Snapshots<D> {
         }
     }
 
-    /// Removes the snapshots of fewer slots than this one, and those that were [set
-    /// aside](Self::set_aside).
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`].
+    /// Removes the snapshots below `slot`, and those that were [set aside](Self::set_aside).
     pub fn drop_below(&self, slot: Slot) -> Result<(), SnapshotError> {
         let is_dropped = |name: &String| {
             name.ends_with(DAMAGED_SUFFIX) || snapshot_slot(name).is_some_and(|other| other < slot)

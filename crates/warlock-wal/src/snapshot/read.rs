@@ -23,9 +23,6 @@ pub struct SnapshotReader<F> {
 
 impl<F: DiskFile> SnapshotReader<F> {
     /// Reads and checks the header of a snapshot, which may be in any place; `name` is for errors.
-    ///
-    /// # Errors
-    /// [`SnapshotError`].
     pub fn open(file: F, name: &str) -> Result<Self, SnapshotError> {
         let length = file.length().doing("look at", name)?;
         let (mut verifier, mut read) = (Verifier::new(length), 0);
@@ -45,18 +42,12 @@ impl<F: DiskFile> SnapshotReader<F> {
     }
 
     /// The [end](ClusterKey::ended) of the cluster whose state it is.
-    ///
-    /// # Panics
-    /// Never: there is no reader of a file whose header is damaged.
     #[must_use]
     pub const fn ended(&self) -> &ClusterKey {
         &self.verifier.owner().expect("the header is verified").0
     }
 
     /// What that cluster goes back to.
-    ///
-    /// # Panics
-    /// As [`ended`](Self::ended).
     #[must_use]
     pub const fn lineage(&self) -> &Lineage {
         &self.verifier.owner().expect("the header is verified").1
@@ -69,9 +60,6 @@ impl<F: DiskFile> SnapshotReader<F> {
     }
 
     /// The next chunk, verified; `None` after the last one, once the whole file is verified.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Damaged`] if the file is not what was written, [`SnapshotError::Io`].
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, SnapshotError> {
         while !self.verifier.is_finished() {
             let chunk = go_on(&self.file, &self.name, &mut self.verifier, &mut self.read)?;
@@ -82,14 +70,9 @@ impl<F: DiskFile> SnapshotReader<F> {
         Ok(None)
     }
 
-    /// Reads bytes of the file from `offset` on, for a peer; returns how many, fewer than asked for
-    /// only at the end of the file.
+    /// Reads raw bytes from `offset` on for a peer, and returns how many: fewer only at the end.
     ///
-    /// Who asks for one part after the other gets none that is damaged. A transfer that goes on in
-    /// the middle is not verified here, which would take long, but only by the peer.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Damaged`] and [`SnapshotError::Io`].
+    /// Sequential reads are verified. To save time, only the peer verifies a resumed transfer.
     pub fn read_part(&mut self, buffer: &mut [u8], offset: u64) -> Result<usize, SnapshotError> {
         let end = offset + buffer.len() as u64;
         if offset <= self.read {

@@ -90,10 +90,7 @@ impl Verifier {
         }
     }
 
-    /// Takes the bytes that it needs; gives them back if they are a chunk in order.
-    ///
-    /// # Panics
-    /// If there are fewer or more of them.
+    /// Takes exactly the bytes that it [needs](Self::needs). Returns them if they are a good chunk.
     pub(super) fn take(&mut self, bytes: Bytes) -> Result<Option<Bytes>, Flaw> {
         assert_eq!(bytes.len(), self.needs(), "bytes of a snapshot are taken as they are needed");
         match &mut self.next {

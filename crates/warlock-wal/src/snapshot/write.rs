@@ -49,8 +49,7 @@ impl<D: Disk> Snapshots<D> {
     }
 }
 
-/// A snapshot being written. Until [`finish`](Self::finish) returned it does not exist; dropping
-/// the writer gives it up.
+/// A snapshot being written. It exists only after [`finish`](Self::finish); a drop discards it.
 #[derive(Debug)]
 pub struct SnapshotWriter<D: Disk> {
     temporary: Temporary<D>,
@@ -72,14 +71,10 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(Self { temporary, slot: meta.slot, tally, synced: 0 })
     }
 
-    /// Adds a part of the state; an empty one adds nothing.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`]; the snapshot is then to be given up.
+    /// Adds a part of the state, unless it is empty. After an error, drop the writer.
     ///
     /// # Panics
-    /// If the chunk is longer than
-    /// [`SNAPSHOT_CHUNK_BYTES_MAX`].
+    /// If the chunk is longer than [`SNAPSHOT_CHUNK_BYTES_MAX`].
     pub fn write_chunk(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
         assert!(
             chunk.len() <= SNAPSHOT_CHUNK_BYTES_MAX,
@@ -91,19 +86,13 @@ impl<D: Disk> SnapshotWriter<D> {
         self.write_with_head(chunk)
     }
 
-    /// Makes the snapshot durable and visible.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`]; the snapshot is then absent, or complete after all.
+    /// Makes the snapshot durable and visible. After an error it is either absent or complete.
     pub fn finish(mut self) -> Result<(), SnapshotError> {
         self.write_end()?;
         self.temporary.install(self.slot)
     }
 
     /// Makes a state that was [laid](Snapshots::begin_initial) durable, and leaves it where it is.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Io`].
     pub fn leave(mut self) -> Result<(), SnapshotError> {
         self.write_end()?;
         self.temporary.sync()?;
@@ -131,8 +120,7 @@ impl<D: Disk> SnapshotWriter<D> {
     }
 }
 
-/// A snapshot of a peer being received. Until [`finish`](Self::finish) returned it does not exist;
-/// dropping the receiver gives it up.
+/// A peer's snapshot in transfer. It exists only after [`Self::finish`]; a drop discards it.
 #[derive(Debug)]
 pub struct SnapshotReceiver<D: Disk> {
     temporary: Temporary<D>,
@@ -145,12 +133,8 @@ pub struct SnapshotReceiver<D: Disk> {
 }
 
 impl<D: Disk> SnapshotReceiver<D> {
-    /// Takes bytes of the peer's file from `offset` on. What they hold is to be asked for with
-    /// [`next_chunk`](Self::next_chunk) before more come, as it is kept until then.
-    ///
-    /// # Errors
-    /// [`SnapshotError::OutOfOrder`] if they are not due or too many, and
-    /// [`SnapshotError::Io`].
+    /// Takes the bytes of the peer's file that are due at `offset`. They stay in memory until
+    /// [`next_chunk`](Self::next_chunk) has returned them, so call that before writing more.
     pub fn write_at(&mut self, bytes: &[u8], offset: u64) -> Result<(), SnapshotError> {
         let end = offset.saturating_add(bytes.len() as u64);
         if offset != self.received || end > self.length {
@@ -162,11 +146,8 @@ impl<D: Disk> SnapshotReceiver<D> {
         Ok(())
     }
 
-    /// The next chunk, verified; `None` if it did not come whole yet, and after the last one.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Damaged`] if what came is not in order or not for the right slot,
-    /// [`SnapshotError::NewerVersion`]; the snapshot is then to be given up.
+    /// The next chunk, verified; `None` if it is incomplete, and after the last one. Fails if it is
+    /// damaged, of another slot or of a newer format; then drop the receiver.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, SnapshotError> {
         loop {
             let needed = self.verifier.needs();
@@ -202,11 +183,8 @@ impl<D: Disk> SnapshotReceiver<D> {
         self.received
     }
 
-    /// Makes the snapshot durable and visible, if all of it came and is in order.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Damaged`] and [`SnapshotError::NewerVersion`]; the snapshot is then absent.
-    /// [`SnapshotError::Io`]; then it is absent, or complete after all.
+    /// Makes a complete, intact snapshot durable and visible. After an error it is absent, or, if
+    /// the disk failed, possibly complete.
     pub fn finish(mut self) -> Result<SnapshotMeta, SnapshotError> {
         while self.next_chunk()?.is_some() {}
         let meta = self.verifier.meta().filter(|_| self.verifier.is_finished()).cloned();

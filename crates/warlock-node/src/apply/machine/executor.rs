@@ -10,16 +10,14 @@ use warlock_store::{Applier, Directive};
 
 use crate::apply::uploads::{NAME_LENGTH, name_of};
 
-/// The reply to an entry that is no command. It comes from a node whose memory is damaged, or that
-/// lies. It does nothing, on all nodes alike, and ends none of them.
+/// The reply to a damaged or forged entry. On all nodes alike it does nothing, and stops none.
 pub(super) const MALFORMED: &str =
     "ERR the command was damaged on its way into the log; it was not executed";
 
 /// The reply to a command whose first parts had been forgotten when the last one came.
 const PARTS_LOST: &str = "ERR the command took too long to arrive; it was not executed";
 
-/// A script needs more fuel than the attempt had. Nothing has changed, and the entry is still to be
-/// executed.
+/// A script needs more fuel than the attempt had. Nothing has changed; the entry must be rerun.
 #[derive(Debug)]
 pub(super) struct OutOfFuel;
 

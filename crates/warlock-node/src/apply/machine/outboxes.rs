@@ -15,8 +15,7 @@ use crate::api::limits::REPLY_ALWAYS;
 use crate::api::replies::TOO_MANY_REPLIES;
 use crate::api::worker::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
 
-/// Replies of one batch that are handed to a worker at once, in bytes; a batch with more is
-/// answered in several parts, so that offsets fit.
+/// Bytes of replies after which a worker gets them before the batch ends, so that offsets fit.
 const REPLIES_BYTES: usize = 4 * 1024 * 1024;
 
 /// How much memory a node spends on replies from the log.
@@ -96,8 +95,7 @@ impl Outboxes {
         outbox.ends.reserve(chunk.calls.len());
     }
 
-    /// Runs an entry and keeps its reply, which follows so many `events`. An entry that fails has
-    /// written no reply.
+    /// Runs an entry and keeps its reply, which follows `events` events. An error writes no reply.
     pub(super) fn collect<E>(
         &mut self,
         recipient: Option<Recipient<'_>>,

@@ -55,8 +55,7 @@ enum Change {
 const MAJORITY: &str = "a majority has every write, and no other number is enough";
 const EVERY_NODE: &str = "every node takes writes";
 
-/// By name. Redis has some two hundred more; these are the ones that mean something here or that
-/// a client is known to read.
+/// By name. Of some two hundred in Redis, those that mean something here or that clients read.
 const PARAMETERS: &[Parameter] = &[
     ("activedefrag", |_| "no".to_owned(), Never("the allocator needs none")),
     ("activerehashing", |_| "yes".to_owned(), Kept),
@@ -203,11 +202,7 @@ fn refusal(name: &str, why: &str) -> String {
 }
 
 impl Change {
-    /// Whether `value` can take the place of `current`: the number that it is, if that has an
-    /// effect.
-    ///
-    /// # Errors
-    /// Why it cannot.
+    /// Checks that `value` may replace `current`. Returns it as a number if it has an effect.
     fn check(self, current: &str, value: &[u8]) -> Result<Option<i64>, String> {
         let is_current = value.eq_ignore_ascii_case(current.as_bytes());
         match self {

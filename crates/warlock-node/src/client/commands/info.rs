@@ -30,8 +30,7 @@ pub(crate) const REDIS_VERSION: &str = "7.2.4";
 /// A section: its title, and what writes its lines.
 type Section = (&'static str, fn(NodeView<'_>, &mut Page));
 
-/// In the order of Redis. A field of Redis that this node cannot fill with what it knows is left
-/// out: dashboards show a gap, and no zero that means nothing.
+/// In Redis's order. Unknown fields are omitted, so that dashboards show a gap, not a false zero.
 const SECTIONS: &[Section] = &[
     ("Server", server),
     ("Clients", clients),
@@ -212,8 +211,7 @@ fn persistence(node: NodeView<'_>, page: &mut Page) {
     page.line("aof_current_size", node.shared.counters.log_bytes.load(Ordering::Relaxed));
 }
 
-/// When the last snapshot was complete, in seconds of Unix time. Redis, too, says when it started
-/// if there was none since.
+/// The Unix time in seconds of the last snapshot or, as in Redis, of the start if there is none.
 pub(super) fn last_save(node: NodeView<'_>) -> u64 {
     let last = node.shared.snapshots.lock().last;
     let saved = last.map_or(node.front.identity.started, |(ended, _)| ended);

@@ -33,10 +33,7 @@ pub(crate) enum Route {
     Here(Needs),
 }
 
-/// Finds the command of a request, and checks the number of its arguments.
-///
-/// # Errors
-/// The error reply, without the leading `-`.
+/// Finds the command of a request and checks its arity, or returns the error reply.
 #[inline]
 pub(crate) fn look_up(request: Request<'_>, store: &Reader) -> Result<Command, String> {
     let in_store = store.check(&request);

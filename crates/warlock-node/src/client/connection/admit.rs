@@ -28,11 +28,8 @@ impl Admitted {
     }
 }
 
-/// Admits a command. It has no side effects, because a deferred request is admitted again when it
-/// is retried.
-///
-/// # Errors
-/// The error reply, without the leading `-`.
+/// Admits a command, or returns the error reply. It has no side effects, because a deferred request
+/// is admitted again when it is retried.
 #[inline]
 pub(super) fn admit(
     command: Command,

@@ -33,8 +33,7 @@ pub(super) enum DeferredKind {
     Read,
     /// It must run by itself, but changes nothing in the store.
     Local,
-    /// It changes the store, or waits for others to have the changes: a read behind it needs a
-    /// ticket of its own.
+    /// It changes the store or waits for replication, so a later read needs its own ticket.
     Barrier,
 }
 

@@ -60,7 +60,6 @@ impl InFlight {
         self.answered + self.commands.len() as u64
     }
 
-    /// How many of these it has answered.
     pub(super) const fn answered(&self) -> u64 {
         self.answered
     }
@@ -106,10 +105,7 @@ impl InFlight {
         self.commands.push_back(spec);
     }
 
-    /// Removes the oldest command. Returns it, and whether the client still waits for its reply.
-    ///
-    /// # Panics
-    /// If there is none: the host answers each command once.
+    /// Removes the oldest command, which must exist. Returns it, and whether its client waits.
     pub(super) fn pop(&mut self, now: Instant) -> (&'static CommandSpec, bool) {
         let spec = self.commands.pop_front();
         self.answered += 1;

@@ -150,10 +150,7 @@ impl Connection {
         turn.front.registry.close(self.client());
     }
 
-    /// Sends as many replies as `stream` takes in one call.
-    ///
-    /// # Errors
-    /// The connection is broken. A full socket is no error.
+    /// Sends what `stream` takes in one call. A broken connection is an error; a full one is not.
     pub fn flush(&mut self, stream: &mut impl Write, turn: &mut Turn) -> io::Result<()> {
         turn.stats.count_output(self.pipeline.output.flush(stream, turn.now)?);
         Ok(())

@@ -62,10 +62,7 @@ impl Output {
         self.bytes.shrink_to(self.bytes.len() + BUFFER_RETAINED);
     }
 
-    /// Sends what the socket takes in one call, and returns its length.
-    ///
-    /// # Errors
-    /// The connection is broken. A full socket is no error: it takes nothing.
+    /// Sends what the socket takes in one call, and returns its length: 0 if the socket is full.
     pub(super) fn flush(&mut self, stream: &mut impl Write, now: Instant) -> io::Result<usize> {
         if self.pending() == 0 {
             (self.progress, self.newest_reply) = (now, 0);
@@ -86,9 +83,8 @@ impl Output {
         Ok(taken)
     }
 
-    /// Gives memory back: all of an empty buffer that a rare reply made large, and the front of
-    /// a buffer of which half has been sent, so that a client that is always a bit behind does
-    /// not make it grow for ever.
+    /// Shrinks an empty buffer, and drops the front of a half-sent one. Otherwise the buffer of a
+    /// client that always lags a little would grow without bound.
     fn compact(&mut self) {
         if self.pending() == 0 {
             self.bytes.clear();

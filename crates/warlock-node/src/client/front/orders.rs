@@ -19,7 +19,6 @@ pub(crate) struct Orders {
 /// A period in which data commands wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pause {
-    /// Until when.
     pub(crate) until: Instant,
     /// Reads wait, too.
     pub(crate) all: bool,
@@ -44,7 +43,6 @@ impl Orders {
         joined
     }
 
-    /// Ends a pause.
     pub(crate) fn end_pause(&self) {
         *self.pause.lock() = None;
         self.issue();

@@ -18,11 +18,8 @@ use crate::api::worker::ConnectionId;
 /// What other connections can see of one connection.
 #[derive(Debug)]
 pub struct Client {
-    /// Number of the connection, from 1, unique while the process runs.
     id: u64,
-    /// Address of the client.
     peer: SocketAddr,
-    /// Address that the client connected to.
     local: SocketAddr,
     /// File descriptor of the socket.
     file: i32,
@@ -30,7 +27,6 @@ pub struct Client {
     names: Mutex<Names>,
     /// When the last request came, in nanoseconds of the clock.
     seen: AtomicU64,
-    /// Its [`ConnectionId`].
     connection: AtomicU64,
     summary: Mutex<Summary>,
     input: AtomicUsize,
@@ -57,9 +53,7 @@ pub(crate) struct Names {
 pub(crate) struct Summary {
     /// Last command, as the command table spells it; empty before the first.
     pub(crate) command: &'static str,
-    /// Selected database.
     pub(crate) database: u8,
-    /// Protocol of replies.
     pub(crate) protocol: Protocol,
     /// Its channels, patterns and shard channels.
     pub(crate) subscriptions: [usize; 3],
@@ -141,12 +135,10 @@ impl Client {
         self.id
     }
 
-    /// Address of the client.
     pub(crate) const fn peer(&self) -> SocketAddr {
         self.peer
     }
 
-    /// Address that the client connected to.
     pub(crate) const fn local(&self) -> SocketAddr {
         self.local
     }
@@ -167,7 +159,6 @@ impl Client {
         self.killed.load(Ordering::Acquire)
     }
 
-    /// Notes that the client sent something at `now`.
     pub(crate) fn touch(&self, now: Instant) {
         self.seen.store(now.nanos(), Ordering::Relaxed);
     }
@@ -263,7 +254,6 @@ impl Registry {
         self.clients.lock().remove(&client.id);
     }
 
-    /// The connection with this number.
     pub(crate) fn find(&self, id: i64) -> Option<Arc<Client>> {
         self.clients.lock().get(&u64::try_from(id).ok()?).cloned()
     }

@@ -20,14 +20,12 @@ use crate::client::limits::{SLOW_LOG_ARGUMENTS, SLOW_LOG_LENGTH, SLOW_LOG_WORD};
 pub(crate) struct SlowLog {
     /// Commands that take so many microseconds are entered; none if it is negative.
     threshold_us: AtomicI64,
-    /// How many entries are kept.
     length_max: AtomicI64,
     next_number: AtomicU64,
     /// The newest first.
     entries: Mutex<VecDeque<Entry>>,
 }
 
-/// One slow command.
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) number: u64,

@@ -67,10 +67,8 @@ pub(crate) struct Stats {
     untimed: Vec<(&'static CommandSpec, u64)>,
 }
 
-/// What is known of one command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Count {
-    /// How often it ran.
     pub(crate) calls: u64,
     /// Time that workers spent on it, in nanoseconds.
     pub(crate) nanos: u64,

@@ -27,8 +27,8 @@ impl<T> Admission<T> {
         self.0.push_back(Waiting { who, size, until: now.after(ADMISSION_WAIT_MAX) });
     }
 
-    /// Who goes on now that there is so much [room](crate::client::Turn::room_for_pipelines).
-    /// Nobody waits for long: others may keep the log full, or it may not answer.
+    /// The pipelines that fit into the [room](crate::client::Turn::room_for_pipelines), or are
+    /// overdue: others may keep the log full, or it may not answer.
     pub fn admit(&mut self, now: Instant, mut room: usize) -> impl Iterator<Item = T> {
         std::iter::from_fn(move || {
             let next = self.0.pop_front_if(|next| room > 0 || next.until <= now)?;

@@ -127,9 +127,6 @@ impl Batcher {
     }
 
     /// Records that the host answered this many commands, even if their connections have closed.
-    ///
-    /// # Panics
-    /// If it answered more than were sent.
     pub(crate) fn answered(&mut self, commands: usize, now: Instant) {
         assert!(self.unanswered >= commands, "a command was answered twice");
         self.unanswered -= commands;

@@ -1,10 +1,9 @@
 //! When a worker looks for events again and again, and does not sleep.
 //!
-//! A client that is alone in its slot pays for each wake of a thread by itself, and most for that
-//! of an idle processor. So its worker stays awake until the log has answered, and a moment longer
-//! for the next command. That is of no use if log or client are slow, and does harm if other
-//! programs want the processor: a thread that sleeps gets it back sooner than one that has yielded.
-//! In all these cases what is awaited comes late, and then the worker rests from polling.
+//! A lone client pays for each wake-up of a thread, most of all on an idle processor. So its worker
+//! stays awake until the log has answered, and briefly for the next command. That is useless if log
+//! or client are slow, and harmful on a busy processor, which a sleeping thread regains sooner than
+//! a yielding one. In these cases the awaited event is late, and the worker pauses its polling.
 
 use warlock_paxos::{Instant, Span};
 

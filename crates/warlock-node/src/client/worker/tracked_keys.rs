@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::api::worker::ConnectionId;
 use crate::client::limits::TRACKED_MAX;
 
-/// The keys and prefixes that the connections of a worker track.
 #[derive(Debug, Default)]
 pub(crate) struct TrackedKeys {
     /// Hashes of keys that were read and have not changed since. As in Redis, a name stands for

@@ -73,8 +73,7 @@ impl LogClock {
         self.basis = time.run();
     }
 
-    /// Records the stamp of an applied batch, which may be old. A clock that is behind it jumps
-    /// forward.
+    /// Records the stamp of an applied batch, which may be old. A clock behind it jumps forward.
     pub(super) fn note_applied(&mut self, now: Instant, time: LogTime) {
         let reading = self.now(now);
         self.applied = self.applied.then(time);

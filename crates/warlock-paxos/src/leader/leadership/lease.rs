@@ -27,8 +27,7 @@ pub(super) struct MasterLease {
 }
 
 impl MasterLease {
-    /// Records that round `number` requests the lease, before it is sent. `run` is that of its log
-    /// clock reading.
+    /// Records that round `number`, with a clock reading of `run`, is about to request the lease.
     pub(super) fn begin_round(&mut self, number: u64, sent: Instant, run: Option<Run>) {
         if self.rounds.len() == ROUNDS_REMEMBERED {
             self.rounds.pop_front();
@@ -37,10 +36,7 @@ impl MasterLease {
     }
 
     /// Counts a grant for round `number`. Returns whether it extended the lease or made a new run
-    /// known to a quorum.
-    ///
-    /// Only grants of the same round are summed, and the lease counts from when that round was
-    /// sent.
+    /// known to a quorum. Only grants of one round are summed, and count from when it was sent.
     pub(super) fn grant(
         &mut self,
         number: u64,

@@ -109,8 +109,7 @@ impl Leadership {
             }
             out.extend(slots.map(|slot| Output::RetireCommander(self.ballot, Slot::new(slot))));
         }
-        // A `P2a` carries the watermark to every node. Without one, waiting nodes need a
-        // `Decision`.
+        // A `P2a` carries the watermark to all nodes. Otherwise waiting nodes need a `Decision`.
         if !self.propose_queued(cx, now, out) {
             // A node that the master cannot reach learns it from any other node.
             if waiting.iter().any(|&node| !cx.detector.reaches(now, node)) {

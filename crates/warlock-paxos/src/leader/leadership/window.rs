@@ -102,8 +102,7 @@ impl Window {
         self.in_flight.first_key_value().map_or(self.next_slot, |(&slot, _)| slot)
     }
 
-    /// The slot after the last chosen one, ignoring gaps. Only the mutant `DecidedBeyondGap` uses
-    /// it.
+    /// The slot after the last chosen one, ignoring gaps; only for the mutant `DecidedBeyondGap`.
     pub(super) fn past_last_chosen(&self) -> Slot {
         let last = self.in_flight.iter().rev().find(|(_, flight)| flight.chosen);
         last.map_or_else(|| self.decided(), |(slot, _)| slot.next())

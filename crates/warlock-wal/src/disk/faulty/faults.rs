@@ -3,8 +3,7 @@
 /// What is left after a restart of what was not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Everything: only the process was killed. The write in the middle of which that happened may
-    /// be done in part, sector by sector.
+    /// Everything: only the process was killed. An interrupted write may have only some sectors.
     Kept,
     /// Nothing: power was lost before anything reached the medium.
     Lost,

@@ -53,8 +53,7 @@ impl FaultyDisk {
         self.state().steps
     }
 
-    /// Stops the machine in the middle of `step`: it and everything later fails until
-    /// [`restart`](Self::restart), which decides what of it was done.
+    /// Fails `step` and all later ones until [`restart`](Self::restart), which decides its outcome.
     pub fn crash_at(&self, step: u64) {
         self.state().crash_at = Some(step);
     }
@@ -84,8 +83,7 @@ impl FaultyDisk {
         self.state().failures.clear();
     }
 
-    /// Leaves no more space than is taken now, or as much as anybody wants. What is removed and
-    /// what is set aside makes room.
+    /// Limits the space to what is taken now, or lifts the limit. Removals and the reserve free some.
     pub fn set_full(&self, is_full: bool) {
         let mut state = self.state();
         state.capacity = is_full.then(|| state.taken());
@@ -135,34 +133,24 @@ impl FaultyDisk {
         Some(state.files[file].seen.to_vec())
     }
 
-    /// The content of a file on the medium, once what was not lost has reached it. Shorter than
-    /// what a process sees if a failed sync dropped a part.
+    /// The content of a file on the medium after write-back; shorter if a failed sync lost a part.
     #[must_use]
     pub fn medium(&self, name: &str) -> Option<Vec<u8>> {
         let mut state = self.state();
         state.entries.contains_key(name).then(|| state.at_rest(name))
     }
 
-    /// Turns one bit of a file over, on the medium. Bit 0 is the lowest of the first byte.
-    ///
-    /// # Panics
-    /// If there is no such bit.
+    /// Flips a bit on the medium, counted from the lowest of the first byte. Panics beyond the end.
     pub fn flip_bit(&self, name: &str, bit: u64) {
         self.state().damage(name, bit / 8, 1, |bytes| bytes[0] ^= 1 << (bit % 8));
     }
 
-    /// Fills `length` bytes of a file from `offset` on with zeros, on the medium.
-    ///
-    /// # Panics
-    /// If the file is not so long.
+    /// Zeroes `length` bytes from `offset` on, on the medium. Panics beyond the end of the file.
     pub fn zero(&self, name: &str, offset: u64, length: u64) {
         self.state().damage(name, offset, length, |bytes| bytes.fill(0));
     }
 
-    /// Fills `length` bytes of a file from `offset` on with noise, on the medium.
-    ///
-    /// # Panics
-    /// If the file is not so long.
+    /// Like [`zero`](Self::zero), with noise.
     pub fn garble(&self, name: &str, offset: u64, length: u64) {
         let mut state = self.state();
         let mut random = SplitMix64::new(state.random.next_u64());
@@ -174,10 +162,7 @@ impl FaultyDisk {
         });
     }
 
-    /// Cuts a file to `length` bytes, on the medium.
-    ///
-    /// # Panics
-    /// If there is no such file.
+    /// Cuts a file to `length` bytes, on the medium. Panics if there is no such file.
     pub fn cut(&self, name: &str, length: u64) {
         self.state().cut(name, length);
     }

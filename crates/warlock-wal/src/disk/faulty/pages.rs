@@ -12,8 +12,7 @@ use crate::limits::PAGE;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pages {
     length: usize,
-    /// As many as the length needs, each of whole length. None are zeros, as is whatever stands
-    /// behind the length.
+    /// Whole pages that cover the length. `None` is all zeros, as are the bytes past the length.
     pages: Vec<Option<Arc<[u8]>>>,
 }
 
@@ -73,7 +72,6 @@ impl Pages {
         count
     }
 
-    /// All bytes.
     pub(super) fn to_vec(&self) -> Vec<u8> {
         let mut bytes = vec![0; self.length];
         self.read(0, &mut bytes);
