@@ -39,8 +39,7 @@ fn take_word<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Result<&'a [u8], Pro
             // A vertical tab or form feed separates words, but ends none: as in Redis.
             [] | [b' ' | b'\n' | b'\r' | b'\t', ..] => return Ok(rest),
             // A closing quote ends the word, an opening one does not begin it: a"b" is one word.
-            [b'"', quoted @ ..] => return take_double_quoted(quoted, word),
-            [b'\'', quoted @ ..] => return take_single_quoted(quoted, word),
+            [quote @ (b'"' | b'\''), quoted @ ..] => return take_quoted(*quote, quoted, word),
             [byte, following @ ..] => {
                 word.push(*byte);
                 rest = following;
@@ -49,38 +48,25 @@ fn take_word<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Result<&'a [u8], Pro
     }
 }
 
-/// Appends what stands before the closing `"`, and returns what follows that.
-fn take_double_quoted<'a>(
+/// Appends what stands before the closing `quote`, and returns what follows that.
+fn take_quoted<'a>(
+    quote: u8,
     mut rest: &'a [u8],
     word: &mut Vec<u8>,
 ) -> Result<&'a [u8], ProtocolError> {
+    let has_escapes = quote == b'"';
     loop {
         let (byte, following) = match rest {
             [] => return Err(ProtocolError::UnbalancedQuotes),
-            [b'"', following @ ..] => return after_quote(following),
+            [byte, following @ ..] if *byte == quote => return after_quote(following),
             [b'\\', b'x', high, low, following @ ..]
-                if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
+                if has_escapes && high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
             {
                 (hex_digit(*high) << 4 | hex_digit(*low), following)
             }
-            [b'\\', escaped, following @ ..] => (unescaped(*escaped), following),
-            [byte, following @ ..] => (*byte, following),
-        };
-        word.push(byte);
-        rest = following;
-    }
-}
-
-/// Appends what stands before the closing `'`, and returns what follows that.
-fn take_single_quoted<'a>(
-    mut rest: &'a [u8],
-    word: &mut Vec<u8>,
-) -> Result<&'a [u8], ProtocolError> {
-    loop {
-        let (byte, following) = match rest {
-            [] => return Err(ProtocolError::UnbalancedQuotes),
-            [b'\\', b'\'', following @ ..] => (b'\'', following),
-            [b'\'', following @ ..] => return after_quote(following),
+            [b'\\', escaped, following @ ..] if has_escapes || *escaped == quote => {
+                (unescaped(*escaped), following)
+            }
             [byte, following @ ..] => (*byte, following),
         };
         word.push(byte);

@@ -3,7 +3,7 @@
 use crate::base::Span;
 
 /// S. Vigna's SplitMix64: a seed gives the same sequence everywhere. Not suitable for secrets.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Default, Hash)]
 pub struct SplitMix64(u64);
 
 impl SplitMix64 {

@@ -66,15 +66,13 @@ impl FsDisk {
             .truncate(false)
             .write(true)
             .open(path.join(LOCK_FILE))?;
-        rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive).map_err(|errno| {
-            match errno {
-                Errno::WOULDBLOCK => io::Error::new(
-                    io::ErrorKind::WouldBlock,
-                    format!("{} is in use by another process", path.display()),
-                ),
-                other => io::Error::from(other),
+        match rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {
+            Err(Errno::WOULDBLOCK) => {
+                let text = format!("{} is in use by another process", path.display());
+                return Err(io::Error::new(io::ErrorKind::WouldBlock, text));
             }
-        })?;
+            other => other?,
+        }
         let directory = Directory { path: path.to_owned(), handle: File::open(path)?, _lock: lock };
         Ok(Self {
             directory: Arc::new(directory),

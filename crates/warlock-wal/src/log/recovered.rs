@@ -27,7 +27,7 @@ pub struct Recovered {
     pub logged: Slot,
     /// The newest accepted pvalue of each slot that the snapshot does not cover, by slot.
     pub pvalues: Vec<PValue>,
-    /// Slots that were accepted after they were decided, so their pvalue may not be the decided one.
+    /// Slots that were accepted after their decision, so their pvalue may not be the decided one.
     pub late: BTreeSet<Slot>,
     /// What was accepted for slots that are not known to be decided, if `state_lost` is set. No
     /// vote may come of it, but clients may have been told that it is done.

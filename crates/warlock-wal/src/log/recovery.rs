@@ -117,11 +117,8 @@ fn open_segment<D: Disk>(
             }
             HeaderPage::Header { .. } | HeaderPage::Damaged => {}
             HeaderPage::Newer(version) => {
-                return Err(WalError::NewerVersion {
-                    file: name,
-                    version,
-                    known: segment::VERSION,
-                });
+                let known = segment::VERSION;
+                return Err(WalError::NewerVersion { file: name, version, known });
             }
         }
     }
@@ -359,15 +356,8 @@ impl Reading {
             let segment = segment_name(self.segments[0].first);
             self.notes.insert(0, Note::LostSegments { segment, highest });
         }
-        Scan {
-            slots: self.slots,
-            summary: self.summary,
-            tail: self.tail,
-            notes: self.notes,
-            segments: self.segments,
-            last,
-            sequence: self.sequence,
-        }
+        let Self { slots, summary, tail, notes, segments, sequence, .. } = self;
+        Scan { slots, summary, tail, notes, segments, last, sequence }
     }
 }
 

@@ -83,7 +83,7 @@ impl FaultyDisk {
         self.state().failures.clear();
     }
 
-    /// Limits the space to what is taken now, or lifts the limit. Removals and the reserve free some.
+    /// Limits the space to what is taken, or lifts the limit. Removals and the reserve make room.
     pub fn set_full(&self, is_full: bool) {
         let mut state = self.state();
         state.capacity = is_full.then(|| state.taken());
@@ -172,6 +172,10 @@ impl FaultyDisk {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn handle(&self, name: &str, file: FileId) -> FaultyFile {
+        FaultyFile { disk: self.clone(), file, name: name.to_owned() }
+    }
+
     /// The state, if the process of this handle still runs.
     fn running(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.state();
@@ -231,12 +235,6 @@ impl Disk for FaultyDisk {
         let synced = synced.and_then(|()| state.sync_directory());
         state.is_lying = was_lying;
         synced
-    }
-}
-
-impl FaultyDisk {
-    fn handle(&self, name: &str, file: FileId) -> FaultyFile {
-        FaultyFile { disk: self.clone(), file, name: name.to_owned() }
     }
 }
 

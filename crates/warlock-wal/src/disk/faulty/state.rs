@@ -14,7 +14,7 @@ use crate::limits::SECTOR;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FileId(u64);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct State {
     pub(super) random: SplitMix64,
     pub(super) steps: u64,
@@ -82,25 +82,7 @@ enum Step {
 
 impl State {
     pub(super) fn new(random: SplitMix64) -> Self {
-        Self {
-            random,
-            steps: 0,
-            crash_at: None,
-            is_crashed: false,
-            start: 0,
-            failures: BTreeMap::new(),
-            capacity: None,
-            reserved: 0,
-            kept: 0,
-            is_lying: false,
-            unreadable: BTreeSet::new(),
-            files: BTreeMap::new(),
-            entries: BTreeMap::new(),
-            durable_entries: BTreeMap::new(),
-            changes: Vec::new(),
-            interrupted: None,
-            next_file: 0,
-        }
+        Self { random, ..Self::default() }
     }
 
     pub(super) fn create(&mut self, name: &str) -> io::Result<FileId> {
@@ -211,9 +193,8 @@ impl State {
                 content.is_parted = true;
                 let end = content.seen.len().saturating_sub(bytes.len());
                 let elsewhere = (offset + as_index(distance)).min(end);
-                let write = Write::Bytes { offset, bytes };
-                write.apply(&mut content.seen);
-                content.pending.push(write.moved_to(elsewhere));
+                content.pending.push(Write::Bytes { offset: elsewhere, bytes: bytes.clone() });
+                Write::Bytes { offset, bytes }.apply(&mut content.seen);
                 Ok(())
             }
             Step::Go if !self.takes_space(growth) => Err(Failure::Full.error()),
@@ -498,18 +479,8 @@ impl Write {
                     start = end;
                 }
             }
-            Self::Length(_) => {
-                if random.coin() {
-                    self.apply(content);
-                }
-            }
-        }
-    }
-
-    fn moved_to(self, elsewhere: usize) -> Self {
-        match self {
-            Self::Bytes { bytes, .. } => Self::Bytes { offset: elsewhere, bytes },
-            Self::Length(length) => Self::Length(length),
+            Self::Length(length) if random.coin() => content.grow(*length),
+            Self::Length(_) => {}
         }
     }
 }
@@ -524,9 +495,7 @@ impl Change {
 
     fn apply(&self, entries: &mut BTreeMap<String, FileId>) {
         match self {
-            Self::Link { name, file } => {
-                entries.insert(name.clone(), *file);
-            }
+            Self::Link { name, file } => drop(entries.insert(name.clone(), *file)),
             Self::Rename { from, to, file } => {
                 // The new name may be durable while an older change of the old one is not.
                 if entries.get(from) == Some(file) {
@@ -534,9 +503,7 @@ impl Change {
                 }
                 entries.insert(to.clone(), *file);
             }
-            Self::Remove { name } => {
-                entries.remove(name);
-            }
+            Self::Remove { name } => drop(entries.remove(name)),
         }
     }
 }
