@@ -42,18 +42,20 @@ impl Command {
 
     /// Whether the name and the arguments after it start with `words`, in any case.
     pub(crate) fn starts_with(&self, words: &[&str]) -> bool {
-        let is_same = |(own, word): (&[u8], &&str)| own.eq_ignore_ascii_case(word.as_bytes());
-        words.len() <= self.ends.len() && self.words().zip(words).all(is_same)
+        words.len() <= self.ends.len()
+            && (0..)
+                .zip(words)
+                .all(|(index, word)| self.argument(index).eq_ignore_ascii_case(word.as_bytes()))
     }
 
     /// The name and the arguments.
-    pub(crate) fn words(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+    pub(crate) fn words(&self) -> impl Iterator<Item = &[u8]> {
         (0..self.ends.len()).map(|index| self.argument(index))
     }
 
     /// Appends the command as it goes over the wire.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        encode_request(self.words(), out);
+        encode_request((0..self.ends.len()).map(|index| self.argument(index)), out);
     }
 
     fn argument(&self, index: usize) -> &[u8] {

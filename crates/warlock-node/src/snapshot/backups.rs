@@ -69,9 +69,7 @@ impl Backups {
         if !self.downloads.contains_key(&client) {
             self.check_limit()?;
         }
-        let began = self.downloads.get(&client).map_or(now, |download| download.began);
-        self.downloads
-            .insert(client, Download { began, asked_at: now, pending: Some(Pending::Part) });
+        self.note_request(now, client, Some(Pending::Part));
         Ok(read(client, slot, offset))
     }
 
@@ -170,6 +168,11 @@ impl Backups {
             return Err(OperatorError::try_again(ErrorCode::TooManyBackups, message));
         }
         Ok(())
+    }
+
+    fn note_request(&mut self, now: Instant, client: Client, pending: Option<Pending>) {
+        let began = self.downloads.get(&client).map_or(now, |download| download.began);
+        self.downloads.insert(client, Download { began, asked_at: now, pending });
     }
 }
 

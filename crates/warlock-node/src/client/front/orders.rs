@@ -105,7 +105,7 @@ mod tests {
         let later = Instant::from_nanos(70);
         assert_eq!(orders.begin_pause(pause(80, false), later), pause(80, false));
         orders.end_pause();
-        assert_eq!(orders.pause(), None);
-        assert_eq!(orders.issued(), 5);
+        assert_eq!(*orders.pause.lock(), None);
+        assert_eq!(orders.issued.load(Ordering::Acquire), 5);
     }
 }
