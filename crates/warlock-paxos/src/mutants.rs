@@ -1,11 +1,8 @@
 //! Deliberate mistakes that the tests must find, in builds that never ship.
 //!
-//! `mutant!(Name)` is the constant `false`. With `--cfg warlock_mutants` it says whether the
-//! environment variable `WARLOCK_MUTANT` was `Name` when the process began to ask. The simulator
-//! has the list of all names, with what each breaks and what finds it.
-//!
-//! The same file lies in `warlock-paxos` and in `warlock-resp`, because neither may see the other;
-//! the tidy test compares them.
+//! `mutant!(Name)` is the constant `false`. With `--cfg warlock_mutants` it is true if the variable
+//! `WARLOCK_MUTANT` is `Name`. The simulator lists all names. `warlock-paxos` and `warlock-resp`
+//! may not depend on each other, so each has this file, and a tidy test compares the two.
 
 #[cfg(all(warlock_mutants, not(debug_assertions)))]
 compile_error!("warlock_mutants: a build without debug assertions might ship, mutants must not");

@@ -314,7 +314,7 @@ impl Node {
                 }
                 Output::RetireScout(ballot) => drop(self.scouts.remove(&ballot)),
                 Output::RetireCommander(ballot, slot) => {
-                    drop(self.commanders.remove(&(ballot, slot)))
+                    self.commanders.remove(&(ballot, slot));
                 }
                 Output::Notify(notice) => self.effects.push(NodeEffect::Notify(notice)),
             }

@@ -235,13 +235,12 @@ fn known(docs: &Value) -> BTreeMap<String, Known> {
     for (name, doc) in all {
         let entry = known.entry(name).or_default();
         for (what, value) in doc {
-            match value {
-                Value::Bulk(group) if what == "group" => {
-                    entry.group = String::from_utf8(group).unwrap();
-                }
-                list => {
-                    entry.subcommands = pairs(&list).into_iter().map(|(name, _)| name).collect();
-                }
+            if let Value::Bulk(group) = &value
+                && what == "group"
+            {
+                entry.group = String::from_utf8_lossy(group).into_owned();
+            } else {
+                entry.subcommands = pairs(&value).into_iter().map(|(name, _)| name).collect();
             }
         }
     }
@@ -251,15 +250,13 @@ fn known(docs: &Value) -> BTreeMap<String, Known> {
 /// Names, each with pairs of words and values behind it: RESP2 has no other maps.
 fn pairs(value: &Value) -> Vec<(String, Vec<(String, Value)>)> {
     let Value::Array(all) = value else { panic!("{value:?}") };
-    let text = |value: &Value| match value {
-        Value::Bulk(name) => String::from_utf8(name.clone()).unwrap(),
-        other => panic!("{other:?}"),
+    let text = |value: &Value| {
+        let Value::Bulk(name) = value else { panic!("{value:?}") };
+        String::from_utf8_lossy(name).into_owned()
     };
-    let inner = |value: &Value| match value {
-        Value::Array(all) => {
-            all.chunks(2).map(|pair| (text(&pair[0]), pair[1].clone())).collect::<Vec<_>>()
-        }
-        other => panic!("{other:?}"),
+    let inner = |value: &Value| {
+        let Value::Array(all) = value else { panic!("{value:?}") };
+        all.chunks(2).map(|pair| (text(&pair[0]), pair[1].clone())).collect::<Vec<_>>()
     };
     all.chunks(2).map(|pair| (text(&pair[0]), inner(&pair[1]))).collect()
 }
@@ -329,7 +326,7 @@ fn difference(spec: &CommandSpec, known: &BTreeMap<String, Known>) -> Option<Str
         .into_iter()
         .flatten()
         .filter(|name| !is_here(name))
-        .map(|name| format!("`{}`", name.split('|').next_back().unwrap().to_uppercase()))
+        .map(|name| format!("`{}`", name.split('|').next_back().unwrap_or(name).to_uppercase()))
         .collect();
     let without =
         (!absent.is_empty()).then(|| format!("Absent subcommands: {}.", absent.join(", ")));

@@ -154,8 +154,8 @@ impl Machines {
     }
 
     fn type_in_terminal(&self, number: u16, line: &str, answer: &str) -> Result<String, String> {
-        let programs = warlockd().parent().expect("a program is in a directory").display();
-        let inherited = env::var("PATH").expect("PATH is set");
+        let programs = warlockd().parent().ok_or("warlockd is in no directory")?.display();
+        let inherited = env::var("PATH").unwrap_or_default();
         let mut command = Command::new("sh");
         command.args(["-c", r#"echo "$1" | script --quiet --return --command "$0" /dev/null"#]);
         command.args([line, answer]).current_dir(self.home(number));

@@ -88,7 +88,8 @@ impl Submissions {
             return;
         };
         // The proposed submissions are at the front of the queue, all under one ballot.
-        let proven = !mutant!(NoReproposal) && (applied >= barrier || mutant!(WriteRetried));
+        let proven = applied >= barrier || mutant!(WriteRetried);
+        let proven = proven && !mutant!(NoReproposal);
         if proven && self.proposed_to().is_some_and(|earlier| earlier < ballot) {
             self.waiting.iter_mut().for_each(|waiting| waiting.sent = None);
         }

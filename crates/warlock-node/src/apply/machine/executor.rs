@@ -61,9 +61,8 @@ impl Executor {
             return Ok(());
         }
         match fuel {
-            Some(fuel) => {
-                self.applier.try_apply(head, request, reply, fuel).then_some(()).ok_or(OutOfFuel)?
-            }
+            Some(fuel) if self.applier.try_apply(head, request, reply, fuel) => {}
+            Some(_) => return Err(OutOfFuel),
             None => self.applier.apply(head, request, reply),
         }
         Ok(())

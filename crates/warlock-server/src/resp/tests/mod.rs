@@ -73,7 +73,7 @@ impl Core {
             WorkerRequest::Wait { .. } => self.waits += 1,
             WorkerRequest::Operate { .. } | WorkerRequest::HungUp { .. } => {}
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) | WorkerRequest::Forget { .. } => {
-                self.forgotten += 1
+                self.forgotten += 1;
             }
         }
         let hold = match &ask {
