@@ -1,4 +1,4 @@
-//! The state of a replica, and the [`Scope`](scope::Scope) through which a step accesses it.
+//! The state of a replica, and the [`Scope`] through which a step accesses it.
 
 pub(crate) mod clients;
 pub(crate) mod events;

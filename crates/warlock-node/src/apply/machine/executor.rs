@@ -61,8 +61,11 @@ impl Executor {
             return Ok(());
         }
         match fuel {
-            Some(fuel) if self.applier.try_apply(head, request, reply, fuel) => {}
-            Some(_) => return Err(OutOfFuel),
+            Some(fuel) => {
+                if !self.applier.try_apply(head, request, reply, fuel) {
+                    return Err(OutOfFuel);
+                }
+            }
             None => self.applier.apply(head, request, reply),
         }
         Ok(())

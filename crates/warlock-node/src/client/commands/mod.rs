@@ -1,6 +1,6 @@
 //! Connection commands: those that concern the connection or the node, not the data.
 //!
-//! Each is one [row](row) and one function, side by side in one of the files here. The function
+//! Each is one [row] and one function, side by side in one of the files here. The function
 //! gets a [`Call`](call::Call). `docs/internals/commands.md` shows how to add one.
 
 mod acl;
