@@ -160,7 +160,7 @@ impl Deployment {
             let node = self.cluster.node_mut(id);
             terminate(node);
             let refused = node.run_another(&["--backend", self.draw.one(&["memory", "disk"])]);
-            assert!(refused.log.contains("back end redis"), "{}", refused.log);
+            assert!(refused.log.contains("backend redis"), "{}", refused.log);
             return self.start_nodes(&[id], &[]);
         }
         let other =

@@ -231,7 +231,7 @@ fn who_goes_on_with_a_transfer_that_was_given_up_is_told_once() {
     let [SnapshotEvent::Written { .. }, SnapshotEvent::Refused(reason)] = &told[..] else {
         panic!("{told:?}")
     };
-    assert!(reason.contains("given up"), "{reason}");
+    assert!(reason.contains("abandoned"), "{reason}");
 }
 
 #[test]
