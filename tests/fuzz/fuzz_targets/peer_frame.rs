@@ -26,29 +26,24 @@ fuzz_target!(|data: &[u8]| {
     let (left, right) = framed.split_at(usize::from(*step) % (framed.len() + 1));
     assert_eq!(read([left, right]), whole);
     assert_eq!(read(framed.chunks(usize::from(*step % 16) + 1)), whole);
-    for message in &whole.0 {
+    for message in whole.iter().flat_map(|it| &it.0) {
         let bytes = encode(message, warlock_paxos::MESSAGE_VERSION);
         let bytes = bytes.expect("what came in a frame fits into one");
-        assert_eq!(read([bytes.as_ref()]), (vec![message.clone()], None, true));
+        assert_eq!(read([bytes.as_ref()]), Ok((vec![message.clone()], true)));
     }
 });
 
-type Outcome = (Vec<Message>, Option<FrameError>, bool);
-
-fn read<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Outcome {
+/// The messages, and whether the bytes end with a whole frame.
+fn read<'a>(
+    pieces: impl IntoIterator<Item = &'a [u8]>,
+) -> Result<(Vec<Message>, bool), FrameError> {
     let mut buffer = FrameBuffer::new();
     let mut messages = Vec::new();
     for piece in pieces {
         buffer.space().extend_from_slice(piece);
-        loop {
-            match buffer.next_message() {
-                Ok(Some(message)) => messages.push(message),
-                Ok(None) => break,
-                Err(error) => return (messages, Some(error), false),
-            }
-        }
+        messages.extend(buffer.decode()?);
     }
-    (messages, None, buffer.is_empty())
+    Ok((messages, buffer.is_empty()))
 }
 
 fn with_heads(mut input: &[u8]) -> Vec<u8> {

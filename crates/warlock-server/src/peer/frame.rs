@@ -96,7 +96,7 @@ impl FrameBuffer {
 
     /// Decodes all complete frames. After an error the connection must be closed, because the start
     /// of the next frame is unknown.
-    pub(super) fn decode(&mut self) -> Result<Vec<Message>, FrameError> {
+    pub(crate) fn decode(&mut self) -> Result<Vec<Message>, FrameError> {
         let mut messages = Vec::new();
         while let Some((head, rest)) = self.bytes.split_first_chunk::<HEAD_LENGTH>() {
             let [l0, l1, l2, l3, c0, c1, c2, c3] = *head;
