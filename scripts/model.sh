@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Visits every state of small worlds; with --states N also N states of one with everything in it.
-#   scripts/model.sh [--states N]
+#   scripts/model.sh [--states N] [--limit N] [--world NAME]
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

@@ -4,7 +4,9 @@ mod batch;
 
 use std::process::ExitCode;
 
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand};
+use warlock_sim::model::worlds::{EVERYTHING, WORLDS};
 use warlock_sim::{Options, model, report, run_seed};
 
 /// Deterministic simulator of whole Warlock clusters.
@@ -82,12 +84,14 @@ struct ReplayArgs {
 /// What `model` takes.
 #[derive(Debug, Args)]
 struct ModelArgs {
-    /// After the worlds that are small enough, explore one with everything in it up to so many
-    /// states.
-    #[arg(long, default_value_t = 0)]
-    states: u64,
-    /// Only the world of this name.
+    /// Also explore the world that combines all events, up to this many states.
     #[arg(long)]
+    states: Option<u64>,
+    /// Stop each of the other worlds after this many states.
+    #[arg(long)]
+    limit: Option<u64>,
+    /// Only the world of this name.
+    #[arg(long, value_parser = PossibleValuesParser::new(WORLDS.iter().map(|it| it.name)))]
     world: Option<String>,
 }
 
@@ -119,7 +123,9 @@ fn replay(args: &ReplayArgs) -> ExitCode {
 /// Exit codes as everywhere here: 3 is a broken property.
 fn explore(args: &ModelArgs) -> ExitCode {
     let out = &mut std::io::stdout().lock();
-    match model::explore_all(args.states, args.world.as_deref(), out) {
+    let chosen = WORLDS.iter().filter(|it| args.world.as_ref().is_none_or(|name| name == it.name));
+    let limited = chosen.map(|world| (world, args.limit.unwrap_or(u64::MAX)));
+    match model::explore_all(limited.chain(args.states.map(|it| (&EVERYTHING, it))), out) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(3),
         Err(_) => ExitCode::from(2),

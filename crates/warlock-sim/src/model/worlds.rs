@@ -98,19 +98,17 @@ const LEASED: Bounds = Bounds { settled: true, apart: true, clock_error: 50, ..B
 /// The first node holds the lease, and all hear each other.
 const MASTER: Bounds = Bounds { settled: true, ..Bounds::NONE };
 
-/// Explores every world of [`WORLDS`], and [`EVERYTHING`] up to `more` states, or the one that is
-/// called `only`, up to `more` states if that is not zero; writes a line for each, and a history
-/// for a violation. Says whether all properties hold.
+/// Explores each world up to its number of states, and writes a line for each and a history for a
+/// violation. Returns whether all properties hold.
 ///
 /// # Errors
 /// Only those of writing.
-pub fn explore_all(more: u64, only: Option<&str>, out: &mut impl Write) -> io::Result<bool> {
+pub fn explore_all<'w>(
+    worlds: impl Iterator<Item = (&'w Named, u64)>,
+    out: &mut impl Write,
+) -> io::Result<bool> {
     let mut states = 0;
     let mut good = true;
-    let everything = (more > 0 && only.is_none()).then_some((&EVERYTHING, more));
-    let wanted = WORLDS.iter().filter(|world| only.is_none_or(|name| name == world.name));
-    let states_max = if only.is_some() && more > 0 { more } else { u64::MAX };
-    let worlds = wanted.map(|world| (world, states_max)).chain(everything);
     for (world, states_max) in worlds {
         let found = explore(world.bounds, states_max);
         report(world, &found, out)?;
