@@ -3,11 +3,10 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use crate::decimal;
 use crate::error::ProtocolError;
-use crate::inline;
 use crate::limits::RequestLimits;
 use crate::request::{RequestSpans, Span};
+use crate::{decimal, inline};
 
 /// What a look at the input led to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,9 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use warlock_paxos::Instant;
-use warlock_store::Directive;
-use warlock_store::Event;
 pub use warlock_store::entry::{Caller, ConnectionId};
+use warlock_store::{Directive, Event};
 
 use crate::api::operations::Operation;
 

@@ -2,9 +2,8 @@
 //!
 //! `warlock-admin` includes this file by path, so it must not refer to the rest of its crate.
 
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use clap::Command;
 use clap_complete::{Shell, generate};

@@ -4,9 +4,7 @@
 //! names. Nothing here blocks, because the core must not depend on the manager: a message that does
 //! not fit is sent again later.
 
-use std::env;
 use std::ffi::OsStr;
-use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -14,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
+use std::{env, io};
 
 use warlock_node::Shared;
 use warlock_node::api::status::{Role, Status};

@@ -1,9 +1,8 @@
 //! The thread that waits for a backing Redis, so that its I/O worker need not.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::thread;
+use std::{io, thread};
 
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::Shared;

@@ -1,15 +1,13 @@
 //! The processes of a development cluster.
 
-use std::fmt;
 use std::fs::OpenOptions;
-use std::io;
-use std::iter;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::{ExitStatus, Stdio};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use std::{fmt, io, iter};
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use rustix::process::{Pid, Signal, kill_process};
@@ -18,8 +16,7 @@ use tokio::time::Instant;
 use warlock_errors::DaemonExit;
 
 use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
-use crate::process::program;
-use crate::process::systemd;
+use crate::process::{program, systemd};
 use crate::settings::keys;
 
 pub(super) const LIFELINE_FLAG: &str = "--exit-with-stdin";
