@@ -7,12 +7,13 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Refers to the running program, whatever has happened to its path.
+/// Refers to the running program, whatever has happened to its path. Valgrind cannot execute it.
 const OWN_FILE: &str = "/proc/self/exe";
 
 /// A command that runs the same version of this program, under the same name.
 pub(crate) fn command() -> Command {
-    let mut command = Command::new(OWN_FILE);
+    let file = env::current_exe().ok().filter(|file| file.exists());
+    let mut command = Command::new(file.unwrap_or_else(|| OWN_FILE.into()));
     command.arg0(env::args_os().next().unwrap_or_else(|| "warlockd".into()));
     command
 }
