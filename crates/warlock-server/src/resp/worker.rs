@@ -6,14 +6,13 @@
 //! blocked clients are written last, while the log is at work.
 
 use std::io::{self, ErrorKind};
-use std::mem;
 use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
-use std::thread;
 use std::time::Duration;
+use std::{mem, thread};
 
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
@@ -22,12 +21,11 @@ use warlock_node::client::{Admission, Connection, Polling, Reads, Turn};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 
-use super::Halt;
 use super::answers::{AnswerQueue, Arrival};
 use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, READ_LENGTH};
-use super::passer;
 use super::socket::{Deferred, Served, Socket};
 use super::sockets::{Sockets, Work};
+use super::{Halt, passer};
 use crate::process::clock;
 
 const WAKE: Token = Token(usize::MAX);

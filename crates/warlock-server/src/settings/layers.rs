@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
-use super::Settings;
-use super::check;
 use super::keys::{Key, Kind, RETIRED, Standard, keys, variable_of};
 use super::problem::{Place, Problem, Problems, suggestion};
 use super::value::{Given, Values};
+use super::{Settings, check};
 
 /// Everything that was said about settings, before it is checked.
 #[derive(Clone, Debug, Default)]
