@@ -75,12 +75,12 @@ impl Callers {
                 Reply::refusal(&format!("{GIVES_WAY}, and does not serve yet"))
             }
             (Some(_), None, Purpose::Probe) => Reply::Bootstrap(BootstrapReply::Taken),
-            (Some(_), None, Purpose::Join { .. }) => {
-                let reason = "the node there has just started".to_owned();
+            (_, None, Purpose::Join { .. }) => {
+                let reason = "the node there is starting, or being restored".to_owned();
                 Reply::Join(JoinReply::Later(reason, None), None)
             }
             (Some(_), ..) => Reply::refusal(&format!("{WRONG_CLUSTER}this node was recovered")),
-            (None, ..) => Reply::refusal("this node does not run"),
+            (None, ..) => Reply::refusal("this node is being restored or recovered"),
         };
         Ok(exchange.write(stream, reply.encode()).await?)
     }

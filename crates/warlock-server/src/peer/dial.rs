@@ -191,7 +191,7 @@ impl Dialer {
                     Some(Rejection { misfit, .. }) => {
                         format!("it refuses {}: {}", context.local.node, misfit.told_by_others())
                     }
-                    None => format!("at {address} is who refuses: {reason}"),
+                    None => format!("the node at {address} refuses: {reason}"),
                 };
                 boots.note_rejection(peer, rejection).await;
                 // This is how a node learns that it was removed.

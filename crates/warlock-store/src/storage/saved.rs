@@ -77,8 +77,8 @@ pub enum RestoreError {
     Foreign,
     /// Only one of its source and this replica has a backing Redis.
     #[error(
-        "a snapshot of the back end redis is of no use to another one, nor the other way round: \
-         set backend.kind to redis only if it was that"
+        "the data is from another backend: set backend.kind to redis if it was written with redis, \
+         and to memory, ordered or disk if it was not"
     )]
     OtherKind,
     /// It ends before its last chunk.

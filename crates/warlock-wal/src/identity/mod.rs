@@ -398,7 +398,10 @@ pub enum IdentityError {
     )]
     NewerVersion(u32),
     /// The directory belongs to another cluster.
-    #[error("the data directory belongs to cluster {found:?}, and cluster.name is {expected:?}")]
+    #[error(
+        "the data directory belongs to cluster {found:?}, and cluster.name is {expected:?}: \
+         correct that or data_dir. If the cluster has never started, move the directory aside"
+    )]
     OtherCluster {
         /// The cluster that it belongs to.
         found: String,
@@ -408,7 +411,7 @@ pub enum IdentityError {
     /// The directory belongs to another node.
     #[error(
         "the data directory belongs to node {found}, and node_id is {expected}: correct node_id or \
-         data_dir"
+         data_dir. If the cluster has never started, move the directory aside"
     )]
     OtherNode {
         /// The node that it belongs to.
