@@ -84,8 +84,11 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     for id in [2, 3] {
         fs::remove_dir_all(&cluster.node(id).data).expect("the directory is there");
     }
+    let peer = cluster.node(1).peer.to_string();
+    // A node that is started too early waits for the restore.
+    cluster.node_mut(3).start_with(&["--join", &peer]);
     let restored = cluster.node(1).run_another(&["restore", file]);
-    let join = format!("--join {}", cluster.node(1).peer);
+    let join = format!("--join {peer}");
     assert!(restored.code == Some(0) && restored.log.contains(&join), "{}", restored.log);
     assert!(!restored.log.contains("TOKENS"), "{}", restored.log);
     cluster.node_mut(1).start();
@@ -95,10 +98,7 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     assert!(token(&cluster) > forgotten, "tokens grow beyond those that the backup knows");
     let founds = cluster.node_mut(2).start_and_fail();
     assert!(founds.log.contains(&join), "its settings lead it to the cluster: {}", founds.log);
-    let peer = cluster.node(1).peer.to_string();
-    for id in [2, 3] {
-        cluster.node_mut(id).start_with(&["--join", &peer]);
-    }
+    cluster.node_mut(2).start_with(&["--join", &peer]);
     cluster.await_ready();
     cluster.await_agreement();
     assert_eq!(cluster.node(3).connect().text(&["GET", "key"]), "yesterday");
