@@ -20,7 +20,7 @@ replies, with all options, in RESP2 and RESP3. Programs can get the same informa
 `COMMAND DOCS`.
 
 The page is generated from the command tables of both servers. Do not edit it; run
-`UPDATE=1 cargo test --test it manual::compatibility`.
+`UPDATE=1 cargo test --workspace --test it manual::compatibility`.
 
 ## Differences in all commands
 
