@@ -326,7 +326,7 @@ impl Bootstrap {
         };
         let is_other = self.met.get(&other).is_some_and(|met| *met != said.incarnation);
         is_other.then(|| {
-            format!("two nodes answer as {other}: check each node_id, and the address {address}")
+            format!("two nodes answer as {other}: correct node_id, or the address {address}")
         })
     }
 
