@@ -227,6 +227,7 @@ fn collections(set: usize, first: usize) -> Vec<String> {
         format!("PEXPIRE set:{set} {DAY_MS}"),
         format!("HPEXPIRE hash:{set} {} FIELDS 300{expiring}", DAY_MS * (1 + first % 9)),
         format!("HSETEX expiring:{set} PX {DAY_MS} FIELDS 1 field-{} value", first % 50),
+        format!("HPEXPIREAT hash:{set} {} FIELDS 1 extra", 4_000_000_000_000 + first),
         format!("GEOADD places:{set} 13.36 38.11 place-{first}"),
     ]);
     lines

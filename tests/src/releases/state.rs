@@ -189,7 +189,7 @@ fn describe_key(client: &mut Client, key: &str, backend: &str) -> String {
     let mut expiry = |what: &str, date: &[&str], left: &[&str]| {
         let number = |reply: Value| text(elements(&reply).first().unwrap_or(&reply)).parse::<i64>();
         let (date, left) = (number(client.ok(date)), number(client.ok(left)));
-        // Fields, and keys on the back end `redis`, turn a date into a time to live.
+        // Release 0.1.0 turns the dates of fields, and of keys on `redis`, into times to live.
         if date == format!("{DATE}000").parse() && backend != "redis" && what == "key" {
             description.push_str(&format!(", {what} expires at {DATE}"));
         } else if left != Ok(-1) {

@@ -365,7 +365,7 @@ impl Applier {
         }
     }
 
-    /// Removes all keys that are due by their date.
+    /// Removes all keys and fields that are due by their date.
     fn expire_dates(&mut self) {
         let clock = self.keyspace.state.clock;
         while let Some((deadline, table, hash)) = self.keyspace.state.stats.first_date()

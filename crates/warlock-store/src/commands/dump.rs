@@ -4,6 +4,7 @@ use warlock_rdb::{Budget, Error};
 
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH, refuse, to_usize};
 use crate::base::deadline::Deadline;
+use crate::commands::legacy::Version;
 use crate::commands::proxy::catalog::Catalog;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::dump::{decode, encode};
@@ -85,9 +86,9 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
 pub(super) fn rewritten(step: &mut Step<'_, '_, '_>, spec: &CommandSpec) -> Outcome<Vec<u8>> {
     let (encoding, value) = unpack(step)?;
     let item = Item::new(b"", encoding, value, None);
-    match item.first_field_deadline() {
-        Some(_) => Err(Catalog::refused(spec, Catalog::FIELDS_EXPIRE)),
-        None => Ok(encode(&item, step.scope.hasher, step.scope.moment.log)),
+    match item.has_field_deadlines() {
+        true => Err(Catalog::refused(spec, Catalog::FIELDS_EXPIRE)),
+        false => Ok(encode(&item, step.scope.hasher, step.scope.moment.log)),
     }
 }
 
@@ -98,7 +99,9 @@ fn unpack(step: &mut Step<'_, '_, '_>) -> Outcome<(Encoding, Value<'static>)> {
     let elements = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE));
     let granted = elements * Budget::ELEMENT_OVERHEAD;
     let budget = Budget::new(granted);
-    let value = decode(bytes, &budget, scope.hasher, scope.moment.log);
+    let keeps_dates = Version(scope.shared.version()).keeps_field_dates();
+    let converter = (!keeps_dates).then_some(scope.moment.log);
+    let value = decode(bytes, &budget, scope.hasher, converter);
     scope.work(((granted - budget.remaining()) / Budget::ELEMENT_OVERHEAD) as u64)?;
     value.map_err(malformed)
 }

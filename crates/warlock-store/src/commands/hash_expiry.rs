@@ -1,10 +1,11 @@
 //! Fields of hashes that expire before their key.
 //!
-//! They go by log time, whatever the client gave: a date is turned into a time to live at once.
+//! As with keys, a time to live goes by log time and a date by the wall-clock time.
 //! What is due is removed by the next batch of the log, a moment after its time and never before.
 
 use super::args::Args;
 use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
+use super::legacy::Version;
 use super::{CommandError, Outcome, Step, parse_integer, refuse, reply_bytes};
 use crate::base::deadline::{Clock, Deadline};
 use crate::commands::table::{CommandSpec, read, write};
@@ -88,10 +89,11 @@ fn expire(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
     let mut args = step.args(3);
     let options = Options::take_one(&mut args);
     let fields = fields(&mut args, 1, "ERR Parameter `numFields` should be greater than 0")?;
-    let new_ms = life.until().unwrap_or(0);
+    let clock = step.scope.moment.log;
+    let new_ms = life.until().map_or(0, |it| clock.date_ms(it));
     step.scope.call_it(life.notified());
     each(step, &fields, |hash, field| {
-        if !options.allow(hash.deadline(field), new_ms) {
+        if !options.allow(hash.deadline(field).map(|it| clock.date_ms(it)), new_ms) {
             return REFUSED;
         }
         life.apply(hash, field);
@@ -145,8 +147,8 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> 
         let Some(hash) = hash.as_ref().filter(|hash| hash.get(field).is_some()) else {
             return NO_FIELD;
         };
-        hash.deadline(field).map_or(NO_DEADLINE, |ms| {
-            i64::try_from(shown(now, Deadline::new(ms, false))).unwrap_or(i64::MAX)
+        hash.deadline(field).map_or(NO_DEADLINE, |deadline| {
+            i64::try_from(shown(now, deadline)).unwrap_or(i64::MAX)
         })
     };
     let said: Vec<i64> = fields.iter().map(of_field).collect();
@@ -219,8 +221,8 @@ enum Life {
     Kept,
     /// That of the key.
     Endless,
-    /// Until log time is there, in milliseconds.
-    Until(u64),
+    /// Until the deadline is due.
+    Until(Deadline),
     /// The time has passed.
     Over,
 }
@@ -263,15 +265,17 @@ impl Life {
         if ms > DEADLINE_MAX_MS {
             return Err(CommandError::ExpireTime);
         }
-        let ahead_ms = if expiry.is_date { clock.date_ahead_us / MILLISECONDS } else { 0 };
-        let ms = u64::try_from(ms - ahead_ms).unwrap_or(0);
-        let is_over = amount == 0 || clock.is_due(Deadline::new(ms, false));
-        Ok(if is_over { Self::Over } else { Self::Until(ms) })
+        let ms = ms.unsigned_abs();
+        let deadline = match expiry.is_date && !Version(scope.shared.version()).keeps_field_dates() {
+            true => Deadline::new(clock.log_ms(ms), false),
+            false => Deadline::new(ms, expiry.is_date),
+        };
+        Ok(if amount == 0 || clock.is_due(deadline) { Self::Over } else { Self::Until(deadline) })
     }
 
-    const fn until(self) -> Option<u64> {
+    const fn until(self) -> Option<Deadline> {
         match self {
-            Self::Until(ms) => Some(ms),
+            Self::Until(deadline) => Some(deadline),
             Self::Kept | Self::Endless | Self::Over => None,
         }
     }

@@ -70,6 +70,12 @@ impl Version {
         !self.differences().any(|it| it.missing_settings.contains(&name))
     }
 
+    /// Whether a hash field that is given a date expires at that date. Version 1 turns the date
+    /// into log time, so it moves whenever the two clocks drift apart.
+    pub(crate) const fn keeps_field_dates(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
     /// What executes the command in this version.
     #[inline]
     pub(crate) fn function(self, spec: &CommandSpec) -> Option<Function> {

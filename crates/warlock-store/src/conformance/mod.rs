@@ -51,6 +51,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     a_snapshot_is_the_state_when_it_was_taken(&make);
     a_damaged_snapshot_changes_nothing(&make);
     restored_fields_expire(&make);
+    the_date_of_a_field_never_moves(&make);
     let engine = || match backend() {
         Backend::Disk(options) => Some(options.engine),
         Backend::Memory | Backend::Ordered | Backend::Redis(_) => None,
@@ -494,6 +495,36 @@ fn restored_fields_expire(make: &impl Fn() -> (Applier, Reader)) {
         }
         assert_eq!(copy.reader.checkpoint(), source.reader.checkpoint());
     }
+}
+
+/// Wall-clock time gains on log time in every outage. The hash also has a field with a TTL.
+fn the_date_of_a_field_never_moves(make: &impl Fn() -> (Applier, Reader)) {
+    let (mut source, date) = (Replica::new(make()), START_US / 1000 + 5000);
+    source.expect("HSET hash a v b v c v d v stays v", ":5\r\n");
+    for line in [
+        format!("HPEXPIREAT hash {date} FIELDS 1 a"),
+        format!("HEXPIREAT hash {} FIELDS 1 b", date / 1000),
+        format!("HGETEX hash PXAT {date} FIELDS 1 c"),
+        format!("HSETEX hash EXAT {} FIELDS 1 d v", date / 1000),
+        "HSETEX hash PX 4000 FIELDS 1 ttl v".to_owned(),
+    ] {
+        source.text(&line);
+    }
+    source.write_back().expect("it is written");
+    let mut copy = Replica::new(make());
+    copy.restore(&source.applier.snapshot().collect::<Vec<_>>()).expect("a whole snapshot");
+    for replica in [&mut source, &mut copy] {
+        replica.applier.set_date_ahead(3_000_000);
+        let dates = format!("*5\r\n{}:{}\r\n", format!(":{date}\r\n").repeat(4), date + 2000);
+        replica.expect("HPEXPIRETIME hash FIELDS 5 a b c d ttl", &dates);
+        replica.expect("HPEXPIRE hash 3000 LT FIELDS 1 a", "*1\r\n:0\r\n");
+        assert_eq!(replica.applier.next_deadline_us(), Some(START_US + 2_000_000));
+        assert_eq!(replica.read(&[b"HGET", b"hash", b"a"], START_US + 2_000_000), None);
+        replica.advance_ms(2000);
+        replica.expect("HLEN hash", ":2\r\n");
+        assert_eq!(replica.applier.next_deadline_us(), Some(START_US + 4_000_000));
+    }
+    assert_eq!(copy.reader.checkpoint(), source.reader.checkpoint());
 }
 
 /// One step of a workload that depends on its number alone: all kinds of writes on few keys, with

@@ -19,6 +19,7 @@ const REDIS_DATA: &str = "backing Redis data";
 const SWAPPED: &str = "swapped databases";
 const TTL: &str = "key with a TTL";
 const DATE: &str = "key with an expiry date";
+const FIELD_DATE: &str = "hash field with an expiry date";
 const SESSION_KEY: &str = "key of a session";
 const PINNED: &str = "pinned key";
 const LONG_KEY: &str = "key longer than 255 bytes";
@@ -32,6 +33,7 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     // A backing Redis converts a date to a TTL, and holds all values.
     let names = names.filter(|name| !has_redis || *name != DATE);
     let mut kinds: BTreeSet<String> = names.map(str::to_owned).collect();
+    kinds.extend((!has_redis).then(|| FIELD_DATE.to_owned()));
     kinds.extend(Topic::ALL.map(subscription));
     let grant = Wanted::Grant { number: 0, session: None };
     let wanted = [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery, grant];
@@ -95,6 +97,7 @@ fn kinds_of_key(item: &Item) -> Vec<String> {
     let is_long = item.key().len() > usize::from(u8::MAX);
     let flags = [expiry, item.is_pinned().then_some(PINNED), is_long.then_some(LONG_KEY)];
     let mut kinds: Vec<String> = flags.into_iter().flatten().map(str::to_owned).collect();
+    kinds.extend(item.first_field_deadlines()[1].map(|_| FIELD_DATE.to_owned()));
     kinds.extend(matches!(item, Item::Small(_)).then(|| packed(item.encoding())));
     let filled = item.trees().iter().enumerate().filter(|(_, tree)| tree.summary().count > 0);
     kinds.extend(filled.map(|(number, _)| tree(item.encoding(), number)));

@@ -27,7 +27,7 @@ pub(crate) struct DatabaseStats {
     /// Sum of the items' digests: independent of their order, and kept without looking at others.
     pub(crate) digest: u64,
     pub(crate) deadlines: Deadlines,
-    /// Of each hash with fields that expire, the deadline of the first one.
+    /// Of each hash with fields that expire, the deadline of the first one by each clock.
     fields: Deadlines,
     /// What the items of this database take in memory.
     used_bytes: u64,
@@ -92,7 +92,7 @@ pub(crate) struct Contribution {
     is_long: bool,
     is_pinned: bool,
     deadline: Option<Deadline>,
-    fields: Option<Deadline>,
+    fields: [Option<Deadline>; 2],
 }
 
 impl Contribution {
@@ -104,7 +104,7 @@ impl Contribution {
             is_long: item.is_long(),
             is_pinned: item.is_pinned(),
             deadline: item.deadline(),
-            fields: item.first_field_deadline(),
+            fields: item.first_field_deadlines(),
         }
     }
 
@@ -158,7 +158,7 @@ impl KeyspaceStats {
             db_stats.volatile += 1;
             db_stats.deadlines.insert((deadline, hash, share.is_pinned));
         }
-        if let Some(deadline) = share.fields {
+        for deadline in share.fields.into_iter().flatten() {
             db_stats.fields.insert((deadline, hash, false));
         }
     }
@@ -187,8 +187,8 @@ impl KeyspaceStats {
                 db_stats.deadlines.remove((deadline, hash, share.is_pinned));
             }
         }
-        if let Some(deadline) = share.fields {
-            let is_so = |item: &Item| item.first_field_deadline() == Some(deadline);
+        for deadline in share.fields.into_iter().flatten() {
+            let is_so = |item: &Item| item.first_field_deadlines().contains(&Some(deadline));
             if table.find_hash(hasher, hash, &is_so).is_none() {
                 db_stats.fields.remove((deadline, hash, false));
             }
@@ -211,10 +211,11 @@ impl KeyspaceStats {
         self.databases.iter().map(|db_stats| db_stats.keys).sum()
     }
 
-    /// The first date at which a key is due, with its database and hash.
+    /// The first date at which a key or a field is due, with its database and hash.
     pub(crate) fn first_date(&self) -> Option<(Deadline, usize, u64)> {
         let firsts = self.databases.iter().enumerate().flat_map(|(db, db_stats)| {
-            let firsts = db_stats.deadlines.sets.iter().filter_map(|[_, dates]| dates.first());
+            let sets = db_stats.deadlines.sets.iter().chain(&db_stats.fields.sets);
+            let firsts = sets.filter_map(|[_, dates]| dates.first());
             firsts.map(move |(deadline, hash)| (*deadline, db, *hash))
         });
         firsts.min()

@@ -39,7 +39,7 @@ pub(crate) struct Sum {
     pub(crate) long: u64,
     /// Deadline and hash of each volatile key.
     pub(crate) deadlines: Vec<Volatile>,
-    /// The same of the first field of each hash that has volatile ones.
+    /// The same of the first volatile field of each hash, by each clock.
     pub(crate) fields: Vec<Volatile>,
 }
 
@@ -50,7 +50,8 @@ impl Sum {
         self.digest = self.digest.wrapping_add(item.digest(db));
         self.bytes += item.footprint();
         self.deadlines.extend(item.deadline().map(|deadline| (deadline, hash, item.is_pinned())));
-        self.fields.extend(item.first_field_deadline().map(|deadline| (deadline, hash, false)));
+        let fields = item.first_field_deadlines().into_iter().flatten();
+        self.fields.extend(fields.map(|deadline| (deadline, hash, false)));
     }
 
     pub(crate) fn merge(&mut self, other: Self) {

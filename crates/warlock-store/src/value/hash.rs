@@ -3,6 +3,7 @@
 //! What is due is removed little by little. Until then nobody sees it.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use warlock_resp::mutant;
 
@@ -18,12 +19,15 @@ pub(crate) struct Hash<'a> {
     fields: Fields<'a>,
     /// None while every field stays for as long as the key.
     timetable: Option<Timetable<'a>>,
-    /// What is due by then is there for nobody, in milliseconds of log time.
-    now_ms: u64,
+    /// What is due by this is there for nobody.
+    clock: Clock,
     encoding: Encoding,
 }
 
-/// When fields expire, in milliseconds of log time. It stands in trees behind that of the fields.
+/// When fields expire. It stands in trees behind that of the fields.
+///
+/// A *time* is milliseconds of log time, or [`DATES`] plus those of a date. So the fields of each
+/// clock are together, in the order in which they expire.
 #[derive(Clone, Debug)]
 struct Timetable<'a> {
     /// Of each the time, the highest byte first, and the field.
@@ -52,11 +56,12 @@ impl<'a> View<'a> for Hash<'a> {
             }
             value @ (Value::Packed(_) | Value::Trees(_)) => (value, None),
         };
-        Self { fields: Fields::of(value, hasher, true), timetable, now_ms: 0, encoding }
+        let (fields, clock) = (Fields::of(value, hasher, true), Clock::default());
+        Self { fields, timetable, clock, encoding }
     }
 
     fn at(self, log: Clock) -> Self {
-        Self { now_ms: log.log_time_us / MICROSECONDS, ..self }
+        Self { clock: log, ..self }
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {
@@ -84,7 +89,7 @@ impl<'a> Hash<'a> {
 
     /// Whether `field`, which is among them, is there for others.
     pub(crate) fn shows(&self, field: &[u8]) -> bool {
-        self.deadline(field).is_none_or(|ms| ms > self.now_ms) || mutant!(DueFieldsStay)
+        self.deadline(field).is_none_or(|it| !self.clock.is_due(it)) || mutant!(DueFieldsStay)
     }
 
     pub(crate) fn get(&self, field: &[u8]) -> Option<&[u8]> {
@@ -97,7 +102,7 @@ impl<'a> Hash<'a> {
 
     /// How many fields are due and not removed yet.
     pub(crate) fn due(&self) -> u64 {
-        self.timetable.as_ref().map_or(0, |timetable| due(&timetable.by_time, self.now_ms))
+        self.timetable.as_ref().map_or(0, |timetable| due(&timetable.by_time, self.clock))
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
@@ -135,13 +140,18 @@ impl<'a> Hash<'a> {
         self.timetable.is_some()
     }
 
-    /// When `field` expires, in milliseconds of log time, if it does.
-    pub(crate) fn deadline(&self, field: &[u8]) -> Option<u64> {
-        self.timetable.as_ref()?.get(field)
+    /// When `field` expires, if it does.
+    pub(crate) fn deadline(&self, field: &[u8]) -> Option<Deadline> {
+        self.timetable.as_ref()?.get(field).map(deadline_of)
     }
 
     /// Has `field`, which is there, expire then, or never.
-    pub(crate) fn set_deadline(&mut self, field: &[u8], ms: Option<u64>) {
+    pub(crate) fn set_deadline(&mut self, field: &[u8], deadline: Option<Deadline>) {
+        self.set_time(field, deadline.map(time_of));
+    }
+
+    /// The same for a time as the [`Timetable`] has it.
+    pub(crate) fn set_time(&mut self, field: &[u8], ms: Option<u64>) {
         if self.timetable.is_none() && ms.is_none() {
             return;
         }
@@ -154,11 +164,13 @@ impl<'a> Hash<'a> {
         }
     }
 
-    /// Removes the fields that are due, the first ones first, and at most so many. Says how many.
+    /// Removes at most so many due fields, of each clock the first ones first. Says how many.
     pub(crate) fn expire(&mut self, most: usize) -> usize {
         let Some(timetable) = &self.timetable else { return 0 };
-        let due = timetable.by_time.iter_from(0).map(parts);
-        let due = due.take_while(|(at, _)| *at <= self.now_ms);
+        let by_time = &timetable.by_time;
+        let due = due_places(by_time, self.clock).into_iter().flat_map(|places| {
+            by_time.iter_from(places.start).zip(places).map(|(element, _)| parts(element))
+        });
         let due: Vec<Vec<u8>> = due.take(most).map(|(_, field)| field.to_vec()).collect();
         for field in &due {
             self.remove(field);
@@ -167,21 +179,44 @@ impl<'a> Hash<'a> {
     }
 }
 
-/// When the first of the fields expires that are in these trees, if any does.
-pub(crate) fn first_deadline(trees: &[Tree]) -> Option<Deadline> {
-    let (ms, _) = parts(trees.get(1)?.iter_from(0).next()?);
-    Some(Deadline::new(ms.min(Deadline::MAX_MS), false))
+/// When the first of the fields in these trees expires by log time, and when the first by date.
+pub(crate) fn first_deadlines(trees: &[Tree]) -> [Option<Deadline>; 2] {
+    let Some(by_time) = trees.get(1) else { return [None; 2] };
+    let deadline = |element: &[u8]| Some(deadline_of(u64::from_be_bytes(*element.first_chunk()?)));
+    let first = by_time.iter_from(0).next().and_then(deadline);
+    let first_date = by_time.lower_bound(&DATES.to_be_bytes()).1.and_then(deadline);
+    [first.filter(|it| !it.is_date()), first_date]
 }
 
 /// Whether all of the fields in these trees are due.
 pub(crate) fn is_over(trees: &[Tree], log: Clock) -> bool {
     let [fields, by_time, _] = trees else { return false };
-    due(by_time, log.log_time_us / MICROSECONDS) == fields.summary().count
+    let count = fields.summary().count;
+    by_time.summary().count == count && due(by_time, log) == count
 }
 
-/// How many elements are due by then.
-fn due(by_time: &Tree, ms: u64) -> u64 {
-    by_time.lower_bound(&ms.saturating_add(1).to_be_bytes()).0
+/// How many elements are due.
+fn due(by_time: &Tree, clock: Clock) -> u64 {
+    due_places(by_time, clock).into_iter().map(|places| places.end - places.start).sum()
+}
+
+/// The positions of the elements that are due by log time, and of those that are by date.
+fn due_places(by_time: &Tree, clock: Clock) -> [Range<u64>; 2] {
+    let place = |time: u64| by_time.lower_bound(&time.to_be_bytes()).0;
+    let [log_end, date_end] = [clock.log_time_us, clock.date_us()].map(|us| us / MICROSECONDS + 1);
+    let (dates, count) = (place(DATES), by_time.summary().count);
+    [0..place(log_end), dates..if dates == count { count } else { place(DATES + date_end) }]
+}
+
+fn time_of(deadline: Deadline) -> u64 {
+    if deadline.is_date() { DATES.saturating_add(deadline.ms()) } else { deadline.ms() }
+}
+
+fn deadline_of(time: u64) -> Deadline {
+    match time.checked_sub(DATES) {
+        Some(ms) => Deadline::new(ms, true),
+        None => Deadline::new(time.min(Deadline::MAX_MS), false),
+    }
 }
 
 impl Timetable<'_> {
@@ -220,6 +255,9 @@ fn parts(element: &[u8]) -> (u64, &[u8]) {
     (u64::from_be_bytes(*ms), field)
 }
 
+/// The time of the date 0. Feature version 1 may have stored log times a little above 2^63.
+const DATES: u64 = 3 << 62;
+
 /// The most fields of a small hash, and the longest field or value, as in Redis.
 const SMALL_FIELDS_MAX: u64 = 512;
 const SMALL_LENGTH_MAX: usize = 64;
@@ -235,10 +273,10 @@ mod tests {
     const HASHER: Hasher = Hasher { seed: 7, shard_bits: 2 };
 
     /// Value and deadline of each field.
-    type Model = BTreeMap<Vec<u8>, (u8, Option<u64>)>;
+    type Model = BTreeMap<Vec<u8>, (u8, Option<Deadline>)>;
 
     fn log(ms: u64) -> Clock {
-        Clock { log_time_us: ms * MICROSECONDS, date_ahead_us: 0 }
+        Clock { log_time_us: ms * MICROSECONDS, date_ahead_us: 7000 }
     }
 
     fn check(hash: &Hash<'_>, model: &Model) {
@@ -280,22 +318,25 @@ mod tests {
                         now_ms += ms / 8;
                         hash = hash.at(log(now_ms));
                         hash.expire(usize::from(name % 4));
-                        model.retain(|_, (_, at)| at.is_none_or(|at| at > now_ms));
+                        model.retain(|_, (_, at)| at.is_none_or(|at| !log(now_ms).is_due(at)));
                     }
                     (_, Some(known)) => {
-                        hash.set_deadline(&field, Some(now_ms + ms));
-                        known.1 = Some(now_ms + ms);
+                        let ahead = if kind == 8 { 7 } else { 0 };
+                        known.1 = Some(Deadline::new(now_ms + ms + ahead, kind == 8));
+                        hash.set_deadline(&field, known.1);
                     }
                     _ => {}
                 }
                 let (encoding, value) = hash.into_value();
                 let (first, over) = match &value {
-                    Value::Trees(trees) => (first_deadline(trees), is_over(trees, log(now_ms))),
-                    Value::Packed(_) => (None, false),
+                    Value::Trees(trees) => (first_deadlines(trees), is_over(trees, log(now_ms))),
+                    Value::Packed(_) => ([None; 2], false),
                 };
-                let expected = model.values().filter_map(|(_, ms)| *ms).min();
-                let expected = expected.map(|ms| Deadline::new(ms, false));
-                prop_assert!(first == expected || first.is_some_and(|it| log(now_ms).is_due(it)));
+                for (first, is_date) in first.into_iter().zip([false, true]) {
+                    let all = model.values().filter_map(|(_, it)| *it);
+                    let is_first = first == all.filter(|it| it.is_date() == is_date).min();
+                    prop_assert!(is_first || first.is_some_and(|it| log(now_ms).is_due(it)));
+                }
                 prop_assert!(!over || model.is_empty());
                 check(&Hash::of(encoding, Value::clone(&value), HASHER).at(log(now_ms)), &model);
                 hash = Hash::of(encoding, value, HASHER).at(log(now_ms));

@@ -165,12 +165,18 @@ impl Item {
         head[..trailer_start(head)].last_chunk().copied().map(Deadline::from_bytes)
     }
 
-    /// When the first field of a hash expires, if any does.
-    pub(crate) fn first_field_deadline(&self) -> Option<Deadline> {
+    /// When the first field of a hash expires by log time, and when the first does by date. Which
+    /// of the two is earlier changes with the wall clocks.
+    pub(crate) fn first_field_deadlines(&self) -> [Option<Deadline>; 2] {
         match self {
-            Self::Large(large) if self.kind() == Kind::Hash => hash::first_deadline(&large.trees),
-            Self::Small(_) | Self::Large(_) => None,
+            Self::Large(large) if self.kind() == Kind::Hash => hash::first_deadlines(&large.trees),
+            Self::Small(_) | Self::Large(_) => [None; 2],
         }
+    }
+
+    /// Whether it is a hash with a field that expires.
+    pub(crate) fn has_field_deadlines(&self) -> bool {
+        self.kind() == Kind::Hash && self.trees().len() > 1
     }
 
     /// Whether all fields of a hash are due, so that the key is absent.

@@ -150,6 +150,38 @@ fn a_wrong_date_ends_no_time_to_live_and_what_it_ended_stays_gone() {
 }
 
 #[test]
+fn fields_keep_their_dates_from_feature_version_2_on() {
+    for (version, moved_ms) in [(1, 200), (2, 0)] {
+        let mut replica = Replica::new(small());
+        replica.applier.request_feature_version(version);
+        let date = replica.log_time_us / 1000 + 5000;
+        text(&mut replica, &format!("HSETEX given PXAT {date} FIELDS 1 f v"));
+        let dump = replica.apply(&[b"DUMP", b"given"]);
+        let start = dump.iter().position(|byte| *byte == b'\n').unwrap() + 1;
+        replica.apply(&[b"RESTORE", b"restored", b"0", &dump[start..dump.len() - 2]]);
+        replica.applier.set_date_ahead(200_000);
+        for key in ["given", "restored"] {
+            let shown = text(&mut replica, &format!("HPEXPIRETIME {key} FIELDS 1 f"));
+            assert_eq!(shown, format!("*1\r\n:{}\r\n", date + moved_ms), "{key}, {version}");
+        }
+    }
+}
+
+#[test]
+fn fields_that_a_wrong_date_has_ended_stay_gone() {
+    let mut replica = Replica::new(small());
+    let date = replica.log_time_us / 1000 + 5000;
+    text(&mut replica, "HSETEX crowd PX 5000 FIELDS 1 ttl v");
+    for field in 0..KEYS {
+        text(&mut replica, &format!("HSETEX crowd PXAT {date} FIELDS 1 {field} v"));
+    }
+    for ahead_us in [60_000_000, 0] {
+        replica.applier.set_date_ahead(ahead_us);
+        assert_eq!(text(&mut replica, "HKEYS crowd"), "*1\r\n$3\r\nttl\r\n");
+    }
+}
+
+#[test]
 fn due_fields_are_absent_at_once_however_many_are_removed_first() {
     let mut replica = Replica::new(small());
     text(&mut replica, "HSET crowd stays v");

@@ -245,7 +245,7 @@ impl Scope<'_> {
         let mut removed = 0;
         let (has_it, has_field) = (
             |item: &Item| item.deadline() == Some(deadline),
-            |item: &Item| item.first_field_deadline() == Some(deadline),
+            |item: &Item| item.first_field_deadlines().contains(&Some(deadline)),
         );
         while let Some(bytes) = self.key_with_hash(hash, &has_it) {
             self.remove(Key { bytes: &bytes, hash });

@@ -41,13 +41,14 @@ pub(super) fn decode(
 }
 
 pub(super) fn expires(item: &Item) -> bool {
-    item.deadline().is_some() || item.first_field_deadline().is_some()
+    item.deadline().is_some() || item.has_field_deadlines()
 }
 
 /// The record of the deadlines of these items, if they have any.
 pub(super) fn encode_deadlines(items: &[Item]) -> Option<Vec<u8>> {
     let of = |item: &Item| {
-        [(u8::from(item.is_pinned()), item.deadline()), (FIELD, item.first_field_deadline())]
+        let [by_log, by_date] = item.first_field_deadlines();
+        [(u8::from(item.is_pinned()), item.deadline()), (FIELD, by_log), (FIELD, by_date)]
     };
     let mut record = Vec::new();
     for (kind, deadline) in items.iter().flat_map(of) {

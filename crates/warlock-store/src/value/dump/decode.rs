@@ -18,14 +18,15 @@ use crate::value::{Encoding, Value, View};
 
 const INVALID: Error = Error::Damaged("no command could have produced this value");
 
-/// Decodes `payload`, and charges what it produces to `budget`.
+/// Decodes `payload`, and charges what it produces to `budget`. The dates at which fields expire
+/// stay dates, unless a `converter` turns them into log time.
 pub(crate) fn decode(
     payload: &[u8],
     budget: &Budget,
     hasher: Hasher,
-    clock: Clock,
+    converter: Option<Clock>,
 ) -> Result<(Encoding, Value<'static>), Error> {
-    let mut builder = Builder { budget, hasher, clock, draft: Draft::Unknown, is_valid: true };
+    let mut builder = Builder { budget, hasher, converter, draft: Draft::Unknown, is_valid: true };
     warlock_rdb::read_dump_strict(payload, budget, &mut |event| builder.visit(event))?;
     let Draft::Complete(encoding, value) = builder.draft else { return Err(INVALID) };
     Ok((encoding, value))
@@ -34,7 +35,7 @@ pub(crate) fn decode(
 struct Builder<'a> {
     budget: &'a Budget,
     hasher: Hasher,
-    clock: Clock,
+    converter: Option<Clock>,
     draft: Draft,
     /// False after a fault that is reported at the end of the value.
     is_valid: bool,
@@ -66,9 +67,10 @@ impl Builder<'_> {
                 self.is_valid &= hash.put(field, value);
                 match deadline_ms.unwrap_or(0) {
                     0 => {}
-                    ms @ ..=Deadline::MAX_MS => {
-                        hash.set_deadline(field, Some(self.clock.log_ms(ms)));
-                    }
+                    ms @ ..=Deadline::MAX_MS => match self.converter {
+                        Some(clock) => hash.set_time(field, Some(clock.log_ms(ms))),
+                        None => hash.set_deadline(field, Some(Deadline::new(ms, true))),
+                    },
                     _ => self.is_valid = false,
                 }
             }

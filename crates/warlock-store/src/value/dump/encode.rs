@@ -2,7 +2,7 @@
 
 use warlock_rdb::{StreamHead, write};
 
-use crate::base::deadline::{Clock, Deadline};
+use crate::base::deadline::Clock;
 use crate::base::placement::Hasher;
 use crate::value::hash::Hash;
 use crate::value::item::Item;
@@ -39,7 +39,7 @@ fn hash(hash: &Hash<'_>, clock: Clock) -> Vec<u8> {
     if !hash.has_deadlines() {
         return write::hash(hash.len(), hash.iter());
     }
-    let date = |field| Some(clock.date_ms(Deadline::new(hash.deadline(field)?, false)));
+    let date = |field| Some(clock.date_ms(hash.deadline(field)?));
     let fields: Vec<_> = hash.iter().map(|(field, value)| (field, value, date(field))).collect();
     write::expiring_hash(&fields)
 }
