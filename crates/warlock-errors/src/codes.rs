@@ -201,8 +201,8 @@ catalogue! {
             node. If the directory was deleted, replace the node."
             see "operating/membership.md#replace-a-node-that-lost-its-data",
         /// The `engine` directory of the `disk` backend is unmounted, moved or damaged.
-        EngineUnreadable = "engine-unreadable" => "Put the directory back. If it is lost and the \
-            other nodes are healthy, move it aside and start the node."
+        EngineUnreadable = "engine-unreadable" => "A node with peers fetches the data from them. \
+            Otherwise put the directory back, or restore a backup."
             see "operating/troubleshooting/storage.md#the-engine-cannot-be-read",
         /// The disk of the `disk` backend is full or failing. No data is lost, and the node can
         /// still start with its previous backend.

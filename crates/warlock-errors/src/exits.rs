@@ -8,8 +8,9 @@ catalogue! {
         Failed = 1 => "Read the reason on standard error.",
         /// The command line or the settings are invalid.
         Usage = 2 => "Correct them. `warlockd check-config FILE` explains a settings file.",
-        /// The node was removed from its cluster, or is too old for it.
-        Permanent = 3 => "Restarting does not help. Upgrade the node, or add it as a new node.",
+        /// The node was removed from its cluster or is too old for it, or its engine keeps failing.
+        Permanent = 3 => "Restarting does not help. Upgrade the node, add it as a new node, or \
+            replace its disk.",
     }
 }
 

@@ -66,7 +66,7 @@ pub use log::transaction::Transaction;
 pub use snapshot::install::Restored;
 pub use snapshot::restore::{Audit, Contents, Restore};
 pub use snapshot::write::{SnapshotStep, SnapshotStream};
-pub use snapshot::write_back::WriteBack;
+pub use snapshot::write_back::{Sweep, WriteBack};
 pub use storage::disk::{DiskOptions, Pressure};
 pub use storage::engine::{Change, Edition, Engine};
 pub use storage::redis::{RedisConnection, RedisFault};

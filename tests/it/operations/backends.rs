@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use warlock_tests::{Client, Cluster, HeldThread, Traffic, eventually, text};
+use warlock_tests::{Client, Cluster, HeldThread, Node, Traffic, eventually, text};
 
 const MIB: u64 = 1024 * 1024;
 
@@ -138,6 +138,77 @@ fn an_engine_gives_the_space_of_what_is_removed_back() {
     await_size("the engine has the data", |bytes| bytes > 15 * MIB);
     client.ok(&["FLUSHALL"]);
     await_size("the engine is small", |bytes| bytes < MIB);
+}
+
+/// Stops a node once its engine has the first key, and changes that value in the files.
+fn damage_first_key(node: &mut Node) {
+    let (value, blobs) = ("0".repeat(1000), node.data.join("engine/blobs"));
+    let holders = || {
+        let files = fs::read_dir(&blobs).into_iter().flatten().flatten();
+        let with_place = |file: fs::DirEntry| {
+            let bytes = fs::read(file.path()).ok()?;
+            let place = bytes.windows(value.len()).position(|it| it == value.as_bytes())?;
+            Some((file.path(), bytes, place))
+        };
+        files.filter_map(with_place).collect::<Vec<_>>()
+    };
+    eventually("the engine has the key", || holders().pop().ok_or_else(|| "not yet".to_owned()));
+    node.terminate();
+    for (path, mut bytes, place) in holders() {
+        bytes[place] ^= 1;
+        fs::write(path, bytes).expect("a writable file");
+    }
+}
+
+#[test]
+fn a_node_sets_a_damaged_engine_aside_and_fetches_the_data() {
+    let mut cluster = cluster("disk");
+    let (victim, master) = (cluster.follower(), cluster.master());
+    fill(&mut cluster.node(master).connect(), 3000);
+    cluster.await_agreement();
+    damage_first_key(cluster.node_mut(victim));
+    cluster.node(master).connect().ok(&["APPEND", "k0", "!"]);
+    cluster.node_mut(victim).start();
+    cluster.node_mut(victim).await_log("The damaged engine is set aside");
+    cluster.await_ready();
+    cluster.await_agreement();
+
+    let node = cluster.node_mut(victim);
+    node.terminate();
+    fs::remove_dir_all(node.data.join("engine/tables")).unwrap();
+    node.start();
+    cluster.await_ready();
+    cluster.await_agreement();
+    let mut client = cluster.node(victim).connect();
+    client.ok(&["READONLY"]);
+    assert_eq!(client.text(&["GET", "k0"]), format!("{:01000}!", 0));
+    assert!(!cluster.node(victim).data.join("engine/damaged/tables").exists(), "one is kept");
+}
+
+#[test]
+fn a_lone_node_keeps_a_damaged_engine_and_says_what_to_do() {
+    let builder = Cluster::builder().founders(0).set("backend.kind", "\"disk\"");
+    let mut cluster = builder.set("backend.cache_max", &(4 * MIB).to_string()).start();
+    let node = cluster.node_mut(1);
+    fill(&mut node.connect(), 3000);
+    damage_first_key(node);
+    node.start();
+    eventually("the node exits", || {
+        if let Ok(mut client) = node.try_connect() {
+            let replies = client.pipeline(&[vec!["GET".to_owned(), "k0".to_owned()]]);
+            assert!(replies.iter().flatten().all(|it| text(it).len() != 1000), "a wrong value");
+        }
+        if node.is_live() { Err("it runs".to_owned()) } else { Ok(()) }
+    });
+    assert!(node.finish().log.contains("has no peer to fetch the data from"));
+
+    let (engine, moved) = (node.data.join("engine"), node.data.with_file_name("moved"));
+    fs::rename(&engine, &moved).unwrap();
+    assert!(node.start_and_fail().log.contains("it is missing, older") && !engine.exists());
+    fs::rename(moved, engine).unwrap();
+    node.start();
+    cluster.await_ready();
+    assert_eq!(cluster.node(1).connect().text(&["GET", "k1"]), format!("{:01000}", 1));
 }
 
 #[test]

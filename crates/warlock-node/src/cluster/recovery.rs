@@ -143,6 +143,23 @@ impl<D: Disk> Recovery<D> {
         Ok(true)
     }
 
+    /// Whether the engine has data that is nowhere else: the node is a quorum by itself, and its
+    /// log does not continue from a snapshot. Changes nothing.
+    pub fn needs_engine(disk: &D, options: &RecoveryOptions<'_>) -> Result<bool, RecoveryError> {
+        let Some(identity) = own_identity(disk, options)? else { return Ok(false) };
+        let found = FoundLog::read(disk.clone(), wal_options(options, Some(&identity)), &[])?;
+        let recovered = found.recovered();
+        let covered = recovered.snapshot.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
+        let membership = known_membership(recovered)?;
+        Ok(covered < recovered.floor && is_alone(identity.node(), membership.as_ref()))
+    }
+
+    /// Whether the node is a quorum by itself, so that no peer need have its data.
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        is_alone(self.identity.node(), self.membership.as_ref())
+    }
+
     /// Reads the data directory on `disk`, or initializes it if it is empty. A refusal leaves the
     /// directory unchanged, so the next start is refused too.
     pub fn run(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, RecoveryError> {
@@ -281,14 +298,17 @@ fn open<D: Disk>(
     Ok((wal, recovered))
 }
 
+fn is_alone(node: NodeId, membership: Option<&Membership>) -> bool {
+    membership.is_some_and(|membership| membership.has_any_quorum(|it| it == node))
+}
+
 /// Refuses a log that has lost its end, if there is no other voter to recover that from.
 fn refuse_alone(
     node: NodeId,
     membership: Option<&Membership>,
     recovered: &Recovered,
 ) -> Result<(), RecoveryError> {
-    let alone = membership.is_some_and(|membership| membership.has_any_quorum(|it| it == node));
-    if !recovered.state_lost || !alone {
+    if !recovered.state_lost || !is_alone(node, membership) {
         return Ok(());
     }
     let notes: Vec<String> = recovered.notes.iter().map(ToString::to_string).collect();

@@ -128,7 +128,7 @@ impl Host {
         overview.note_support(options.support);
         *shared.membership.lock() = Arc::new(overview.membership().clone());
         let fallback = options.fallback.filter(|_| !shared.store.has_engine());
-        let slots = (options.kept, applied);
+        let (slots, used) = ((options.kept, applied), shared.store.used_bytes());
         Self {
             node: options.node,
             workers: machine.workers(),
@@ -144,7 +144,7 @@ impl Host {
             replication: Replication::default(),
             liveness: ClientLiveness::default(),
             snapshots: SnapshotPolicy::new(after, memory_max, log_bytes),
-            write_backs: WriteBacks::new(options.incarnation, slots, after, log_bytes),
+            write_backs: WriteBacks::new(options.incarnation, slots, after, log_bytes, used),
             log: LogRetention::new(applied, fallback, options.log_start, after),
             transfers: Transfers::default(),
             backups: Backups::default(),

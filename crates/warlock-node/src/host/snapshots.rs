@@ -201,10 +201,11 @@ impl Host {
         out.push(Effect::Snapshot(SnapshotJob::Take { meta, stream }));
     }
 
-    /// Starts a write-back if one is due, and neither a batch nor a long read is running.
+    /// Starts the sweep and the write-back that are due, unless a batch or a long read is running.
     pub(super) fn consider_write_back(&mut self, out: &mut Vec<Effect>) {
         let (applied, is_replay_slow) = (self.applied(), self.snapshots.is_replay_slow(0));
         let Some(applier) = self.runner.applier() else { return };
+        out.extend(applier.sweep().map(|sweep| Effect::Snapshot(SnapshotJob::Sweep(sweep))));
         if !self.write_backs.is_due(applied, applier, is_replay_slow) {
             return;
         }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
-use warlock_store::{Replaced, Restore, Restored, SnapshotStream, WriteBack};
+use warlock_store::{Replaced, Restore, Restored, SnapshotStream, Sweep, WriteBack};
 use warlock_wal::SnapshotMeta;
 
 use crate::api::worker::ConnectionId;
@@ -26,7 +26,7 @@ pub enum SnapshotJob {
         /// Its content.
         stream: Box<SnapshotStream>,
     },
-    /// Have the engine hold the state, and then remove what that makes superfluous.
+    /// Have the engine hold the state, and then remove the snapshots that this makes superfluous.
     WriteBack {
         /// It covers every slot below.
         slot: Slot,
@@ -35,6 +35,8 @@ pub enum SnapshotJob {
         /// The log does not lead on from a snapshot of fewer slots.
         log_start: Slot,
     },
+    /// Remove what is unused from the engine, whenever there is nothing else to do.
+    Sweep(Sweep),
     /// Read a part.
     Read {
         /// The requester.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use warlock_paxos::limits::{LEARNED_BYTES, SNAPSHOT_CHUNK_BYTES};
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
-use warlock_store::{Restore, Restored, SnapshotStep, SnapshotStream, WriteBack};
+use warlock_store::{Restore, Restored, SnapshotStep, SnapshotStream, Sweep, WriteBack};
 use warlock_wal::{
     Disk, DiskFile, IDENTITY_FILE, LogReader, SnapshotError, SnapshotMeta, SnapshotReader,
     SnapshotReceiver, SnapshotWriter, Snapshots,
@@ -26,8 +26,8 @@ pub struct SnapshotWorker<D: Disk> {
     snapshots: Snapshots<D>,
     jobs: VecDeque<SnapshotJob>,
     taking: Option<Taking<D>>,
-    /// The last write-back, as long as there is something to remove behind it.
-    sweeping: Option<WriteBack>,
+    /// As long as there is something to remove from the engine.
+    sweeping: Option<Sweep>,
     receiving: Option<Receiving<D>>,
     /// It was refused, as the host knows; the rest of it may still come.
     is_refused: bool,
@@ -113,7 +113,7 @@ impl<D: Disk> SnapshotWorker<D> {
         }
         if self.taking.is_none() {
             // After a failure the next write-back goes on with it.
-            self.sweeping.take_if(|job| !job.sweep().unwrap_or(false));
+            self.sweeping.take_if(|sweep| !sweep.step().unwrap_or(false));
         }
         self.go_on_taking()
     }
@@ -127,6 +127,7 @@ impl<D: Disk> SnapshotWorker<D> {
             SnapshotJob::WriteBack { slot, job, log_start } => {
                 return Some(self.write_back(slot, job, log_start));
             }
+            SnapshotJob::Sweep(sweep) => self.sweeping = Some(sweep),
             SnapshotJob::Read { to, slot, offset } => return Some(self.read(to, slot, offset)),
             SnapshotJob::ReadLog { to, from } => {
                 return Some(SnapshotEvent::LogRead { to, from, batches: self.read_log(to, from) });
@@ -176,14 +177,13 @@ impl<D: Disk> SnapshotWorker<D> {
         None
     }
 
-    fn write_back(&mut self, slot: Slot, job: WriteBack, log_start: Slot) -> SnapshotEvent {
+    fn write_back(&self, slot: Slot, job: WriteBack, log_start: Slot) -> SnapshotEvent {
         if let Err(error) = job.write() {
             return SnapshotEvent::WrittenBack { slot, failure: Some((job, error.to_string())) };
         }
         if let Err(error) = self.snapshots.drop_below(log_start.min(slot)) {
             tracing::warn!(%error, "cannot remove an old snapshot");
         }
-        self.sweeping = Some(job);
         SnapshotEvent::WrittenBack { slot, failure: None }
     }
 

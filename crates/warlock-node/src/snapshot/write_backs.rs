@@ -26,7 +26,7 @@ pub(crate) struct WriteBacks {
     after_bytes: u64,
     /// The newest write-back that was started covers every slot below.
     begun: Slot,
-    /// The state came from a snapshot or has shrunk by half, or the log has grown enough.
+    /// The state came from a snapshot or has shrunk by a fifth, or the log has grown enough.
     is_due: bool,
     /// Bytes in the log above the engine's state when the process started.
     recovered_bytes: u64,
@@ -44,12 +44,14 @@ pub(crate) struct WriteBacks {
 }
 
 impl WriteBacks {
-    /// For a node whose engine holds every slot below `kept`, and that starts at `applied`.
+    /// For a node whose engine holds every slot below `kept`, and that starts at `applied` with a
+    /// state of `used_bytes`.
     pub(crate) fn new(
         incarnation: Incarnation,
         (kept, applied): (Slot, Slot),
         after_bytes: u64,
         recovered_bytes: u64,
+        used_bytes: u64,
     ) -> Self {
         Self {
             incarnation,
@@ -58,7 +60,8 @@ impl WriteBacks {
             is_due: kept < applied,
             recovered_bytes,
             written_before: 0,
-            largest: 0,
+            // The log may delete everything before the first tick.
+            largest: used_bytes,
             ballot: Ballot::ZERO,
             failed: None,
             failure_log: LogThrottle::default(),
@@ -71,7 +74,7 @@ impl WriteBacks {
         self.ballot = ballot;
         self.largest = self.largest.max(used);
         // A few bytes of log may delete everything, and only a write-back frees that space.
-        let has_shrunk = self.largest - used > used.max(SHRUNK_BYTES_MIN);
+        let has_shrunk = self.largest - used > (used / 4).max(SHRUNK_BYTES_MIN);
         let has_grown = self.recovered_bytes + written - self.written_before >= self.after_bytes;
         if has_grown || has_shrunk || needs_space {
             (self.is_due, self.largest) = (true, used);

@@ -103,6 +103,62 @@ fn a_node_moves_from_each_back_end_to_the_next_with_all_its_data() {
     rig.expect("KEY.PREFIX k REV LIMIT 1\r\n", "*1\r\n$3\r\nk99\r\n");
 }
 
+fn records(engine: &Breakable) -> usize {
+    engine.edition().keys(0..u128::MAX, usize::MAX).len()
+}
+
+#[test]
+fn what_the_log_deletes_before_the_first_tick_leaves_the_engine() {
+    for deletion in ["FLUSHALL\r\n", "DEL long\r\n"] {
+        let engine = Arc::<Breakable>::default();
+        let mut rig = Rig::start_with(FaultyDisk::new(1), &on(&engine), u64::MAX);
+        for _ in 0..40 {
+            rig.expect(&format!("EVAL \"{PUSH}\" 0\r\n"), "$-1\r\n");
+            rig.tick();
+        }
+        assert!(records(&engine) > 20);
+        rig.expect(deletion, if deletion.starts_with('F') { "+OK\r\n" } else { ":1\r\n" });
+        let mut rig = Rig::start_with(rig.disk.restart(Outcome::Lost), &on(&engine), u64::MAX);
+        rig.expect("DBSIZE\r\n", ":0\r\n");
+        rig.tick();
+        assert!(records(&engine) < 9, "{deletion}: {} records", records(&engine));
+    }
+}
+
+const PUSH: &str = "redis.call('rpush', 'long', string.rep('v', 50000))";
+
+#[test]
+fn a_start_removes_what_no_state_refers_to() {
+    let engine = Arc::<Breakable>::default();
+    let mut rig = Rig::start_with(FaultyDisk::new(1), &on(&engine), u64::MAX);
+    fill(&mut rig, 0..30);
+    let unused = 1000 << 66;
+    engine.write(&mut [(unused, Some(vec![1]))].into_iter()).unwrap();
+    restart(rig, &on(&engine), 30).tick();
+    assert_eq!(engine.edition().get(unused), None);
+}
+
+#[test]
+fn starts_that_fail_after_their_restore_leave_one_copy() {
+    let mut rig = Rig::start(FaultyDisk::new(1), 7, 2000);
+    fill(&mut rig, 0..50);
+    let (engine, disk) = (Arc::<Breakable>::default(), rig.disk.restart(Outcome::Lost));
+    let copies = [(); 3].map(|()| {
+        drop(Recovery::run(disk.clone(), &on(&engine)).unwrap());
+        records(&engine)
+    });
+    assert!(copies[0] > 20 && copies == [copies[0]; 3], "{copies:?}");
+}
+
+#[test]
+fn a_lone_node_needs_its_engine_once_the_log_is_cut() {
+    let mut rig = Rig::start_with(FaultyDisk::new(1), &on(&Arc::default()), u64::MAX);
+    for (keys, is_needed) in [(0..1, false), (1..100, true)] {
+        fill(&mut rig, keys);
+        assert_eq!(Recovery::needs_engine(&rig.disk, &options(7)).unwrap(), is_needed);
+    }
+}
+
 #[test]
 fn the_engine_of_another_directory_counts_for_nothing() {
     let engine = Arc::default();

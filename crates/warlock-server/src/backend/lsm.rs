@@ -4,17 +4,18 @@
 //! merges runs, and from time to time all of them, which gives the space of old values back.
 
 mod blobs;
+pub(crate) mod damage;
 mod files;
+mod merger;
 
 use std::fs::File;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fmt, io, thread};
 
-use lsm_tree::compaction::Leveled;
 use lsm_tree::config::PinningPolicy;
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, Config, DescriptorTable, Guard, KvSeparationOptions,
@@ -37,16 +38,8 @@ const CHANGED_SHARE: u64 = 16;
 /// Values of so many bytes stay where they are when runs are merged.
 const APART_BYTES: u32 = 256;
 
-/// Bytes of one file of keys. The newest level has four: a few runs are merged with that, and not
-/// with all keys.
-const TABLE_BYTES: u64 = 4 * 1024 * 1024;
-
-/// Everything is merged when one part in so many of it is new, or says that keys are gone.
-const MERGED_SHARE: u64 = 4;
-
-/// How often the thread looks for work, and how long it rests after a failure.
+/// How often the thread that merges looks for work.
 const LOOK: Duration = Duration::from_millis(200);
-const REST: Duration = Duration::from_secs(10);
 
 /// Runs that may wait to be merged, and for so many looks a write waits until they are fewer. The
 /// list of files of lsm-tree counts them in one byte.
@@ -58,40 +51,80 @@ const LOOKS_MAX: usize = 300;
 pub(crate) enum EngineError {
     #[error("cannot read {}: {}. {}", .0.display(), .1, remedy(.1))]
     Read(PathBuf, io::Error),
+    #[error(
+        "{} does not have the data that the log begins with: it is missing, older, or from another \
+         node, and this node has no peer to fetch the data from. {LAST_COPY_REMEDY}",
+        .0.display()
+    )]
+    Lost(PathBuf),
     #[error("cannot empty {}: {}", .0.display(), .1)]
     Remove(PathBuf, io::Error),
     #[error("cannot start the engine's thread: {0}")]
     Thread(io::Error),
 }
 
-fn remedy(error: &io::Error) -> &'static str {
+/// What to do about an engine whose data no other node has.
+pub(crate) const LAST_COPY_REMEDY: &str = "Put the intact directory back in its place, or restore \
+    a backup into an empty data directory with `warlockd restore`";
+
+fn remedy(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::StorageFull {
-        return "Free space on its disk, and start again";
+        return "Free space on its disk, and start again".to_owned();
     }
-    "If this persists and the other nodes are healthy, move it away and start again: this node \
-     then fetches its data from them. Otherwise restore a backup"
+    if !damage::is_damage(error) {
+        return "Fix that, and start again".to_owned();
+    }
+    format!(
+        "A node with peers fetches the data from them when it starts. Without peers: \
+             {LAST_COPY_REMEDY}"
+    )
+}
+
+/// The engine's directory in a data directory.
+pub(crate) fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join(DIRECTORY)
 }
 
 /// Whether the data directory has an engine with any data.
 pub(crate) fn exists(disk: &FsDisk) -> Result<bool, EngineError> {
-    let path = disk.path().join(DIRECTORY);
+    let path = path(disk.path());
     files::check(&path).map_err(|error| EngineError::Read(path, error))
 }
 
 /// Removes an engine whose state is no longer needed.
 pub(crate) fn remove(disk: &FsDisk) -> Result<(), EngineError> {
-    let path = disk.path().join(DIRECTORY);
+    let path = path(disk.path());
     files::remove(&path).map_err(|error| EngineError::Remove(path, error))
 }
 
 /// Opens or creates the engine of a data directory, for a node with `memory` bytes of cache.
 pub(crate) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, EngineError> {
-    let (path, changed_bytes) = (disk.path().join(DIRECTORY), memory / CHANGED_SHARE);
-    let lsm = Lsm::open(disk, &path, memory).map_err(|error| EngineError::Read(path, error))?;
+    let (path, changed_bytes) = (path(disk.path()), memory / CHANGED_SHARE);
+    let open = || Lsm::open(disk, &path, memory).map_err(|it| EngineError::Read(path.clone(), it));
+    let options = |lsm: &Arc<Lsm>| DiskOptions { engine: Arc::<Lsm>::clone(lsm), changed_bytes };
+    let mut lsm = open()?;
+    // What a failed start has left. The next one may fail before a merge could reclaim it.
+    if lsm.tree.table_count() > 0 && !options(&lsm).holds_state() {
+        drop(lsm);
+        remove(disk)?;
+        lsm = open()?;
+    }
     let weak = Arc::downgrade(&lsm);
-    let merger = thread::Builder::new().name("merger".to_owned()).spawn(move || merge(&weak));
-    merger.map_err(EngineError::Thread)?;
-    Ok(DiskOptions { engine: lsm, changed_bytes })
+    let thread = thread::Builder::new().name("merger".to_owned()).spawn(move || merger::run(&weak));
+    thread.map_err(EngineError::Thread)?;
+    Ok(options(&lsm))
+}
+
+/// Compares every file of the engine with its checksum, if there is an engine.
+fn verify(disk: &FsDisk, memory: u64) -> io::Result<()> {
+    let path = path(disk.path());
+    if !files::check(&path)? {
+        return Ok(());
+    }
+    let lsm = Lsm::open(disk, &path, memory)?;
+    let version = lsm.tree.current_version();
+    version.iter_tables().try_for_each(|it| files::verify(&it.path, it.checksum().into_u128()))?;
+    version.blob_files.iter().try_for_each(|it| files::verify(it.path(), it.checksum().into_u128()))
 }
 
 struct Lsm {
@@ -105,6 +138,10 @@ struct Lsm {
     moments: Mutex<Vec<Weak<Moment>>>,
     /// Bytes that were written since everything was merged.
     fresh_bytes: AtomicU64,
+    /// Bytes that are in use, if the store has said that since the last write; else `u64::MAX`.
+    live_bytes: AtomicU64,
+    /// Old moments keep files that were merged.
+    awaits_release: AtomicBool,
     /// Bytes that a write or a merge of runs may need on the disk.
     room: u64,
 }
@@ -146,8 +183,18 @@ impl Lsm {
         [&sequence, &visible].into_iter().for_each(|counter| counter.set(next));
         let first = Arc::new(Moment { tree: tree.clone(), sequence: next });
         let (moments, newest) = (Mutex::new(vec![Arc::downgrade(&first)]), RwLock::new(first));
-        let (disk, fresh_bytes, room) = (disk.clone(), AtomicU64::new(0), memory / 2);
-        Ok(Arc::new(Self { tree, blobs, disk, visible, newest, moments, fresh_bytes, room }))
+        Ok(Arc::new(Self {
+            tree,
+            blobs,
+            disk: disk.clone(),
+            visible,
+            newest,
+            moments,
+            fresh_bytes: AtomicU64::new(0),
+            live_bytes: AtomicU64::new(u64::MAX),
+            awaits_release: AtomicBool::new(false),
+            room: memory / 2,
+        }))
     }
 
     /// Has readers see the last change of the tree. Gives the oldest one that anybody still reads.
@@ -173,29 +220,23 @@ impl Lsm {
         Err(io::Error::other("its files are not merged in time"))
     }
 
-    /// Merges what is worth it, and says whether the tree has changed. `stale` is what the last
-    /// merge of everything has left in vain.
-    fn merge_some(&self, stale: &mut u64) -> io::Result<bool> {
-        let (tree, oldest, before) = (&self.tree, self.publish(), self.visible.get());
-        let history = tree.get_version_history_lock().maintenance(self.path(), oldest);
-        history.map_err(plain)?;
-        let (bytes, stale_now) = (tree.disk_space(), tree.stale_blob_bytes());
-        let is_fresh =
-            self.fresh_bytes.load(Ordering::Relaxed) > bytes / MERGED_SHARE + self.room / 2;
-        let is_hollow = tree.tombstone_count() > tree.approximate_len() as u64 / MERGED_SHARE
-            || (stale_now > bytes / 2 && stale_now != *stale);
-        // Nothing goes that somebody may still read.
-        let is_free = oldest == self.visible.get();
-        if (is_fresh || (is_hollow && is_free)) && self.disk.free()? > bytes / 2 {
-            self.fresh_bytes.store(0, Ordering::Relaxed);
-            tree.major_compact(TABLE_BYTES, oldest).map_err(plain)?;
-            *stale = stale_now;
-        } else if self.disk.free()? >= self.room / 4 {
-            let levels = Leveled::default().with_table_target_size(TABLE_BYTES);
-            tree.compact(Arc::new(levels), oldest).map_err(plain)?;
+    fn write_run(&self, changes: impl Iterator<Item = Change>) -> io::Result<()> {
+        let (mut run, mut bytes) = (self.tree.ingestion().map_err(plain)?, 0);
+        for (key, value) in changes {
+            bytes += value.as_ref().map_or(0, Vec::len) + size_of_val(&key);
+            let written = match value {
+                Some(value) => run.write(key.to_be_bytes(), value),
+                None => run.write_tombstone(key.to_be_bytes()),
+            };
+            written.map_err(plain)?;
         }
+        // The run has created all of its blob files; `finish` commits a version that names them.
+        self.blobs.sync()?;
+        run.finish().map_err(plain)?;
+        self.live_bytes.store(u64::MAX, Ordering::Relaxed);
+        self.fresh_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         self.publish();
-        Ok(self.visible.get() > before)
+        Ok(())
     }
 
     fn path(&self) -> &PathBuf {
@@ -212,22 +253,6 @@ fn make_room(disk: &FsDisk, room: u64) -> io::Result<()> {
     if disk.free()? >= room / 4 { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
 }
 
-/// Merges for as long as there is an engine.
-fn merge(lsm: &Weak<Lsm>) {
-    crate::process::priority::lower();
-    let mut stale = 0;
-    while let Some(merged) = lsm.upgrade().map(|lsm| lsm.merge_some(&mut stale)) {
-        match merged {
-            Ok(true) => {}
-            Ok(false) => thread::sleep(LOOK),
-            Err(error) => {
-                tracing::warn!(%error, "the engine cannot tidy up");
-                thread::sleep(REST);
-            }
-        }
-    }
-}
-
 impl Engine for Lsm {
     fn edition(&self) -> Arc<dyn Edition> {
         Arc::<Moment>::clone(&self.newest.read())
@@ -238,23 +263,23 @@ impl Engine for Lsm {
         if changes.peek().is_none() {
             return Ok(());
         }
+        self.awaits_release.store(false, Ordering::Relaxed);
         make_room(&self.disk, self.room)?;
         self.await_merging()?;
-        let (mut run, mut bytes) = (self.tree.ingestion().map_err(plain)?, 0);
-        for (key, value) in changes {
-            bytes += value.as_ref().map_or(0, Vec::len) + size_of_val(&key);
-            let written = match value {
-                Some(value) => run.write(key.to_be_bytes(), value),
-                None => run.write_tombstone(key.to_be_bytes()),
-            };
-            written.map_err(plain)?;
-        }
-        // The run has created all of its blob files; `finish` commits a version that names them.
-        self.blobs.sync()?;
-        run.finish().map_err(plain)?;
-        self.fresh_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        self.publish();
-        Ok(())
+        self.write_run(changes).inspect_err(|error| {
+            // Files that were removed under a running node may be missed here first.
+            if error.kind() == io::ErrorKind::NotFound {
+                damage::report(error);
+            }
+        })
+    }
+
+    fn note_live_bytes(&self, bytes: u64) {
+        self.live_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    fn awaits_release(&self) -> bool {
+        self.awaits_release.load(Ordering::Relaxed)
     }
 }
 
@@ -274,12 +299,7 @@ impl Edition for Moment {
 impl Moment {
     /// The result of a read. After an error the state is unknown, so the process ends.
     fn certain<T>(&self, read: lsm_tree::Result<T>) -> T {
-        read.unwrap_or_else(|error| {
-            crate::process::log::fatal(&EngineError::Read(
-                self.tree.tree_config().path.clone(),
-                plain(error),
-            ))
-        })
+        read.unwrap_or_else(|error| damage::stop(&self.tree.tree_config().path, plain(error)))
     }
 }
 
@@ -325,7 +345,7 @@ mod tests {
     }
 
     /// An engine with one key, that nobody uses any more, and its directory.
-    fn written() -> (tempfile::TempDir, FsDisk, PathBuf) {
+    pub(super) fn written() -> (tempfile::TempDir, FsDisk, PathBuf) {
         let directory = tempfile::tempdir().unwrap();
         let disk = FsDisk::open(directory.path()).unwrap();
         let path = disk.path().join(DIRECTORY);
@@ -355,6 +375,14 @@ mod tests {
         let (_directory, disk, path) = written();
         std::fs::remove_file(path.join("current")).unwrap();
         assert!(open(&disk, 1 << 20).unwrap_err().to_string().contains("it is damaged"));
+    }
+
+    #[test]
+    fn what_a_failed_start_has_left_is_removed() {
+        let (_directory, disk, path) = written();
+        let engine = open(&disk, 1 << 20).unwrap().engine;
+        assert_eq!(engine.edition().get(1), None);
+        assert_eq!(std::fs::read_dir(path.join("blobs")).unwrap().count(), 0);
     }
 
     #[test]

@@ -11,16 +11,22 @@ use warlock_errors::DaemonExit;
 use warlock_paxos::Slot;
 
 use super::{Cli, Failure, Flags, config};
+use crate::backend::lsm::{self, damage};
 use crate::cluster::migrate::follow_join_file;
 use crate::daemon::{self, Restart, RunError};
 use crate::process::log::Log;
 use crate::process::program;
+use crate::process::systemd::Manager;
 use crate::process::watcher::Watcher;
+use crate::settings::{BackendKind, Settings};
 
 /// How long an orderly stop may take after the parent process has ended.
 const ORPHAN_TIME_MAX: Duration = Duration::from_secs(10);
 
 const FORGET_FLAG: &str = "--forget-state=";
+
+/// Tells the next process how many times in a row the node has restarted for its engine.
+const ENGINE_RESTARTS: &str = "_WARLOCK_ENGINE_RESTARTS";
 
 pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
     let names_member = flags.iter().any(|(path, _)| path == "cluster.join");
@@ -36,6 +42,7 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
         stop_with_stdin()?;
     }
     let (forget, watcher) = (cli.forget_state.map(|it| Slot::new(it.get())), Watcher::default());
+    watch_engine(&settings, watcher.clone())?;
     let outcome = daemon::run(settings, cli.config, forget, watcher.clone());
     drop(log);
     match outcome {
@@ -48,12 +55,29 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
     }
 }
 
+/// Has the node execute itself again when its engine fails, if it has one.
+fn watch_engine(settings: &Settings, watcher: Watcher) -> io::Result<()> {
+    if settings.backend.kind != BackendKind::Disk && !lsm::path(&settings.data_dir).exists() {
+        return Ok(());
+    }
+    let restarts = std::env::var(ENGINE_RESTARTS).ok().and_then(|it| it.parse().ok());
+    damage::watch(settings.data_dir.clone(), restarts.unwrap_or(0), move |restarts| {
+        let reason = Restart::Engine(restarts);
+        Manager::of_this_process().tell_restarting(&reason);
+        watcher.dismiss();
+        execute_again(reason)
+    })
+}
+
 /// Replaces this process with the same program and arguments. No state survives that, and the
 /// service manager sees no exit. Returns only on failure.
 fn execute_again(reason: Restart) -> io::Error {
     let mut command = program::command();
     if let Restart::Reset(below) = reason {
         command.arg(format!("{FORGET_FLAG}{}", below.position()));
+    }
+    if let Restart::Engine(restarts) = reason {
+        command.env(ENGINE_RESTARTS, restarts.to_string());
     }
     let is_kept = |argument: &OsString| !argument.as_bytes().starts_with(FORGET_FLAG.as_bytes());
     command.args(std::env::args_os().skip(1).filter(is_kept)).exec()

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use warlock_errors::ErrorCode;
 use warlock_node::{Recovery, RecoveryError, RecoveryOptions, Shared};
 use warlock_paxos::{FeatureVersion, Slot};
 use warlock_store::Backend;
@@ -12,7 +13,8 @@ use warlock_store::limits::SHARDS;
 use warlock_wal::{FsDisk, IdentityError, Secret};
 
 use super::migrate;
-use crate::backend::{lsm, redis};
+use crate::backend::lsm::{self, EngineError, damage};
+use crate::backend::redis;
 use crate::first_release::is_first_release;
 use crate::process::systemd::{LOOK_PAUSE, Manager, Progress, StartWatch};
 use crate::runtime::timing;
@@ -61,7 +63,7 @@ pub(crate) enum DirectoryError {
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
     #[error(transparent)]
-    Engine(#[from] lsm::EngineError),
+    Engine(#[from] EngineError),
     #[error(transparent)]
     Redis(#[from] redis::OpenError),
     #[error(transparent)]
@@ -72,7 +74,7 @@ pub(crate) enum DirectoryError {
 fn watch_reading(manager: &Manager, disk: &FsDisk) -> io::Result<StartWatch> {
     let disk = disk.clone();
     StartWatch::start(manager, LOOK_PAUSE, move || {
-        let count = disk.bytes_read();
+        let count = disk.bytes_read() + damage::verified_bytes();
         let text = format!("recovering: {} MiB read from disk", count >> 20);
         Some(Progress { count, text })
     })
@@ -100,7 +102,8 @@ pub(crate) fn recover(
     let _watch = watch_reading(manager, &disk)?;
     migrate::remove_placeholder(disk.path())?;
     let segment_bytes = segment_bytes(settings, &disk);
-    let options = RecoveryOptions { segment_bytes, ..with_backend(settings, &disk)? };
+    let had_engine = lsm::path(disk.path()).exists();
+    let options = RecoveryOptions { segment_bytes, ..with_sound_backend(settings, &disk)? };
     if let Some(below) = forget {
         tracing::warn!("discarding the state of this node: it will fetch the state from its peers");
         if !Recovery::forget(disk.clone(), &options, below)? {
@@ -115,10 +118,17 @@ pub(crate) fn recover(
     drop(options);
     let is_behind = recovery.roles.leader.applied < recovery.log_start;
     if is_behind && forget.is_none() && (has_former || recovery.reader.has_engine()) {
+        if recovery.is_alone() {
+            drop(recovery);
+            // The right one is to be put in its place.
+            if !had_engine {
+                lsm::remove(&disk)?;
+            }
+            return Err(EngineError::Lost(lsm::path(disk.path())).into());
+        }
         tracing::error!(
             "the engine directory does not have the data that the log begins with: it is missing, \
-             older, or from another node. Peers will send the data. If there are no peers, stop \
-             this node and put the right directory back"
+             damaged, older, or from another node. This node fetches the data from its peers"
         );
     }
     // Otherwise the engine may hold the last copy of some data.
@@ -126,6 +136,38 @@ pub(crate) fn recover(
         lsm::remove(&disk)?;
     }
     Ok(recovery)
+}
+
+/// Like [`with_backend`], but sets a damaged engine aside, unless it is the last copy of its data.
+fn with_sound_backend<'a>(
+    settings: &'a Settings,
+    disk: &FsDisk,
+) -> Result<RecoveryOptions<'a>, DirectoryError> {
+    let error = match damage::confirmed(disk, settings.backend.cache_max)? {
+        Some(error) => error,
+        None => match with_backend(settings, disk) {
+            Err(DirectoryError::Engine(EngineError::Read(_, it))) if damage::is_damage(&it) => it,
+            other => return other,
+        },
+    };
+    let (path, code) = (lsm::path(disk.path()), ErrorCode::EngineUnreadable);
+    let failed = format!("cannot read {}: {error}", path.display());
+    if Recovery::needs_engine(disk, &recovery_options(settings)?)? {
+        tracing::error!(
+            "{failed}. This node has no peer to fetch the data from, and stops when it reads the \
+             damage. {} [{code}]",
+            lsm::LAST_COPY_REMEDY
+        );
+        damage::keep(disk)?;
+    } else {
+        let aside = damage::set_aside(disk, &error)?;
+        tracing::error!(
+            "{failed}. The damaged engine is set aside in {}, which can be deleted once this node \
+             is ready [{code}]",
+            aside.display()
+        );
+    }
+    with_backend(settings, disk)
 }
 
 /// The options for `disk` with the configured backend, and with an engine that a former one left.

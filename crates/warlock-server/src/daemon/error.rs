@@ -57,6 +57,9 @@ pub(crate) enum Restart {
     Recompute,
     #[error("the node starts again with the id that its cluster assigned")]
     Renamed,
+    /// For this many times in a row.
+    #[error("the node starts again and verifies its engine")]
+    Engine(u32),
 }
 
 impl RunError {
@@ -92,7 +95,9 @@ fn directory_code(error: &DirectoryError) -> ErrorCode {
         DirectoryError::FirstRelease => ErrorCode::NeedsMigration,
         DirectoryError::OwnCluster(_) => ErrorCode::OwnCluster,
         DirectoryError::Contested(_) => ErrorCode::RivalCluster,
-        DirectoryError::Engine(EngineError::Read(..)) => ErrorCode::EngineUnreadable,
+        DirectoryError::Engine(EngineError::Read(..) | EngineError::Lost(_)) => {
+            ErrorCode::EngineUnreadable
+        }
         DirectoryError::Redis(_) => ErrorCode::BackendUnusable,
         DirectoryError::Random(_) | DirectoryError::Engine(EngineError::Thread(_)) => {
             ErrorCode::SystemResources

@@ -14,13 +14,13 @@ use warlock_node::Fatal;
 use warlock_paxos::Slot;
 use warlock_store::RedisFault;
 
-use crate::backend::redis;
+use crate::backend::{lsm, redis};
 use crate::cluster::{directory, rivals, start};
 use crate::http;
 use crate::process::shutdown::Shutdown;
 use crate::process::systemd::Manager;
 use crate::process::watcher::Watcher;
-use crate::settings::Settings;
+use crate::settings::{BackendKind, Settings};
 pub(crate) use error::{Restart, RunError};
 use listeners::{Listeners, listen};
 use running::Running;
@@ -114,7 +114,13 @@ fn outcome_of(fatal: Fatal, settings: &Settings, removed: Option<String>) -> Res
         Fatal::Retired => return removed.map_or(Ok(()), |why| Err(RunError::Removed(why))),
         Fatal::Reset(below) => Restart::Reset(below).into(),
         Fatal::Renamed => Restart::Renamed.into(),
-        Fatal::Recompute => Restart::Recompute.into(),
+        Fatal::Recompute => {
+            // A file that was replaced by another has a right checksum in each of its parts.
+            if settings.backend.kind == BackendKind::Disk {
+                let _ = lsm::damage::suspect(&path);
+            }
+            Restart::Recompute.into()
+        }
         Fatal::Outdated(reason) => RunError::Outdated(reason),
         Fatal::Disk(error) => RunError::Log(error),
         Fatal::NotAdmitted(reason) => RunError::NotAdmitted(reason),

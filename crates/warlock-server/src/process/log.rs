@@ -42,9 +42,13 @@ pub(crate) fn name(node: NodeId) {
 /// Logs `reason` and ends the process at once, from any thread.
 pub(crate) fn fatal(reason: &dyn fmt::Display) -> ! {
     tracing::error!("{reason}");
-    // There is no handle here with which to wait for the log's thread.
-    std::thread::sleep(FLUSH_TIME_MAX / 10);
+    linger();
     std::process::exit(warlock_errors::DaemonExit::Failed.code().into())
+}
+
+/// Gives the log's thread time for the last lines, where there is no handle to wait for it.
+pub(crate) fn linger() {
+    std::thread::sleep(FLUSH_TIME_MAX / 10);
 }
 
 /// Keeps the log running; dropping it writes what still waits.

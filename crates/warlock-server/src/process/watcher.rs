@@ -5,14 +5,14 @@
 //! notice in hexadecimal, and the addresses of its peers. The watcher knows no secret and no
 //! protocol. It sends these bytes only when the kernel reports that the process is gone.
 
-use std::cell::RefCell;
 use std::io::{self, BufRead as _, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, getppid, pidfd_open};
 use tokio::io::AsyncWriteExt as _;
@@ -34,27 +34,28 @@ const TELLING_PATIENCE: Duration = Duration::from_secs(1);
 /// A node's handle on its watcher. The node also works without one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watcher {
-    child: Rc<RefCell<Option<Child>>>,
-    slow_to_close: Option<Rc<OwnedFd>>,
+    child: Arc<Mutex<Option<Child>>>,
+    slow_to_close: Option<Arc<OwnedFd>>,
 }
 
 impl Watcher {
     /// Starts this program once more, with [`WATCH_FLAG`]. It keeps a file open that is
     /// `slow_to_close`: a process is not gone before it has closed all that only it has.
     pub(crate) fn start(&mut self, slow_to_close: Option<OwnedFd>) {
-        self.slow_to_close = slow_to_close.map(Rc::new);
-        self.child.replace(self.spawn().inspect_err(complain).ok());
+        self.slow_to_close = slow_to_close.map(Arc::new);
+        *self.child.lock() = self.spawn().inspect_err(complain).ok();
     }
 
     /// Ends the watcher without a death notice, before this process executes itself again.
     pub(crate) fn dismiss(&self) {
-        let _gone = self.child.take().map(|mut child| child.kill().and_then(|()| child.wait()));
+        let _gone =
+            self.child.lock().take().map(|mut child| child.kill().and_then(|()| child.wait()));
     }
 
     /// Restarts a watcher that was killed, and returns whether it did. One that exited by itself
     /// would do so again.
     pub(crate) fn renew(&self) -> bool {
-        let mut child = self.child.borrow_mut();
+        let mut child = self.child.lock();
         let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) else { return false };
         let next = match status.code() {
             Some(_) => Err(io::Error::other(status.to_string())),
@@ -70,8 +71,7 @@ impl Watcher {
     pub(crate) fn entrust<'a>(&self, notice: &[u8], addresses: impl Iterator<Item = &'a String>) {
         let mut line = hex::encode(notice);
         line.extend(addresses.map(|address| format!(" {address}")).chain(["\n".to_owned()]));
-        if let Some(input) = self.child.borrow_mut().as_mut().and_then(|child| child.stdin.as_mut())
-        {
+        if let Some(input) = self.child.lock().as_mut().and_then(|child| child.stdin.as_mut()) {
             let _told = input.write_all(line.as_bytes()).inspect_err(complain);
         }
     }

@@ -191,6 +191,7 @@ impl SnapshotHandle {
             job,
             SnapshotJob::Take { .. }
                 | SnapshotJob::WriteBack { .. }
+                | SnapshotJob::Sweep(_)
                 | SnapshotJob::KeepOnly(_)
                 | SnapshotJob::Reserve { .. }
         );

@@ -147,9 +147,8 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> 
         let Some(hash) = hash.as_ref().filter(|hash| hash.get(field).is_some()) else {
             return NO_FIELD;
         };
-        hash.deadline(field).map_or(NO_DEADLINE, |deadline| {
-            i64::try_from(shown(now, deadline)).unwrap_or(i64::MAX)
-        })
+        hash.deadline(field)
+            .map_or(NO_DEADLINE, |deadline| i64::try_from(shown(now, deadline)).unwrap_or(i64::MAX))
     };
     let said: Vec<i64> = fields.iter().map(of_field).collect();
     reply_codes(step, &said)
@@ -266,7 +265,8 @@ impl Life {
             return Err(CommandError::ExpireTime);
         }
         let ms = ms.unsigned_abs();
-        let deadline = match expiry.is_date && !Version(scope.shared.version()).keeps_field_dates() {
+        let deadline = match expiry.is_date && !Version(scope.shared.version()).keeps_field_dates()
+        {
             true => Deadline::new(clock.log_ms(ms), false),
             false => Deadline::new(ms, expiry.is_date),
         };

@@ -214,7 +214,8 @@ impl<'a> Scope<'a> {
         };
         let is_there = self.sees(item.deadline())?;
         let expires_first = |deadline| self.moment.now.is_due(deadline);
-        let has_due_field = || item.first_field_deadlines().into_iter().flatten().any(expires_first);
+        let has_due_field =
+            || item.first_field_deadlines().into_iter().flatten().any(expires_first);
         if self.is_outside_log() && has_due_field() {
             return Err(CommandError::Undecided);
         }

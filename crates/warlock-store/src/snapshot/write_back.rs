@@ -67,3 +67,18 @@ impl WriteBack {
         self.0.disk.sweep()
     }
 }
+
+/// Removes from an engine what belongs to no state: databases that were emptied or replaced, and
+/// what is left of restores that failed. It may run on any thread, beside batches and write-backs.
+#[derive(Debug)]
+pub struct Sweep(pub(crate) Arc<Disk>);
+
+impl Sweep {
+    /// Removes some of it, and says whether there was any.
+    ///
+    /// # Errors
+    /// What the engine reports. The sweep after the next write-back goes on with it.
+    pub fn step(&self) -> io::Result<bool> {
+        self.0.sweep()
+    }
+}

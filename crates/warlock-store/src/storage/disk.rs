@@ -29,8 +29,8 @@ use smallvec::SmallVec;
 use self::cache::Recent;
 pub(crate) use self::cache::Wanted;
 pub use self::write_back::Pressure;
-use self::write_back::Root;
 pub(crate) use self::write_back::{Frozen, NodeWriter};
+use self::write_back::{ROOT, Root};
 use super::engine::{Change, Edition, Engine};
 use super::{Holder, Page, Storage, Table, Test};
 use crate::base::placement::{Hasher, Key};
@@ -47,6 +47,14 @@ pub struct DiskOptions {
     pub changed_bytes: u64,
 }
 
+impl DiskOptions {
+    /// Whether the engine holds a state. If not, nothing in it is ever read.
+    #[must_use]
+    pub fn holds_state(&self) -> bool {
+        self.engine.edition().get(ROOT).is_some()
+    }
+}
+
 /// What all tables of one engine share.
 #[derive(Debug)]
 pub(crate) struct Disk {
@@ -55,6 +63,8 @@ pub(crate) struct Disk {
     writing: Mutex<()>,
     /// Those that a table may still use.
     spaces: Mutex<Vec<Weak<Space>>>,
+    /// Something may have become unused since the last sweep began.
+    is_sweep_due: Arc<AtomicBool>,
     next_space: AtomicU64,
     /// The upper half of the ids that the next writer of nodes gives.
     next_series: AtomicU64,
@@ -70,6 +80,14 @@ pub(crate) struct Space {
     number: u64,
     /// If not, nobody has to ask the engine.
     is_written: AtomicBool,
+    /// That of its [`Disk`].
+    is_sweep_due: Arc<AtomicBool>,
+}
+
+impl Drop for Space {
+    fn drop(&mut self) {
+        self.is_sweep_due.store(true, Ordering::Release);
+    }
 }
 
 /// What a key of the engine stands for.
@@ -113,6 +131,8 @@ impl Disk {
             options,
             writing: Mutex::new(()),
             spaces: Mutex::default(),
+            // The last process may have ended in the middle of a sweep or a restore.
+            is_sweep_due: Arc::new(AtomicBool::new(true)),
             next_space: AtomicU64::new(next_space),
             next_series: AtomicU64::new(root.map_or(1, |root| root.next_series)),
             read_bytes: Arc::default(),
@@ -127,11 +147,13 @@ impl Disk {
     pub(crate) fn new_space(&self) -> Arc<Space> {
         let mut spaces = self.spaces.lock();
         let number = self.next_space.fetch_add(1, Ordering::Relaxed);
-        Self::register(&mut spaces, number, false)
+        self.register(&mut spaces, number, false)
     }
 
-    fn register(spaces: &mut Vec<Weak<Space>>, number: u64, is_written: bool) -> Arc<Space> {
-        let space = Arc::new(Space { number, is_written: AtomicBool::new(is_written) });
+    fn register(&self, spaces: &mut Vec<Weak<Space>>, number: u64, is_written: bool) -> Arc<Space> {
+        let is_sweep_due = Arc::clone(&self.is_sweep_due);
+        let space =
+            Arc::new(Space { number, is_written: AtomicBool::new(is_written), is_sweep_due });
         if spaces.len().is_power_of_two() {
             spaces.retain(|space| space.strong_count() > 0);
         }

@@ -17,6 +17,16 @@ pub trait Engine: Debug + Send + Sync {
     /// Whatever the disk reports. Editions are then as before, a later start may find either state,
     /// and the call may be repeated.
     fn write(&self, changes: &mut dyn Iterator<Item = Change>) -> io::Result<()>;
+
+    /// Says about how many bytes the data takes that is still in use. An engine with far larger
+    /// files has space to reclaim.
+    fn note_live_bytes(&self, _bytes: u64) {}
+
+    /// Whether old editions keep much space from being reclaimed. A large value that is being
+    /// changed holds one, so the store then writes its changes back, which releases it.
+    fn awaits_release(&self) -> bool {
+        false
+    }
 }
 
 /// A key of an [`Engine`], and its new value if it has one.

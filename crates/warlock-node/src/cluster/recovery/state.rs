@@ -103,6 +103,10 @@ fn restore<D: Disk>(
     crew: fn(&(dyn Fn() + Sync)),
 ) -> Result<(), RecoveryError> {
     let mut reader = snapshots.open(meta.slot)?;
+    // A start that failed has left its copy in the engine.
+    if let Some(sweep) = applier.sweep() {
+        while sweep.step().map_err(RestoreError::from)? {}
+    }
     let restore = applier.restore();
     // The first chunk says what the others belong to.
     if let Some(chunk) = reader.next_chunk()? {

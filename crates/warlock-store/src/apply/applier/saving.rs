@@ -13,7 +13,7 @@ use crate::keyspace::state::Replaced;
 use crate::snapshot::install::Restored;
 use crate::snapshot::restore::Restore;
 use crate::snapshot::write::SnapshotStream;
-use crate::snapshot::write_back::WriteBack;
+use crate::snapshot::write_back::{Sweep, WriteBack};
 use crate::storage::disk::{Disk, Pressure};
 use crate::storage::saved::{Header, RestoreError};
 
@@ -106,6 +106,12 @@ impl Applier {
         assert!(self.writing_back().is_none(), "one write-back at a time");
         let header = self.header();
         self.write_back.insert(WriteBack::new(&mut self.keyspace, header, label)).clone()
+    }
+
+    /// A sweep, if something in the engine may have become unused since the last one was given.
+    #[must_use]
+    pub fn sweep(&self) -> Option<Sweep> {
+        self.disk().filter(|disk| disk.take_sweep_due()).map(Sweep)
     }
 
     /// The label of the state that the engine holds, if it holds one.

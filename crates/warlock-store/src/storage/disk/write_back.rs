@@ -38,7 +38,7 @@ pub(super) struct Root {
     label: Vec<u8>,
 }
 
-const ROOT: u128 = 0;
+pub(super) const ROOT: u128 = 0;
 
 impl Root {
     pub(super) fn read(edition: &dyn Edition) -> Option<Self> {
@@ -80,6 +80,7 @@ impl Disk {
     pub(crate) fn pressure(&self, grown_bytes: u64) -> Pressure {
         let changed = grown_bytes + self.read_bytes.load(Ordering::Relaxed);
         match 2 * changed / self.changed_bytes().max(1) {
+            0 | 1 if changed > 0 && self.options.engine.awaits_release() => Pressure::High,
             0 | 1 => Pressure::Low,
             2 => Pressure::High,
             _ => Pressure::Full,
@@ -102,7 +103,7 @@ impl Disk {
         }
         let (mut sums, mut databases): ([Sum; TABLES], _) = (Default::default(), Vec::new());
         for (sum, (number, totals)) in sums.iter_mut().zip(root.tables) {
-            let space = Self::register(&mut self.spaces.lock(), number, totals[0] > 0);
+            let space = self.register(&mut self.spaces.lock(), number, totals[0] > 0);
             [sum.keys, sum.long, sum.digest, sum.bytes] = totals;
             load_deadlines(&*self.edition(), &space, sum);
             // Nodes left by a write-back that never finished.
@@ -118,6 +119,11 @@ impl Disk {
         self.write([(ROOT, None)].into_iter())
     }
 
+    /// Whether something may have become unused since the last call.
+    pub(crate) fn take_sweep_due(&self) -> bool {
+        self.is_sweep_due.swap(false, Ordering::AcqRel)
+    }
+
     /// Removes some keys of spaces that are no longer used. Returns whether there were any.
     pub(crate) fn sweep(&self) -> io::Result<bool> {
         // In this order: who writes a later state holds its spaces until that is on record.
@@ -127,7 +133,12 @@ impl Disk {
         let used = used.iter().map(|space| space.number).filter(|_| !mutant!(SpaceOfRestoreSwept));
         let kept: BTreeSet<u64> = root.iter().flat_map(Root::spaces).chain(used).collect();
         let dead = found.into_iter().filter(|space| !kept.contains(space));
-        self.remove(dead.map(|space| first_key(space)..first_key(space + 1)))
+        let has_removed = self.remove(dead.map(|space| first_key(space)..first_key(space + 1)))?;
+        if let Some(Root { tables, .. }) = root.filter(|_| !has_removed) {
+            let bytes = tables.iter().map(|(_, [.., bytes])| bytes).sum();
+            self.options.engine.note_live_bytes(bytes);
+        }
+        Ok(has_removed)
     }
 
     fn root(&self) -> Result<Option<Root>, RestoreError> {
@@ -231,6 +242,9 @@ impl Frozen {
         records.extend(nodes.pending.drain(..).map(|(key, node)| (key, Record::Encoded(node))));
         records.sort_unstable_by_key(|(key, _)| *key);
         self.disk.write(records.into_iter().map(|(key, record)| (key, record.encode())))?;
+        if root.is_some() {
+            self.disk.is_sweep_due.store(true, Ordering::Release);
+        }
         Ok(Written { frozen: self, saved })
     }
 }
