@@ -1,5 +1,6 @@
 //! The client: picks a node, calls, and moves on to another node when that is safe.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +11,9 @@ use warlock_resp::Value;
 
 use crate::clock;
 use crate::command::Command;
-use crate::connection::Connection;
+use crate::connection::{Connection, Expected};
 use crate::error::{ConnectFailure, Error};
+use crate::identity::{Admission, Identity};
 use crate::link::{Link, Listener};
 use crate::options::Options;
 use crate::reply::FromValue;
@@ -37,7 +39,8 @@ const CONNECTION_COMMANDS: &[&[&str]] = &[
 /// A handle to a Warlock cluster. Clones share one connection.
 ///
 /// Connects on the first call, to the first node that answers, and stays there as long as that
-/// node serves. Must be used inside a tokio runtime with I/O and time.
+/// node serves. Afterwards it uses only nodes of the same cluster. Must be used inside a tokio
+/// runtime with I/O and time.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -45,6 +48,7 @@ pub struct Client {
 
 struct Shared {
     options: Options,
+    expected: Expected,
     place: Mutex<Place>,
     /// How long [`Client::repeat`] waits for one node.
     patience: Duration,
@@ -62,8 +66,11 @@ pub(crate) struct Repeated {
 }
 
 /// Where calls go at present.
+#[derive(Default)]
 struct Place {
-    link: Option<Link>,
+    link: Option<(Link, Admission)>,
+    /// Why nodes could not be used since the last connection was made, by their index.
+    failures: BTreeMap<usize, ConnectFailure>,
     /// Index of the node to try first when a connection is needed.
     next: usize,
     /// Number of connections made so far.
@@ -77,10 +84,41 @@ impl Client {
     /// If the options have no address.
     #[must_use]
     pub fn new(options: Options) -> Self {
+        Self::expecting(options, Expected::default())
+    }
+
+    /// A client with other options and a connection of its own, which belongs to the same cluster
+    /// as this one. Use it for addresses that a node has named.
+    ///
+    /// # Panics
+    /// If the options have no address.
+    #[must_use]
+    pub fn with_options(&self, options: Options) -> Self {
+        let home = Arc::clone(&self.shared.expected.home);
+        Self::expecting(options, Expected { home, node: None })
+    }
+
+    /// A client that uses only the node that answers this one now, also after that node restarts.
+    /// Use it for commands that concern one node.
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call).
+    pub async fn current_node(&self) -> Result<Self, Error> {
+        loop {
+            self.call(&Identity::question()).await?;
+            let place = self.shared.place.lock().await;
+            // Another caller may have moved the client on since the reply.
+            let Some((_, admission)) = place.link else { continue };
+            let addresses = vec![self.options().addresses[place.next].clone()];
+            let expected = Expected { node: admission.node(), ..self.shared.expected.clone() };
+            return Ok(Self::expecting(Options { addresses, ..self.options().clone() }, expected));
+        }
+    }
+
+    fn expecting(options: Options, expected: Expected) -> Self {
         assert!(!options.addresses.is_empty(), "a client needs the address of a node");
-        let place = Mutex::new(Place { link: None, next: 0, connections: 0 });
-        let patience = options.call_timeout / 2;
-        Self { shared: Arc::new(Shared { options, place, patience, subscription: None }) }
+        let (place, patience) = (Mutex::default(), options.call_timeout / 2);
+        Self { shared: Arc::new(Shared { options, expected, place, patience, subscription: None }) }
     }
 
     /// A client of the same nodes with a connection of its own, which listens on `channel` and
@@ -96,9 +134,10 @@ impl Client {
         options.connect_timeout = options.connect_timeout.min(patience / 2);
         options.backoff_max = options.backoff_max.min(patience / 4);
         let next = self.shared.place.try_lock().map_or(0, |place| place.next);
-        let place = Mutex::new(Place { link: None, next, connections: 0 });
+        let place = Mutex::new(Place { next, ..Place::default() });
         let subscription = Some((channel.to_vec(), listener));
-        Self { shared: Arc::new(Shared { options, place, patience, subscription }) }
+        let expected = self.shared.expected.clone();
+        Self { shared: Arc::new(Shared { options, expected, place, patience, subscription }) }
     }
 
     /// The options this client was made with.
@@ -209,63 +248,75 @@ impl Client {
         deadline: Instant,
         earlier: Option<Vec<Result<Value, Error>>>,
     ) -> Vec<Result<Value, Error>> {
-        let link = match timeout_at(deadline, self.link()).await {
+        let (link, admission) = match timeout_at(deadline, self.link()).await {
             Ok(Ok(link)) => link,
             Ok(Err(error)) => return all(commands, &error),
-            Err(_) => {
-                if let Some(earlier) = earlier {
-                    return earlier;
-                }
-                let address = self.shared.options.addresses.join(", ");
-                let reason = "no answer before the deadline".to_owned();
-                let failures = vec![ConnectFailure { address, reason }];
-                return all(commands, &Error::Connect { failures });
-            }
+            Err(_) => return earlier.unwrap_or_else(|| all(commands, &self.unconnected())),
         };
         let results = link.exchange(commands, deadline).await;
         let bad_sign = |error: &Error| error.is_worth_repeating() || error.is_unknown();
         if results.iter().any(|result| result.as_ref().is_err_and(bad_sign)) {
             self.leave(&link).await;
+        } else if admission == Admission::Provisional
+            && let [Ok(identity)] = &link.exchange(&[Identity::question()], deadline).await[..]
+        {
+            // The node may have entered a cluster meanwhile, and executed the commands there.
+            let _for_the_next_connection = self.shared.expected.home.admit(identity, None);
         }
         results
     }
 
     /// The present connection, or a new one to the first node that answers.
-    async fn link(&self) -> Result<Link, Error> {
-        let Shared { options, place, subscription, .. } = &*self.shared;
+    async fn link(&self) -> Result<(Link, Admission), Error> {
+        let Shared { options, expected, place, subscription, .. } = &*self.shared;
         let channel = subscription.as_ref().map(|(channel, _)| channel.as_slice());
         let mut place = place.lock().await;
-        if let Some(link) = &place.link
+        if let Some((link, admission)) = place.link.take()
+            && admission != Admission::Provisional
             && !link.is_closed()
         {
-            return Ok(link.clone());
+            return Ok(place.link.insert((link, admission)).clone());
         }
         let nodes = options.addresses.len();
         let first = place.next;
-        let mut failures = Vec::new();
         for index in (first..first + nodes).map(|index| index % nodes) {
             let address = &options.addresses[index];
             // A caller whose deadline passes here leaves the next node to the next caller.
             place.next = (index + 1) % nodes;
-            match Connection::open(address, options, channel).await {
-                Ok(connection) => {
+            match Connection::open(address, options, expected, channel).await {
+                Ok((connection, admission)) => {
                     place.next = index;
                     place.connections += 1;
+                    place.failures.clear();
                     let listener = subscription.as_ref().map(|(_, listener)| Arc::clone(listener));
                     let link = Link::spawn(connection, place.connections, listener);
-                    place.link = Some(link.clone());
-                    return Ok(link);
+                    return Ok(place.link.insert((link, admission)).clone());
                 }
-                Err(reason) => failures.push(ConnectFailure { address: address.clone(), reason }),
+                Err(reason) => {
+                    let address = address.clone();
+                    place.failures.insert(index, ConnectFailure { address, reason });
+                }
             }
         }
-        Err(Error::Connect { failures })
+        Err(Error::Connect { failures: place.failures.values().cloned().collect() })
+    }
+
+    /// The error for a deadline that has passed in the middle of a round through the nodes.
+    fn unconnected(&self) -> Error {
+        let place = self.shared.place.try_lock().ok();
+        let failure = |(index, address): (usize, &String)| {
+            let known = place.as_ref().and_then(|place| place.failures.get(&index).cloned());
+            let reason = "no answer before the deadline".to_owned();
+            known.unwrap_or_else(|| ConnectFailure { address: address.clone(), reason })
+        };
+        let failures = self.options().addresses.iter().enumerate().map(failure).collect();
+        Error::Connect { failures }
     }
 
     /// Sends later calls to the next node. Calls that are on their way get their replies.
     async fn leave(&self, link: &Link) {
         let mut place = self.shared.place.lock().await;
-        if place.link.as_ref().is_some_and(|present| present.serial == link.serial) {
+        if place.link.as_ref().is_some_and(|(present, _)| present.serial == link.serial) {
             place.link = None;
             place.next = (place.next + 1) % self.shared.options.addresses.len();
         }
@@ -335,7 +386,7 @@ mod tests {
             for _ in 0..2 {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut request = [0; 1024];
-                for reply in ["%0\r\n+OK\r\n", "+PONG\r\n"] {
+                for reply in ["%0\r\n+OK\r\n_\r\n", "+PONG\r\n"] {
                     assert!(stream.read(&mut request).await.unwrap() > 0);
                     stream.write_all(reply.as_bytes()).await.unwrap();
                 }
@@ -343,7 +394,7 @@ mod tests {
         });
         let client = Client::new(Options::new([address]));
         client.call(&Command::new("PING")).await.unwrap();
-        let link = client.shared.place.lock().await.link.clone().unwrap();
+        let (link, _) = client.shared.place.lock().await.link.clone().unwrap();
         link.closed().await;
         client.call(&Command::new("PING")).await.unwrap();
         server.await.unwrap();

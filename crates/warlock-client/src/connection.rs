@@ -1,14 +1,17 @@
 //! A connection from nothing to the first command.
 
 use std::io;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time;
+use tokio::time::{Instant, timeout_at};
 use warlock_resp::{ReplyParser, Value};
 
 use crate::command::Command;
+use crate::error::NO_MAJORITY;
+use crate::identity::{Admission, Home, Identity};
 use crate::limits::INPUT_BYTES_STEP;
 use crate::options::Options;
 
@@ -20,54 +23,74 @@ pub(crate) struct Connection {
     pub(crate) input: BytesMut,
 }
 
+/// Who may answer at an address.
+#[derive(Clone, Default)]
+pub(crate) struct Expected {
+    pub(crate) home: Arc<Home>,
+    /// Any node of the cluster if `None`.
+    pub(crate) node: Option<u64>,
+}
+
 impl Connection {
     /// Connects to one node within the connect timeout. The error is a text for people.
     /// With a `channel`, it is subscribed to that.
     pub(crate) async fn open(
         address: &str,
         options: &Options,
+        expected: &Expected,
         channel: Option<&[u8]>,
-    ) -> Result<Self, String> {
-        let (patience, mut answers) = (options.connect_timeout, false);
-        match time::timeout(patience, Self::greet(address, options, channel, &mut answers)).await {
-            Ok(result) => result,
-            // A subscription is an entry of the log.
-            Err(_) if answers => {
-                Err(format!("it runs, but reaches no majority within {patience:?}"))
+    ) -> Result<(Self, Admission), String> {
+        let patience = options.connect_timeout;
+        let deadline = Instant::now() + patience;
+        let greeted = timeout_at(deadline, Self::greet(address, options, channel)).await;
+        let (mut connection, identity) =
+            greeted.map_err(|_| format!("no answer within {patience:?}"))??;
+        let admission = expected.home.admit(&identity, expected.node)?;
+        if channel.is_some() {
+            // A subscription is an entry of the log, so it needs a majority.
+            match timeout_at(deadline, connection.reply()).await {
+                Ok(Ok(Value::Error(text))) if text.starts_with("UNKNOWN") => {
+                    return Err(format!("{NO_MAJORITY} it runs, but has lost the master"));
+                }
+                Ok(Ok(Value::Error(text)) | Err(text)) => return Err(text),
+                Ok(Ok(_)) => {}
+                Err(_) => {
+                    let reason = format!("it runs, but reaches no majority within {patience:?}");
+                    return Err(format!("{NO_MAJORITY} {reason}"));
+                }
             }
-            Err(_) => Err(format!("no answer within {patience:?}")),
         }
+        Ok((connection, admission))
     }
 
-    /// Sets `answers` as soon as all but the subscription is done.
+    /// Sends the greeting and the subscription, and waits for the replies to the former. Returns
+    /// what the server says of its identity.
     async fn greet(
         address: &str,
         options: &Options,
         channel: Option<&[u8]>,
-        answers: &mut bool,
-    ) -> Result<Self, String> {
+    ) -> Result<(Self, Value), String> {
         let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let mut connection =
             Self { stream, parser: ReplyParser::new(options.reply_limits), input: BytesMut::new() };
-        let mut greeting = greeting(options);
+        let greeting = greeting(options);
         let mut output = Vec::new();
         greeting.iter().for_each(|command| command.encode(&mut output));
+        Identity::question().encode(&mut output);
         if let Some(channel) = channel {
             // A subscription is confirmed by a push. The reply behind it says that it is in force.
             Command::new("SUBSCRIBE").arg(channel).encode(&mut output);
-            let ping = Command::new("PING");
-            ping.encode(&mut output);
-            greeting.push(ping);
+            Command::new("PING").encode(&mut output);
         }
         connection.stream.write_all(&output).await.map_err(|error| error.to_string())?;
-        for index in 1..=greeting.len() {
-            *answers = channel.is_some() && index == greeting.len();
+        for _ in &greeting {
             if let Value::Error(text) = connection.reply().await? {
                 return Err(text);
             }
         }
-        Ok(connection)
+        let identity = connection.reply().await?;
+        Ok((connection, identity))
     }
 
     async fn reply(&mut self) -> Result<Value, String> {

@@ -2,11 +2,16 @@
 
 use std::fmt;
 
+/// The code with which the reason of a [`ConnectFailure`] starts if the node lacks a majority.
+pub(crate) const NO_MAJORITY: &str = "CLUSTERDOWN";
+
 /// Why a call failed. See [`is_unknown`](Self::is_unknown) before repeating a command.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Error {
-    /// No node could be reached before the deadline. The command was definitely not executed.
-    #[error("cannot connect{}", list(.failures))]
+    /// No node could be used before the deadline: each is unreachable, belongs to another cluster,
+    /// or [lacks a majority](ConnectFailure::lacks_majority). The command was definitely not
+    /// executed.
+    #[error("{}{}", headline(.failures), list(.failures))]
     Connect {
         /// Each node that was tried in the last round, with its reason.
         failures: Vec<ConnectFailure>,
@@ -58,6 +63,14 @@ pub struct ConnectFailure {
     pub reason: String,
 }
 
+impl ConnectFailure {
+    /// Whether the node runs, but cannot serve a session because it reaches no majority.
+    #[must_use]
+    pub fn lacks_majority(&self) -> bool {
+        self.reason.split(' ').next() == Some(NO_MAJORITY)
+    }
+}
+
 impl Error {
     /// Whether the command may have taken effect, or may still. All other errors mean that it
     /// had no effect and will have none.
@@ -93,6 +106,13 @@ impl Error {
             Some("UNKNOWN") => Self::Unknown(text),
             _ => Self::Server(text),
         }
+    }
+}
+
+fn headline(failures: &[ConnectFailure]) -> &'static str {
+    match failures.iter().any(ConnectFailure::lacks_majority) {
+        true => "no majority can be reached",
+        false => "cannot connect",
     }
 }
 

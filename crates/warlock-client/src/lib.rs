@@ -33,6 +33,12 @@
 //! as `BLPOP`, delays the commands after it: give it a client of its own. Waiting for a lock blocks
 //! nothing.
 //!
+//! # One client, one cluster
+//!
+//! A client belongs to the first cluster that it reaches. It checks the cluster's id on every
+//! connection, and treats a node of any other cluster as unreachable. `warlockd restore` and
+//! `warlockd recover` make a new cluster, which may lack writes: it needs a new [`Client`].
+//!
 //! # What a guard guarantees
 //!
 //! - While [`Guard::remaining`] is not zero, no conflicting holder has the lock, unless another
@@ -68,6 +74,7 @@ mod command;
 mod connection;
 mod election;
 mod error;
+mod identity;
 mod inspect;
 mod key_lock;
 mod ledger;
@@ -82,6 +89,7 @@ pub use client::Client;
 pub use command::Command;
 pub use election::{Election, Leader, Observer};
 pub use error::{ConnectFailure, Error, Loss};
+pub use identity::Identity;
 pub use inspect::{Claim, LockInfo, SessionId, SessionInfo, Token};
 pub use lock::{Guard, Lock};
 pub use options::Options;

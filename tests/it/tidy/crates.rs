@@ -69,7 +69,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-wal",
         ],
     ),
-    ("warlock-client", &["bytes", "getrandom", "rustix", "thiserror", "tokio", "warlock-resp"]),
+    (
+        "warlock-client",
+        &["bytes", "getrandom", "rustix", "serde_json", "thiserror", "tokio", "warlock-resp"],
+    ),
     ("warlock-errors", &[]),
     ("warlock-lua", &["itoa", "libm", "memchr", "xxhash-rust"]),
     (

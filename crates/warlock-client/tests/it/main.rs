@@ -4,6 +4,7 @@
 
 mod calls;
 mod failures;
+mod identities;
 mod key_locks;
 mod locks;
 mod node;

@@ -33,11 +33,11 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// A node that answers `HELLO` properly, and everything else as `answers` says.
+    /// A node that answers the greeting properly, and everything else as `answers` says.
     pub(crate) async fn start(answers: impl Fn(&[Vec<u8>]) -> Act + Send + Sync + 'static) -> Self {
         Self::start_raw(move |arguments| match arguments[0].as_slice() {
             b"HELLO" => reply("%1\r\n+server\r\n+redis\r\n"),
-            b"CLIENT" => reply("+OK\r\n"),
+            b"CLIENT" | b"WARLOCK" => reply("+OK\r\n"),
             _ => answers(arguments),
         })
         .await
@@ -67,7 +67,7 @@ impl Node {
         requests
             .iter()
             .map(words)
-            .filter(|it| !it.starts_with("HELLO") && !it.starts_with("CLIENT"))
+            .filter(|it| !["HELLO", "CLIENT", "WARLOCK"].iter().any(|name| it.starts_with(name)))
             .collect()
     }
 }

@@ -4,6 +4,7 @@ use serde::Serialize;
 use warlock_errors::ErrorCode;
 use warlock_paxos::{Change, Membership, NodeId, Slot, View};
 use warlock_resp::Request;
+use warlock_wal::ClusterId;
 
 use super::replies::NO_MASTER;
 use super::worker::ConnectionId;
@@ -214,6 +215,8 @@ fn node(word: &[u8]) -> Result<NodeId, String> {
 pub struct MembershipFacts {
     /// The node that replies.
     node: u16,
+    /// Tells clusters of the same name apart. Null if the node belongs to no cluster yet.
+    cluster_id: Option<String>,
     /// Number of the view; zero if the node belongs to no cluster yet.
     view: u64,
     /// The voters of the previous view still count in elections.
@@ -235,7 +238,7 @@ struct MemberFacts {
 impl MembershipFacts {
     /// `membership` as `node` knows it.
     #[must_use]
-    pub fn new(node: u16, membership: &Membership) -> Self {
+    pub fn new(node: u16, cluster: Option<ClusterId>, membership: &Membership) -> Self {
         let members = membership.members().iter().map(|member| MemberFacts {
             id: member.node.number(),
             seat: member.seat.to_string(),
@@ -244,6 +247,7 @@ impl MembershipFacts {
         });
         Self {
             node,
+            cluster_id: cluster.map(|id| id.to_string()),
             view: membership.view().number(),
             transitional: membership.is_transitional(),
             members: members.collect(),

@@ -1,11 +1,12 @@
 //! The state of a node that its workers read directly, without a message to the core.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use warlock_paxos::{Instant, LogTime, Membership, Run, Span, mutant};
 use warlock_store::Reader;
+use warlock_wal::ClusterId;
 
 use crate::api::status::Status;
 
@@ -110,6 +111,8 @@ pub struct Shared {
     pub status: Mutex<Arc<Status>>,
     /// The membership in force; replaced by the core when it changes.
     pub membership: Mutex<Arc<Membership>>,
+    /// Set once the node belongs to a cluster.
+    pub cluster: OnceLock<ClusterId>,
     /// The node has recovered from disk, gets on with what is decided, and its state is right.
     /// Otherwise commands get `-LOADING`.
     pub recovered: AtomicBool,
@@ -192,6 +195,7 @@ impl Shared {
             store,
             status: Mutex::new(Arc::new(status)),
             membership: Mutex::new(Arc::new(Membership::unknown())),
+            cluster: OnceLock::new(),
             recovered: AtomicBool::new(false),
             snapshot_wanted: AtomicBool::new(false),
             lacks_room: AtomicBool::new(false),

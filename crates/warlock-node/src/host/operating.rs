@@ -5,6 +5,7 @@ use bytes::Bytes;
 use warlock_errors::ErrorCode;
 use warlock_paxos::{ChangeRequest, Instant, Membership, Refusal, Slot, Verdict};
 use warlock_store::Directive;
+use warlock_wal::ClusterId;
 
 use super::{Control, Effect, Fatal, Host};
 use crate::api::operations::{Client, MembershipRequest, Operation, OperatorError};
@@ -25,6 +26,11 @@ impl Host {
         if let Some(outcome) = self.start_operation(now, client, operation, out).transpose() {
             answer(client, outcome.map(Bytes::from), out);
         }
+    }
+
+    /// Tells clients from now on which cluster this node has entered.
+    pub fn note_cluster(&self, id: ClusterId) {
+        self.shared.cluster.get_or_init(|| id);
     }
 
     /// Takes the leader's result of a dry run of a membership change.

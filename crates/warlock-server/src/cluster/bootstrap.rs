@@ -109,7 +109,7 @@ impl Bootstrapper {
                 .map_err(|error| AdmissionError::Refused(error.to_string()))?;
             // Nothing else waits for the disk before there is a cluster.
             self.identity.lock().record_founding(key.clone(), first)?;
-            self.router.transport.set_key(key.clone());
+            self.router.set_key(key.clone());
             self.bootstrap.recorded(key, membership);
             has_news = true;
         }

@@ -198,7 +198,7 @@ impl Joiner {
                 // admission.
                 if node == self.local.node {
                     router.boots.inherit(lineage);
-                    router.transport.set_key(key);
+                    router.set_key(key);
                 }
                 Ok(())
             }

@@ -207,5 +207,6 @@ fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Members
     // A transaction's replies are built before a worker can check its memory budget.
     let client = &settings.client;
     recovery.reader.limit_replies(client.output_bytes_max.min(client.memory_max));
-    Shared::new(recovery.reader.clone(), status)
+    let cluster = recovery.identity.key().map(|key| key.id.into()).unwrap_or_default();
+    Shared { cluster, ..Shared::new(recovery.reader.clone(), status) }
 }

@@ -22,6 +22,7 @@ use warlock_paxos::{
     Ballot, Change, Durable, FeatureVersion, Input, Instant, Message, NodeId, Notice, Output, P1b,
     P2b, Record, RoleName, Slot, SnapshotChunk, View, addressee, route_message,
 };
+use warlock_wal::ClusterKey;
 
 use super::applying::ApplyThread;
 use super::disk::{LogHandle, SnapshotHandle};
@@ -108,6 +109,12 @@ impl Router {
             is_contested: Cell::new(false),
             addresses: settings.cluster.initial_members.clone(),
         }
+    }
+
+    /// Takes the key of the cluster that this node has entered.
+    pub(crate) fn set_key(&self, key: ClusterKey) {
+        self.host.borrow().note_cluster(key.id);
+        self.transport.set_key(key);
     }
 
     /// Calls the host, and carries out its effects.

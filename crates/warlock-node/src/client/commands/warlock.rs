@@ -75,7 +75,8 @@ fn members(call: &mut Call<'_>) -> Outcome {
 
 fn membership(call: &mut Call<'_>) -> Outcome {
     let membership = Arc::clone(&call.node.shared.membership.lock());
-    json(&MembershipFacts::new(call.node.front.identity.node, &membership), call)
+    let cluster = call.node.shared.cluster.get().copied();
+    json(&MembershipFacts::new(call.node.front.identity.node, cluster, &membership), call)
 }
 
 fn digest(call: &mut Call<'_>) -> Outcome {

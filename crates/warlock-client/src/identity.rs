@@ -1,0 +1,166 @@
+//! Tells clusters and nodes apart. An address does not: through a tunnel, or after a machine was
+//! reused, it can lead to any node of any cluster.
+
+use std::sync::{Mutex, PoisonError};
+
+use serde_json::Value as Json;
+use warlock_resp::Value;
+
+use crate::command::Command;
+
+/// Who a node is, according to its reply to `WARLOCK MEMBERSHIP`.
+///
+/// A [`Client`](crate::Client) checks this on every connection. The type is public for programs
+/// that make connections of their own.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    node: u64,
+    /// Release 0.1.0 does not report it.
+    cluster: Option<String>,
+    /// The random ids of the members' data directories. The first release has none, and gives the
+    /// peer addresses.
+    members: Vec<String>,
+}
+
+/// The cluster that a group of clients belongs to: the first one that any of them has reached.
+#[derive(Debug, Default)]
+pub(crate) struct Home(Mutex<Option<Identity>>);
+
+/// What a client has accepted at the other end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    /// This node of the client's cluster.
+    Member(u64),
+    /// A node that belongs to no cluster yet, and may enter any. It is accepted for one call.
+    Provisional,
+    /// A server that is not Warlock, while the client has reached no cluster.
+    Anonymous,
+}
+
+impl Admission {
+    /// The id of the node, unless it may still get another.
+    pub(crate) const fn node(self) -> Option<u64> {
+        match self {
+            Self::Member(node) => Some(node),
+            Self::Provisional | Self::Anonymous => None,
+        }
+    }
+}
+
+impl Identity {
+    /// Reads a reply to `WARLOCK MEMBERSHIP`. `None` if it is not from a Warlock node.
+    #[must_use]
+    pub fn from_reply(reply: &Value) -> Option<Self> {
+        let Value::Bulk(text) = reply else { return None };
+        let json: Json = serde_json::from_slice(text).ok()?;
+        let text = |value: &Json| value.as_str().map(str::to_owned);
+        let mark = |member: &Json| text(&member["incarnation"]).or_else(|| text(&member["peer"]));
+        Some(Self {
+            node: json["node"].as_u64()?,
+            cluster: text(&json["cluster_id"]),
+            members: json["members"].as_array()?.iter().filter_map(mark).collect(),
+        })
+    }
+
+    /// Whether both nodes belong to the same cluster, whatever its name is. If one of them does not
+    /// report the cluster's id, they must have a member in common.
+    #[must_use]
+    pub fn shares_cluster(&self, other: &Self) -> bool {
+        match (&self.cluster, &other.cluster) {
+            (Some(own), Some(theirs)) => own == theirs,
+            _ => self.members.iter().any(|member| other.members.contains(member)),
+        }
+    }
+
+    /// Whether the node knows of a cluster that it belongs to.
+    #[must_use]
+    pub const fn has_cluster(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    pub(crate) fn question() -> Command {
+        Command::new("WARLOCK").arg("MEMBERSHIP")
+    }
+}
+
+impl Home {
+    /// Decides on the server that gave this `reply`, which must be `node` if that is given. The
+    /// error is a text for people.
+    pub(crate) fn admit(&self, reply: &Value, node: Option<u64>) -> Result<Admission, String> {
+        let mut home = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (known, found) = match (&mut *home, Identity::from_reply(reply)) {
+            (Some(known), Some(found)) => (known, found),
+            (Some(_), None) => return Err("it is not a Warlock node".to_owned()),
+            (None, Some(found)) if !found.has_cluster() => return Ok(Admission::Provisional),
+            (None, Some(found)) => return Ok(Admission::Member(home.insert(found).node)),
+            (None, None) => return Ok(Admission::Anonymous),
+        };
+        if !known.shares_cluster(&found) {
+            return Err(match found.has_cluster() {
+                true => "it belongs to another cluster than the node that answered first",
+                false => "it has not joined the cluster yet",
+            }
+            .to_owned());
+        }
+        if let Some(node) = node.filter(|node| *node != found.node) {
+            return Err(format!("it is n{}, and not n{node}", found.node));
+        }
+        // The members are replaced over time.
+        if found.has_cluster() {
+            known.members = found.members;
+        }
+        known.cluster = known.cluster.take().or(found.cluster);
+        Ok(Admission::Member(found.node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::Admission::{Member, Provisional};
+    use super::*;
+
+    fn reply(node: u64, cluster: Option<&str>, members: &str) -> Value {
+        let members: Vec<Json> =
+            members.chars().map(|it| json!({ "peer": "same:7379", "incarnation": it })).collect();
+        let json = json!({ "node": node, "cluster_id": cluster, "members": members });
+        Value::Bulk(json.to_string().into_bytes())
+    }
+
+    #[test]
+    fn the_id_decides_whatever_the_members_are() {
+        let home = Home::default();
+        assert_eq!(home.admit(&reply(1, Some("x"), "abc"), None), Ok(Member(1)));
+        assert!(home.admit(&reply(1, Some("y"), "abc"), None).unwrap_err().contains("another"));
+        assert_eq!(home.admit(&reply(4, Some("x"), "def"), None), Ok(Member(4)));
+        assert!(home.admit(&Value::Error("ERR unknown command".to_owned()), None).is_err());
+    }
+
+    #[test]
+    fn nodes_without_an_id_are_known_by_their_members_through_an_upgrade() {
+        let home = Home::default();
+        assert_eq!(home.admit(&reply(1, None, "abc"), None), Ok(Member(1)));
+        assert!(home.admit(&reply(1, None, "uvw"), None).is_err());
+        assert!(home.admit(&reply(1, Some("y"), "uvw"), None).is_err());
+        assert_eq!(home.admit(&reply(3, Some("x"), "cde"), None), Ok(Member(3)));
+        assert_eq!(home.admit(&reply(5, None, "efg"), None), Ok(Member(5)));
+        assert!(home.admit(&reply(5, Some("y"), "efg"), None).is_err(), "the id is remembered");
+    }
+
+    #[test]
+    fn a_node_without_a_cluster_serves_only_a_client_without_one() {
+        let home = Home::default();
+        assert_eq!(home.admit(&reply(1, None, ""), None), Ok(Provisional));
+        assert_eq!(home.admit(&reply(1, Some("x"), "a"), None), Ok(Member(1)));
+        assert!(home.admit(&reply(2, None, ""), None).is_err());
+    }
+
+    #[test]
+    fn another_node_of_the_cluster_is_not_the_one_meant() {
+        let (home, second) = (Home::default(), reply(2, Some("x"), "ab"));
+        assert_eq!(home.admit(&second, None), Ok(Member(2)));
+        assert_eq!(home.admit(&second, Some(2)), Ok(Member(2)));
+        assert_eq!(home.admit(&second, Some(1)), Err("it is n2, and not n1".to_owned()));
+    }
+}
