@@ -33,5 +33,6 @@ pub use identity::{Identity, IdentityError, Notes, PeerBoots};
 pub use layout::IDENTITY_FILE;
 pub use log::{FoundLog, LogReader, Note, Recovered, Tail, Wal, WalOptions, WalStats};
 pub use snapshot::{
-    NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotWriter, Snapshots,
+    NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotSource, SnapshotWriter,
+    Snapshots, open_backup,
 };

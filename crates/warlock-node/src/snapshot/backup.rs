@@ -3,7 +3,7 @@
 use warlock_paxos::FeatureVersion;
 use warlock_store::limits::SHARDS;
 use warlock_store::{Audit, Contents, RestoreError};
-use warlock_wal::{DiskFile, SnapshotError, SnapshotMeta, SnapshotReader};
+use warlock_wal::{SnapshotError, SnapshotMeta, SnapshotReader, SnapshotSource};
 
 use crate::util::date::Date;
 
@@ -20,7 +20,7 @@ pub struct Backup {
 
 impl Backup {
     /// Reads all of it: each checksum, and each record by the code that restores it.
-    pub fn read<F: DiskFile>(file: F) -> Result<Self, BackupError> {
+    pub fn read<F: SnapshotSource>(file: F) -> Result<Self, BackupError> {
         let mut reader = SnapshotReader::open(file, NAME)?;
         let meta = reader.meta().clone();
         let known = FeatureVersion::new(warlock_store::FEATURE_VERSION);

@@ -121,7 +121,8 @@ pub(super) enum Action {
 
 #[derive(Debug, Args)]
 pub(super) struct RestoreArguments {
-    /// A file that `warlock-admin backup` wrote
+    /// A file that `warlock-admin backup` wrote, or - for standard input. A pipe is copied into
+    /// TMPDIR first
     pub(super) file: PathBuf,
 
     /// Read the settings of the node from this TOML file

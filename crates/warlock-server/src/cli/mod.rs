@@ -7,6 +7,7 @@ pub(crate) mod manual;
 mod node;
 mod offline;
 
+use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::Path;
@@ -52,6 +53,11 @@ fn run() -> Result<(), Failure> {
     }
     let matches = match command().try_get_matches() {
         Ok(matches) => matches,
+        Err(error) if !error.use_stderr() && names_host(std::env::args_os().skip(1)) => {
+            return Err(Failure::usage(
+                "-h takes no value: set the address with --client.listen HOST:PORT, or see --help",
+            ));
+        }
         Err(error) => return show_usage(&arguments::with_counterpart(error)),
     };
     let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -70,6 +76,12 @@ fn run() -> Result<(), Failure> {
         Some(Action::Man { directory }) => manual::write_pages(command(), "8", &directory)
             .map_err(|error| format!("cannot write into {}: {error}", directory.display()).into()),
     }
+}
+
+/// Whether something follows `-h`, which is then not meant as a request for help.
+fn names_host(words: impl Iterator<Item = OsString>) -> bool {
+    let rest: Vec<_> = words.skip_while(|it| !it.as_encoded_bytes().starts_with(b"-h")).collect();
+    !rest.is_empty() && rest != ["-h"]
 }
 
 /// Prints clap's error, the help or the version.

@@ -16,6 +16,13 @@ fn command_line_holds_together() {
 }
 
 #[test]
+fn only_a_final_h_asks_for_help() {
+    let names_host = |line: &str| names_host(line.split(' ').map(OsString::from));
+    assert!(["-h 0.0.0.0", "-host", "restore -h a file"].into_iter().all(names_host));
+    assert!(!["-h", "restore -h", "--help dev"].into_iter().any(names_host));
+}
+
+#[test]
 fn flags_of_redis_lead_to_their_counterparts() {
     for flag in ["--port", "--client.port"] {
         let error = command().try_get_matches_from(["warlockd", flag, "1"]).unwrap_err();

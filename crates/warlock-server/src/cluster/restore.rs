@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use warlock_node::{Backup, BootstrapReply, Date, lineage_after};
 use warlock_paxos::Incarnation;
 use warlock_store::RestoreError;
-use warlock_wal::{Claim, FsFile, Lineage, Rivals, SnapshotReader};
+use warlock_wal::{Claim, FsFile, Lineage, Rivals, SnapshotReader, open_backup};
 
 use super::directory::{self, DirectoryError};
 use super::offline::{self, InDirectory, OfflineError};
@@ -102,11 +102,12 @@ fn verify(
     file: &Path,
     has_redis: bool,
 ) -> Result<(Backup, SnapshotReader<FsFile>), Box<dyn Error>> {
-    let backup = Backup::read(FsFile::open(file)?)?;
+    let file = open_backup(file, tempfile::tempfile)?;
+    let backup = Backup::read(FsFile::from(file.try_clone()?))?;
     if has_redis != backup.contents.keys.is_none() {
         return Err(RestoreError::OtherKind.into());
     }
-    Ok((backup, SnapshotReader::open(FsFile::open(file)?, "the backup")?))
+    Ok((backup, SnapshotReader::open(FsFile::from(file), "the backup")?))
 }
 
 /// Refuses while a node runs that the settings or the backup name, or that dials this address. A

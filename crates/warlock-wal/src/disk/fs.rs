@@ -283,16 +283,16 @@ impl DiskFile for FsFile {
     }
 }
 
+impl From<File> for FsFile {
+    fn from(file: File) -> Self {
+        Self { file, part: None, bytes_read: Arc::default(), freeing: Arc::default(), syncs: true }
+    }
+}
+
 impl FsFile {
     /// Opens a file to be read that belongs to no data directory.
     pub fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self {
-            file: File::open(path)?,
-            part: None,
-            bytes_read: Arc::default(),
-            freeing: Arc::default(),
-            syncs: true,
-        })
+        File::open(path).map(Self::from)
     }
 
     /// Runs `step`. On a full disk it retries with the space of removed files, then the reserve,

@@ -18,7 +18,7 @@ pub(super) const CHUNK_HEAD_LENGTH: usize = 4 + 4;
 /// Length of the footer in bytes.
 pub(super) const FOOTER_LENGTH: usize = 8 + 8 + 8 + 4 + 4;
 
-const MAGIC: &[u8; 8] = b"WLKsnaps";
+pub(super) const MAGIC: &[u8; 8] = b"WLKsnaps";
 const FOOTER_MAGIC: &[u8; 8] = b"WLKsnend";
 
 /// Checks that a file holds the chunks that were written, in their order.

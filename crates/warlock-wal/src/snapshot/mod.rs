@@ -1,6 +1,7 @@
 //! Snapshots of the state machine: complete or absent. See `docs/internals/format-snapshot.md`.
 
 mod format;
+mod input;
 mod read;
 mod verify;
 mod write;
@@ -17,7 +18,8 @@ use crate::identity::lineage::Lineage;
 use crate::layout::{DAMAGED_SUFFIX, snapshot_name, snapshot_slot};
 use crate::limits::SNAPSHOTS_KEPT;
 
-pub use read::SnapshotReader;
+pub use input::open_backup;
+pub use read::{SnapshotReader, SnapshotSource};
 pub use write::{SnapshotReceiver, SnapshotWriter};
 
 /// The metadata of a snapshot.

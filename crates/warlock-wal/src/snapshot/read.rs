@@ -1,5 +1,7 @@
 //! Reading a snapshot: verified chunks for a restore, raw bytes for a peer.
 
+use std::io;
+
 use bytes::Bytes;
 
 use super::verify::{Flaw, Verifier};
@@ -21,16 +23,35 @@ pub struct SnapshotReader<F> {
     read: u64,
 }
 
-impl<F: DiskFile> SnapshotReader<F> {
+/// Where the bytes of a snapshot come from. Verifying asks for each byte once, in their order.
+pub trait SnapshotSource {
+    /// Length of the snapshot in bytes.
+    fn size(&self) -> io::Result<u64>;
+
+    /// Reads from `offset` on until `buffer` is full or the snapshot ends; returns how many bytes.
+    fn fill(&mut self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
+}
+
+impl<F: DiskFile> SnapshotSource for F {
+    fn size(&self) -> io::Result<u64> {
+        self.length()
+    }
+
+    fn fill(&mut self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.read_at(buffer, offset)
+    }
+}
+
+impl<F: SnapshotSource> SnapshotReader<F> {
     /// Reads and checks the header of a snapshot, which may be in any place; `name` is for errors.
-    pub fn open(file: F, name: &str) -> Result<Self, SnapshotError> {
-        let length = file.length().doing("look at", name)?;
+    pub fn open(mut file: F, name: &str) -> Result<Self, SnapshotError> {
+        let length = file.size().doing("look at", name)?;
         let (mut verifier, mut read) = (Verifier::new(length), 0);
         let meta = loop {
             if let Some(meta) = verifier.meta() {
                 break meta.clone();
             }
-            go_on(&file, name, &mut verifier, &mut read)?;
+            go_on(&mut file, name, &mut verifier, &mut read)?;
         };
         Ok(Self { file, name: name.to_owned(), length, meta, verifier, read })
     }
@@ -62,7 +83,7 @@ impl<F: DiskFile> SnapshotReader<F> {
     /// The next chunk, verified; `None` after the last one, once the whole file is verified.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, SnapshotError> {
         while !self.verifier.is_finished() {
-            let chunk = go_on(&self.file, &self.name, &mut self.verifier, &mut self.read)?;
+            let chunk = go_on(&mut self.file, &self.name, &mut self.verifier, &mut self.read)?;
             if chunk.is_some() {
                 return Ok(chunk);
             }
@@ -78,19 +99,19 @@ impl<F: DiskFile> SnapshotReader<F> {
         if offset <= self.read {
             while self.read < end && self.next_chunk()?.is_some() {}
         }
-        Ok(self.file.read_at(buffer, offset).doing("read", &self.name)?)
+        Ok(self.file.fill(buffer, offset).doing("read", &self.name)?)
     }
 }
 
 /// Reads what `verifier` needs next, which was given the bytes before `read`; gives back a chunk.
-fn go_on<F: DiskFile>(
-    file: &F,
+fn go_on<F: SnapshotSource>(
+    file: &mut F,
     name: &str,
     verifier: &mut Verifier,
     read: &mut u64,
 ) -> Result<Option<Bytes>, SnapshotError> {
     let mut bytes = vec![0; verifier.needs()];
-    let filled = file.read_at(&mut bytes, *read).doing("read", name)?;
+    let filled = file.fill(&mut bytes, *read).doing("read", name)?;
     if filled < bytes.len() {
         return Err(Flaw::Damaged(verifier.verified()).of(name));
     }
