@@ -13,3 +13,4 @@ mod libraries;
 mod locking;
 mod moving;
 mod protocol;
+mod supervision;

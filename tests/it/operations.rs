@@ -14,4 +14,5 @@ mod service;
 mod settings;
 mod stop;
 mod system_calls;
+mod tools;
 pub(crate) mod upgrade;

@@ -115,6 +115,9 @@ catalogue! {
         CannotConnect = "cannot-connect" => "Check that warlockd runs and listens for clients \
             there, or name another node with --addr or WARLOCK_ADDR. `warlock-admin status` on any \
             node shows which are up.",
+        /// `lock` reaches a node, but that node reaches no majority. The program was not started.
+        NoMajority = "no-majority" => "Run `warlock-admin status` to see which nodes are down, \
+            and start them.",
         /// The server at the address is not Warlock. The default address is also that of Redis.
         NotWarlock = "not-warlock" => "Name a node of the cluster with --addr.",
         /// The node's reply does not have the expected form.
@@ -136,8 +139,12 @@ catalogue! {
         FileExists = "file-exists" => "Name another file, or pass --overwrite.",
         /// A file cannot be created or written.
         FileNotWritable = "file-not-writable" => "Use a writable directory with free space.",
+        /// The node that provided the backup stopped responding, and no other could take over.
+        BackupSourceLost = "backup-source-lost" => "Discard what was written, check the nodes \
+            with `warlock-admin status`, and start the backup again.",
         /// The file cannot be read, or is not a backup.
-        NotABackup = "not-a-backup" => "Name a file that `warlock-admin backup` wrote.",
+        NotABackup = "not-a-backup" => "Name a file that `warlock-admin backup` wrote. If it is \
+            compressed or encrypted, pipe the original into `warlock-admin verify -`.",
         /// The backup failed verification.
         BackupDamaged = "backup-damaged" => "Use another backup.",
         /// A newer version of Warlock wrote the backup.

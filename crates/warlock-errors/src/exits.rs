@@ -22,8 +22,8 @@ catalogue! {
         Refused = 1 => "Follow the advice after the message.",
         /// The command line is invalid.
         Usage = 2 => "See `warlock-admin --help`.",
-        /// No node can be reached. Nothing was changed.
-        CannotConnect = 3 => "Check `--addr`, and that the node runs.",
+        /// No node can be reached, or none with a majority for a lock. Nothing was changed.
+        CannotConnect = 3 => "Check `--addr`, and that the nodes run.",
         /// The command timed out, or its outcome is unknown. An import may be incomplete.
         Unknown = 4 => "Check whether it took effect before you repeat it.",
         /// `check`: A voter or a link has a problem, but the node can be stopped.

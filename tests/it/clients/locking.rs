@@ -294,5 +294,6 @@ fn an_outage_is_taken_neither_for_a_busy_lock_nor_for_a_dead_node() {
 
     let late = operate(cluster.node(1), &["lock", "job", "--wait", "0", "--", "true"]);
     let complaint = String::from_utf8_lossy(&late.stderr);
-    assert!(complaint.contains("no majority") || complaint.contains("no master"), "{complaint}");
+    assert!(complaint.contains("[no-majority]") && !complaint.contains("connect"), "{complaint}");
+    assert_eq!(late.status.code(), Some(3));
 }

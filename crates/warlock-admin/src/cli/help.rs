@@ -6,6 +6,7 @@ pub(super) const MAIN: &str = "\
 Examples:
   warlock-admin status                          show the cluster, asking the local node
   warlock-admin --addr 10.0.0.2:6379 status     ask another node
+  warlock-admin -h 10.0.0.2 -p 6379 status      the same, with the flags of redis-cli
   warlock-admin wait-ready --timeout 1m         wait in a script before the first request
   warlock-admin --json status | jq .master      print the master, or null if there is none
   warlock-admin remove n3 --dry-run             preview a membership change
@@ -29,6 +30,7 @@ pub(super) const BACKUP: &str = "\
 Examples:
   warlock-admin backup /backups/$(date +%F).backup
   warlock-admin --json backup all.backup --overwrite | jq .applied
+  warlock-admin backup - | gzip >all.gz         use set -o pipefail in a script
   warlock-admin verify all.backup               check the file and show its contents
   warlockd restore all.backup --config w.toml   start a new cluster from it";
 

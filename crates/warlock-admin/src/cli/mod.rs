@@ -1,6 +1,7 @@
 //! The command line. The doc comments of the arguments are their `--help`.
 
 mod help;
+mod host;
 #[path = "../../../warlock-server/src/cli/manual.rs"]
 pub(crate) mod manual;
 pub(crate) mod values;
@@ -9,21 +10,33 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Arg, ArgAction, Args, Parser, Subcommand};
 use clap_complete::Shell;
 
 use self::help::with_exits;
+pub(crate) use self::host::Request;
 
 /// Inspect and operate a Warlock cluster.
 #[derive(Debug, Parser)]
 #[command(name = "warlock-admin", version = env!("VERSION_AND_COMMIT"))]
 #[command(after_help = with_exits(help::MAIN, "warlock-admin", "0    Success. For statuses \
     above 4, see the help of check, import and lock."))]
+#[command(disable_help_flag = true)]
+#[command(arg = Arg::new("help").long("help").global(true).action(ArgAction::Help)
+    .display_order(100).help("Print help. -h alone prints a summary"))]
 pub(crate) struct Arguments {
     /// Client address of a node. Of a comma-separated list, the first that responds is used.
     #[arg(long, global = true, env = "WARLOCK_ADDR", default_value = "127.0.0.1:6379")]
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', value_parser = values::address)]
     pub(crate) addr: Vec<String>,
+
+    /// Host of a node, as for redis-cli, in place of --addr. The default is 127.0.0.1.
+    #[arg(short, long, global = true, value_parser = values::host)]
+    host: Option<String>,
+
+    /// Client port of that node. The default is 6379.
+    #[arg(short, long, global = true, value_parser = clap::value_parser!(u16).range(1..))]
+    port: Option<u16>,
 
     /// Print exactly one JSON object.
     #[arg(long, global = true)]
@@ -144,10 +157,13 @@ pub(crate) enum Action {
     /// the command started. A follower provides it if possible. The file is verified before it gets
     /// its name. It contains nothing that would let a node join the cluster.
     ///
+    /// Pipes and devices are written through, and a symbolic link keeps pointing to the file. A
+    /// node that makes no progress for 10 seconds is given up.
+    ///
     /// Without a master, the backup has the data of the node at --addr, and the exit status is 7.
     #[command(after_help = help::BACKUP)]
     Backup {
-        /// The file to write.
+        /// The file to write, or - for standard output. The summary then goes to standard error.
         file: PathBuf,
         /// Replace the file if it exists.
         #[arg(long)]
@@ -155,7 +171,7 @@ pub(crate) enum Action {
     },
     /// Check a backup and show its contents, without contacting a node.
     Verify {
-        /// A file that `backup` wrote.
+        /// A file that `backup` wrote, or - for standard input. A pipe is copied into TMPDIR first.
         file: PathBuf,
     },
     /// Import an RDB file, or the data of a running Redis or Valkey.
@@ -205,10 +221,11 @@ pub(crate) enum UpgradeAction {
 pub(crate) enum LockAction {
     /// Run a program while holding a lock.
     ///
-    /// The program runs in its own process group, to which warlock-admin forwards signals. If the
-    /// lock cannot be renewed, the group gets SIGTERM, and SIGKILL a fifth of the TTL later, before
-    /// another client can get the lock. It gets SIGKILL at once if the lock is force-released, if
-    /// warlock-admin is killed, and when the program exits.
+    /// Signals are forwarded to the program and its descendants. The lock is released when the last
+    /// of them has ended: those that outlast the program get SIGTERM, and later SIGKILL. If the
+    /// lock cannot be renewed, all get SIGTERM, and SIGKILL a fifth of the TTL later, before
+    /// another client can get the lock. They get SIGKILL at once if the lock is force-released, or
+    /// if warlock-admin is killed.
     #[command(after_help = with_exits(help::LOCK, "lock", "The program's status, or 128 plus the \
         signal that ended it. Otherwise:"))]
     Lock(LockRequest),
@@ -231,7 +248,7 @@ pub(crate) enum LockAction {
         #[arg(long, value_name = "TEXT")]
         reason: String,
     },
-    /// Kill this process group when the input ends or the last deadline in it passes.
+    /// Run a program for `lock`, and kill it when the input ends or its last deadline passes.
     #[command(hide = true)]
     LockWatch,
 }

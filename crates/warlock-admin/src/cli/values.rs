@@ -1,10 +1,23 @@
 //! Parsers for the values of arguments.
 
+use std::net::Ipv6Addr;
 use std::time::Duration;
 
 /// Checks a client address.
 pub(super) fn address(text: &str) -> Result<String, String> {
     host_and_port(text, "127.0.0.1:6379")
+}
+
+/// Checks a host without a port, and puts an IPv6 address in brackets.
+pub(super) fn host(text: &str) -> Result<String, String> {
+    let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(text);
+    if bare.split('%').next().is_some_and(|it| it.parse::<Ipv6Addr>().is_ok()) {
+        return Ok(format!("[{bare}]"));
+    }
+    if text.is_empty() || text.contains([':', ',', ' ']) {
+        return Err("name one host, and its port with -p; or use --addr HOST:PORT".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 /// Checks a peer address.

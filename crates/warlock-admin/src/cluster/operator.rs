@@ -29,11 +29,18 @@ pub(crate) struct Operator {
 }
 
 impl Operator {
-    /// Talks to the nodes of `options`, and to those that they name, for at most `timeout`.
-    pub(crate) fn new(mut options: Options, output: Output, timeout: Duration) -> Self {
-        options.call_timeout = timeout.min(REQUEST_MAX);
+    /// Talks to the nodes of `client`, and to those that they name, for at most its call timeout.
+    pub(crate) fn new(client: &Client, output: Output) -> Self {
+        let timeout = client.options().call_timeout;
+        let options =
+            Options { call_timeout: timeout.min(REQUEST_MAX), ..client.options().clone() };
         let deadline = Instant::now() + timeout;
-        Self { client: Client::new(options.clone()), options, output, deadline }
+        Self { client: client.with_options(options.clone()), options, output, deadline }
+    }
+
+    /// Talks only to the node that answers now, although `--addr` may list others.
+    pub(crate) async fn of_one_node(self) -> Result<Self, Failure> {
+        Ok(Self { client: self.client.current_node().await?, ..self })
     }
 
     /// Sends `command` to the master, until the reply is final. Later requests go there too.
@@ -65,13 +72,20 @@ impl Operator {
     /// Sends `command` to the current node, until the reply is final.
     pub(crate) async fn ask(&self, command: &Command) -> Result<Value, Failure> {
         loop {
-            let result = self.client.call(command).await;
-            match &result {
-                Err(Error::Server(reply)) if let ("TRYAGAIN", reason, _) = split_reply(reply) => {
-                    self.pause(reason).await?;
-                }
-                _ => return result.map_err(failure),
+            if let Some(reply) = self.ask_once(command).await? {
+                return Ok(reply);
             }
+        }
+    }
+
+    /// Sends `command` to the current node. Returns `None`, after a pause, for `TRYAGAIN`.
+    pub(crate) async fn ask_once(&self, command: &Command) -> Result<Option<Value>, Failure> {
+        let result = self.client.call(command).await;
+        match &result {
+            Err(Error::Server(reply)) if let ("TRYAGAIN", reason, _) = split_reply(reply) => {
+                self.pause(reason).await.map(|()| None)
+            }
+            _ => result.map(Some).map_err(failure),
         }
     }
 
@@ -103,7 +117,7 @@ impl Operator {
     async fn learn_addresses(&mut self) {
         let Ok(status) = self.status().await else { return };
         let known = &mut self.options.addresses;
-        for address in status.nodes.into_iter().filter_map(|node| node.addr) {
+        for address in status.members().iter().filter_map(|node| node.addr.clone()) {
             if !known.contains(&address) {
                 known.push(address);
             }
@@ -122,11 +136,11 @@ impl Operator {
         known.retain(|other| other != address);
         known.insert(0, address.to_owned());
         // Reconnect even if it was tried first: it may be back.
-        self.client = Client::new(self.options.clone());
+        self.client = self.client.with_options(self.options.clone());
         match was_first {
             true => format!(
                 "the master is at {address} (client.advertise), which cannot be reached from \
-                 here: name it with --addr, or run this elsewhere"
+                 here, or leads to another node: name it with --addr, or run this elsewhere"
             ),
             false => searching,
         }

@@ -98,10 +98,16 @@ impl Status {
         self.nodes.iter().find(|node| node.id == id)
     }
 
+    /// The nodes whose addresses may be followed. None if the node belongs to no cluster: there is
+    /// then nothing with which to compare whoever answers.
+    pub(crate) fn members(&self) -> &[Node] {
+        if self.view == 0 { &[] } else { &self.nodes }
+    }
+
     /// The client addresses of the healthy followers, the most advanced first.
     pub(crate) fn followers(&self) -> Vec<String> {
         let follows = |node: &&Node| node.is_healthy() && Some(node.id) != self.master;
-        let mut followers: Vec<&Node> = self.nodes.iter().filter(follows).collect();
+        let mut followers: Vec<&Node> = self.members().iter().filter(follows).collect();
         followers.sort_by_key(|node| std::cmp::Reverse(node.applied));
         followers.into_iter().filter_map(|node| node.addr.clone()).collect()
     }

@@ -28,7 +28,7 @@ pub(crate) async fn survey(
     let began = Instant::now();
     loop {
         let (membership, status) = report(client).await?;
-        let others = ask_others(membership.node, &status, client.options()).await;
+        let others = ask_others(membership.node, &status, client).await;
         let survey = Survey::new(membership.node, status, others);
         if !survey.lacks_voter() || began.elapsed() > patience {
             return Ok((membership, survey));
@@ -45,9 +45,9 @@ pub(crate) async fn ready_node(client: &Client) -> Result<Client, Failure> {
         return Ok(client.clone());
     }
     for address in &options.addresses {
-        if describe(&single_try(address.clone(), options), "STATUS").await.is_ok_and(is_ready) {
+        if describe(&single_try(address.clone(), client), "STATUS").await.is_ok_and(is_ready) {
             let addresses = vec![address.clone()];
-            return Ok(Client::new(Options { addresses, ..options.clone() }));
+            return Ok(client.with_options(Options { addresses, ..options.clone() }));
         }
     }
     Ok(client.clone())
@@ -58,9 +58,9 @@ async fn report(client: &Client) -> Result<(Membership, Status), Failure> {
 }
 
 /// A client of one node, with a backoff so long that it tries to connect only once.
-fn single_try(address: String, options: &Options) -> Client {
-    let backoff = 2 * ANSWER_MAX;
-    Client::new(Options {
+fn single_try(address: String, client: &Client) -> Client {
+    let (options, backoff) = (client.options(), 2 * ANSWER_MAX);
+    client.with_options(Options {
         addresses: vec![address],
         call_timeout: ANSWER_MAX.min(options.call_timeout),
         backoff_min: backoff,
@@ -70,16 +70,16 @@ fn single_try(address: String, options: &Options) -> Client {
 }
 
 /// Asks all nodes but `asked` concurrently, and returns the replies by node.
-async fn ask_others(asked: u64, status: &Status, options: &Options) -> Vec<(u64, Status)> {
+async fn ask_others(asked: u64, status: &Status, client: &Client) -> Vec<(u64, Status)> {
     let mut answers = JoinSet::new();
-    for node in status.nodes.iter().filter(|node| node.id != asked) {
+    for node in status.members().iter().filter(|node| node.id != asked) {
         let Some(address) = node.addr.clone() else { continue };
-        let client = single_try(address, options);
-        let (id, cluster) = (node.id, status.cluster.clone());
+        let client = single_try(address, client);
+        let id = node.id;
         answers.spawn(async move {
             let (membership, answer) = timeout(ANSWER_MAX, report(&client)).await.ok()?.ok()?;
             // From here, an address such as 127.0.0.1 may lead to a different node.
-            (membership.node == id && answer.cluster == cluster).then_some((id, answer))
+            (membership.node == id).then_some((id, answer))
         });
     }
     answers.join_all().await.into_iter().flatten().collect()

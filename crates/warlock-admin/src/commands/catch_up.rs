@@ -34,29 +34,46 @@ pub(super) async fn join(
     }
 }
 
-/// Has the node discard its data, and waits until it has caught up again.
+/// Has the node discard its data, and waits until it has restarted and caught up again.
 pub(super) async fn reset(operator: &Operator, output: &Output) -> Result<(), Failure> {
     let node = operator.membership().await?.node;
-    let before = run_id(operator).await?;
-    operator.ask(&warlock("RESET")).await?;
-    loop {
-        let progress = if run_id(operator).await.is_ok_and(|now| now != before) {
-            let status = operator.status().await.ok();
-            let has_master = status.as_ref().is_some_and(|it| it.master.is_some());
-            match status.as_ref().and_then(|it| it.node(node)) {
-                Some(own) if own.is_caught_up() && has_master => break,
-                Some(own) => own.progress(),
-                None => "is starting".to_owned(),
-            }
-        } else {
-            "is restarting without its data".to_owned()
-        };
+    let (boot, applied) = loop {
+        // The node may restart for another reason while the reset has to wait.
+        let boot = run_id(operator).await?;
+        let applied = operator.status().await?.node(node).and_then(|own| own.applied);
+        if operator.ask_once(&warlock("RESET")).await?.is_some() {
+            break (boot, applied);
+        }
+    };
+    while let Some(progress) = refilling(operator, node, &boot, applied).await {
         operator.pause(&format!("n{node} {progress}")).await?;
     }
     output.progress_end();
     let object = json!({ "node": node, "reset": "done" });
     output.show(&object, &format!("n{node} has its data again\n"));
     Ok(())
+}
+
+/// What `node` is doing, unless it has left this `boot` and has all that it had `applied` then.
+async fn refilling(
+    operator: &Operator,
+    node: u64,
+    boot: &str,
+    applied: Option<u64>,
+) -> Option<String> {
+    if !run_id(operator).await.is_ok_and(|now| now != boot) {
+        return Some("is restarting without its data".to_owned());
+    }
+    let status = operator.status().await.ok();
+    let Some(own) = status.as_ref().and_then(|it| it.node(node)) else {
+        return Some("is starting".to_owned());
+    };
+    // The lag is zero until the node has heard from the master. READY is a read that waits for
+    // every acknowledged write.
+    let is_done = own.applied >= applied
+        && own.is_caught_up()
+        && operator.client().call(&warlock("READY")).await.is_ok();
+    (!is_done).then(|| own.progress())
 }
 
 /// The identifier of the node's current boot.

@@ -6,6 +6,7 @@ mod locks;
 mod membership;
 mod node;
 mod ready;
+mod signals;
 mod status;
 mod transfer;
 mod upgrade;
@@ -35,11 +36,12 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
     options.name = Some("warlock-admin".to_owned());
     options.call_timeout = arguments.timeout();
     options.connect_timeout = arguments.timeout().min(CONNECT_TIMEOUT_MAX);
-    let operator = Operator::new(options.clone(), *output, arguments.timeout());
-    let client = Client::new(options.clone());
+    // Every other client is made from this one, so that all belong to the same cluster.
+    let client = Client::new(options);
+    let operator = Operator::new(&client, *output);
     let action = &arguments.action;
     if matches!(action, Action::Leave(_) | Action::Remove { .. } | Action::Replace { .. }) {
-        upgrade::warn_of_removal(options.clone(), output).await;
+        upgrade::warn_of_removal(&client, output).await;
     }
     let change = |operator, consent: &Consent| Change::new(operator, *consent, output);
     match action {
@@ -49,9 +51,9 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         Action::WaitReady => ready::wait_ready(&client, output).await?,
         Action::Upgrade(action) => upgrade::run(*action, &client, operator, output).await?,
         Action::Join { member, observer } => {
-            catch_up::join(&operator, member, *observer, output).await?;
+            catch_up::join(&operator.of_one_node().await?, member, *observer, output).await?;
         }
-        Action::Reset => catch_up::reset(&operator, output).await?,
+        Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,
         Action::Leave(consent) => change(operator, consent).leave().await?,
         Action::Remove { node, consent } => {
             change(operator, consent).run(&["REMOVE", &node.to_string()]).await?;
@@ -69,7 +71,7 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
             transfer::transfer(operator, node.map(u64::from), output).await?;
         }
         Action::Backup { file, overwrite } => {
-            return backup::backup(options, file, *overwrite, output).await;
+            return backup::backup(&client, file, *overwrite, output).await;
         }
         Action::Verify { file } => backup::verify(file, output)?,
         Action::Import(request) => return import(arguments, request, output).await,

@@ -63,9 +63,10 @@ pub(super) async fn run(
 
 /// Warns before a member is removed during an upgrade: it may be the last one that keeps the old
 /// feature version in force.
-pub(super) async fn warn_of_removal(options: Options, output: &Output) {
+pub(super) async fn warn_of_removal(client: &Client, output: &Output) {
     // Briefly: if no node answers, the removal itself reports that.
-    let client = Client::new(Options { call_timeout: SETTLING_MAX, ..options });
+    let client =
+        client.with_options(Options { call_timeout: SETTLING_MAX, ..client.options().clone() });
     let Ok(status) = describe::<Status>(&client, "STATUS").await else { return };
     let is_old = status.feature_version.is_none();
     // The id of the node does not matter when there is only its report.

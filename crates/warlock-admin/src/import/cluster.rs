@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use serde_json::Value as Json;
+use warlock_client::Identity;
 use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
@@ -16,6 +17,7 @@ use crate::output::failure::Failure;
 /// A connection to one node, and the addresses of the others.
 pub(super) struct Cluster {
     name: Json,
+    identity: Identity,
     /// The client addresses of its members, from `WARLOCK STATUS`.
     members: Vec<String>,
     /// The first is the node in use.
@@ -48,14 +50,16 @@ impl Cluster {
         let mut reasons = Vec::new();
         for address in addresses {
             match connect(address, timeout) {
-                Ok((connection, status)) => {
+                Ok((connection, status, identity)) => {
                     let members = members(&status);
-                    let others = addresses.iter().chain(&members).filter(|it| *it != address);
+                    let learned = members.iter().filter(|_| identity.has_cluster());
+                    let others = addresses.iter().chain(learned).filter(|it| *it != address);
                     let others = others.cloned();
                     let addresses = [address.clone()].into_iter().chain(others).collect();
                     let name = status["cluster"].clone();
                     return Ok(Self {
                         name,
+                        identity,
                         members,
                         addresses,
                         connection: Some(connection),
@@ -106,13 +110,20 @@ impl Cluster {
         Ok(())
     }
 
+    fn reconnect(&mut self) -> Result<Connection, AttemptError> {
+        let (connection, _, identity) = connect(self.address(), self.timeout)?;
+        if !self.identity.has_cluster() {
+            self.identity = identity;
+        } else if !self.identity.shares_cluster(&identity) {
+            return Err(AttemptError::OtherCluster { address: self.address().to_owned() });
+        }
+        Ok(connection)
+    }
+
     fn exchange_once(&mut self, requests: &Requests) -> Result<Vec<Value>, AttemptError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => match connect(&self.addresses[0], self.timeout)? {
-                (connection, status) if status["cluster"] == self.name => connection,
-                _ => return Err(AttemptError::OtherCluster { address: self.address().to_owned() }),
-            },
+            None => self.reconnect()?,
         };
         let replies = connection.exchange(requests).map_err(|error| match is_timeout(&error) {
             true => AttemptError::Unresponsive,
@@ -140,7 +151,7 @@ impl Endpoint for Cluster {
 
 /// Connects, and checks that the server is a Warlock node: the source often has the default
 /// address.
-fn connect(address: &str, timeout: Duration) -> Result<(Connection, Json), AttemptError> {
+fn connect(address: &str, timeout: Duration) -> Result<(Connection, Json, Identity), AttemptError> {
     let mut connection = Connection::open(address, timeout.min(REPLY_TIMEOUT))?;
     let reply = connection.call(&[b"WARLOCK", b"STATUS"])?;
     let status = serde_json::from_slice(bytes(&reply)).map_err(|_| AttemptError::NotWarlock {
@@ -149,7 +160,11 @@ fn connect(address: &str, timeout: Duration) -> Result<(Connection, Json), Attem
     // Otherwise a node that emulates Redis Cluster would redirect the import to the master.
     let name: [&[u8]; 4] = [b"CLIENT", b"SETINFO", b"LIB-NAME", b"warlock-admin"];
     connection.call(&name)?;
-    Ok((connection, status))
+    let reply = connection.call(&[b"WARLOCK", b"MEMBERSHIP"])?;
+    let identity = Identity::from_reply(&reply).ok_or_else(|| AttemptError::NotWarlock {
+        reply: String::from_utf8_lossy(bytes(&reply)).into_owned(),
+    })?;
+    Ok((connection, status, identity))
 }
 
 fn members(status: &Json) -> Vec<String> {

@@ -1,6 +1,6 @@
 //! Why a command failed: a code for scripts, and a message with advice for people.
 
-use warlock_client::{Error, Loss};
+use warlock_client::{ConnectFailure, Error, Loss};
 use warlock_errors::{AdminExit, ErrorCode, split_reply};
 
 /// A failed command.
@@ -34,10 +34,10 @@ impl Failure {
     pub(super) const fn class(&self) -> (&'static str, AdminExit) {
         match self.code {
             ErrorCode::InvalidUsage => ("usage", AdminExit::Usage),
-            ErrorCode::CannotConnect | ErrorCode::NotWarlock => {
+            ErrorCode::CannotConnect | ErrorCode::NoMajority | ErrorCode::NotWarlock => {
                 ("cannot_connect", AdminExit::CannotConnect)
             }
-            ErrorCode::Unknown => ("unknown", AdminExit::Unknown),
+            ErrorCode::Unknown | ErrorCode::BackupSourceLost => ("unknown", AdminExit::Unknown),
             ErrorCode::TimedOut => ("timed_out", AdminExit::Unknown),
             ErrorCode::LockBusy => ("busy", AdminExit::LockBusy),
             ErrorCode::LockLost => ("lost", AdminExit::LockLost),
@@ -51,6 +51,9 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let with = |code| Self::new(code, error.to_string());
         match &error {
+            Error::Connect { failures } if failures.iter().any(ConnectFailure::lacks_majority) => {
+                with(ErrorCode::NoMajority)
+            }
             Error::Connect { .. } => with(ErrorCode::CannotConnect),
             Error::Refused(reply) => {
                 with(ErrorCode::of_reply(reply).unwrap_or(ErrorCode::ClusterDown))

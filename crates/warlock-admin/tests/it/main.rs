@@ -6,6 +6,7 @@ mod node;
 
 use std::process::{Command, Output};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::node::Node;
@@ -296,6 +297,65 @@ fn a_change_is_repeated_for_a_newer_view_whether_or_not_the_node_sends_codes() {
     }
 }
 
+/// A node that offers a backup of one part, and gives this reply when it is asked for the part.
+fn source(part: &str) -> Node {
+    node(&[
+        ("WARLOCK MEMBERSHIP", &bulk(r#"{"node":1,"view":1,"transitional":false,"members":[]}"#)),
+        ("WARLOCK STATUS", &bulk(r#"{"cluster":"test","view":1,"master":1,"nodes":[]}"#)),
+        ("WARLOCK READY", "+OK\r\n"),
+        ("WARLOCK BACKUP", &bulk(r#"{"node":1,"slot":5,"bytes":3,"part_bytes":3}"#)),
+        ("WARLOCK BACKUP 5 0", part),
+    ])
+}
+
+#[test]
+fn a_backup_moves_on_from_a_silent_node_and_passes_on_nothing_invalid() {
+    let (directory, silent, next) =
+        (tempfile::tempdir().unwrap(), source(""), source(&bulk("bad")));
+    let file = directory.path().join("backup");
+    let output =
+        run(&format!("--addr {},{} backup {}", silent.address, next.address, file.display()));
+    let text = stderr(&output);
+    assert!(text.contains("makes no progress") && text.contains("[backup-damaged]"), "{text}");
+    assert_eq!(directory.path().read_dir().unwrap().count(), 0);
+    assert!(stderr(&run(&format!("--addr {} backup -", next.address))).contains("damaged"));
+}
+
+#[test]
+fn an_interrupted_backup_leaves_no_file() {
+    let (directory, silent) = (tempfile::tempdir().unwrap(), source(""));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_warlock-admin"));
+    command.current_dir(&directory).args(["--addr", &silent.address, "backup", "all"]);
+    let mut backup = command.spawn().unwrap();
+    while silent.requests("WARLOCK BACKUP 5 0") == 0 {
+        assert_eq!(backup.try_wait().unwrap(), None);
+        std::thread::yield_now();
+    }
+    assert!(directory.path().join("all.partial").exists());
+    kill_process(Pid::from_child(&backup), Signal::TERM).unwrap();
+    assert_eq!(backup.wait().unwrap().code(), Some(143));
+    assert_eq!(directory.path().read_dir().unwrap().count(), 0);
+}
+
+#[test]
+fn a_reset_is_done_only_with_the_slots_that_the_node_had() {
+    let status = |applied| bulk(&STATUS.replace("120", applied));
+    let (before, empty) = (status("120"), status("3"));
+    let node = node(&[
+        ("WARLOCK MEMBERSHIP", &bulk(r#"{"node":1,"view":1,"transitional":false,"members":[]}"#)),
+        ("INFO server", &bulk("run_id:old")),
+        ("INFO server", &bulk("run_id:old")),
+        ("INFO server", &bulk("run_id:new")),
+        ("WARLOCK STATUS", &before),
+        ("WARLOCK STATUS", &empty),
+        ("WARLOCK STATUS", &before),
+        ("WARLOCK RESET", "+OK\r\n"),
+        ("WARLOCK READY", "+OK\r\n"),
+    ]);
+    assert_eq!(stdout(&run(&format!("--addr {} reset", node.address))), "n1 has its data again\n");
+    assert_eq!((node.requests("INFO server"), node.requests("WARLOCK STATUS")), (4, 3));
+}
+
 #[test]
 fn exec_prints_raw_bytes_into_a_pipe() {
     let node = node(&[("GET k", "$3\r\na\0b\r\n"), ("LRANGE l 0 -1", "*2\r\n:1\r\n_\r\n")]);
@@ -339,7 +399,9 @@ fn each_class_of_failure_has_its_exit_status() {
 
 #[test]
 fn wrong_command_lines_are_usage_errors() {
-    for arguments in ["frobnicate", "--addr nowhere status", "--timeout 1d status", "exec"] {
+    for arguments in
+        ["frobnicate", "--addr nowhere status", "--timeout 1d status", "exec", "-h check"]
+    {
         let output = run(arguments);
         assert_eq!(code(&output), 2, "{arguments}");
         assert!(!stderr(&output).is_empty());
@@ -359,9 +421,11 @@ fn the_address_can_come_from_the_environment() {
 
 #[test]
 fn help_teaches_by_example() {
-    for (arguments, example) in
-        [("--help", "warlock-admin wait-ready --timeout 1m"), ("exec --help", "exec MGET a b")]
-    {
+    for (arguments, example) in [
+        ("--help", "warlock-admin wait-ready --timeout 1m"),
+        ("backup -h", "backup - | gzip"),
+        ("exec --help", "exec MGET a b"),
+    ] {
         let text = stdout(&run(arguments));
         assert!(text.contains(example), "{text}");
     }

@@ -15,7 +15,8 @@ pub(crate) struct Node {
 
 impl Node {
     /// A node that answers each request, its words joined by blanks, with the reply beside it.
-    /// Of several entries for one request each is used once, and the last one for ever.
+    /// Of several entries for one request each is used once, and the last one for ever. An
+    /// empty reply is silence.
     pub(crate) fn start(answers: Vec<(String, String)>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -1,41 +1,36 @@
-//! `backup` and `verify`: copies a snapshot from one node of a running cluster, and checks the file
-//! before it gets its name.
+//! `backup` and `verify`: copies a snapshot from one node of a running cluster, and checks it.
 
 mod partial;
+mod source;
+mod target;
+mod writer;
 
+use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
-use warlock_client::{Client, Command, Error, Options, Value};
-use warlock_errors::{AdminExit, ErrorCode, split_reply};
+use rustix::process::Signal;
+use serde::Serialize;
+use serde_json::json;
+use tokio::time::timeout;
+use warlock_client::{Client, Error, Options};
+use warlock_errors::{AdminExit, ErrorCode};
 use warlock_node::{Backup, BackupError};
-use warlock_wal::FsFile;
+use warlock_wal::{FsFile, open_backup};
 
 use self::partial::PartialFile;
+use self::source::{Offer, Source};
+use self::target::{Target, unwritten};
+use self::writer::{WriteError, on_thread};
+use super::signals::{STOPPING, Signals, ended_by};
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::Status;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
-/// Parts that are requested at a time, to hide the round trip.
-const PARTS_IN_FLIGHT: usize = 4;
 /// How long a node may take to reply while the source is being chosen.
 const REQUEST_MAX: Duration = Duration::from_secs(2);
-/// Pause before a busy node is asked again.
-const PAUSE: Duration = Duration::from_millis(200);
-
-/// The reply to `WARLOCK BACKUP`: the snapshot to copy.
-#[derive(Debug, Deserialize)]
-struct Offer {
-    node: u64,
-    slot: u64,
-    bytes: u64,
-    /// Length of all parts but the last.
-    part_bytes: u64,
-}
 
 /// The contents of a backup. Its JSON form is a public interface.
 #[derive(Debug, Serialize)]
@@ -73,7 +68,7 @@ impl Facts {
         }
     }
 
-    fn print(&self, output: &Output) {
+    fn text(&self) -> String {
         let Self { file, cluster, applied, date, keys, digest, bytes, node, .. } = self;
         let keys = keys.map_or_else(|| "an unknown number of".to_owned(), |keys| keys.to_string());
         let mut text = format!(
@@ -82,137 +77,162 @@ impl Facts {
         );
         if self.confirmed == Some(false) {
             text.push_str(
-                "there is no master, so the file is marked as unconfirmed. Other nodes may have \
+                "there is no master, so the backup is unconfirmed. Other nodes may have \
                  more data: see warlock-admin status\n",
             );
         }
-        output.show(self, &text);
+        text
     }
+}
+
+/// One run of `backup`.
+struct Job<'a> {
+    name: &'a Path,
+    target: Target,
+    overwrite: bool,
+    output: &'a Output,
+    /// A stream has received bytes, so no other node can take over.
+    is_committed: bool,
 }
 
 /// Checks a backup, and shows its contents.
 pub(super) fn verify(file: &Path, output: &Output) -> Result<(), Failure> {
-    Facts::of(file, &read(file, file)?).print(output);
+    let opened = open_backup(file, tempfile::tempfile).map(FsFile::from);
+    let opened = opened.map_err(|error| BackupError::Unreadable(error.to_string()));
+    let backup = opened.and_then(Backup::read).map_err(|error| invalid(file, &error))?;
+    let facts = Facts::of(file, &backup);
+    output.show(&facts, &facts.text());
     Ok(())
 }
 
-/// Copies the state of the cluster of `options` into `file`.
+/// Copies the state of the cluster of `client` to `name`, within the client's call timeout.
 pub(super) async fn backup(
-    options: Options,
-    file: &Path,
+    client: &Client,
+    name: &Path,
     overwrite: bool,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
-    let deadline = Instant::now() + options.call_timeout;
-    let (client, confirmed) = find_source(&options).await?;
-    let mut name = file.as_os_str().to_owned();
-    if !confirmed {
-        // The name warns later users that the backup may be incomplete.
-        name.push(".unconfirmed");
-    }
-    let file = Path::new(&name);
-    let partial = PartialFile::create(file, overwrite)?;
-    let copier = Copier { client, output, deadline };
-    let offer = copier.begin().await?;
-    copier.copy(&offer, &partial).await?;
-    let backup = read(partial.sync()?, file)?;
-    partial.finish(overwrite)?;
+    // Their default action would leave the partial file behind.
+    let fatal = [&STOPPING[..], &[Signal::XFSZ]].concat();
+    let mut signals = Signals::catch(&fatal).expect("the system lets a process catch signals");
+    let work = async {
+        let path = name.to_owned();
+        let target = on_thread(move || Target::open(&path, overwrite)).await?;
+        Job { name, target, overwrite, output, is_committed: false }.run(client).await
+    };
+    let limit = client.options().call_timeout;
+    let result = tokio::select! {
+        biased;
+        result = timeout(limit, work) => result.unwrap_or_else(|_| {
+            let message = format!("the backup is not complete after {limit:?}");
+            let next = "Allow more time with --timeout.";
+            Err(Failure::new(ErrorCode::TimedOut, message).advise(next))
+        }),
+        signal = signals.next() => {
+            output.remark("interrupted: there is no backup", &json!({ "interrupted": true }));
+            Ok(ended_by(signal.as_raw()).into())
+        }
+    };
     output.progress_end();
-    Facts { confirmed: Some(confirmed), ..Facts::of(file, &backup) }.print(output);
-    Ok(if confirmed { 0 } else { AdminExit::NoMaster.code() }.into())
+    result
 }
 
-/// Chooses the node to copy from, and returns whether a master confirmed that it is up to date.
-/// Prefers a follower, to keep the load off the master. Without a master, it is the node that is
-/// known to have the most data.
-async fn find_source(options: &Options) -> Result<(Client, bool), Failure> {
-    let asked = Client::new(options.clone());
-    let reply = asked.call_within(&warlock("STATUS"), REQUEST_MAX).await?;
-    let status: Status = parse(&reply, "STATUS")?;
-    let client_of = |address| Client::new(Options { addresses: vec![address], ..options.clone() });
-    // The node that replied may be cut off from the other nodes of `--addr`.
-    let named = options.addresses.iter().cloned();
-    let mut unconfirmed = None;
-    for client in status.followers().into_iter().chain(named).map(client_of) {
-        // A read that waits until the node has every acknowledged write.
-        match client.call_within(&warlock("READY"), REQUEST_MAX).await {
-            Ok(_) => return Ok((client, true)),
-            Err(Error::Refused(_)) => unconfirmed = unconfirmed.or(Some(client)),
-            Err(_) => {}
-        }
-    }
-    Ok((unconfirmed.unwrap_or(asked), false))
-}
-
-/// Copies from one node.
-struct Copier<'a> {
-    client: Client,
-    output: &'a Output,
-    deadline: Instant,
-}
-
-impl Copier<'_> {
-    /// Has the node take a snapshot.
-    async fn begin(&self) -> Result<Offer, Failure> {
-        self.output.progress("waiting for a snapshot");
-        loop {
-            match &self.client.call_within(&warlock("BACKUP"), self.left()).await {
-                Ok(reply) => return parse(reply, "BACKUP"),
-                Err(Error::Server(reply)) if let ("TRYAGAIN", reason, _) = split_reply(reply) => {
-                    self.output.progress(reason);
-                    if self.left() <= PAUSE {
-                        let message = format!("the backup has not started: {reason}");
-                        let next = "Allow more time with --timeout.";
-                        return Err(Failure::new(ErrorCode::TimedOut, message).advise(next));
-                    }
-                    sleep(PAUSE).await;
-                }
-                Err(error) => return Err(error.clone().into()),
-            }
-        }
-    }
-
-    async fn copy(&self, offer: &Offer, partial: &PartialFile) -> Result<(), Failure> {
-        let step = usize::try_from(offer.part_bytes).ok().filter(|step| *step > 0);
-        let step = step.ok_or_else(|| Failure::unexpected("BACKUP"))?;
-        let mut offset = 0;
-        while offset < offer.bytes {
-            let offsets: Vec<u64> =
-                (offset..offer.bytes).step_by(step).take(PARTS_IN_FLIGHT).collect();
-            let command = |offset: &u64| {
-                warlock("BACKUP").arg(offer.slot.to_string()).arg(offset.to_string())
+impl Job<'_> {
+    /// Copies from a node that a master confirms to be up to date. Prefers followers, to keep the
+    /// load off the master. Without a master, copies from the node that was asked.
+    async fn run(mut self, asked: &Client) -> Result<ExitCode, Failure> {
+        let reply = asked.call_within(&warlock("STATUS"), REQUEST_MAX).await?;
+        let status: Status = parse(&reply, "STATUS")?;
+        let (options, mut addresses) = (asked.options(), status.followers());
+        // The node that replied may be cut off from the other nodes of `--addr`.
+        let named = options.addresses.iter().filter(|it| !addresses.contains(it)).cloned();
+        addresses.extend(Vec::from_iter(named));
+        let (mut unconfirmed, mut lost) = (None, None::<Failure>);
+        for address in addresses {
+            let client =
+                asked.with_options(Options { addresses: vec![address], ..options.clone() });
+            let Ok(Ok(client)) = timeout(REQUEST_MAX, client.current_node()).await else {
+                continue;
             };
-            let commands: Vec<Command> = offsets.iter().map(command).collect();
-            for reply in self.client.pipeline_within(&commands, self.left()).await {
-                let Value::Bulk(part) = reply? else {
-                    return Err(Failure::unexpected("BACKUP"));
-                };
-                if part.len() as u64 != offer.part_bytes.min(offer.bytes - offset) {
-                    return Err(Failure::unexpected("BACKUP"));
-                }
-                partial.write(&part)?;
-                offset += part.len() as u64;
+            // A read that waits until the node has every acknowledged write.
+            if let Err(error) = client.call_within(&warlock("READY"), REQUEST_MAX).await {
+                let is_refused = matches!(error, Error::Refused(_));
+                unconfirmed = unconfirmed.or(is_refused.then_some(client));
+                continue;
             }
-            let (done, all) = (offset >> 20, offer.bytes >> 20);
-            self.output.progress(&format!("n{}: {done} of {all} MiB", offer.node));
+            if let Some(Failure { message, .. }) = lost.take() {
+                let text = format!("warning: {message}; starting again from another node");
+                self.output.remark(&text, &json!({ "warning": message }));
+            }
+            match self.copy_from(client, true).await {
+                Err(it) if it.code == ErrorCode::BackupSourceLost && !self.is_committed => {
+                    lost = Some(it);
+                }
+                result => return result,
+            }
         }
-        Ok(())
+        match (lost, unconfirmed) {
+            (Some(failure), _) => Err(failure),
+            (None, Some(client)) => self.copy_from(client, false).await,
+            (None, None) => self.copy_from(asked.clone(), false).await,
+        }
     }
 
-    fn left(&self) -> Duration {
-        self.deadline.saturating_duration_since(Instant::now())
+    /// Writes the backup, and shows its contents.
+    async fn copy_from(&mut self, client: Client, confirmed: bool) -> Result<ExitCode, Failure> {
+        let source = Source { client, output: self.output };
+        let mut name = self.name.to_owned();
+        let backup = match &self.target {
+            Target::File => {
+                if !confirmed {
+                    // The name warns later users that the backup may be incomplete.
+                    name.as_mut_os_string().push(".unconfirmed");
+                }
+                let partial = PartialFile::create(&name, self.overwrite)?;
+                let file = partial.handle().map_err(|error| unwritten(&name, &error))?;
+                let backup = download(&source, &source.begin().await?, file, &name).await?;
+                partial.finish(self.overwrite)?;
+                backup
+            }
+            Target::Stream { file, .. } => {
+                let file = file.try_clone().map_err(|error| unwritten(&name, &error))?;
+                let offer = source.begin().await?;
+                self.is_committed = true;
+                download(&source, &offer, file, &name).await?
+            }
+        };
+        self.output.progress_end();
+        let facts = Facts { confirmed: Some(confirmed), ..Facts::of(&name, &backup) };
+        match self.target {
+            Target::Stream { is_stdout: true, .. } => {
+                self.output.remark(facts.text().trim_end(), &json!(facts));
+            }
+            Target::Stream { .. } | Target::File => self.output.show(&facts, &facts.text()),
+        }
+        Ok(if confirmed { 0 } else { AdminExit::NoMaster.code() }.into())
     }
 }
 
-/// Reads and verifies the backup at `path`, which messages call `name`.
-fn read(path: &Path, name: &Path) -> Result<Backup, Failure> {
-    let file = FsFile::open(path).map_err(|error| BackupError::Unreadable(error.to_string()));
-    file.and_then(Backup::read).map_err(|error| {
-        let code = match error {
-            BackupError::Newer(_) => ErrorCode::BackupTooNew,
-            BackupError::Foreign | BackupError::Unreadable(_) => ErrorCode::NotABackup,
-            BackupError::Damaged(_) | BackupError::Malformed(_) => ErrorCode::BackupDamaged,
-        };
-        Failure::new(code, format!("{}: {error}", name.display()))
+/// Copies an offer into `file`, which messages call `name`.
+async fn download(
+    source: &Source<'_>,
+    offer: &Offer,
+    file: File,
+    name: &Path,
+) -> Result<Backup, Failure> {
+    let (parts, written) = writer::start(file, offer.bytes);
+    source.copy(offer, parts).await?;
+    written.await.map_err(|error| match error {
+        WriteError::Output(error) => unwritten(name, &error),
+        WriteError::Invalid(error) => invalid(name, &error),
     })
+}
+
+fn invalid(name: &Path, error: &BackupError) -> Failure {
+    let code = match error {
+        BackupError::Newer(_) => ErrorCode::BackupTooNew,
+        BackupError::Foreign | BackupError::Unreadable(_) => ErrorCode::NotABackup,
+        BackupError::Damaged(_) | BackupError::Malformed(_) => ErrorCode::BackupDamaged,
+    };
+    Failure::new(code, format!("{}: {error}", name.display()))
 }

@@ -1,12 +1,11 @@
 //! A backup file that gets its name only when it is complete.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use warlock_errors::ErrorCode;
-
+use super::target::{directory_of, exists, follow_links, is_same, unwritten};
 use crate::output::failure::Failure;
 
 /// The file `TARGET.partial`. If a killed process leaves one behind, the next backup overwrites it.
@@ -17,7 +16,9 @@ pub(super) struct PartialFile {
 }
 
 impl PartialFile {
-    pub(super) fn create(target: &Path, overwrite: bool) -> Result<Self, Failure> {
+    /// If `name` is a symbolic link, the target is the file that it points to.
+    pub(super) fn create(name: &Path, overwrite: bool) -> Result<Self, Failure> {
+        let target = &follow_links(name).map_err(|error| unwritten(name, &error))?;
         let Some(name) = target.file_name().filter(|_| !target.is_dir()) else {
             let error = io::Error::other("it is a directory: name a file");
             return Err(unwritten(target, &error));
@@ -32,13 +33,9 @@ impl PartialFile {
         Ok(Self { file, path, target: target.to_owned() })
     }
 
-    pub(super) fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
-        (&self.file).write_all(bytes).map_err(|error| unwritten(&self.target, &error))
-    }
-
-    /// Makes the contents durable, and returns the temporary path.
-    pub(super) fn sync(&self) -> Result<&Path, Failure> {
-        self.file.sync_all().map(|()| &*self.path).map_err(|error| unwritten(&self.target, &error))
+    /// A handle through which to write and sync the contents.
+    pub(super) fn handle(&self) -> io::Result<File> {
+        self.file.try_clone()
     }
 
     /// Gives the file its name, durably.
@@ -56,10 +53,7 @@ impl PartialFile {
             Err(_) if !self.target.exists() => fs::rename(&self.path, &self.target),
             other => other,
         }
-        .and_then(|()| {
-            let directory = self.target.parent().filter(|path| !path.as_os_str().is_empty());
-            File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
-        })
+        .and_then(|()| File::open(directory_of(&self.target))?.sync_all())
         .map_err(|error| unwritten(&self.target, &error))
     }
 }
@@ -70,6 +64,9 @@ fn claim(path: &Path) -> io::Result<File> {
     // The backup contains client data, so only its owner may read it.
     options.create(true).truncate(false).write(true).mode(0o600);
     loop {
+        if fs::symlink_metadata(path).is_ok_and(|it| !it.is_file()) {
+            return Err(io::Error::other(format!("{} is in the way: remove it", path.display())));
+        }
         let file = options.open(path)?;
         match file.try_lock() {
             Err(TryLockError::WouldBlock) => {
@@ -88,8 +85,7 @@ fn claim(path: &Path) -> io::Result<File> {
 
 /// Whether `path` is the name of an open file.
 fn is_named(file: &File, path: &Path) -> bool {
-    let inode = |metadata: io::Result<fs::Metadata>| metadata.ok().map(|it| (it.dev(), it.ino()));
-    inode(fs::metadata(path)).is_some_and(|named| Some(named) == inode(file.metadata()))
+    is_same(fs::symlink_metadata(path), file.metadata())
 }
 
 impl Drop for PartialFile {
@@ -99,12 +95,4 @@ impl Drop for PartialFile {
             let _ = fs::remove_file(&self.path);
         }
     }
-}
-
-fn exists(file: &Path) -> Failure {
-    Failure::new(ErrorCode::FileExists, format!("{} already exists", file.display()))
-}
-
-fn unwritten(file: &Path, error: &io::Error) -> Failure {
-    Failure::new(ErrorCode::FileNotWritable, format!("cannot write {}: {error}", file.display()))
 }

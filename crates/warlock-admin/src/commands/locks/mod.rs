@@ -1,5 +1,8 @@
 //! `lock`, `locks`, `sessions` and `force-unlock`.
 
+mod channel;
+mod family;
+mod program;
 mod run;
 mod watchdog;
 

@@ -1,22 +1,21 @@
 //! `lock`: runs a program only while a lock is held.
 
-use std::future::{pending, poll_fn};
-use std::os::unix::process::ExitStatusExt;
-use std::process::{self, ExitCode, ExitStatus};
-use std::task::Poll;
+use std::future::pending;
+use std::io;
+use std::process::{self, ExitCode};
 use std::time::Duration;
-use std::{fs, io};
 
 use rustix::process::Signal;
 use serde_json::json;
-use tokio::process::{Child, Command};
-use tokio::signal::unix::{self, SignalKind};
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Error, Guard, Loss, Options, Session};
 use warlock_errors::ErrorCode;
 
-use super::watchdog::Watchdog;
+use super::channel::Report;
+use super::program::Program;
+use super::watchdog::FORWARDED;
 use crate::cli::LockRequest;
+use crate::commands::signals::{Signals, ended_by};
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -28,13 +27,6 @@ const WARNING_PARTS: u32 = 4;
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 /// How long to wait for the cluster before exiting.
 const FAILOVER_MAX: Duration = Duration::from_secs(2);
-
-/// The signals that are forwarded to the program.
-pub(super) const FORWARDED: [Signal; 6] =
-    [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
-
-/// Signals that are caught.
-pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
 
 /// How the wait for the lock has ended.
 enum Waited {
@@ -50,10 +42,10 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     let mut signals = Signals::catch(&FORWARDED).map_err(|error| not_started(&error))?;
-    let client = Client::new(Options { name: Some(name()), ..client.options().clone() });
+    let client = client.with_options(Options { name: Some(name()), ..client.options().clone() });
     let mut session = tokio::select! {
         session = client.session(request.ttl) => session?,
-        signal = signals.next() => return Ok(ended_by(signal.as_raw())),
+        signal = signals.next() => return Ok(ended_by(signal.as_raw()).into()),
     };
     output.progress(&format!("waiting for the lock {}", request.name));
     let waited = tokio::select! {
@@ -68,9 +60,9 @@ pub(super) async fn run(
             if output.json {
                 output.remark("", &json!({ "lock": request.name, "token": guard.token().0 }));
             }
-            supervise(request, guard, &mut signals).await
+            supervise(request, guard, &mut signals, output).await
         }
-        Ok(Waited::Interrupted(signal)) => Ok(ended_by(signal.as_raw())),
+        Ok(Waited::Interrupted(signal)) => Ok(ended_by(signal.as_raw()).into()),
         Err(failure) => Err(failure),
     };
     // If the request is lost, the session expires with its TTL.
@@ -121,39 +113,45 @@ async fn wait_limit(request: &LockRequest) {
     }
 }
 
-/// Runs the program. When this returns, all of its process group has been killed.
+/// Runs the program. When this returns, all of its descendants have ended, or the failure names
+/// those that have not.
 async fn supervise(
     request: &LockRequest,
     guard: &Guard,
     signals: &mut Signals,
+    output: &Output,
 ) -> Result<ExitCode, Failure> {
     let (warning, margin) = (request.ttl / WARNING_PARTS, request.ttl / KILL_PARTS);
-    let mut watchdog = Watchdog::start().await.map_err(|error| not_started(&error))?;
-    let group = watchdog.group();
-    let mut loss = None;
+    let mut program = Program::prepare().await.map_err(|error| not_started(&error))?;
+    let (mut loss, mut is_started) = (None, false);
     let outcome = async {
-        watchdog.allow(guard, margin).await?;
         if guard.remaining() <= warning {
             loss = Some(guard.ending(warning).await);
             return Ok(None);
         }
-        let mut program = start(request, guard, group.id())?;
+        program.start(request, guard, margin).await;
         loop {
             tokio::select! {
-                status = program.wait() => return status.map(Some),
-                signal = signals.next() => group.signal(signal),
-                reason = guard.ending(warning), if loss.is_none() => {
+                report = program.feed(guard, margin) => match report {
+                    Some(Report::Ready | Report::Started) => is_started = true,
+                    Some(Report::NotStarted(message)) => return Err(io::Error::other(message)),
+                    Some(Report::Survivors(ids)) => {
+                        let text = format!("holding the lock while {}", surviving(&ids));
+                        output.remark(&text, &json!({ "lock": request.name, "survivors": ids }));
+                    }
+                    Some(Report::Ended(status)) => return Ok(Some(status)),
+                    Some(Report::Expired) => return Ok(None),
+                    // Without its watchdog the program could outlive this process.
+                    None => return Ok(Some(ended_by(Signal::KILL.as_raw()))),
+                },
+                signal = signals.next(), if is_started => program.signal(signal),
+                reason = guard.ending(warning), if is_started && loss.is_none() => {
                     loss = Some(reason);
-                    group.signal(Signal::TERM);
+                    program.signal(Signal::TERM);
                 }
                 reason = guard.ending(margin) => {
                     loss = Some(reason);
                     return Ok(None);
-                }
-                // Without its watchdog the program could outlive this process.
-                () = watchdog.feed(guard, margin) => {
-                    group.signal(Signal::KILL);
-                    return program.wait().await.map(Some);
                 }
             }
         }
@@ -163,49 +161,18 @@ async fn supervise(
     if guard.remaining() <= margin {
         loss = Some(guard.ending(margin).await);
     }
-    watchdog.finish().await;
-    match (outcome.map_err(|error| not_started(&error))?, loss) {
-        (Some(status), None) => Ok(exit_code(status)),
-        (_, loss) => {
-            let message = format!("the program was stopped: {}", loss.unwrap_or(Loss::Unconfirmed));
-            Err(Failure::new(ErrorCode::LockLost, message))
-        }
-    }
+    let survivors = program.finish().await;
+    let reason = loss.unwrap_or(Loss::Unconfirmed);
+    let message = match (outcome.map_err(|error| not_started(&error))?, loss) {
+        _ if !survivors.is_empty() => format!("the lock has ended, but {}", surviving(&survivors)),
+        (Some(status), None) => return Ok(status.into()),
+        _ => format!("the program was stopped: {reason}"),
+    };
+    Err(Failure::new(ErrorCode::LockLost, message))
 }
 
-fn start(request: &LockRequest, guard: &Guard, group: i32) -> io::Result<Child> {
-    let (program, arguments) = request.command.split_first().expect("clap requires a command");
-    Command::new(program)
-        .args(arguments)
-        .env("WARLOCK_LOCK", &request.name)
-        .env("WARLOCK_TOKEN", guard.token().to_string())
-        .process_group(group)
-        // Also a program that has left the group, as `timeout` does.
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(|error| io::Error::other(format!("{}: {error}", program.display())))
-}
-
-impl Signals {
-    /// Leaves ignored signals alone, as under `nohup`, so that the program inherits that.
-    pub(super) fn catch(signals: &[Signal]) -> io::Result<Self> {
-        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-        let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
-        let heeded = signals.iter().filter(|signal| ignored & (1 << (signal.as_raw() - 1)) == 0);
-        let caught = heeded.map(|it| Ok((*it, unix::signal(SignalKind::from_raw(it.as_raw()))?)));
-        caught.collect::<io::Result<_>>().map(Self)
-    }
-
-    /// The next signal. Safe to cancel.
-    pub(super) async fn next(&mut self) -> Signal {
-        poll_fn(|context| {
-            let mut streams = self.0.iter_mut();
-            let come = streams.find_map(|it| it.1.poll_recv(context).is_ready().then_some(it.0));
-            come.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
-    }
+fn surviving(ids: &[i32]) -> String {
+    format!("the processes {ids:?} still run after SIGKILL: they belong to another user, or hang")
 }
 
 /// The client name, from which an operator can find the process and its machine.
@@ -214,18 +181,6 @@ fn name() -> String {
     let mut host = system.nodename().to_string_lossy().into_owned();
     host.retain(|character| character.is_ascii_graphic());
     format!("warlock-admin:{}@{host}", process::id())
-}
-
-fn exit_code(status: ExitStatus) -> ExitCode {
-    match status.signal() {
-        Some(signal) => ended_by(signal),
-        None => ExitCode::from(status.code().and_then(|it| it.try_into().ok()).unwrap_or(u8::MAX)),
-    }
-}
-
-/// The exit status that a shell reports for a signal.
-fn ended_by(signal: i32) -> ExitCode {
-    ExitCode::from(u8::try_from(128 + signal).unwrap_or(u8::MAX))
 }
 
 /// A wait outlasts an outage, so its end does not tell whether others had the lock.

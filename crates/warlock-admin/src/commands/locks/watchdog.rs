@@ -1,165 +1,190 @@
-//! The watchdog: a second process that kills the program when `warlock-admin lock` cannot.
+//! The watchdog: a second process that runs the program, and kills it when `warlock-admin lock`
+//! cannot.
 //!
-//! It leads the program's process group and starts before the program, so the program is always
-//! watched and the group id is never reused. It reads deadlines from a pipe. When the pipe closes
-//! because the writer has died, or a deadline passes because the writer is suspended, it kills the
-//! group, including itself.
+//! It leads the program's process group, and adopts the program's orphans, so it finds every
+//! descendant and knows when the last one has ended. It kills them all when its channel closes
+//! because the holder has died, or a deadline passes because the holder is suspended.
 
-use std::env;
 use std::ffi::CStr;
 use std::fs::File;
-use std::io::{self, IsTerminal, Write};
-use std::os::fd::AsFd;
-use std::path::PathBuf;
-use std::process::{ExitCode, Stdio};
-use std::time::Duration;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::process::{Command, ExitCode};
+use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, getpgid, getpgrp, getpid, getppid, kill_process_group};
+use rustix::io::Errno;
+use rustix::process::{Signal, WaitOptions, getpgid, getpid, getppid, kill_process_group, wait};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
-use rustix::time::{ClockId, clock_gettime};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::unix::pipe::Receiver;
-use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
-use warlock_client::Guard;
+use tokio::signal::unix::{self, SignalKind};
+use tokio::task::yield_now;
+use tokio::time::sleep;
 
-use super::run::{FORWARDED, Signals};
+use super::channel::{Channel, Order, Report, now};
+use super::family::{Process, adopt_orphans, descendants, kill_descendants, own_id};
+use crate::commands::signals::{STOPPING, Signals, ended_by, is_ignored};
 
-/// Differs from the parent's name, so that `killall` and `pkill` miss the watchdog.
-const NAME: &CStr = c"program-watch";
+/// Differs from the holder's name, so that `killall` and `pkill` miss the watchdog.
+pub(super) const NAME: &CStr = c"program-watch";
+
+/// The signals that are forwarded to the program.
+pub(super) const FORWARDED: [Signal; 6] =
+    [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
 
 /// Timers stand still while the machine is suspended, so the clock is read this often.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How long descendants may outlast a program that was asked to stop.
+const GRACE_AFTER_SIGNAL: Duration = Duration::from_secs(10);
+/// How long they may outlast one that has ended by itself.
+const GRACE_AFTER_EXIT: Duration = Duration::from_secs(2);
+/// How long killed processes may take to end before they are reported.
+pub(super) const DYING_MAX: Duration = Duration::from_secs(2);
+/// Pause before descendants are killed again.
+pub(super) const KILL_PAUSE: Duration = Duration::from_millis(5);
 
-/// How long the watchdog may take to return the terminal.
-const FINISH_MAX: Duration = Duration::from_millis(500);
-
-/// The clock that lock guards use.
-#[cfg(target_os = "linux")]
-const CLOCK: ClockId = ClockId::Boottime;
-#[cfg(not(target_os = "linux"))]
-const CLOCK: ClockId = ClockId::Monotonic;
-
-/// The lock holder's handle to the watchdog.
-pub(super) struct Watchdog {
-    process: Child,
-    group: Group,
-    /// Whether the group was given the terminal.
-    has_terminal: bool,
+/// The program and its descendants.
+struct Job {
+    program: i32,
+    /// The program's exit status, once it has ended.
+    status: Option<u8>,
+    /// When the last signal to stop came, and the processes that got it and do not ignore it.
+    asked: Option<(Instant, Vec<i32>)>,
 }
 
-/// The process group of the watchdog and the program.
-#[derive(Clone, Copy)]
-pub(super) struct Group(Pid);
-
-impl Watchdog {
-    /// Starts it, and waits until it catches the signals that are meant for the program.
-    pub(super) async fn start() -> io::Result<Self> {
-        let mut command = Command::new(own_program()?);
-        command
-            .arg0(NAME.to_string_lossy().as_ref())
-            .arg("lock-watch")
-            .env_remove("WARLOCK_ADDR")
-            .process_group(0);
-        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let id = process.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        let group = Group(id.expect("a process that was not awaited has an id"));
-        process.stdout.take().expect("its output is a pipe").read_u8().await?;
-        // Only the group in the foreground can read the terminal. In a pipeline others may need it.
-        let has_terminal = io::stdout().is_terminal()
-            && tcgetpgrp(io::stdin()) == Ok(getpgrp())
-            && tcsetpgrp(io::stdin(), group.0).is_ok();
-        Ok(Self { process, group, has_terminal })
-    }
-
-    /// Sets the deadline to `margin` before the guard's current expiry.
-    pub(super) async fn allow(&mut self, guard: &Guard, margin: Duration) -> io::Result<()> {
-        let deadline = now() + guard.remaining().saturating_sub(margin);
-        let pipe = self.process.stdin.as_mut().expect("its input is a pipe");
-        pipe.write_all(format!("{}\n", deadline.as_millis()).as_bytes()).await
-    }
-
-    /// Renews the deadline until the watchdog exits. Safe to cancel: a pipe takes a short line
-    /// whole or not at all.
-    pub(super) async fn feed(&mut self, guard: &Guard, margin: Duration) {
-        while self.allow(guard, margin).await.is_ok() {
-            sleep(margin).await;
-        }
-    }
-
-    /// Kills the group.
-    pub(super) async fn finish(mut self) {
-        if self.has_terminal {
-            // Only the foreground may pass the terminal on, so the watchdog does so as it exits.
-            drop(self.process.stdin.take());
-            let given_back = async {
-                while tcgetpgrp(io::stdin()) == Ok(self.group.0) {
-                    sleep(Duration::from_millis(1)).await;
-                }
-            };
-            let _either = timeout(FINISH_MAX, given_back).await;
-        }
-        self.group.signal(Signal::KILL);
-        let _killed = self.process.wait().await;
-    }
-
-    pub(super) const fn group(&self) -> Group {
-        self.group
-    }
-}
-
-impl Group {
-    pub(super) fn signal(self, signal: Signal) {
-        let _gone = kill_process_group(self.0, signal);
-    }
-
-    pub(super) const fn id(self) -> i32 {
-        self.0.as_raw_nonzero().get()
-    }
-}
-
-/// Runs the watchdog process. Returns only if it cannot start.
+/// Runs the watchdog process. It succeeds only if no descendant is left.
 pub(super) async fn serve() -> io::Result<ExitCode> {
-    #[cfg(target_os = "linux")]
     rustix::thread::set_name(NAME)?;
-    let group = Group(getpid());
+    adopt_orphans()?;
     let holder = getpgid(getppid())?;
     let mut signals =
         Signals::catch(&[&FORWARDED[..], &[Signal::TSTP, Signal::TTIN, Signal::TTOU]].concat())?;
-    let pipe = Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?)?;
-    let mut lines = BufReader::new(pipe).lines();
-    io::stdout().write_all(b"\n")?;
-    let mut deadline = Duration::MAX;
-    loop {
-        tokio::select! {
-            biased;
-            line = lines.next_line() => match line.ok().flatten().and_then(|it| it.parse().ok()) {
-                Some(deadline_ms) => deadline = Duration::from_millis(deadline_ms),
-                None => break,
-            },
-            () = sleep(deadline.saturating_sub(now()).min(LOOK_EVERY)) => if now() >= deadline {
-                break;
-            },
-            // No shell can resume this group: after Ctrl-Z it would keep lock and terminal.
-            signal = signals.next() => if signal == Signal::TSTP {
-                group.signal(Signal::CONT);
-            },
-        }
-    }
+    let mut exits = unix::signal(SignalKind::child())?;
+    let (mut channel, input) = Channel::inherit()?;
+    channel.send(&Report::Ready).await;
+    let report = match channel.receive::<Order>().await.filter(|it| now() < it.deadline) {
+        None => Report::Expired,
+        Some(order) => match Job::start(&order, input) {
+            Err(message) => Report::NotStarted(message),
+            Ok(mut job) => {
+                channel.send(&Report::Started).await;
+                let status =
+                    job.watch(order.deadline, &mut channel, &mut signals, &mut exits).await;
+                job.kill(&mut channel).await;
+                status.map_or(Report::Expired, Report::Ended)
+            }
+        },
+    };
+    // Only the foreground may pass the terminal on.
     if let Ok(terminal) = File::open("/dev/tty")
-        && tcgetpgrp(&terminal) == Ok(group.0)
+        && tcgetpgrp(&terminal) == Ok(getpid())
     {
         let _gone = tcsetpgrp(&terminal, holder);
     }
-    group.signal(Signal::KILL);
-    Ok(ExitCode::FAILURE)
+    channel.send(&report).await;
+    Ok(ExitCode::SUCCESS)
 }
 
-/// The program of this process, even if an upgrade has replaced or removed its file.
-fn own_program() -> io::Result<PathBuf> {
-    if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { env::current_exe() }
-}
+impl Job {
+    fn start(order: &Order, input: OwnedFd) -> Result<Self, String> {
+        let (program, arguments) = order.command.split_first().ok_or("there is no command")?;
+        let variables = order.variables.iter().cloned();
+        let child = Command::new(program).args(arguments).envs(variables).stdin(input).spawn();
+        let child = child.map_err(|error| format!("{}: {error}", program.display()))?;
+        Ok(Self { program: child.id().cast_signed(), status: None, asked: None })
+    }
 
-fn now() -> Duration {
-    Duration::try_from(clock_gettime(CLOCK)).expect("the time since boot is not negative")
+    /// Returns the program's status when no descendant is left or their grace is over. Returns
+    /// `None` when the holder is gone or its last deadline has passed.
+    async fn watch(
+        &mut self,
+        mut deadline: Duration,
+        channel: &mut Channel,
+        signals: &mut Signals,
+        exits: &mut unix::Signal,
+    ) -> Option<u8> {
+        let mut grace_end = Duration::MAX;
+        loop {
+            let left = deadline.min(grace_end).saturating_sub(now());
+            tokio::select! {
+                biased;
+                renewed = channel.receive() => deadline = renewed?,
+                () = sleep(left.min(LOOK_EVERY)), if !left.is_zero() => {}
+                // Renewals that have queued up count, but no stream of signals delays the end.
+                () = yield_now(), if left.is_zero() => {
+                    return self.status.filter(|_| grace_end < deadline);
+                }
+                signal = signals.next(), if !left.is_zero() => self.relay(signal),
+                _ = exits.recv(), if !left.is_zero() => {
+                    if !self.reap() {
+                        return self.status;
+                    }
+                    if self.status.is_some() && grace_end == Duration::MAX {
+                        grace_end = now() + self.dismiss();
+                    }
+                }
+            }
+        }
+    }
+
+    /// Passes a signal that the group has received on to the descendants that have left it. Those
+    /// that have detached into a session of their own get only SIGTERM.
+    fn relay(&mut self, signal: Signal) {
+        if signal == Signal::TSTP {
+            // No shell can resume this group: after Ctrl-Z it would keep lock and terminal.
+            let _gone = kill_process_group(getpid(), Signal::CONT);
+        }
+        if !FORWARDED.contains(&signal) {
+            return;
+        }
+        let sessions = [Process::read(own_id()).map(|it| it.session), Some(self.program)];
+        let mut meant = descendants(own_id(), &[]);
+        meant.retain(|it| signal == Signal::TERM || sessions.contains(&Some(it.session)));
+        meant.iter().filter(|it| it.group != own_id()).for_each(|it| it.signal(signal));
+        if STOPPING.contains(&signal) {
+            // A suspended process acts on a signal only when it runs again.
+            meant.iter().for_each(|it| it.signal(Signal::CONT));
+            let ids = meant.iter().map(|it| it.id);
+            let heeding = ids.filter(|id| !is_ignored(&id.to_string(), signal));
+            self.asked = Some((Instant::now(), heeding.collect()));
+        }
+    }
+
+    /// Asks what the program has left behind to stop, and returns how long that may take. Processes
+    /// that were just asked are cleaning up, and a second signal would interrupt them.
+    fn dismiss(&self) -> Duration {
+        let recent = self.asked.as_ref().filter(|(at, _)| at.elapsed() < GRACE_AFTER_SIGNAL);
+        for process in descendants(own_id(), recent.map_or(&[], |(_, ids)| ids)) {
+            process.signal(Signal::TERM);
+            process.signal(Signal::CONT);
+        }
+        if self.asked.is_some() { GRACE_AFTER_SIGNAL } else { GRACE_AFTER_EXIT }
+    }
+
+    /// Kills the descendants until none is left, however long that takes.
+    async fn kill(&mut self, channel: &mut Channel) {
+        let (began, mut is_reported) = (Instant::now(), false);
+        while self.reap() {
+            let left = kill_descendants(own_id(), &[]);
+            if !is_reported && began.elapsed() > DYING_MAX {
+                channel.send(&Report::Survivors(left)).await;
+                is_reported = true;
+            }
+            sleep(if is_reported { LOOK_EVERY } else { KILL_PAUSE }).await;
+        }
+    }
+
+    /// Collects the children that have ended, and returns whether any descendant is left.
+    fn reap(&mut self) -> bool {
+        loop {
+            match wait(WaitOptions::NOHANG) {
+                Ok(Some((id, status))) if id.as_raw_nonzero().get() == self.program => {
+                    let code = status.exit_status().and_then(|code| u8::try_from(code).ok());
+                    let signal = status.terminating_signal().map(ended_by);
+                    self.status = self.status.or(code).or(signal);
+                }
+                Ok(Some(_)) => {}
+                Err(Errno::CHILD) => return false,
+                Ok(None) | Err(_) => return true,
+            }
+        }
+    }
 }

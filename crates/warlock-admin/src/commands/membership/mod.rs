@@ -12,7 +12,8 @@ use self::plan::{Members, Plan};
 use super::transfer::hand_over;
 use crate::cli::Consent;
 use crate::cluster::operator::Operator;
-use crate::cluster::query::{parse, warlock};
+use crate::cluster::query::{describe, parse, warlock};
+use crate::cluster::status::Membership;
 use crate::cluster::survey::{SETTLING_MAX, survey};
 use crate::output::Output;
 use crate::output::failure::Failure;
@@ -56,10 +57,10 @@ impl<'a> Change<'a> {
 
     /// Removes the node that is asked. A master transfers the leadership first.
     pub(super) async fn leave(mut self) -> Result<(), Failure> {
-        let node = self.operator.membership().await?.node;
-        let change = &["REMOVE", &node.to_string()];
         // The operator's client moves on to the master.
-        let leaving = self.operator.client().clone();
+        let leaving = self.operator.client().current_node().await?;
+        let node = describe::<Membership>(&leaving, "MEMBERSHIP").await?.node;
+        let change = &["REMOVE", &node.to_string()];
         let is_master = self.operator.status().await?.master == Some(node);
         let confirmed = self.confirm(change).await?;
         if !self.consent.dry_run {

@@ -1,0 +1,142 @@
+//! Downloads a snapshot from one node, and gives the node up when it stalls.
+
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+use warlock_client::{Client, Command, Error, Value};
+use warlock_errors::{ErrorCode, split_reply};
+
+use crate::cluster::query::{parse, warlock};
+use crate::cluster::status::{Membership, Status};
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+/// How long the node may make no progress.
+const STALL_MAX: Duration = Duration::from_secs(10);
+/// Parts that are requested at a time, to hide the round trip.
+const PARTS_IN_FLIGHT: usize = 4;
+/// If a request takes longer, the next asks for one part only: a slow link is not a stall.
+const QUICK_MAX: Duration = Duration::from_secs(1);
+/// Pause before a busy node is asked again.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The reply to `WARLOCK BACKUP`: the snapshot to copy.
+#[derive(Debug, Deserialize)]
+pub(super) struct Offer {
+    node: u64,
+    slot: u64,
+    pub(super) bytes: u64,
+    /// Length of all parts but the last.
+    part_bytes: u64,
+}
+
+/// The node that provides a backup.
+pub(super) struct Source<'a> {
+    pub(super) client: Client,
+    pub(super) output: &'a Output,
+}
+
+impl Source<'_> {
+    /// Has the node take a snapshot. That may take long, so a second connection watches the node.
+    pub(super) async fn begin(&self) -> Result<Offer, Failure> {
+        self.output.progress("waiting for a snapshot");
+        tokio::select! {
+            offer = self.offer() => offer,
+            reason = self.stall() => Err(self.lost(&reason)),
+        }
+    }
+
+    /// Sends the parts to `writer`, until it has all or takes no more.
+    pub(super) async fn copy(
+        &self,
+        offer: &Offer,
+        writer: mpsc::Sender<Vec<u8>>,
+    ) -> Result<(), Failure> {
+        let step = usize::try_from(offer.part_bytes).ok().filter(|step| *step > 0);
+        let step = step.ok_or_else(|| Failure::unexpected("BACKUP"))?;
+        let (mut offset, mut count) = (0, 1);
+        while offset < offer.bytes {
+            let command =
+                |offset: u64| warlock("BACKUP").arg(offer.slot.to_string()).arg(offset.to_string());
+            let commands: Vec<Command> =
+                (offset..offer.bytes).step_by(step).take(count).map(command).collect();
+            let began = Instant::now();
+            let replies = self.client.pipeline_within(&commands, STALL_MAX).await;
+            count = if began.elapsed() < QUICK_MAX { PARTS_IN_FLIGHT } else { 1 };
+            for reply in replies {
+                let Value::Bulk(part) = reply.map_err(|error| self.failure(error))? else {
+                    return Err(Failure::unexpected("BACKUP"));
+                };
+                if part.len() as u64 != offer.part_bytes.min(offer.bytes - offset) {
+                    return Err(Failure::unexpected("BACKUP"));
+                }
+                offset += part.len() as u64;
+                if writer.send(part).await.is_err() {
+                    return Ok(());
+                }
+            }
+            let (done, all) = (offset >> 20, offer.bytes >> 20);
+            self.output.progress(&format!("n{}: {done} of {all} MiB", offer.node));
+        }
+        Ok(())
+    }
+
+    async fn offer(&self) -> Result<Offer, Failure> {
+        loop {
+            match &self.client.call(&warlock("BACKUP")).await {
+                Ok(reply) => return parse(reply, "BACKUP"),
+                Err(Error::Server(reply)) if let ("TRYAGAIN", reason, _) = split_reply(reply) => {
+                    self.output.progress(reason);
+                    sleep(PAUSE).await;
+                }
+                Err(error) => return Err(self.failure(error.clone())),
+            }
+        }
+    }
+
+    /// Completes with the reason when the node has been silent or faulty for too long.
+    async fn stall(&self) -> String {
+        let watcher = self.client.with_options(self.client.options().clone());
+        let mut well = Instant::now();
+        loop {
+            sleep(QUICK_MAX).await;
+            match trouble(&watcher, STALL_MAX.saturating_sub(well.elapsed()).max(QUICK_MAX)).await {
+                None => well = Instant::now(),
+                Some(reason) if well.elapsed() >= STALL_MAX => return reason,
+                Some(_) => {}
+            }
+        }
+    }
+
+    fn failure(&self, error: Error) -> Failure {
+        match error {
+            Error::Connect { .. } | Error::Unknown(_) => self.lost("it does not answer"),
+            Error::Refused(reason) => self.lost(&reason),
+            Error::Server(_)
+            | Error::Protocol(_)
+            | Error::Usage(_)
+            | Error::Mismatch(_)
+            | Error::Lost(_) => error.into(),
+        }
+    }
+
+    fn lost(&self, reason: &str) -> Failure {
+        let address = self.client.options().addresses.join(",");
+        let message = format!("the backup from {address} makes no progress: {reason}");
+        Failure::new(ErrorCode::BackupSourceLost, message)
+    }
+}
+
+/// What keeps the node of `client` from taking a snapshot, if anything does.
+async fn trouble(client: &Client, patience: Duration) -> Option<String> {
+    let replies = client.pipeline_within(&["MEMBERSHIP", "STATUS"].map(warlock), patience).await;
+    let [Ok(membership), Ok(status)] = &replies[..] else {
+        return Some("it does not answer".to_owned());
+    };
+    let node = parse::<Membership>(membership, "MEMBERSHIP").ok()?.node;
+    let status = parse::<Status>(status, "STATUS").ok()?;
+    let own = status.node(node).filter(|it| it.state == "faulty")?;
+    own.trouble.as_ref().map(|it| it.reason.clone())
+}

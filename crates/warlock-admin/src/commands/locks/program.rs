@@ -1,0 +1,118 @@
+//! The lock holder's handle to the program, which it runs through a [watchdog](super::watchdog).
+
+use std::io::{self, IsTerminal};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, WaitOptions, getpgrp, kill_process_group, waitpid};
+use rustix::termios::{tcgetpgrp, tcsetpgrp};
+use tokio::time::{sleep, timeout};
+use warlock_client::Guard;
+
+use super::channel::{Channel, Order, Report, now};
+use super::family::{adopt_orphans, descendants, kill_descendants, own_id};
+use super::watchdog::{DYING_MAX, KILL_PAUSE, NAME};
+use crate::cli::LockRequest;
+use crate::commands::signals::STOPPING;
+
+/// A watchdog, and what runs below it.
+pub(super) struct Program {
+    watchdog: Child,
+    channel: Channel,
+    /// The descendants that this process had before, such as the `tee` of a shell's `>(tee log)`.
+    bystanders: Vec<i32>,
+}
+
+impl Program {
+    /// Starts the watchdog, and waits until it catches the signals that are meant for the program.
+    pub(super) async fn prepare() -> io::Result<Self> {
+        // If the watchdog is killed, its descendants pass to this process.
+        adopt_orphans()?;
+        let bystanders = descendants(own_id(), &[]).iter().map(|it| it.id).collect();
+        let (mut channel, input) = Channel::open()?;
+        // This path works even if an upgrade has replaced or removed the file.
+        let watchdog = Command::new("/proc/self/exe")
+            .arg0(NAME.to_string_lossy().as_ref())
+            .arg("lock-watch")
+            .env_remove("WARLOCK_ADDR")
+            .process_group(0)
+            .stdin(input)
+            .spawn()?;
+        channel.receive::<Report>().await.ok_or(io::Error::other("its watchdog has ended"))?;
+        // Only the group in the foreground can read the terminal. In a pipeline others may need it.
+        if io::stdout().is_terminal() && tcgetpgrp(io::stdin()) == Ok(getpgrp()) {
+            let _without = tcsetpgrp(io::stdin(), Pid::from_child(&watchdog));
+        }
+        Ok(Self { watchdog, channel, bystanders })
+    }
+
+    /// Has the watchdog start the program, and kill it `margin` before the guard expires.
+    pub(super) async fn start(&mut self, request: &LockRequest, guard: &Guard, margin: Duration) {
+        let variables = [
+            ("WARLOCK_LOCK", Some(request.name.clone().into())),
+            ("WARLOCK_TOKEN", Some(guard.token().to_string().into())),
+            ("WARLOCK_ADDR", std::env::var_os("WARLOCK_ADDR")),
+        ];
+        let set = variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        let (command, deadline) = (request.command.clone(), deadline(guard, margin));
+        self.channel.send(&Order { command, variables: set.collect(), deadline }).await;
+    }
+
+    /// Renews the deadline until the watchdog reports something. `None` if it is gone. Safe to
+    /// cancel.
+    pub(super) async fn feed(&mut self, guard: &Guard, margin: Duration) -> Option<Report> {
+        loop {
+            // A suspended watchdog reads nothing, and its socket fills up.
+            let _full = timeout(margin, self.channel.send(&deadline(guard, margin))).await;
+            if let Ok(report) = timeout(margin, self.channel.receive()).await {
+                return report;
+            }
+        }
+    }
+
+    /// Signals the process group. The watchdog relays the signal to the other descendants.
+    pub(super) fn signal(&self, signal: Signal) {
+        let group = Pid::from_child(&self.watchdog);
+        let _gone = kill_process_group(group, signal);
+        if STOPPING.contains(&signal) {
+            let _gone = kill_process_group(group, Signal::CONT);
+        }
+    }
+
+    /// Kills whatever still runs, without relying on the watchdog. Returns the processes that have
+    /// not ended in time.
+    pub(super) async fn finish(self) -> Vec<i32> {
+        let Self { mut watchdog, channel, bystanders } = self;
+        drop(channel);
+        let began = Instant::now();
+        loop {
+            let left = match watchdog.try_wait() {
+                Ok(Some(status)) if status.success() => return Vec::new(),
+                Ok(None) => {
+                    let left = kill_descendants(watchdog.id().cast_signed(), &[]);
+                    let _gone = kill_process_group(Pid::from_child(&watchdog), Signal::CONT);
+                    left
+                }
+                Ok(Some(_)) | Err(_) => {
+                    let left = kill_descendants(own_id(), &bystanders);
+                    if left.is_empty() {
+                        return left;
+                    }
+                    for id in left.iter().filter_map(|id| Pid::from_raw(*id)) {
+                        let _not_yet = waitpid(Some(id), WaitOptions::NOHANG);
+                    }
+                    left
+                }
+            };
+            if began.elapsed() > DYING_MAX {
+                return left;
+            }
+            sleep(KILL_PAUSE).await;
+        }
+    }
+}
+
+fn deadline(guard: &Guard, margin: Duration) -> Duration {
+    now() + guard.remaining().saturating_sub(margin)
+}
