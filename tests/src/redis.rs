@@ -1,5 +1,6 @@
 //! A real Redis, to move in from or to compare with.
 
+use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
@@ -24,11 +25,29 @@ impl Redis {
     /// Starts one with these further flags, and waits until it listens.
     #[must_use]
     pub fn start(cluster: &Cluster, flags: &[&str]) -> Self {
+        Self::launch(cluster, 7650, cluster.directory().to_owned(), flags)
+    }
+
+    /// Starts one of several, with a port and a directory of its own. It may be a Sentinel.
+    ///
+    /// # Panics
+    /// If the directory cannot be made.
+    #[must_use]
+    pub fn numbered(cluster: &Cluster, number: u16, flags: &[&str]) -> Self {
+        let directory = cluster.directory().join(format!("redis-{number}"));
+        fs::create_dir(&directory).expect("the directory of a Redis is made");
+        Self::launch(cluster, 7650 + number, directory, flags)
+    }
+
+    fn launch(cluster: &Cluster, port: u16, directory: PathBuf, flags: &[&str]) -> Self {
         // If it is missing, this says how to install it.
         run_ok("redis-server", &["--version"]);
-        let address = SocketAddr::new(cluster.node(1).client.ip(), 7650);
-        let directory = cluster.directory().to_owned();
+        let address = SocketAddr::new(cluster.node(1).client.ip(), port);
+        // A Sentinel needs a file to keep its state in.
+        let settings = directory.join("redis.conf");
+        fs::write(&settings, "").expect("the settings of a Redis are written");
         let mut command = Command::new("redis-server");
+        command.arg(settings);
         command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
         command.args(["--save", "", "--protected-mode", "no", "--enable-debug-command", "yes"]);
         command.args(["--repl-diskless-sync-delay", "0", "--dir"]).arg(&directory).args(flags);

@@ -1,16 +1,19 @@
-//! Imports an RDB file or a running Redis into a cluster.
+//! Imports the files of a Redis, or a running Redis into a cluster.
 //!
 //! `job` runs the steps. `warlock-rdb` decodes the copy, `load` and `rewrite` turn it into
 //! commands, and `writer` executes them exactly once. A running Redis sends its copy and later
-//! writes as it would to a replica (`source`, `spool`, `follow`, `deadlines`). All this runs on one
-//! blocking thread; the async runtime only shows the progress and handles signals.
+//! writes as it would to a replica (`source`, `spool`, `follow`, `deadlines`); an append-only file
+//! holds the same two (`files`). All this runs on one blocking thread; the async runtime only shows
+//! the progress and handles signals.
 
 mod cluster;
 mod connection;
 mod deadlines;
 mod endpoint;
+mod files;
 mod follow;
 mod job;
+mod libraries;
 mod limits;
 mod load;
 mod preflight;
@@ -93,13 +96,23 @@ fn interrupted(phase: Phase) -> Failure {
             "interrupted while comparing",
             "Compare again with --verify-only.",
         ),
-        Phase::Copying | Phase::CatchingUp | Phase::Level | Phase::Draining | Phase::Finishing => (
+        Phase::Copying
+        | Phase::Replaying
+        | Phase::CatchingUp
+        | Phase::Level
+        | Phase::Draining
+        | Phase::Finishing => (
             ErrorCode::Unknown,
             "interrupted; the cluster holds a part of the data",
             "Empty it with `exec FLUSHALL` and the same --addr, and import again.",
         ),
     };
     Failure { code, message: message.to_owned(), next }
+}
+
+/// The source cannot be imported as it is.
+const fn unfit(message: String, next: &'static str) -> Failure {
+    Failure { code: ErrorCode::ImportFailed, message, next }
 }
 
 /// The source or the cluster rejected a command that the import needs.

@@ -17,6 +17,9 @@ pub enum Error {
     /// A record has an unknown type, so its end cannot be found.
     #[error("the RDB data is damaged, or too new: it has a record of type {0}")]
     UnknownType(u8),
+    /// Valkey wrote the file while it took slots in, whose keys are in it only in part.
+    #[error("the RDB data is from a Valkey that is in the middle of a migration of slots")]
+    SlotImport,
     /// The decoded value would be larger than the [`Budget`](crate::Budget).
     #[error("the decoded value is too large")]
     BudgetExceeded,

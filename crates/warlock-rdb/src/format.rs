@@ -58,8 +58,13 @@ pub(crate) mod tag {
 
 /// The first byte of a record that is not a key.
 pub(crate) mod opcode {
+    /// Redis Enterprise: when the next key was last used, and its slot.
+    pub(crate) const RAM_LRU: u8 = 107;
+    pub(crate) const SLOT_NUMBER: u8 = 121;
     pub(crate) const HASH_TEMPLATE: u8 = 242;
     pub(crate) const KEY_META: u8 = 243;
+    /// Valkey's use of the same number.
+    pub(crate) const SLOT_IMPORT: u8 = 243;
     pub(crate) const SLOT_INFO: u8 = 244;
     pub(crate) const FUNCTION: u8 = 245;
     pub(crate) const MODULE_AUX: u8 = 247;

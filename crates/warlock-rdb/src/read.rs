@@ -29,6 +29,8 @@ pub struct FileInfo {
     pub replication_database: u64,
     /// When the file was written, in seconds since the Unix epoch.
     pub written_s: Option<u64>,
+    /// Whether it is the base of an append-only file, whose later writes are in other files.
+    pub is_aof_base: bool,
 }
 
 /// Decodes a file in lenient mode. Consumes no byte after its checksum.
@@ -179,10 +181,13 @@ impl<'a, 'v, E: From<Error>> Reader<'a, 'v, E> {
                 }
                 opcode::RESIZE => self.input.skip_numbers(2)?,
                 opcode::SLOT_INFO => self.input.skip_numbers(3)?,
-                opcode::IDLE => self.input.skip_numbers(1)?,
+                opcode::IDLE | opcode::RAM_LRU | opcode::SLOT_NUMBER => {
+                    self.input.skip_numbers(1)?
+                }
                 opcode::FREQUENCY => self.input.skip(1)?,
                 opcode::AUX => match (&self.input.string()?[..], parse(&self.input.string()?)) {
                     (b"ctime", seconds) => info.written_s = seconds,
+                    (b"aof-base", Some(1)) => info.is_aof_base = true,
                     (b"repl-stream-db", Some(number)) => info.replication_database = number,
                     _ => {}
                 },
@@ -195,7 +200,8 @@ impl<'a, 'v, E: From<Error>> Reader<'a, 'v, E> {
                     self.skip_module_data()?;
                     self.emit(Event::ModuleState(&name))?;
                 }
-                opcode::KEY_META if !self.is_valkey => self.skip_key_meta()?,
+                opcode::SLOT_IMPORT if self.is_valkey => return Err(Error::SlotImport.into()),
+                opcode::KEY_META => self.skip_key_meta()?,
                 opcode::HASH_TEMPLATE if !self.is_valkey => {
                     let (id, fields) = (self.input.number()?, self.input.strings()?);
                     self.templates.insert(id, fields);

@@ -1,5 +1,7 @@
 //! Moving in from a real Redis.
 
+mod sources;
+
 use std::fs;
 use std::process::Command;
 

@@ -174,7 +174,7 @@ pub(crate) enum Action {
         /// A file that `backup` wrote, or - for standard input. A pipe is copied into TMPDIR first.
         file: PathBuf,
     },
-    /// Import an RDB file, or the data of a running Redis or Valkey.
+    /// Import an RDB file, an AOF, or the data of a running Redis or Valkey.
     ///
     /// The import copies all databases, with TTLs and values of any size, even if nodes fail
     /// meanwhile. From a server it takes a copy as a replica does, and stores it in TMPDIR. The
@@ -277,16 +277,24 @@ pub(crate) struct LockRequest {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Import {
-    /// An RDB file, or a server as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT. Other
-    /// users can read the command line, so prefer REDISCLI_AUTH for the password.
+    /// An RDB file, an AOF or any of its parts, their directory, or - for standard input. Or a
+    /// server, a Sentinel or a node of a Redis Cluster, as redis://HOST:PORT or
+    /// redis://USER:PASSWORD@HOST:PORT. Other users can read the command line, so prefer
+    /// REDISCLI_AUTH for the password.
     pub(crate) source: String,
     /// Keep copying the server's writes until Ctrl-C or SIGTERM.
     #[arg(long)]
     pub(crate) follow: bool,
-    /// Import into a cluster that has keys. Keys that the source also has are overwritten. The
-    /// others stay, and do not count as differences.
+    /// Import into a cluster that has keys. Keys and function libraries that the source also has
+    /// are overwritten. The others stay, and do not count as differences.
     #[arg(long)]
     pub(crate) replace: bool,
+    /// The master to import, if the source is a Sentinel that monitors several.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) master: Option<String>,
+    /// Import only the shard of the named node, instead of the whole Redis Cluster.
+    #[arg(long, conflicts_with = "master")]
+    pub(crate) shard: bool,
     /// Read the server key by key, so that it does not fork. Concurrent writes may be missed. This
     /// is also the fallback if the server refuses replicas.
     #[arg(long, conflicts_with = "follow")]

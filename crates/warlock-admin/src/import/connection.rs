@@ -103,6 +103,11 @@ impl Requests {
         self.push(&[b"SELECT", database.to_string().as_bytes()]);
     }
 
+    /// In bytes.
+    pub(super) const fn length(&self) -> usize {
+        self.bytes.len()
+    }
+
     pub(super) const fn count(&self) -> usize {
         self.count
     }
@@ -119,6 +124,12 @@ pub(super) fn bytes(value: &Value) -> &[u8] {
 /// The elements of a reply that is an array; empty for any other reply.
 pub(super) fn items(value: &Value) -> &[Value] {
     if let Value::Array(items) = value { items } else { &[] }
+}
+
+/// The value of `name` in a reply of names and values.
+pub(super) fn named<'a>(reply: &'a Value, name: &str) -> &'a [u8] {
+    let pair = items(reply).chunks_exact(2).find(|pair| bytes(&pair[0]) == name.as_bytes());
+    pair.map(|pair| bytes(&pair[1])).unwrap_or_default()
 }
 
 /// Parses a decimal number.

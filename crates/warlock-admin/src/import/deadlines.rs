@@ -4,12 +4,15 @@
 //! later. As in a Redis replica, keys therefore expire only when the source deletes them: near
 //! deadlines are shifted far into the future, where they cannot be mistaken for real ones. The
 //! cluster can fall behind again at any time, so a scan shifts them back only after the last write.
+//!
+//! The deadlines of hash fields are all shifted, near or not. The source passes on the conditions
+//! `GT` and `LT` with fields that did not meet them, so their order must stay.
 
 use warlock_resp::Value;
 
-use super::connection::{Requests, parse};
+use super::connection::{Requests, bytes, items, parse};
 use super::endpoint::Endpoint;
-use super::limits::{DATABASES, NEAR_MS};
+use super::limits::{DATABASES, NEAR_MS, PAGE_KEYS};
 use super::progress::Progress;
 use super::writer::{Purpose, Writer};
 use crate::output::failure::Failure;
@@ -25,13 +28,15 @@ pub(super) struct HeldDeadlines {
     /// No deadline that is held was earlier, and none later.
     earliest_ms: u64,
     latest_ms: u64,
+    /// The earliest and the latest deadline of a hash field that is held.
+    fields_ms: Option<(u64, u64)>,
 }
 
 impl HeldDeadlines {
     /// Holds nothing unless it `is_on`. The date of the cluster is `ahead_ms` of this machine's.
     pub(super) fn new(is_on: bool, ahead_ms: i64) -> Self {
         let earliest_ms = super::now_ms().saturating_add_signed(ahead_ms);
-        Self { is_on, ahead_ms, earliest_ms, latest_ms: 0 }
+        Self { is_on, ahead_ms, earliest_ms, latest_ms: 0, fields_ms: None }
     }
 
     /// The deadline to write in the place of this one.
@@ -46,34 +51,51 @@ impl HeldDeadlines {
         deadline_ms + SHIFT_MS
     }
 
+    /// The same for a field of a hash.
+    pub(super) fn hold_field(&mut self, deadline_ms: u64) -> u64 {
+        if !self.is_on || deadline_ms >= SHIFT_MS {
+            return deadline_ms;
+        }
+        let (earliest_ms, latest_ms) = self.fields_ms.unwrap_or((deadline_ms, deadline_ms));
+        self.fields_ms = Some((earliest_ms.min(deadline_ms), latest_ms.max(deadline_ms)));
+        deadline_ms + SHIFT_MS
+    }
+
     /// Holds the deadline in a write of the source, whose name is in capitals.
     pub(super) fn adapt(&mut self, words: &mut [Vec<u8>]) {
         let option =
             |name: &[u8]| (3..words.len()).find(|index| words[*index].eq_ignore_ascii_case(name));
         let place = match &words[0][..] {
             b"SET" => option(b"PXAT").map(|index| index + 1),
-            b"PEXPIREAT" => Some(2),
+            b"PEXPIREAT" | b"HPEXPIREAT" => Some(2),
+            b"HSETEX" => (2..words.len())
+                .take_while(|index| !words[*index].eq_ignore_ascii_case(b"FIELDS"))
+                .find(|index| words[*index].eq_ignore_ascii_case(b"PXAT"))
+                .map(|index| index + 1),
             b"RESTORE" => option(b"ABSTTL").map(|_| 2),
             _ => None,
         };
+        let hold = if words[0].starts_with(b"H") { Self::hold_field } else { Self::hold };
         if let Some(word) = place.and_then(|place| words.get_mut(place))
             && let Some(deadline_ms) = parse(word).filter(|deadline| *deadline > 0)
         {
-            *word = self.hold(deadline_ms).to_string().into_bytes();
+            *word = hold(self, deadline_ms).to_string().into_bytes();
         }
     }
 
-    /// Gives all keys their true deadlines.
+    /// Gives all keys and fields their true deadlines.
     pub(super) fn release_all(
         &self,
         writer: &mut Writer,
         progress: &Progress,
     ) -> Result<(), Failure> {
         writer.flush()?;
-        for database in (0..DATABASES).map(u64::from).filter(|_| self.latest_ms > 0) {
+        let holds_any = self.latest_ms > 0 || self.fields_ms.is_some();
+        for database in (0..DATABASES).map(u64::from).filter(|_| holds_any) {
             let mut cursor = 0;
             loop {
                 let keys = writer.cluster.page(database, &mut cursor)?;
+                self.release_fields(writer, database, &keys)?;
                 self.release(writer, database, &keys)?;
                 progress.advance(keys.len() as u64);
                 if writer.fills(1) {
@@ -87,19 +109,85 @@ impl HeldDeadlines {
         writer.flush()
     }
 
+    /// Reads the hashes among `keys` in pipelined rounds, a page of each at a time.
+    fn release_fields(
+        &self,
+        writer: &mut Writer,
+        database: u64,
+        keys: &[Vec<u8>],
+    ) -> Result<(), Failure> {
+        let Some((earliest_ms, latest_ms)) = self.fields_ms else { return Ok(()) };
+        let mut open: Vec<_> = keys.iter().map(|key| (&key[..], b"0".to_vec())).collect();
+        while !open.is_empty() {
+            let (mut scans, mut dates) = (Requests::default(), Requests::default());
+            for (key, cursor) in &open {
+                scans.push(&[b"HSCAN", key, cursor, b"COUNT", PAGE_KEYS.as_bytes(), b"NOVALUES"]);
+            }
+            let (replies, mut pages) = (writer.cluster.read(database, &scans)?, Vec::new());
+            for ((key, _), reply) in std::mem::take(&mut open).into_iter().zip(&replies) {
+                // Any other reply is for a key of another type.
+                let [cursor, fields] = items(reply) else { continue };
+                open.extend((bytes(cursor) != b"0").then(|| (key, bytes(cursor).to_vec())));
+                let fields: Vec<_> = items(fields).iter().map(bytes).collect();
+                let count = fields.len().to_string();
+                let head: [&[u8]; 4] = [b"HPEXPIRETIME", key, b"FIELDS", count.as_bytes()];
+                dates.push(&[&head[..], &fields].concat());
+                pages.push((key, fields));
+            }
+            for ((key, fields), dates) in
+                pages.into_iter().zip(writer.cluster.read(database, &dates)?)
+            {
+                for (field, date) in fields.into_iter().zip(items(&dates)) {
+                    if let Some(deadline) = true_deadline(date, earliest_ms, latest_ms) {
+                        let words =
+                            [b"HPEXPIREAT", key, deadline.as_bytes(), b"FIELDS", b"1", field];
+                        writer.push(database, Purpose::Write, words.into_iter());
+                    }
+                }
+                if writer.fills(1) {
+                    writer.flush()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn release(&self, writer: &mut Writer, database: u64, keys: &[Vec<u8>]) -> Result<(), Failure> {
         let mut requests = Requests::default();
         keys.iter().for_each(|key| requests.push(&[b"PEXPIRETIME", key]));
         for (key, reply) in keys.iter().zip(writer.cluster.read(database, &requests)?) {
-            if let Value::Integer(written) = reply
-                && let Some(deadline_ms) = written.cast_unsigned().checked_sub(SHIFT_MS)
-                && (self.earliest_ms..=self.latest_ms).contains(&deadline_ms)
-            {
-                let deadline = deadline_ms.to_string();
+            if let Some(deadline) = true_deadline(&reply, self.earliest_ms, self.latest_ms) {
                 let words = [b"PEXPIREAT", &key[..], deadline.as_bytes()];
                 writer.push(database, Purpose::Write, words.into_iter());
             }
         }
         Ok(())
+    }
+}
+
+/// The deadline in decimal, if the one that the cluster reports is held and within these bounds.
+fn true_deadline(reported: &Value, earliest_ms: u64, latest_ms: u64) -> Option<String> {
+    let Value::Integer(written) = reported else { return None };
+    let deadline_ms = written.cast_unsigned().checked_sub(SHIFT_MS)?;
+    (earliest_ms..=latest_ms).contains(&deadline_ms).then(|| deadline_ms.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{HeldDeadlines, SHIFT_MS};
+
+    #[test]
+    fn deadlines_of_fields_are_held_and_values_are_not_taken_for_them() {
+        let held = (SHIFT_MS + 7).to_string();
+        for command in [
+            "HPEXPIREAT h @ GT FIELDS 1 f",
+            "HSETEX h FXX pxat @ FIELDS 1 PXAT 7",
+            "HSETEX h FIELDS 2 PXAT 7 FIELDS 7",
+        ] {
+            let plain = command.replace('@', "7");
+            let mut words: Vec<Vec<u8>> = plain.split(' ').map(Vec::from).collect();
+            HeldDeadlines::new(true, 0).adapt(&mut words);
+            assert_eq!(words.join(&b' '), command.replace('@', &held).as_bytes());
+        }
     }
 }

@@ -40,13 +40,23 @@ pub(super) trait Endpoint {
         Ok(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 
-    /// The databases that hold keys, and how many.
+    /// The databases that hold keys, and how many. The first is always among them: a proxy may
+    /// have keys and count none.
     fn databases(&mut self) -> Result<Vec<(u64, u64)>, Failure> {
         let database = |(name, value): &(String, String)| {
             let keys = value.strip_prefix("keys=")?.split(',').next()?.parse().ok()?;
             Some((name.strip_prefix("db")?.parse().ok()?, keys))
         };
-        Ok(self.info("keyspace")?.iter().filter_map(database).collect())
+        let mut databases: Vec<_> = self.info("keyspace")?.iter().filter_map(database).collect();
+        if databases.iter().all(|(database, _)| *database != 0) {
+            databases.insert(0, (0, 0));
+        }
+        Ok(databases)
+    }
+
+    /// The number of keys in all databases.
+    fn keys(&mut self) -> Result<u64, Failure> {
+        Ok(self.databases()?.iter().map(|(_, keys)| keys).sum())
     }
 
     /// The next keys of a database. The cursor is 0 at the beginning, and again at the end.

@@ -1,11 +1,17 @@
-//! Replays the writes after a copy: a replication stream, or the tail of an append-only file.
+//! Replays the writes after a copy: replication streams, or the commands of an append-only file.
 
-use std::io::{self, BufRead, BufReader, Read};
+pub(super) mod clear;
+pub(super) mod read;
+
+use std::io::BufReader;
 use std::time::{Duration, Instant};
 
+use self::read::{Unit, read_unit};
 use super::connection::parse;
 use super::deadlines::HeldDeadlines;
-use super::limits::{BATCHES_UNDIVIDED, DATABASES, PAUSE, READ_LENGTH};
+use super::files::Files;
+use super::libraries::Libraries;
+use super::limits::{BATCHES_UNDIVIDED, DATABASES, PAUSE};
 use super::progress::{Phase, Progress};
 use super::report::Reason;
 use super::source::Source;
@@ -21,97 +27,87 @@ const LEVEL_WITHIN: Duration = Duration::from_secs(1);
 pub(super) struct Follower<'a> {
     pub(super) writer: &'a mut Writer,
     pub(super) deadlines: &'a mut HeldDeadlines,
+    pub(super) libraries: &'a Libraries,
     /// Writes that were repeated.
     pub(super) writes: &'a mut u64,
-    /// The cluster may hold keys of others.
+    /// The cluster may hold keys of others, or of other shards.
     pub(super) is_shared: bool,
+}
+
+/// The writes of one server.
+pub(super) struct Stream {
+    pub(super) input: BufReader<Spool>,
     pub(super) database: u64,
     /// Bytes up to the end of the last command that was given to the writer.
     pub(super) offset: u64,
 }
 
 impl Follower<'_> {
-    /// Follows until it is asked to stop, and has all that the source had by then.
+    /// Follows until it is asked to stop, and has all that the sources had by then. Each source has
+    /// the stream at its index.
     pub(super) fn follow(
         &mut self,
-        input: &mut BufReader<Spool>,
-        source: &mut Source,
+        streams: &mut [Stream],
+        sources: &mut [Source],
         progress: &Progress,
     ) -> Result<(), Failure> {
-        let (mut goal, mut asked) = (source.offset()?, Instant::now());
+        let mut offsets = || sources.iter_mut().map(Source::offset).collect::<Result<Vec<_>, _>>();
+        let (mut goals, mut asked) = (offsets()?, Instant::now());
         let mut is_level = false;
         progress.begin(Phase::CatchingUp, 0);
         while !progress.is_asked_to_stop() {
-            self.step(input)?;
-            if self.offset >= goal || asked.elapsed() >= LEVEL_WITHIN {
+            self.step(streams)?;
+            if behind(streams, &goals) == 0 || asked.elapsed() >= LEVEL_WITHIN {
                 is_level = asked.elapsed() < LEVEL_WITHIN;
-                // If the source is gone, the stream says so behind the last write that came.
-                match source.offset() {
-                    Ok(offset) => (goal, asked) = (offset, Instant::now()),
+                // If a source is gone, its stream says so behind the last write that came.
+                match offsets() {
+                    Ok(offsets) => (goals, asked) = (offsets, Instant::now()),
                     Err(_) => is_level = false,
                 }
             }
             let phase = if is_level { Phase::Level } else { Phase::CatchingUp };
-            progress.follow(phase, *self.writes, goal.saturating_sub(self.offset));
+            progress.follow(phase, *self.writes, behind(streams, &goals));
         }
-        let goal = source.offset()?;
-        while self.offset < goal {
-            progress.follow(Phase::Draining, *self.writes, goal - self.offset);
-            self.step(input)?;
+        let goals = offsets()?;
+        while behind(streams, &goals) > 0 {
+            progress.follow(Phase::Draining, *self.writes, behind(streams, &goals));
+            self.step(streams)?;
         }
         Ok(())
     }
 
-    /// Repeats the commands of a file. Says whether the last of them is whole.
-    pub(super) fn replay(&mut self, input: &mut impl BufRead) -> Result<bool, Failure> {
-        while !input.fill_buf().map_err(|error| read_failed(&error))?.is_empty() {
-            match self.read_unit(input) {
-                Ok(unit) => self.repeat_unit(unit)?,
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
-                Err(error) => return Err(read_failed(&error)),
-            }
+    /// Repeats the commands of files.
+    pub(super) fn replay(&mut self, files: &Files, progress: &Progress) -> Result<(), Failure> {
+        files.read_commands(|database, unit| {
+            self.repeat_unit(database, unit)?;
             if self.writer.fills(1) {
                 self.writer.flush()?;
+                progress.follow(Phase::Replaying, *self.writes, 0);
             }
-        }
-        Ok(true)
+            Ok(())
+        })
     }
 
-    /// Has one batch executed, of what has come or comes soon.
-    fn step(&mut self, input: &mut BufReader<Spool>) -> Result<(), Failure> {
-        let mut timeout = PAUSE;
-        while !self.writer.fills(1)
-            && (!input.buffer().is_empty() || input.get_ref().is_ready(timeout))
-        {
-            let unit = self.read_unit(input).map_err(|error| read_failed(&error))?;
-            self.repeat_unit(unit)?;
-            timeout = Duration::ZERO;
+    /// Has one batch of each stream executed, of what has come or comes soon.
+    fn step(&mut self, streams: &mut [Stream]) -> Result<(), Failure> {
+        let is_idle = !streams.iter().any(|stream| stream.is_ready(Duration::ZERO));
+        let share = PAUSE / u32::try_from(streams.len()).unwrap_or(u32::MAX);
+        for stream in streams {
+            let mut timeout = if is_idle { share } else { Duration::ZERO };
+            while !self.writer.fills(1) && stream.is_ready(timeout) {
+                let unit = read_unit(&mut stream.input, &mut stream.offset);
+                self.repeat_unit(&mut stream.database, unit.map_err(|it| read_failed(&it))?)?;
+                timeout = Duration::ZERO;
+            }
+            self.writer.flush()?;
+            stream.input.get_ref().acknowledge(stream.offset);
         }
-        self.writer.flush()?;
-        input.get_ref().acknowledge(self.offset);
         Ok(())
     }
 
-    /// Reads a command, or all of a transaction: one that never ends must have no effect.
-    fn read_unit(&mut self, input: &mut impl BufRead) -> io::Result<Vec<Vec<Vec<u8>>>> {
-        let (mut unit, mut is_open) = (Vec::new(), false);
-        loop {
-            let words = read_command(input, &mut self.offset)?;
-            match words.first().map(Vec::as_slice) {
-                Some(b"MULTI") => is_open = true,
-                Some(b"EXEC") => is_open = false,
-                Some(_) => unit.push(words),
-                None => {}
-            }
-            if !is_open {
-                return Ok(unit);
-            }
-        }
-    }
-
-    fn repeat_unit(&mut self, unit: Vec<Vec<Vec<u8>>>) -> Result<(), Failure> {
+    fn repeat_unit(&mut self, selected: &mut u64, unit: Unit) -> Result<(), Failure> {
         for words in unit {
-            self.repeat(words)?;
+            self.repeat(selected, words)?;
             if self.writer.fills(BATCHES_UNDIVIDED) {
                 self.writer.flush()?;
             }
@@ -119,25 +115,31 @@ impl Follower<'_> {
         Ok(())
     }
 
-    fn repeat(&mut self, mut words: Vec<Vec<u8>>) -> Result<(), Failure> {
+    fn repeat(&mut self, selected: &mut u64, mut words: Vec<Vec<u8>>) -> Result<(), Failure> {
         let first = words.get(1).map(Vec::as_slice).unwrap_or_default();
         let purpose = match &words[0][..] {
             // Each batch is acknowledged, whether or not the source asks for it.
             b"PING" | b"REPLCONF" => return Ok(()),
             b"SELECT" => {
-                self.database = parse(first).ok_or_else(|| refusal("SELECT", "it is no number"))?;
+                *selected = parse(first).ok_or_else(|| refusal("SELECT", "it is no number"))?;
+                return Ok(());
+            }
+            b"FUNCTION" => {
+                let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
+                self.libraries.repeat(self.writer, &words);
+                *self.writes += 1;
                 return Ok(());
             }
             b"PUBLISH" | b"SPUBLISH" | b"SCRIPT" => Purpose::Message,
             b"PEXPIREAT" | b"PERSIST" => Purpose::Renewal,
             _ => Purpose::Write,
         };
-        if self.is_shared && [&b"FLUSHALL"[..], b"FLUSHDB", b"SWAPDB"].contains(&&words[0][..]) {
-            self.writer.skipped.note(Reason::Sweeping, "", self.database, &words[0]);
+        if self.is_shared && sweeps(&words[0]) {
+            self.writer.skipped.note(Reason::Sweeping, "", *selected, &words[0]);
             return Ok(());
         }
         let is_everywhere = purpose == Purpose::Message || words[0] == b"FLUSHALL";
-        let database = if is_everywhere || words[0] == b"SWAPDB" { 0 } else { self.database };
+        let database = if is_everywhere || words[0] == b"SWAPDB" { 0 } else { *selected };
         if database >= DATABASES.into() {
             self.writer.skipped.note(Reason::Database, "", database, first);
             return Ok(());
@@ -153,57 +155,18 @@ impl Follower<'_> {
     }
 }
 
-/// Reads a command, with its name in capitals, and adds its length to `offset`. An empty line or a
-/// remark is one without words.
-fn read_command(input: &mut impl BufRead, offset: &mut u64) -> io::Result<Vec<Vec<u8>>> {
-    let malformed = || io::Error::other("what follows the RDB data is no command");
-    let head = read_line(input, offset)?;
-    if head.is_empty() || head.starts_with(b"#") {
-        return Ok(Vec::new());
+impl Stream {
+    fn is_ready(&self, timeout: Duration) -> bool {
+        !self.input.buffer().is_empty() || self.input.get_ref().is_ready(timeout)
     }
-    let count: u64 = head.strip_prefix(b"*").and_then(parse).ok_or_else(malformed)?;
-    let mut words = Vec::new();
-    for _ in 0..count {
-        let length = read_line(input, offset)?.strip_prefix(b"$").and_then(parse);
-        let mut word = Vec::new();
-        *offset += input.take(length.ok_or_else(malformed)?).read_to_end(&mut word)? as u64;
-        if !read_line(input, offset)?.is_empty() {
-            return Err(malformed());
-        }
-        words.push(word);
-    }
-    if let Some(name) = words.first_mut() {
-        name.make_ascii_uppercase();
-    }
-    Ok(words)
 }
 
-fn read_line(input: &mut impl BufRead, offset: &mut u64) -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
-    *offset += input.take(READ_LENGTH as u64).read_until(b'\n', &mut line)? as u64;
-    if line.len() == READ_LENGTH {
-        return Err(io::Error::other("a line does not end"));
-    }
-    line.pop_if(|last| *last == b'\n').ok_or(io::ErrorKind::UnexpectedEof)?;
-    line.pop_if(|last| *last == b'\r');
-    Ok(line)
+/// Whether the command with this name affects all keys of a database.
+pub(super) fn sweeps(name: &[u8]) -> bool {
+    [&b"FLUSHALL"[..], b"FLUSHDB", b"SWAPDB"].contains(&name)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::read_command;
-
-    #[test]
-    fn commands_count_every_byte_and_never_end_early() {
-        let bytes = b"*2\r\n$3\r\ndel\r\n$3\r\na\r\n\r\n";
-        let mut offset = 0;
-        let words = read_command(&mut &bytes[..], &mut offset).unwrap();
-        assert_eq!(words, [b"DEL", b"a\r\n"]);
-        assert_eq!(offset, bytes.len() as u64);
-        for length in 0..bytes.len() {
-            assert!(read_command(&mut &bytes[..length], &mut 0).is_err(), "{length}");
-        }
-        let boast = b"*9999999999999\r\n$9999999999999\r\nx";
-        assert!(read_command(&mut &boast[..], &mut 0).is_err());
-    }
+/// Bytes that the streams lack to reach their goals.
+fn behind(streams: &[Stream], goals: &[u64]) -> u64 {
+    streams.iter().zip(goals).map(|(stream, goal)| goal.saturating_sub(stream.offset)).sum()
 }

@@ -1,29 +1,32 @@
-//! The steps of an import, for a file and for a running server.
+//! The steps of an import, for files and for running servers.
 
 use std::env;
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Seek};
+use std::io::{BufReader, Read};
 use std::os::unix::ffi::OsStringExt;
 use std::time::{Duration, Instant};
 
 use warlock_errors::ErrorCode;
-use warlock_rdb::{Event, read_dump, read_file};
+use warlock_rdb::read_file;
 use warlock_resp::Value;
 
 use super::cluster::Cluster;
-use super::connection::{Requests, bytes};
 use super::deadlines::HeldDeadlines;
 use super::endpoint::Endpoint;
-use super::follow::Follower;
+use super::files::Files;
+use super::follow::clear::clear_named_keys;
+use super::follow::{Follower, Stream};
+use super::libraries::Libraries;
 use super::limits::{CLOCK_TOLERANCE_MS, NEAR_MS, READ_LENGTH};
 use super::load::Loader;
-use super::preflight::{refuse_if_cut_off, refuse_if_evicting, refuse_unless_fit};
+use super::preflight::{refuse_if_evicting, refuse_unless_fit};
 use super::progress::{Phase, Progress};
 use super::report::Report;
+use super::source::scan::scan;
+use super::source::servers::Servers;
 use super::source::{Replication, Source, line};
 use super::spool::Spool;
 use super::writer::Writer;
-use super::{now_ms, read_failed, refusal, verify};
+use super::{now_ms, read_failed, refusal, unfit, verify};
 use crate::cli::Import;
 use crate::output::failure::Failure;
 
@@ -35,43 +38,35 @@ pub(super) fn run(
     progress: &Progress,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    let mut source = server(options, timeout)?;
-    report.source.clone_from(source.as_ref().map_or(&options.source, |source| &source.address));
-    let file = source.is_none().then(|| open(&options.source)).transpose()?;
+    let named = server(options, timeout)?;
+    let mut files = named.is_none().then(|| Files::open(&options.source)).transpose()?;
     let mut cluster = Cluster::find(addresses, timeout)?;
-    if let Some(source) = &mut source
-        && cluster.is(&source.call(&[b"WARLOCK", b"STATUS"]).unwrap_or(Value::Null))
-    {
-        return Err(Failure {
-            code: ErrorCode::ImportFailed,
-            message: format!("{} is a node of the cluster that is to be filled", source.address),
-            next: "Name the old server as redis://HOST:PORT, and the cluster with --addr.",
-        });
-    }
-    if !options.verify_only {
-        refuse_unless_fit(&mut cluster, options)?;
-    }
+    let mut servers = named.map(|named| servers(named, options, &cluster)).transpose()?;
+    let name = servers.as_ref().map(Servers::name);
+    report.source = name.or_else(|| Some(files.as_ref()?.name.clone())).unwrap_or_default();
+    let has_keys = !options.verify_only && refuse_unless_fit(&mut cluster, options)?;
     let ahead_ms = cluster.clock_ahead_ms()?.unwrap_or(0);
-    let deadlines = HeldDeadlines::new(false, 0);
-    let (writer, is_shared) = (Writer::new(cluster)?, options.replace);
-    let mut job = Job { writer, deadlines, is_shared, ahead_ms, progress, report };
-    if let Some(source) = &mut source {
-        job.inspect(source)?;
+    let libraries = Libraries::of(&mut cluster, options.replace)?;
+    let (writer, deadlines) = (Writer::new(cluster)?, HeldDeadlines::new(false, 0));
+    let mut job = Job { writer, deadlines, libraries, ahead_ms, progress, report };
+    if let Some(servers) = &mut servers {
+        servers.confirm()?;
+        servers.sources.iter_mut().try_for_each(|source| job.inspect(source))?;
     }
     if !options.verify_only {
-        let copied = match &mut source {
-            Some(source) => job.take_server(source, options),
-            None => file.map_or(Ok(()), |file| job.take_file(file)),
+        let copied = match &mut servers {
+            Some(servers) => job.take_servers(&mut servers.sources, options),
+            None => files.as_mut().map_or(Ok(()), |files| job.take_files(files, has_keys)),
         };
         // The preconditions must still hold at the end.
         let copied = copied
-            .and_then(|()| source.as_mut().map_or(Ok(()), refuse_if_cut_off))
+            .and_then(|()| servers.as_mut().map_or(Ok(()), Servers::confirm))
             .and_then(|()| refuse_if_evicting(&mut job.writer.cluster));
         job.finish(copied)?;
     }
-    if let Some(source) = source.as_mut().filter(|_| options.verify || options.verify_only) {
-        let compared = verify::compare(source, &mut job.writer.cluster, options.replace, progress)?;
-        job.report.verified = Some(compared);
+    if let Some(servers) = servers.as_mut().filter(|_| options.verify || options.verify_only) {
+        let (sources, cluster) = (&mut servers.sources, &mut job.writer.cluster);
+        job.report.verified = Some(verify::compare(sources, cluster, options.replace, progress)?);
     }
     Ok(())
 }
@@ -79,8 +74,7 @@ pub(super) fn run(
 struct Job<'a> {
     writer: Writer,
     deadlines: HeldDeadlines,
-    /// The cluster may hold unrelated keys.
-    is_shared: bool,
+    libraries: Libraries,
     /// The offset of the cluster's wall clock from this machine's.
     ahead_ms: i64,
     progress: &'a Progress,
@@ -93,39 +87,76 @@ impl Job<'_> {
         if let Some(ahead_ms) = source.clock_ahead_ms()? {
             self.compare_clocks("the source", ahead_ms);
         }
-        refuse_if_cut_off(source)?;
         if source.info("replication")?.contains(&("role".into(), "slave".into())) {
             self.warn("the source is a replica, and may lack the last writes of its master".into());
-        }
-        let info = source.info("cluster")?;
-        if info.iter().any(|(name, value)| name == "cluster_enabled" && value == "1") {
-            self.warn("the source is one shard: import each other one too, with --replace".into());
         }
         Ok(())
     }
 
-    fn take_file(&mut self, file: File) -> Result<(), Failure> {
-        let mut input = BufReader::with_capacity(READ_LENGTH, file);
-        // The checksum is at the end, and nothing of a damaged file is to get into the cluster.
-        let info = read_file::<Failure>(&mut input, &mut |_| Ok(()))?;
-        let has_commands = !input.fill_buf().map_err(|error| read_failed(&error))?.is_empty();
-        input.rewind().map_err(|error| read_failed(&error))?;
+    /// Imports files into a cluster that `has_keys`, or is empty.
+    fn take_files(&mut self, files: &mut Files, has_keys: bool) -> Result<(), Failure> {
+        let contents = files.check()?;
+        if has_keys && contents.sweeps {
+            return Err(unfit(
+                "the AOF has FLUSHALL, FLUSHDB or SWAPDB, which would affect unrelated keys".into(),
+                "Have Redis rewrite it with BGREWRITEAOF, or import into an empty cluster.",
+            ));
+        }
+        std::mem::take(&mut files.warnings).into_iter().for_each(|text| self.warn(text));
+        for (reason, path) in &files.gaps {
+            self.writer.skipped.note(
+                *reason,
+                "",
+                0,
+                path.rsplit('/').next().unwrap_or(path).as_bytes(),
+            );
+        }
+        let info = contents.copy.unwrap_or_default();
         let written_ms = info.written_s.unwrap_or(0).saturating_mul(1000);
         match i64::try_from(written_ms.saturating_sub(now_ms())) {
             Ok(ahead_ms @ 1..) => self.compare_clocks("the writer of the file", ahead_ms),
             _ => self.compare_clocks("this machine", 0),
         }
-        self.deadlines = HeldDeadlines::new(has_commands, self.ahead_ms);
-        self.copy("file", info.keys, |loader| read_file(&mut input, &mut |it| loader.visit(it)))?;
-        if !self.follower(0, 0).replay(&mut input)? {
-            self.warn("the file ends within a command or a transaction, which is left out".into());
+        self.deadlines = HeldDeadlines::new(contents.has_commands, self.ahead_ms);
+        self.begin(info.keys)?;
+        if has_keys {
+            clear_named_keys(files, &mut self.writer)?;
+        }
+        self.copy("file", |loader| files.read_copy(&mut |event| loader.visit(event)))?;
+        let progress = self.progress;
+        self.follower(false).replay(files, progress)
+    }
+
+    /// Copies one server after another, and then follows all at once if that is wanted.
+    fn take_servers(&mut self, sources: &mut [Source], options: &Import) -> Result<(), Failure> {
+        let keys = sources.iter_mut().map(Source::keys).sum::<Result<_, _>>()?;
+        self.deadlines = HeldDeadlines::new(options.follow, self.ahead_ms);
+        let (began, mut streams) = (Instant::now(), Vec::new());
+        for source in sources.iter_mut() {
+            streams.extend(self.take_server(source, options, keys)?.filter(|_| options.follow));
+        }
+        if options.follow {
+            let (progress, is_shared) = (self.progress, options.replace || sources.len() > 1);
+            self.follower(is_shared).follow(&mut streams, sources, progress)?;
+            if began.elapsed() > Duration::from_millis(NEAR_MS) {
+                self.warn(
+                    "it took more than an hour, so keys may have expired here before a write of \
+                     their last moment arrived: compare with --verify-only"
+                        .into(),
+                );
+            }
         }
         Ok(())
     }
 
-    fn take_server(&mut self, source: &mut Source, options: &Import) -> Result<(), Failure> {
-        let databases = source.databases()?;
-        let keys = databases.iter().map(|(_, keys)| keys).sum();
+    /// Copies one of the servers that have `keys` in all. Returns its later writes, if it has sent
+    /// the copy as to a replica.
+    fn take_server(
+        &mut self,
+        source: &mut Source,
+        options: &Import,
+        keys: u64,
+    ) -> Result<Option<Stream>, Failure> {
         let answer = if options.scan { None } else { Some(source.replicate(options.follow)?) };
         match answer {
             Some(Replication::Granted { stream, offset }) => {
@@ -135,21 +166,8 @@ impl Job<'_> {
                     next: "Name a directory in TMPDIR that has space for the source's RDB file.",
                 })?;
                 let mut input = BufReader::with_capacity(READ_LENGTH, spool);
-                self.deadlines = HeldDeadlines::new(options.follow, self.ahead_ms);
-                let began = Instant::now();
                 let database = self.receive(&mut input, keys)?;
-                if options.follow {
-                    let progress = self.progress;
-                    self.follower(database, offset).follow(&mut input, source, progress)?;
-                }
-                if options.follow && began.elapsed() > Duration::from_millis(NEAR_MS) {
-                    self.warn(
-                        "it took more than an hour, so keys may have expired here before a write \
-                         of their last moment arrived: compare with --verify-only"
-                            .into(),
-                    );
-                }
-                return Ok(());
+                return Ok(Some(Stream { input, database, offset }));
             }
             Some(Replication::Refused(reason)) if options.follow => {
                 return Err(Failure {
@@ -167,10 +185,9 @@ impl Job<'_> {
             )),
             None => {}
         }
+        self.begin(keys)?;
         let ahead_ms = self.ahead_ms;
-        self.copy("scan", keys, |loader| {
-            databases.iter().try_for_each(|(database, _)| scan(source, *database, ahead_ms, loader))
-        })
+        self.copy("scan", |loader| scan(source, ahead_ms, loader)).map(|()| None)
     }
 
     /// Loads the copy of a full resynchronisation. Returns the database of the writes after it.
@@ -179,8 +196,9 @@ impl Job<'_> {
         let size = head.strip_prefix('$').ok_or_else(|| refusal("PSYNC", &head))?;
         // A diskless transfer has no length, and ends with the mark that it announces.
         let mark = size.strip_prefix("EOF:").unwrap_or_default();
+        self.begin(keys)?;
         let info =
-            self.copy("replication", keys, |loader| read_file(input, &mut |it| loader.visit(it)))?;
+            self.copy("replication", |loader| read_file(input, &mut |it| loader.visit(it)))?;
         let mut end = vec![0; mark.len()];
         input.read_exact(&mut end).map_err(|error| read_failed(&error))?;
         if end != mark.as_bytes() {
@@ -189,28 +207,35 @@ impl Job<'_> {
         Ok(info.replication_database)
     }
 
-    /// Loads the events that `feed` produces; `keys` is an estimate for the progress.
+    /// Claims the cluster before the first copy; `keys` is an estimate for the progress.
+    fn begin(&mut self, keys: u64) -> Result<(), Failure> {
+        if self.progress.phase() == Phase::Preparing {
+            self.writer.claim()?;
+            self.progress.begin(Phase::Copying, keys);
+        }
+        Ok(())
+    }
+
+    /// Loads the events that `feed` produces.
     fn copy<T>(
         &mut self,
         method: &'static str,
-        keys: u64,
         feed: impl FnOnce(&mut Loader<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (began, now_ms) = (Instant::now(), self.now_ms());
-        self.writer.claim()?;
-        self.progress.begin(Phase::Copying, keys);
-        let mut loader = Loader::new(&mut self.writer, &mut self.deadlines, self.progress, now_ms);
+        let Self { writer, deadlines, libraries, progress, report, .. } = self;
+        let mut loader = Loader::new(writer, deadlines, libraries, progress, now_ms);
         let result = feed(&mut loader)?;
-        self.report.keys = loader.finish()?;
-        self.report.copy_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
-        self.report.method = Some(method);
+        report.keys += loader.finish()?;
+        report.copy_ms += u64::try_from(began.elapsed().as_millis()).unwrap_or(0);
+        // One shard that was scanned makes the whole import as inexact.
+        report.method = report.method.filter(|it| *it == "scan").or(Some(method));
         Ok(result)
     }
 
-    const fn follower(&mut self, database: u64, offset: u64) -> Follower<'_> {
-        let Self { writer, deadlines, is_shared, report, .. } = self;
-        let (writes, is_shared) = (&mut report.writes, *is_shared);
-        Follower { writer, deadlines, writes, is_shared, database, offset }
+    const fn follower(&mut self, is_shared: bool) -> Follower<'_> {
+        let Self { writer, deadlines, libraries, report, .. } = self;
+        Follower { writer, deadlines, libraries, writes: &mut report.writes, is_shared }
     }
 
     /// Leaves the cluster with its true deadlines and without the marker, as far as it can.
@@ -287,51 +312,23 @@ fn server(options: &Import, timeout: Duration) -> Result<Option<Source>, Failure
             next: "Name it as redis://HOST:PORT; a redis-server started with the file will do.",
         });
     }
+    if options.shard || options.master.is_some() {
+        return Err(Failure {
+            code: ErrorCode::InvalidUsage,
+            message: "--master and --shard choose among servers, and the source is a file".into(),
+            next: "Leave them out, or name a server as redis://HOST:PORT.",
+        });
+    }
     Ok(None)
 }
 
-fn open(path: &str) -> Result<File, Failure> {
-    File::open(path).map_err(|error| Failure {
-        code: ErrorCode::ImportFailed,
-        // A path with an at sign may be a URL without its scheme, and contain a password.
-        message: format!("cannot read {}: {error}", path.rsplit('@').next().unwrap_or(path)),
-        next: "Name an RDB file, or a server as redis://HOST:PORT.",
-    })
-}
-
-/// Reads a database key by key, for a cluster whose clock is `ahead_ms` ahead of this machine's.
-fn scan(
-    source: &mut Source,
-    database: u64,
-    ahead_ms: i64,
-    loader: &mut Loader<'_>,
-) -> Result<(), Failure> {
-    let mut cursor = 0;
-    loop {
-        let (keys, mut requests) = (source.page(database, &mut cursor)?, Requests::default());
-        for key in &keys {
-            requests.push(&[b"DUMP", key]);
-            requests.push(&[b"PTTL", key]);
-        }
-        let replies = source.read(database, &requests)?;
-        let now_ms = now_ms().saturating_add_signed(ahead_ms);
-        for (key, replies) in keys.iter().zip(replies.chunks_exact(2)) {
-            let (payload, deadline_ms) = match replies {
-                [Value::Null, _] | [_, Value::Integer(-2)] => continue,
-                [Value::Bulk(payload), Value::Integer(ttl)] => {
-                    (payload, u64::try_from(*ttl).ok().map(|ttl| now_ms + ttl))
-                }
-                _ => {
-                    let error = replies.iter().find(|reply| matches!(reply, Value::Error(_)));
-                    let text = String::from_utf8_lossy(error.map(bytes).unwrap_or_default());
-                    return Err(refusal("DUMP or PTTL", &text));
-                }
-            };
-            loader.visit(Event::Key { database, key, deadline_ms })?;
-            read_dump(payload, &mut |event| loader.visit(event))?;
-        }
-        if cursor == 0 {
-            return Ok(());
-        }
+/// The servers behind the one that is named, unless that is the `cluster` itself.
+fn servers(mut named: Source, options: &Import, cluster: &Cluster) -> Result<Servers, Failure> {
+    if cluster.is(&named.call(&[b"WARLOCK", b"STATUS"]).unwrap_or(Value::Null)) {
+        return Err(unfit(
+            format!("{} is a node of the cluster that is to be filled", named.address),
+            "Name the old server as redis://HOST:PORT, and the cluster with --addr.",
+        ));
     }
+    Servers::behind(named, options)
 }

@@ -33,6 +33,9 @@ pub(super) const PIECE_WORDS: usize = 1024;
 /// Bytes of the longest line that is read, and of what is read at a time.
 pub(super) const READ_LENGTH: usize = 64 * 1024;
 
+/// Bytes of the longest manifest of an append-only file.
+pub(super) const MANIFEST_LENGTH: usize = 1024 * 1024;
+
 /// Keys that one `SCAN` asks for.
 pub(super) const PAGE_KEYS: &str = "500";
 

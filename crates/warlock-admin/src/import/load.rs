@@ -4,6 +4,7 @@ use warlock_errors::ErrorCode;
 use warlock_rdb::{Error, Event, ValueType};
 
 use super::deadlines::HeldDeadlines;
+use super::libraries::Libraries;
 use super::limits::{DATABASES, PIECE_LENGTH, PIECE_WORDS};
 use super::progress::Progress;
 use super::report::Reason;
@@ -15,6 +16,7 @@ use crate::output::failure::Failure;
 pub(super) struct Loader<'a> {
     writer: &'a mut Writer,
     deadlines: &'a mut HeldDeadlines,
+    libraries: &'a Libraries,
     progress: &'a Progress,
     /// The date of the cluster when the copy began, in milliseconds.
     now_ms: u64,
@@ -43,12 +45,14 @@ impl<'a> Loader<'a> {
     pub(super) const fn new(
         writer: &'a mut Writer,
         deadlines: &'a mut HeldDeadlines,
+        libraries: &'a Libraries,
         progress: &'a Progress,
         now_ms: u64,
     ) -> Self {
         Self {
             writer,
             deadlines,
+            libraries,
             progress,
             now_ms,
             keys: 0,
@@ -62,16 +66,15 @@ impl<'a> Loader<'a> {
         }
     }
 
-    pub(super) fn visit(&mut self, event: Event<'_>) -> Result<(), Failure> {
+    pub(super) fn visit(&mut self, mut event: Event<'_>) -> Result<(), Failure> {
+        if let Event::HashField { deadline_ms: Some(deadline_ms), .. } = &mut event {
+            *deadline_ms = self.deadlines.hold_field(*deadline_ms);
+        }
         #[expect(clippy::wildcard_enum_match_arm, reason = "the others are elements of a value")]
         match event {
             Event::Key { database, key, deadline_ms } => self.begin(database, key, deadline_ms),
             Event::ModuleState(name) => self.writer.skipped.note(Reason::ModuleState, "", 0, name),
-            Event::Library(code) => {
-                self.close();
-                let words = [b"FUNCTION", &b"LOAD"[..], b"REPLACE", code];
-                self.writer.push(self.database, Purpose::Write, words.into_iter());
-            }
+            Event::Library(code) => self.libraries.load(self.writer, code),
             Event::End => self.end(),
             _ if self.state == State::Skipped => {}
             Event::Begin(ValueType::Unsupported) => self.skip(Reason::Type),
@@ -86,6 +89,11 @@ impl<'a> Loader<'a> {
             }),
         }
         self.flush_if_full()
+    }
+
+    /// Notes that the source has function libraries, and does not show them.
+    pub(super) fn miss_libraries(&mut self, reason: &str) {
+        self.writer.skipped.note(Reason::LibrariesHidden, reason, 0, b"FUNCTION LIST");
     }
 
     /// Has everything executed, and says how many keys have arrived.
@@ -203,8 +211,9 @@ impl From<Error> for Failure {
         let next = match &error {
             Error::Io(error) => return super::read_failed(error),
             Error::NotRdb => {
-                "Name the dump.rdb of a Redis; a backup of Warlock is for `warlockd restore`."
+                "Name the dump.rdb or AOF of a Redis; a Warlock backup is for `warlockd restore`."
             }
+            Error::SlotImport => "Import when the migration of slots has ended.",
             Error::UnknownType(_) => {
                 "Import from the running server with --scan, which can skip what it does not know."
             }

@@ -12,8 +12,8 @@ use crate::cli::Import;
 use crate::output::counted;
 use crate::output::failure::Failure;
 
-/// Refuses a cluster that would lose its own keys or the imported ones.
-pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Result<(), Failure> {
+/// Refuses a cluster that would lose its own keys or the imported ones. Says whether it has keys.
+pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Result<bool, Failure> {
     // This read also brings the node up to date: `INFO` and `CONFIG` alone may be stale.
     if cluster.read(MARKER_DATABASE, &Requests::of(&[b"GET", MARKER]))?[0] != Value::Null {
         return Err(Failure {
@@ -23,8 +23,8 @@ pub(super) fn refuse_unless_fit(cluster: &mut Cluster, options: &Import) -> Resu
         });
     }
     refuse_if_evicting(cluster)?;
-    match cluster.databases()?.iter().map(|(_, keys)| keys).sum::<u64>() {
-        keys if keys == 0 || options.replace => Ok(()),
+    match cluster.keys()? {
+        keys if keys == 0 || options.replace => Ok(keys > 0),
         keys => Err(Failure {
             code: ErrorCode::ImportFailed,
             message: format!("the cluster is not empty: it holds {}", counted(keys, "key")),
@@ -46,8 +46,13 @@ pub(super) fn refuse_if_evicting(cluster: &mut Cluster) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Refuses a replica that has lost its master: the import would verify, but be stale.
-pub(super) fn refuse_if_cut_off(source: &mut Source) -> Result<(), Failure> {
+/// Refuses a server that is loading its data, and a replica that has lost its master: the import
+/// would verify, but be incomplete or stale.
+pub(super) fn refuse_if_stale(source: &mut Source) -> Result<(), Failure> {
+    if source.info("persistence")?.contains(&("loading".into(), "1".into())) {
+        let message = format!("{} is still loading its data", source.address);
+        return Err(super::unfit(message, "Import when it answers PING."));
+    }
     if source.info("replication")?.contains(&("master_link_status".into(), "down".into())) {
         return Err(Failure {
             code: ErrorCode::ImportFailed,

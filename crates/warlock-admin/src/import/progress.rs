@@ -18,6 +18,7 @@ const LINES_APART: Duration = Duration::from_secs(5);
 pub(super) enum Phase {
     Preparing,
     Copying,
+    Replaying,
     CatchingUp,
     Level,
     Draining,
@@ -101,6 +102,7 @@ impl Progress {
         let text = match phase {
             Phase::Preparing => "preparing: waiting for both sides to answer".to_owned(),
             Phase::Copying => format!("copying: {}", keys()),
+            Phase::Replaying => format!("copying: {done} writes of the AOF"),
             Phase::CatchingUp => format!("catching up: {}", writes()),
             Phase::Level => format!("level: {}; stop the writers, then Ctrl-C", writes()),
             Phase::Draining => format!("taking the last writes: {}", writes()),
@@ -113,6 +115,7 @@ impl Progress {
         } else if is_news || state.last_line.elapsed() >= LINES_APART {
             let object = match phase {
                 Phase::Preparing | Phase::Finishing => json!({ "phase": phase }),
+                Phase::Replaying => json!({ "phase": phase, "writes": done }),
                 Phase::Copying | Phase::Verifying => {
                     json!({ "phase": phase, "keys": done, "keys_expected": amount })
                 }

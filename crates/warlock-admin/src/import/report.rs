@@ -12,7 +12,7 @@ use crate::output::{Output, counted};
 /// Printed as it is for programs.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Report {
-    /// The file, or the address without user and password.
+    /// The file, or the addresses without user and password.
     pub(super) source: String,
     /// `file`, `replication` or `scan`; none if nothing was to be copied.
     pub(super) method: Option<&'static str>,
@@ -50,6 +50,11 @@ pub(super) enum Reason {
     MessageRefused,
     Sweeping,
     RenewedLate,
+    Truncated,
+    NewerLog,
+    LibrariesHidden,
+    LibraryKept,
+    LibrariesKept,
     Missing,
     Extra,
     OtherType,
@@ -68,8 +73,15 @@ impl Reason {
             Self::KeyRefused => "keys that the cluster refused",
             Self::WriteRefused => "writes that the cluster refused",
             Self::MessageRefused => "messages and scripts that the cluster refused",
-            Self::Sweeping => "would have affected unrelated keys, because of --replace",
+            Self::Sweeping => {
+                "would have affected keys of other shards, or those that --replace keeps"
+            }
             Self::RenewedLate => "not in the cluster when the source changed their time to live",
+            Self::Truncated => "command or transaction that is cut off at the end of the file",
+            Self::NewerLog => "AOF that is more recent than the file; name it to get its writes",
+            Self::LibrariesHidden => "function libraries that the source does not show",
+            Self::LibraryKept => "changes of the cluster's function libraries, without --replace",
+            Self::LibrariesKept => "would have deleted unrelated function libraries",
             Self::Missing => "only in the source",
             Self::Extra => "only in the cluster",
             Self::OtherType => "of another type",
@@ -166,7 +178,11 @@ impl Report {
             if *writes > 0 {
                 text += &format!("{} repeated\n", counted(*writes, "later write"));
             }
-            text += if skipped.is_empty() { "nothing was skipped\n" } else { "skipped:\n" };
+            text += match skipped.is_empty() {
+                true if keys + writes == 0 => "the source holds no keys\n",
+                true => "nothing was skipped\n",
+                false => "skipped:\n",
+            };
             text += &skipped.lines();
         }
         if let Some(Comparison { keys, equal, differences }) = &self.verified {

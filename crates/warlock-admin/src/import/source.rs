@@ -1,5 +1,10 @@
 //! The connection to a running Redis: its URL, authentication, and the replication handshake.
 
+pub(super) mod scan;
+mod sentinel;
+pub(super) mod servers;
+mod shards;
+
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -8,6 +13,7 @@ use percent_encoding::percent_decode_str;
 use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
+use self::sentinel::is_sentinel;
 use super::connection::{Connection, Requests, bytes};
 use super::endpoint::Endpoint;
 use super::limits::{READ_LENGTH, SOURCE_TIMEOUT};
@@ -19,6 +25,12 @@ pub(super) struct Source {
     pub(super) address: String,
     user: Vec<u8>,
     password: Option<Vec<u8>>,
+    /// The password from the environment. A Sentinel in the URL may have another than its master.
+    master_password: Option<Vec<u8>>,
+    /// A Sentinel has named it, so the password may be that of the Sentinel alone.
+    may_be_open: bool,
+    /// It is in a Redis Cluster, whose replicas redirect reads unless they get `READONLY`.
+    reads_as_replica: bool,
     timeout: Duration,
     connection: Option<Connection>,
 }
@@ -65,8 +77,39 @@ impl Source {
         let address = host_and_port(&address, "").map_err(|_| wrong("is not understood", form))?;
         let decode = |text| percent_decode_str(text).collect();
         let (user, written) = login.split_once(':').unwrap_or(("", login));
-        let password = if written.is_empty() { password } else { Some(decode(written)) };
-        Ok(Self { address, user: decode(user), password, timeout, connection: None })
+        let own = if written.is_empty() { password.clone() } else { Some(decode(written)) };
+        Ok(Self {
+            address,
+            user: decode(user),
+            password: own,
+            master_password: password,
+            may_be_open: false,
+            reads_as_replica: false,
+            timeout,
+            connection: None,
+        })
+    }
+
+    /// Another node of its Redis Cluster.
+    fn peer_at(&self, address: &str) -> Self {
+        Self {
+            address: address.to_owned(),
+            user: self.user.clone(),
+            password: self.password.clone(),
+            master_password: None,
+            connection: None,
+            ..*self
+        }
+    }
+
+    /// The master of this Sentinel.
+    fn master_at(&self, address: &str) -> Self {
+        let password = self.master_password.clone().or_else(|| self.password.clone());
+        Self { password, may_be_open: true, ..self.peer_at(address) }
+    }
+
+    fn read_as_replica(&mut self) {
+        (self.reads_as_replica, self.connection) = (true, None);
     }
 
     /// Asks for a copy, on a connection of its own, and for the writes behind it if `follows`.
@@ -114,15 +157,30 @@ impl Source {
         let reply = reply.map_err(|error| self.lost(&error))?;
         // The text of a refusal may quote the password.
         let message = match (&reply, &self.password) {
-            (Value::Error(_), Some(_)) => "does not accept this user and password",
+            (Value::Error(_), Some(_)) if !self.is_open(&mut connection) => {
+                "does not accept this user and password"
+            }
             _ if bytes(&reply).starts_with(b"NOAUTH") => "wants a password",
-            _ => return Ok(connection),
+            _ => {
+                if self.reads_as_replica {
+                    // If this is refused and matters, the first read says so.
+                    connection.call(&[b"READONLY"]).map_err(|error| self.lost(&error))?;
+                }
+                return Ok(connection);
+            }
         };
         Err(Failure {
             code: ErrorCode::ImportFailed,
             message: format!("{} {message}", self.address),
             next: "Write redis://USER:PASSWORD@HOST:PORT, or put the password into REDISCLI_AUTH.",
         })
+    }
+
+    /// Whether it needs no password, and is a Sentinel or the master of one: often only one of the
+    /// two has a password.
+    fn is_open(&self, connection: &mut Connection) -> bool {
+        let info = connection.call(&[b"INFO", b"server"]).unwrap_or(Value::Null);
+        is_sentinel(&info) || (self.may_be_open && matches!(info, Value::Bulk(_)))
     }
 
     fn lost(&self, error: &io::Error) -> Failure {
@@ -148,6 +206,11 @@ impl Endpoint for Source {
         self.connection = Some(connection);
         Ok(replies)
     }
+}
+
+/// The address of a server that another one names.
+fn address(host: &str, port: &str) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// The next line that is not empty, and not a byte behind it. A source that prepares its copy sends

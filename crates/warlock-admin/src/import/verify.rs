@@ -12,10 +12,11 @@ use self::fingerprint::fingerprints;
 use super::connection::{Requests, bytes};
 use super::endpoint::Endpoint;
 use super::limits::{CLOCK_TOLERANCE_MS, DATABASES, PAUSE};
-use super::now_ms;
 use super::progress::{Phase, Progress};
 use super::report::{Comparison, Reason};
+use super::source::Source;
 use super::writer::{MARKER, MARKER_DATABASE};
+use super::{libraries, now_ms};
 use crate::output::failure::Failure;
 
 /// Comparisons of a key before it counts as different: it may be just expiring, or in transit in an
@@ -24,50 +25,73 @@ const ATTEMPTS: usize = 3;
 /// Once this many keys differ, the others are compared only once.
 const RETRIED_KEYS_MAX: u64 = 100;
 
-/// Compares all keys. Keys that only the cluster has are a difference unless it `is_shared`.
+/// Compares all keys and the sources' libraries. Keys that only the cluster has are a difference
+/// unless it `is_shared`.
 pub(super) fn compare(
-    source: &mut dyn Endpoint,
+    sources: &mut [Source],
     cluster: &mut dyn Endpoint,
     is_shared: bool,
     progress: &Progress,
 ) -> Result<Comparison, Failure> {
-    let databases = source.databases()?;
-    progress.begin(Phase::Verifying, databases.iter().map(|(_, keys)| keys).sum());
-    let probe = source.call(&[b"HPEXPIRETIME"])?;
-    let has_field_ttls = bytes(&probe).starts_with(b"ERR wrong number");
-    let mut comparer =
-        Comparer { source, cluster, has_field_ttls, found: Comparison::default(), differing: 0 };
-    for (database, _) in databases {
-        let mut cursor = 0;
-        loop {
-            let keys = comparer.source.page(database, &mut cursor)?;
-            comparer.found.keys += keys.len() as u64;
-            progress.advance(keys.len() as u64);
-            comparer.compare(database, keys)?;
-            if cursor == 0 {
-                break;
-            }
-        }
+    progress.begin(Phase::Verifying, sources.iter_mut().map(Source::keys).sum::<Result<_, _>>()?);
+    let mut found = Comparison::default();
+    for source in sources {
+        let probe = source.call(&[b"HPEXPIRETIME"])?;
+        let has_field_ttls = bytes(&probe).starts_with(b"ERR wrong number");
+        let found = &mut found;
+        Comparer { source, cluster, has_field_ttls, found, differing: 0 }.run(progress)?;
     }
-    for (database, _) in comparer.cluster.databases()? {
-        comparer.find_extra(database)?;
-    }
-    let Comparison { differences, .. } = &comparer.found;
+    let Comparison { differences, .. } = &found;
     let equal = if is_shared { !differences.has_losses() } else { differences.is_empty() };
-    Ok(Comparison { equal, ..comparer.found })
+    Ok(Comparison { equal, ..found })
 }
 
+/// Compares one source. A shard redirects reads of other shards' keys, so they are not extra.
 struct Comparer<'a> {
     source: &'a mut dyn Endpoint,
     cluster: &'a mut dyn Endpoint,
     /// Whether fields of hashes can expire in the source.
     has_field_ttls: bool,
-    found: Comparison,
+    found: &'a mut Comparison,
     /// Keys that differ.
     differing: u64,
 }
 
 impl Comparer<'_> {
+    fn run(mut self, progress: &Progress) -> Result<(), Failure> {
+        for (database, _) in self.source.databases()? {
+            let mut cursor = 0;
+            loop {
+                let keys = self.source.page(database, &mut cursor)?;
+                self.found.keys += keys.len() as u64;
+                progress.advance(keys.len() as u64);
+                self.compare(database, keys)?;
+                if cursor == 0 {
+                    break;
+                }
+            }
+        }
+        for (database, _) in self.cluster.databases()? {
+            self.find_extra(database)?;
+        }
+        self.compare_libraries()
+    }
+
+    fn compare_libraries(&mut self) -> Result<(), Failure> {
+        let ours = libraries::list(self.cluster)?.unwrap_or_default();
+        let differences = &mut self.found.differences;
+        let theirs = libraries::list(self.source)?.unwrap_or_else(|reason| {
+            differences.note(Reason::LibrariesHidden, &reason, 0, b"FUNCTION LIST");
+            libraries::Codes::new()
+        });
+        for (name, _) in theirs.iter().filter(|(name, code)| ours.get(*name) != Some(*code)) {
+            let reason =
+                if ours.contains_key(name) { Reason::OtherContents } else { Reason::Missing };
+            differences.note(reason, "function library", 0, name);
+        }
+        Ok(())
+    }
+
     fn compare(&mut self, database: u64, mut keys: Vec<Vec<u8>>) -> Result<(), Failure> {
         if database >= DATABASES.into() {
             keys.iter().for_each(|key| self.note(Reason::Missing, database, key));

@@ -39,7 +39,8 @@ pub(super) struct Writer {
     pub(super) unanswered: u64,
     /// Nodes that did not answer a pipeline, and may still execute it.
     pub(super) silent: BTreeSet<String>,
-    request_length_max: usize,
+    /// Bytes of the longest request that the cluster takes.
+    pub(super) request_length_max: usize,
     /// Distinguishes this import from others.
     name: String,
     transactions: u64,

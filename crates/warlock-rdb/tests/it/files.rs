@@ -8,6 +8,7 @@ use crate::{sealed, show};
 /// Records, each with its events.
 const RECORDS: &[(&[u8], &str)] = &[
     (b"\xfa\x05ctime\xc0\x07\xfe\x02\xfb\x01\x00\xf4\x01\x01\x00", ""),
+    (b"\x6b\x40\x43\x79\x05", ""),
     (b"\xfd\x02\0\0\0\xf8\x05\xf9\x01\0\x01a\xc1\xfe\xff", "2 a Some(2000); String; -2; "),
     (b"\0\x01b\xc3\x05\x0c\x01xy\xe0\x01", "damaged"),
     (b"\0\x01b\xc3\x06\x0c\x01xy\xe0\x01\x01", "2 b None; String; xyxyxyxyxyxy; "),
@@ -62,6 +63,7 @@ fn valkey_has_its_own_hashes_with_dates() {
     let expected = "0 h None; Hash; f=v Some(9); g=w None; ";
     assert_eq!(events(&file("VALKEY080", hash)).unwrap(), expected);
     assert!(events(&file("VALKEY080", b"\x18")).unwrap_err().contains("type 24"));
+    assert!(events(&file("VALKEY080", b"\xf3")).unwrap_err().contains("migration of slots"));
 }
 
 #[test]

@@ -111,9 +111,11 @@ pub(super) fn malformed(error: Error) -> CommandError {
     match error {
         Error::Footer => CommandError::refused("ERR DUMP payload version or checksum are wrong"),
         Error::BudgetExceeded => TOO_MUCH,
-        Error::Damaged(_) | Error::UnknownType(_) | Error::NotRdb | Error::Io(_) => {
-            CommandError::refused("ERR Bad data format")
-        }
+        Error::Damaged(_)
+        | Error::UnknownType(_)
+        | Error::NotRdb
+        | Error::SlotImport
+        | Error::Io(_) => CommandError::refused("ERR Bad data format"),
     }
 }
 

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use warlock_resp::Value;
 
-use crate::import::connection::{Requests, bytes, items, parse};
+use crate::import::connection::{Requests, bytes, items, named, parse};
 use crate::import::endpoint::Endpoint;
 use crate::import::limits::PIECE_LENGTH;
 use crate::import::refusal;
@@ -247,12 +247,6 @@ fn behind(page: &[Value]) -> Option<Vec<u8>> {
     let (sequence, carries) = sequence.parse::<u64>().ok()?.overflowing_add(1);
     let ms = ms.parse::<u64>().ok()?.checked_add(carries.into())?;
     Some(format!("{ms}-{sequence}").into_bytes())
-}
-
-/// The value of `name` in a reply of names and values.
-fn named<'a>(reply: &'a Value, name: &str) -> &'a [u8] {
-    let pair = items(reply).chunks_exact(2).find(|pair| bytes(&pair[0]) == name.as_bytes());
-    pair.map(|pair| bytes(&pair[1])).unwrap_or_default()
 }
 
 const fn integer(reply: &Value) -> i64 {

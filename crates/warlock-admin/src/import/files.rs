@@ -1,0 +1,220 @@
+//! The files of a Redis as a source: an RDB file, or all parts of an append-only file (AOF).
+//!
+//! Each file may hold RDB data and then commands. `locate` decides which files make up the data.
+//! They are read twice: nothing of a damaged source is to get into the cluster.
+
+mod locate;
+mod manifest;
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use warlock_rdb::{Error, FileInfo, Visitor, read_file};
+
+use self::locate::{Located, locate};
+use super::follow::read::{Unit, read_unit};
+use super::follow::sweeps;
+use super::limits::READ_LENGTH;
+use super::report::Reason;
+use super::{read_failed, unfit};
+use crate::output::failure::Failure;
+
+/// The first bytes of RDB data, of Redis and of Valkey.
+const RDB_HEADS: [&[u8]; 2] = [b"REDIS", b"VALKE"];
+
+/// Open files, so that a Redis which rewrites its AOF meanwhile takes none away.
+pub(super) struct Files {
+    /// The file or the manifest.
+    pub(super) name: String,
+    /// Whether a manifest vouches that these are all parts.
+    has_manifest: bool,
+    parts: Vec<Part>,
+    pub(super) warnings: Vec<String>,
+    /// What the import will lack, with the name of a file.
+    pub(super) gaps: Vec<(Reason, String)>,
+}
+
+struct Part {
+    path: PathBuf,
+    file: File,
+    /// Where its whole commands are, once it is checked. RDB data is before them.
+    commands: Range<u64>,
+}
+
+/// What the files hold.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    /// None without RDB data.
+    pub(super) copy: Option<FileInfo>,
+    pub(super) has_commands: bool,
+    /// Whether a command affects all keys of a database.
+    pub(super) sweeps: bool,
+}
+
+impl Files {
+    /// Opens what belongs to a file or a directory; `-` is the standard input.
+    pub(super) fn open(source: &str) -> Result<Self, Failure> {
+        if source == "-" {
+            // A file that the shell has opened is found again, with the other parts beside it.
+            let path = fs::canonicalize("/dev/stdin").ok();
+            return match path.filter(|path| path.is_file() && File::open(path).is_ok()) {
+                Some(path) => Self::at(locate(&path)?),
+                None if io::stdin().is_terminal() => Err(unfit(
+                    "the standard input is a terminal".to_owned(),
+                    "Name a file, or pipe an RDB file into the import.",
+                )),
+                None => Self::piped(source, &mut io::stdin().lock()),
+            };
+        }
+        let path = Path::new(source);
+        let found = fs::metadata(path).map_err(|error| unreadable(path, &error))?;
+        if found.is_dir() || found.is_file() {
+            return Self::at(locate(path)?);
+        }
+        Self::piped(source, &mut File::open(path).map_err(|error| unreadable(path, &error))?)
+    }
+
+    fn at(
+        Located { name, parts, has_manifest, warnings, newer }: Located,
+    ) -> Result<Self, Failure> {
+        let open = |path: PathBuf| match File::open(&path) {
+            Ok(file) => Ok(Part { path, file, commands: 0..0 }),
+            Err(error) if has_manifest => Err(unreadable(&path, &error)
+                .advise("The manifest names this file. Copy the whole directory of the AOF.")),
+            Err(error) => Err(unreadable(&path, &error)),
+        };
+        let parts = parts.into_iter().map(open).collect::<Result<_, _>>()?;
+        let gaps = newer.map(|log| (Reason::NewerLog, log.display().to_string()));
+        let (name, gaps) = (name.display().to_string(), gaps.into_iter().collect());
+        Ok(Self { name, has_manifest, parts, warnings, gaps })
+    }
+
+    /// Keeps what can be read only once in a temporary file.
+    fn piped(name: &str, input: &mut impl Read) -> Result<Self, Failure> {
+        let mut head = Vec::new();
+        input.take(5).read_to_end(&mut head).map_err(|error| read_failed(&error))?;
+        if !RDB_HEADS.contains(&&head[..]) {
+            return Err(unfit(
+                "the pipe brings no RDB data, and commands may be only a part of an AOF".to_owned(),
+                "Name the file or the directory of the AOF in place of the pipe.",
+            ));
+        }
+        let keep = tempfile::tempfile().and_then(|mut file| {
+            file.write_all(&head)?;
+            io::copy(input, &mut file).map(|_| file)
+        });
+        let file = keep.map_err(|error| {
+            let next = "Name a directory in TMPDIR that has space for the file.";
+            unfit(format!("cannot copy the pipe into a temporary file: {error}"), next)
+        })?;
+        let parts = vec![Part { path: name.into(), file, commands: 0..0 }];
+        let (warnings, gaps) = Default::default();
+        Ok(Self { name: name.to_owned(), has_manifest: false, parts, warnings, gaps })
+    }
+
+    /// Reads everything once, and refuses what is damaged or is only a part.
+    pub(super) fn check(&mut self) -> Result<Contents, Failure> {
+        let (mut contents, count) = (Contents::default(), self.parts.len());
+        for (index, part) in self.parts.iter_mut().enumerate() {
+            let name = part.path.display().to_string();
+            let named = |it: Failure| Failure { message: format!("{name}: {}", it.message), ..it };
+            if part.check(index == 0, &mut contents).map_err(named)? {
+                continue;
+            }
+            if index + 1 < count {
+                return Err(unfit(
+                    format!("{name} ends too early, and is not the last part of the AOF"),
+                    "Copy the whole directory of the AOF again.",
+                ));
+            }
+            self.gaps.push((Reason::Truncated, name));
+        }
+        match &contents.copy {
+            _ if self.has_manifest || contents.has_commands => Ok(contents),
+            Some(info) if info.is_aof_base => Err(locate::only_a_part(Path::new(&self.name))),
+            Some(_) => Ok(contents),
+            None => Err(unfit(
+                format!("{} holds neither RDB data nor commands", self.name),
+                "Name the dump.rdb, the AOF or the data directory of a Redis.",
+            )),
+        }
+    }
+
+    /// Decodes the RDB data, if there is any.
+    pub(super) fn read_copy(&self, visitor: &mut Visitor<'_, Failure>) -> Result<(), Failure> {
+        for part in self.parts.iter().filter(|part| part.commands.start > 0) {
+            read_file(&mut part.input(0..part.commands.start)?, visitor)?;
+        }
+        Ok(())
+    }
+
+    /// Passes each command or transaction to `each`, with the database that it may change.
+    pub(super) fn read_commands(
+        &self,
+        mut each: impl FnMut(&mut u64, Unit) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        for part in &self.parts {
+            let mut input = part.input(part.commands.clone())?;
+            let (mut database, mut offset) = (0, part.commands.start);
+            while offset < part.commands.end {
+                let unit = read_unit(&mut input, &mut offset).map_err(|it| read_failed(&it))?;
+                each(&mut database, unit)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    /// Adds what it holds to `contents`. Says whether its last command is whole.
+    fn check(&mut self, is_first: bool, contents: &mut Contents) -> Result<bool, Failure> {
+        let failed = |error| read_failed(&error);
+        let length = self.file.metadata().map_err(failed)?.len();
+        let mut input = self.input(0..length)?;
+        let head = input.fill_buf().map_err(failed)?;
+        if is_first && head.first().is_some_and(|first| !b"*#".contains(first)) {
+            if !RDB_HEADS.iter().any(|rdb| head.starts_with(rdb)) {
+                return Err(Error::NotRdb.into());
+            }
+            contents.copy = Some(read_file::<Failure>(&mut input, &mut |_| Ok(()))?);
+        }
+        let start = length - input.get_ref().limit() - input.buffer().len() as u64;
+        let (mut end, mut offset) = (start, start);
+        while end < length {
+            match read_unit(&mut input, &mut offset) {
+                Ok(unit) => {
+                    contents.has_commands |= !unit.is_empty();
+                    contents.sweeps |= unit.iter().any(|words| sweeps(&words[0]));
+                    end = offset;
+                }
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
+                Err(error) => {
+                    let next = "Copy the file again, or repair a copy with redis-check-aof --fix.";
+                    return Err(unfit(format!("after byte {end}: {error}"), next));
+                }
+            }
+        }
+        self.commands = start..end;
+        Ok(end == length)
+    }
+
+    fn input(&self, bytes: Range<u64>) -> Result<BufReader<io::Take<&File>>, Failure> {
+        let mut file = &self.file;
+        file.seek(SeekFrom::Start(bytes.start)).map_err(|error| read_failed(&error))?;
+        Ok(BufReader::with_capacity(READ_LENGTH, file.take(bytes.end - bytes.start)))
+    }
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> Failure {
+    // A path with an at sign may be a URL without its scheme, and contain a password.
+    let path = path.to_string_lossy();
+    unfit(
+        format!("cannot read {}: {error}", path.rsplit('@').next().unwrap_or(&path)),
+        "Name an RDB file, an AOF, their directory, or a server as redis://HOST:PORT.",
+    )
+}
+
+#[cfg(test)]
+mod tests;
