@@ -73,9 +73,7 @@ impl Reason {
             Self::KeyRefused => "keys that the cluster refused",
             Self::WriteRefused => "writes that the cluster refused",
             Self::MessageRefused => "messages and scripts that the cluster refused",
-            Self::Sweeping => {
-                "would have affected keys of other shards, or those that --replace keeps"
-            }
+            Self::Sweeping => "would have affected unrelated keys in the cluster",
             Self::RenewedLate => "not in the cluster when the source changed their time to live",
             Self::Truncated => "command or transaction that is cut off at the end of the file",
             Self::NewerLog => "AOF that is more recent than the file; name it to get its writes",

@@ -53,7 +53,8 @@ fn old_and_new_forms_are_read() {
     let (bytes, expected) = whole();
     assert_eq!(events(&bytes), Ok(expected));
     assert_eq!(events(b"REDIS0003\0\x01k\x01v\xff").unwrap(), "0 k None; String; v; ");
-    assert!(events(&file("REDIS0009", RECORDS[2].0)).unwrap_err().contains("decompressed"));
+    let (damaged, _) = RECORDS.iter().find(|(_, events)| *events == "damaged").unwrap();
+    assert!(events(&file("REDIS0009", damaged)).unwrap_err().contains("decompressed"));
 }
 
 #[test]
