@@ -182,7 +182,8 @@ fn a_node_sets_a_damaged_engine_aside_and_fetches_the_data() {
     let mut client = cluster.node(victim).connect();
     client.ok(&["READONLY"]);
     assert_eq!(client.text(&["GET", "k0"]), format!("{:01000}!", 0));
-    assert!(!cluster.node(victim).data.join("engine/damaged/tables").exists(), "one is kept");
+    let reason = fs::read_to_string(cluster.node(victim).data.join("engine/damaged/reason"));
+    assert!(reason.unwrap().contains("a file is missing"), "the last damaged engine is kept");
 }
 
 #[test]

@@ -153,6 +153,7 @@ fn starts_that_fail_after_their_restore_leave_one_copy() {
 #[test]
 fn a_lone_node_needs_its_engine_once_the_log_is_cut() {
     let mut rig = Rig::start_with(FaultyDisk::new(1), &on(&Arc::default()), u64::MAX);
+    rig.record_membership();
     for (keys, is_needed) in [(0..1, false), (1..100, true)] {
         fill(&mut rig, keys);
         assert_eq!(Recovery::needs_engine(&rig.disk, &options(7)).unwrap(), is_needed);

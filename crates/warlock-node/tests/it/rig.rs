@@ -197,6 +197,11 @@ impl Rig {
         self.host.note_pace(self.clock.now(), took);
     }
 
+    /// Puts the membership on the disk, as the founding of a cluster does.
+    pub(crate) fn record_membership(&mut self) {
+        self.persist(Some(Record::InForce(alone(self.incarnation).record().clone())));
+    }
+
     /// The log finds no room on the disk.
     pub(crate) fn log_waits(&mut self) {
         self.with_host(|host, now, out| host.handle_full(now, out));
