@@ -120,6 +120,8 @@ pub enum ToReplica {
     },
     /// A local snapshot of all slots below this one is stored.
     SnapshotStored(Slot),
+    /// This peer gets the slots below this one only as a snapshot.
+    WithholdLog(NodeId, Slot),
     /// A snapshot from a peer is written up to this offset.
     SnapshotWritten(Slot, u64),
     /// A snapshot from a peer has replaced the state: its slot and its log time.
@@ -151,6 +153,7 @@ impl ToReplica {
             }
             Self::Read { ticket, deadline } => replica.handle_read(now, ticket, deadline, out),
             Self::SnapshotStored(slot) => replica.note_snapshot(slot),
+            Self::WithholdLog(peer, below) => replica.withhold_log(peer, below),
             Self::SnapshotWritten(slot, end) => replica.handle_snapshot_written(slot, end, out),
             Self::SnapshotInstalled(slot, log_time) => {
                 replica.handle_snapshot_installed(now, slot, log_time, out);

@@ -188,10 +188,11 @@ impl Machine {
         job.map_or(Ok(()), WriteBack::write)
     }
 
-    /// If node `own` asked for a reset since the last call, whether that is allowed.
-    pub fn take_reset(&mut self, own: NodeId) -> Option<bool> {
+    /// The node that asked for a reset since the last call, and whether that is allowed.
+    pub fn take_reset(&mut self) -> Option<(NodeId, bool)> {
         let (node, is_allowed) = self.executor.reset.take()?;
-        (node == own.number().to_le_bytes()).then_some(is_allowed)
+        let number = u16::from_le_bytes(node.try_into().ok()?);
+        Some((NodeId::new(number), is_allowed))
     }
 
     /// The nodes that have said, since the last call, that they reach the master by way of others.

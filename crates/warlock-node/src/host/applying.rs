@@ -60,7 +60,7 @@ impl Host {
         count(&self.shared.counters.slots_decided, 1);
 
         let machine = self.runner.machine();
-        let reset = machine.take_reset(self.node);
+        let reset = machine.take_reset();
         if let Some(replaced) = machine.applier().take_replaced() {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         }
@@ -73,8 +73,8 @@ impl Host {
         if is_digest_due {
             self.report_digest(out);
         }
-        if let Some(is_allowed) = reset {
-            self.handle_reset(now, is_allowed, out);
+        if let Some((node, is_allowed)) = reset {
+            self.handle_reset(now, node, is_allowed, out);
         }
 
         self.check_memory(now, out);

@@ -9,6 +9,7 @@ use warlock_paxos::{
 
 use super::{Control, Effect, Fatal, Host};
 use crate::api::roles::ToLeader;
+use crate::health::divergence::Repair;
 use crate::health::events;
 use crate::health::overview::PeerFacts;
 use crate::snapshot::job::SnapshotJob;
@@ -98,7 +99,7 @@ impl Host {
         self.publish_status(now);
         self.overview.log_vacancy(now);
         // A batch that another thread is applying may be part of the digest already.
-        let is_digest_due = self.divergence.is_due_at_tick(self.runner.applied());
+        let is_digest_due = self.divergence.is_due_at_tick(now, self.runner.applied());
         if is_digest_due && self.runner.busy_since().is_none() {
             self.report_digest(out);
         }
@@ -223,24 +224,23 @@ impl Host {
     ) {
         let is_news = !self.divergence.is_fenced();
         self.shared.recovered.store(false, Ordering::Release);
-        if self.divergence.fence(now, right, self.log.covered()) {
-            return self.recompute(&fault.to_string(), out);
-        }
-        // Only if a majority contradicts this node is it known whose state is right.
-        let reset = (fault == Fault::Contradicted).then(|| self.ask_for_reset(now, None, out));
-        match reset {
-            _ if !is_news => {}
-            Some(Ok(())) => {
-                tracing::error!("{fault}: this node discards it and fetches it from its peers");
+        match self.divergence.fence(now, fault, right, self.log.covered()) {
+            Repair::Recompute => self.recompute(&fault.to_string(), out),
+            Repair::Reset => match self.ask_for_reset(now, None, out) {
+                _ if !is_news => {}
+                Ok(()) => {
+                    tracing::error!("{fault}: this node discards it and fetches it from its peers");
+                }
+                Err(why) => {
+                    tracing::error!(
+                        "{fault}: this node stops serving until it can fetch it: {why}"
+                    );
+                }
+            },
+            Repair::Wait(remedy) if is_news => {
+                tracing::error!("{fault}: this node stops serving. {remedy}");
             }
-            Some(Err(reason)) => {
-                tracing::error!("{fault}: this node stops serving until it can fetch it: {reason}");
-            }
-            None => tracing::error!(
-                "{fault}: this node stops serving. Start the members that are down, so that a \
-                 majority can decide; or remove the node that is wrong, and let it join with a \
-                 new data directory"
-            ),
+            Repair::Wait(_) => {}
         }
     }
 

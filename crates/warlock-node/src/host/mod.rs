@@ -76,6 +76,8 @@ pub struct HostOptions {
     pub fallback: Option<Slot>,
     /// The engine, if there is one, holds every slot below.
     pub kept: Slot,
+    /// This process began by discarding the state, after a [`Fatal::Reset`].
+    pub follows_reset: bool,
     /// The identity of the data directory.
     pub incarnation: Incarnation,
     /// The cluster as known from the settings.
@@ -132,10 +134,10 @@ impl Host {
         Self {
             node: options.node,
             workers: machine.workers(),
+            divergence: Divergence::new(shared.store.has_redis(), options.follows_reset),
             shared,
             overview,
             capacity: Capacity::new(options.log_reserve_bytes, memory_max),
-            divergence: Divergence::default(),
             disk_reads: DiskReads::default(),
             proposer: Proposer::new(options.request_timeout),
             uploads: Uploads::new(options.long_command),

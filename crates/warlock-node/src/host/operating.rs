@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 use warlock_errors::ErrorCode;
-use warlock_paxos::{ChangeRequest, Instant, Membership, Refusal, Slot, Verdict};
+use warlock_paxos::{ChangeRequest, Instant, Membership, NodeId, Refusal, Slot, Verdict};
 use warlock_store::Directive;
 use warlock_wal::ClusterId;
 
 use super::{Control, Effect, Fatal, Host};
 use crate::api::operations::{Client, MembershipRequest, Operation, OperatorError};
-use crate::api::roles::ToLeader;
+use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::worker::{Answer, Chunk};
 use crate::cluster::operator::changes::{ChangeReply, JoinRequest};
 use crate::cluster::operator::checks::Checks;
@@ -74,8 +74,21 @@ impl Host {
         deliver(self.changes.decided(&checks, now, ticket, verdict), out);
     }
 
-    /// Takes the log's answer to [`Self::ask_for_reset`].
-    pub(super) fn handle_reset(&mut self, now: Instant, is_granted: bool, out: &mut Vec<Effect>) {
+    /// Takes the log's answer to [`Self::ask_for_reset`] of any node.
+    pub(super) fn handle_reset(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        is_granted: bool,
+        out: &mut Vec<Effect>,
+    ) {
+        if node != self.node {
+            // Its backing Redis may come to yet another result if it executes the log again.
+            if is_granted && self.shared.store.has_redis() {
+                out.push(Effect::Replica(ToReplica::WithholdLog(node, self.applied())));
+            }
+            return;
+        }
         let Some((client, permitted)) = self.reset.answered(now, is_granted) else { return };
         let outcome = permitted.and_then(|()| self.begin_reset(now, out));
         if let Some(client) = client {
@@ -137,6 +150,8 @@ impl Host {
                 self.snapshots.want();
             }
             Operation::BackupPart { slot, offset } => {
+                // The difference may have been found after the snapshot was taken.
+                self.check_state()?;
                 out.push(Effect::Snapshot(self.backups.read_part(now, client, slot, offset)?));
             }
         }
@@ -174,6 +189,10 @@ impl Host {
             let message = "there is nothing to back up: nothing was ever written";
             return Err(OperatorError::refused(ErrorCode::NothingToBackUp, message));
         }
+        self.check_state()
+    }
+
+    fn check_state(&self) -> Result<(), OperatorError> {
         if self.divergence.is_fenced() {
             let message = "the data of this node differs from that of other nodes";
             return Err(OperatorError::refused(ErrorCode::StateDiverged, message));

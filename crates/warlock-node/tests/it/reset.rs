@@ -55,6 +55,7 @@ impl Follower {
             log_start: Slot::new(log_start),
             fallback: None,
             kept: recovery.kept,
+            follows_reset: false,
             incarnation: recovery.incarnation,
             overview: overview(),
         };

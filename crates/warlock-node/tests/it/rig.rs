@@ -94,13 +94,11 @@ impl Rig {
         let Recovery { wal, snapshots, applier, reader, roles, log_time, .. } = recovery;
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let shared = Arc::new(Shared::new(reader, overview().status(now, applied)));
+        let support = warlock_paxos::Support { newest: options.feature_version, is_manual: false };
         let (host, roles) = assembly::assemble(
             HostOptions {
                 node: NODE,
-                support: warlock_paxos::Support {
-                    newest: options.feature_version,
-                    is_manual: false,
-                },
+                support,
                 request_timeout: Span::from_millis(10_000),
                 long_command: 300,
                 long_batch: usize::MAX,
@@ -110,6 +108,7 @@ impl Rig {
                 log_start,
                 fallback,
                 kept,
+                follows_reset: false,
                 incarnation,
                 overview: overview(),
             },

@@ -50,6 +50,14 @@ impl Digests {
         self.judged.get(&node).and_then(|&(_, right)| right)
     }
 
+    /// Whether three members or more, and all that there are, have a digest for the slot at which
+    /// `node` was last judged. No digest is still to come that could confirm its state then.
+    pub(super) fn is_final(&self, node: NodeId, membership: &Membership) -> bool {
+        let Some((slot, _)) = self.judged.get(&node) else { return false };
+        let has_said = |node| self.said.get(node).is_some_and(|said| said.contains_key(slot));
+        membership.everyone().len() > 2 && membership.everyone().iter().all(has_said)
+    }
+
     /// Judges each node that has a digest for `slot`, and yields its fault, if any. Yields nothing
     /// if the digests agree without being a quorum, and skips nodes that were judged at a later
     /// slot.
@@ -125,6 +133,18 @@ mod tests {
         assert_eq!(judged(3, &[4, 5]), [doubt, doubt], "the third has not said anything");
         assert_eq!(judged(3, &[4, 5, 6]), [doubt, doubt, doubt]);
         assert_eq!(judged(5, &[4, 5, 5]), [doubt, doubt, doubt]);
+    }
+
+    #[test]
+    fn a_doubt_is_final_when_all_have_spoken() {
+        let membership = Membership::new(View::new(1), (1..=3).map(NodeId::new));
+        let mut compared = Digests::default();
+        let finals = [(1, 4), (2, 5), (3, 6)].map(|(node, digest)| {
+            compared.note(NodeId::new(node), SLOT, digest);
+            compared.judge(SLOT, &membership).for_each(drop);
+            compared.is_final(NodeId::new(1), &membership)
+        });
+        assert_eq!(finals, [false, false, true]);
     }
 
     #[test]

@@ -27,9 +27,18 @@ pub(super) struct Health {
     lagging: BTreeMap<(NodeId, Progress), Lag>,
     digests: Digests,
     /// The nodes whose state is wrong or unconfirmed.
-    states: BTreeMap<NodeId, (Fault, Instant)>,
+    states: BTreeMap<NodeId, Suspicion>,
     /// The faults that the host knows.
     published: BTreeMap<NodeId, Fault>,
+}
+
+/// What is known against the state of a node.
+#[derive(Clone, Copy, Debug, Hash)]
+struct Suspicion {
+    fault: Fault,
+    since: Instant,
+    /// It is in doubt, and all members have been heard.
+    is_final: bool,
 }
 
 /// The two log positions in which a node can lag.
@@ -112,9 +121,14 @@ impl Health {
         if from != self.node {
             self.digests.note(from, slot, digest);
         }
-        for (node, fault) in self.digests.judge(slot, membership) {
-            let since = self.states.remove(&node).map_or(now, |(_, since)| since);
-            self.states.extend(fault.map(|fault| (node, (fault, since))));
+        for (node, fault) in self.digests.judge(slot, membership).collect::<Vec<_>>() {
+            let known = self.states.remove(&node);
+            let Some(fault) = fault else { continue };
+            let since = known.map_or(now, |known| known.since);
+            let is_final = fault == Fault::InDoubt
+                && (known.is_some_and(|known| known.is_final)
+                    || self.digests.is_final(node, membership));
+            self.states.insert(node, Suspicion { fault, since, is_final });
         }
     }
 
@@ -172,10 +186,9 @@ impl Health {
 
     /// An unconfirmed state is a fault only after a while, because more digests may confirm it.
     fn state_fault(&self, now: Instant, node: NodeId) -> Option<(Fault, Instant)> {
-        let fault = self.states.get(&node).copied();
-        fault.filter(|&(fault, since)| {
-            fault == Fault::Contradicted || now.since(since) > self.patience
-        })
+        let Suspicion { fault, since, is_final } = *self.states.get(&node)?;
+        let counts = fault == Fault::Contradicted || is_final || now.since(since) > self.patience;
+        counts.then_some((fault, since))
     }
 
     fn note_progress(

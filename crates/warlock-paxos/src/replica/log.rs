@@ -23,6 +23,8 @@ pub(super) struct LogServer {
     snapshot: Option<Slot>,
     /// The peers that wait for a slot to be decided.
     waiting: BTreeMap<NodeId, Slot>,
+    /// The peers that get the slots below one only as a snapshot.
+    withheld: BTreeMap<NodeId, Slot>,
 }
 
 impl LogServer {
@@ -36,6 +38,7 @@ impl LogServer {
             disk_start: Slot::new(u64::MAX),
             snapshot: (start > Slot::FIRST).then_some(start),
             waiting: BTreeMap::new(),
+            withheld: BTreeMap::new(),
         }
     }
 
@@ -49,6 +52,10 @@ impl LogServer {
 
     pub(super) const fn note_disk_start(&mut self, slot: Slot) {
         self.disk_start = slot;
+    }
+
+    pub(super) fn withhold(&mut self, peer: NodeId, below: Slot) {
+        self.withheld.insert(peer, below);
     }
 
     pub(super) fn push(&mut self, batch: Batch) {
@@ -80,6 +87,9 @@ impl LogServer {
             self.waiting.insert(to, from);
             return;
         }
+        if self.withheld.get(&to).is_some_and(|&below| from < below) {
+            return self.serve_from_disk(to, from, Vec::new(), out);
+        }
         let Some(first) = self.index(from) else {
             return out.notify(Notice::ReadLog { to, from });
         };
@@ -110,7 +120,9 @@ impl LogServer {
         out: &mut Outputs,
     ) {
         // A snapshot is only of use if the log continues from it.
-        let is_usable = |slot| slot > from && slot >= self.start.min(self.disk_start);
+        let oldest = self.start.min(self.disk_start);
+        let oldest = self.withheld.get(&to).map_or(oldest, |&below| below.max(oldest));
+        let is_usable = |slot| slot > from && slot >= oldest;
         let snapshot = self.snapshot.filter(|&slot| {
             (batches.is_empty() && is_usable(slot)) || mutant!(OlderSnapshotInstalled)
         });

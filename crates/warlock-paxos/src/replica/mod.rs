@@ -387,6 +387,11 @@ impl Replica {
         self.log.note_snapshot(slot);
     }
 
+    /// From now on, `peer` gets the slots `below` this one only as a snapshot.
+    pub fn withhold_log(&mut self, peer: NodeId, below: Slot) {
+        self.log.withhold(peer, below);
+    }
+
     /// Records that the log on disk has every decided slot from `slot` on.
     pub const fn note_log_start(&mut self, slot: Slot) {
         self.log.note_disk_start(slot);

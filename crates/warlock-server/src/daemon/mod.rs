@@ -75,7 +75,8 @@ async fn run_node(
     settings.node_id = recovery.identity.node();
     crate::process::log::name(settings.node_id);
     watcher.start(recovery.snapshots.disk().slow_to_close());
-    let mut node = Running::start(&settings, settings_file, listeners, recovery, manager)?;
+    let mut node =
+        Running::start(&settings, settings_file, listeners, recovery, forget.is_some(), manager)?;
     node.router.transport.set_watcher(watcher);
     let (node_removed, began) = (node.removed.take(), tokio::time::Instant::now());
     let mut requested = std::pin::pin!(shutdown.requested());

@@ -19,6 +19,7 @@ pub(super) fn host_options(
     settings: &Settings,
     membership: &Membership,
     recovery: &Recovery<FsDisk>,
+    follows_reset: bool,
 ) -> HostOptions {
     HostOptions {
         node: settings.node_id,
@@ -35,6 +36,7 @@ pub(super) fn host_options(
         log_start: recovery.log_start,
         fallback: recovery.fallback,
         kept: recovery.kept,
+        follows_reset,
         incarnation: recovery.incarnation,
         overview: overview(settings, membership),
     }

@@ -62,6 +62,7 @@ impl Running {
         settings_file: Option<PathBuf>,
         listeners: Listeners,
         recovery: Recovery<FsDisk>,
+        follows_reset: bool,
         manager: &Manager,
     ) -> Result<Self, RunError> {
         let (recorded, backend) = (recovery.membership.as_ref(), settings.backend.name);
@@ -76,7 +77,7 @@ impl Running {
         let (disk_inbox, disk_events) = unbounded_channel();
         let ((fatal, fatals), (stated, statements)) = (unbounded_channel(), unbounded_channel());
         let (handed_over, hand_overs) = unbounded_channel();
-        let options = host_options(settings, &membership, &recovery);
+        let options = host_options(settings, &membership, &recovery, follows_reset);
         let Recovery { wal, snapshots, applier, roles, identity, life, incarnation, .. } = recovery;
         let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
         let (identity, boots) = boot_book(settings, life, identity, until, peer_inbox.clone());

@@ -187,6 +187,8 @@ impl World {
             log_start: recovery.log_start,
             fallback: recovery.fallback,
             kept: recovery.kept,
+            // It matters only with a backing Redis.
+            follows_reset: false,
             incarnation: recovery.incarnation,
             overview,
         }
