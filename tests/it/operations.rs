@@ -12,6 +12,7 @@ mod program;
 mod recovery;
 mod service;
 mod settings;
+mod side_servers;
 mod stop;
 mod system_calls;
 mod tools;

@@ -148,6 +148,10 @@ impl Generator {
         let reply = self.node.pipeline(&[words(&format!("CONFIG SET maxmemory-policy {policy}"))]);
         let reply = text(&reply[0]);
         assert!(reply == "OK" || reply.contains("redis evicts nothing"), "{reply}");
+        let names = self.draw.one(&["vadd", "ft.add,ft.create"]);
+        let reply = self.node.pipeline(&[words(&format!("CONFIG SET module-commands {names}"))]);
+        let reply = text(&reply[0]);
+        assert!(reply == "OK" || reply.contains("redis has modules"), "{reply}");
     }
 
     /// Checks that the locks and the session of an earlier round still work.

@@ -163,6 +163,8 @@ fn a_module_is_replicated_and_comes_to_a_node_that_was_down() {
     assert!(client.text(&["INFO"]).contains("warlock_backend:redis+ft\r\n"));
     expect(&mut client, &[("MODULE LIST", "[[name ft ver ")]);
     let made = [
+        ("FT.CREATE books SCHEMA title TEXT", "-ERR the back end redis refuses 'ft.create'"),
+        ("CONFIG SET module-commands FT.CREATE,FT.ADD", "OK"),
         ("FT.CREATE books SCHEMA title TEXT", "OK"),
         ("FT.ADD books b1 1 FIELDS title paxos", "OK"),
     ];
@@ -183,7 +185,9 @@ fn a_module_is_replicated_and_comes_to_a_node_that_was_down() {
     // One without the module must not take part, with its data or without.
     rig.cluster.node_mut(away).kill();
     let unfit = rig.cluster.node_mut(away).start_and_fail();
-    assert!(unfit.log.contains("Give it the version and the modules"), "{}", unfit.log);
+    for said in ["cannot load a snapshot that Redis ", "Give it the version and the modules"] {
+        assert!(unfit.log.contains(said), "{}", unfit.log);
+    }
     rig.cluster.node(away).become_newcomer(4, &rig.cluster.node(master).peer.to_string());
     rig.cluster.node_mut(away).start();
     rig.cluster.node(away).await_log("all nodes use redis, with the same modules, or none does");

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Fate, Instant};
+use warlock_store::Directive;
 
-use super::{Effect, Host, answer_all, count};
+use super::{Effect, Host, TICK, answer_all, count};
 use crate::api::replies::{NO_TURN, NOT_EXECUTED, UNKNOWN};
 use crate::api::roles::ToLeader;
 use crate::api::worker::{Answer, Bulletin, Chunk, ConnectionId, Maintenance};
@@ -38,6 +39,18 @@ impl Host {
         while let Some(submission) = self.proposer.submit_next(now, has_master) {
             count(&self.shared.counters.proposals, 1);
             out.push(Effect::Replica(submission));
+        }
+    }
+
+    /// As the master, replaces a `*` in `module-commands` by the commands of this node's modules.
+    /// It is proposed at each tick until it is applied; only the first one has an effect.
+    pub(super) fn name_module_commands(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        if self.overview.is_master()
+            && self.runner.replay_end().is_none()
+            && let Some(names) = self.shared.store.unnamed_module_commands()
+        {
+            let chunk = Chunk::of(Directive::Modules(names.as_bytes()));
+            out.push(Effect::Replica(self.proposer.submit(chunk, now.after(TICK))));
         }
     }
 

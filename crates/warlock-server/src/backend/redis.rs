@@ -4,6 +4,7 @@
 mod child;
 mod error;
 mod link;
+mod loading;
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -136,7 +137,7 @@ fn connect(settings: &Settings) -> Result<Link, LinkError> {
     let directory = make_directory(&settings.data_dir)?;
     let Some(address) = &settings.backend.address else {
         let (server, target) = ChildServer::start(&settings.backend.program, &directory)?;
-        let mut link = Link::open(target, Some(server))?;
+        let mut link = Link::open(target, Some(server), &directory)?;
         return link.set_up().map(|()| link);
     };
     let mut target = Target::of(address);
@@ -144,7 +145,7 @@ fn connect(settings: &Settings) -> Result<Link, LinkError> {
         let password = fs::read_to_string(path).map_err(LinkError::PasswordFile)?;
         target.password = Some(password.trim().to_owned());
     }
-    let (mut link, record) = (Link::open(target, None)?, directory.join(ADDRESS_FILE));
+    let (mut link, record) = (Link::open(target, None, &directory)?, directory.join(ADDRESS_FILE));
     link.claim(&format!("{}@{}", settings.cluster.name, settings.peer.advertise))?;
     if !fs::read_to_string(&record).is_ok_and(|known| known == *address) {
         link.require_empty()?;

@@ -31,10 +31,7 @@ pub(crate) enum RunError {
     Engine(PathBuf, String),
     #[error("cannot use data_dir = {}: {}", .0.display(), .1)]
     Contested(PathBuf, String),
-    #[error(
-        "{server}: {reason}. Give it the version and the modules that it had, or that its peers \
-         have. Or remove this node, and join it with an empty directory"
-    )]
+    #[error("{server}: {reason}")]
     Redis { server: String, reason: String },
     #[error("{0}")]
     Outdated(String),

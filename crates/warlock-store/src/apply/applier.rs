@@ -133,7 +133,7 @@ impl Applier {
             (0..TABLES).for_each(|db| self.keyspace.shared.publish_stats(db, &self.keyspace.state));
         }
         self.keyspace.shared.publish_clock(clock);
-        settings::raise_version(&mut self.keyspace, self.requested_version);
+        self.raise_version(slot);
         self.executor.scripts.begin_batch();
         self.executor.pipeline.begin_batch(&mut self.keyspace);
         self.expire(EXPIRED_PER_BATCH);
@@ -265,6 +265,7 @@ impl Applier {
         match (directive, keyspace.state.caller) {
             (Directive::Limit(bytes), _) => settings::limit_memory(keyspace, bytes, &exists),
             (Directive::Configure(new), _) => settings::configure(keyspace, new, &exists, reply),
+            (Directive::Modules(it), _) => settings::name_module_commands(keyspace, it, &exists),
             (Directive::Track, Some(caller)) => {
                 subscriptions::subscribe(&mut keyspace.scope(CLIENTS), caller, Topic::Keys, b"");
                 reply.simple("OK");
@@ -338,6 +339,16 @@ impl Applier {
     fn scope(&mut self, db: usize) -> Scope<'_> {
         assert!(self.batch.is_some(), "{IN_BATCH}");
         self.keyspace.scope(db)
+    }
+
+    /// Puts the requested feature version into force, in the batch of `slot`.
+    fn raise_version(&mut self, slot: u64) {
+        let before = Version(self.keyspace.shared.version());
+        settings::raise_version(&mut self.keyspace, self.requested_version);
+        if slot > FIRST_SLOT && !before.admits_only_known_to_redis() {
+            let exists = self.setting_exists();
+            settings::inherit_module_commands(&mut self.keyspace, &exists);
+        }
     }
 
     /// Tells which settings the feature version in force has.

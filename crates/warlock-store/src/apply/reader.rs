@@ -8,12 +8,13 @@ use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
 use crate::base::limits::DATABASES;
 use crate::commands::executor::CommandSet;
+use crate::commands::legacy::Version;
 use crate::commands::table::{Class, CommandSpec};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
-use crate::keyspace::settings::Settings;
+use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
 use crate::keyspace::shared::{Checkpoint, Shared};
 use crate::log::entry::{Entries, Kind};
 use crate::storage::redis::exchange::Exchange;
@@ -275,7 +276,26 @@ impl Reader {
     /// The settings that are part of the state.
     #[must_use]
     pub fn settings(&self) -> Settings {
-        *self.shared.settings.read()
+        let mut settings = self.shared.settings.read().clone();
+        if self.has_redis() && !self.has_setting(MODULE_COMMANDS) {
+            settings.module_commands = ModuleCommands::Loaded;
+        }
+        settings
+    }
+
+    /// Whether the feature version in force has the setting with this name.
+    #[must_use]
+    pub fn has_setting(&self, name: &str) -> bool {
+        Version(self.shared.version()).has_setting(name)
+    }
+
+    /// While `module-commands` is `*`: the names that it stands for on this replica, for the master
+    /// to propose as [`Directive::Modules`](crate::Directive::Modules).
+    #[must_use]
+    pub fn unnamed_module_commands(&self) -> Option<String> {
+        let catalog = &self.commands.0.as_ref()?.catalog;
+        let is_unnamed = self.shared.settings.read().module_commands == ModuleCommands::Loaded;
+        is_unnamed.then(|| ModuleCommands::list(catalog.plausible()))
     }
 
     /// How many clients wait and listen in the whole cluster, after the last applied slot.

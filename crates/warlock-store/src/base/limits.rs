@@ -185,6 +185,9 @@ pub const SEGMENT_KEYS: usize = 800;
 pub(crate) const RUN_COMMANDS: usize = 2048;
 pub(crate) const RUN_BYTES: usize = 1024 * 1024;
 
+/// Bytes of the cluster setting `module-commands`.
+pub(crate) const MODULE_COMMANDS_LENGTH: usize = 64 * 1024;
+
 /// What a command of a script costs that a backing Redis executes, as work; and one that may look
 /// at much more than it names.
 pub(crate) const EXCHANGE_WORK: u64 = 128;

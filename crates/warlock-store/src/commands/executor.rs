@@ -46,8 +46,10 @@ impl CommandSet {
         self.check(shared, request).inspect_err(|_| {
             if let Some(backend) = self.0.as_ref().filter(|it| it.catalog.lacks(request.name())) {
                 let name = request.name().escape_ascii();
-                let reason =
-                    format!("the backing Redis lacks the command '{name}', which the log uses");
+                let reason = format!(
+                    "it lacks the command '{name}', which the log uses. Give it the version and \
+                     the modules that it had, or that its peers have, and start the node again"
+                );
                 backend.redis.give_up(RedisFault::Unfit(reason));
             }
         })

@@ -36,8 +36,8 @@ static EARLIER: &[Differences] = &[
     Differences {
         version: 1,
         missing_commands: &["warlock|upgrade"],
-        missing_directives: &[],
-        missing_settings: &[],
+        missing_directives: &["MODULES"],
+        missing_settings: &["module-commands"],
         functions: &[],
     },
 ];
@@ -73,6 +73,23 @@ impl Version {
     /// Whether a hash field that is given a date expires at that date. Version 1 turns the date
     /// into log time, so it moves whenever the two clocks drift apart.
     pub(crate) const fn keeps_field_dates(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// Whether a backing Redis gets only the commands and options that are known to be
+    /// deterministic. Version 1 passes on all that are not known to be harmful.
+    pub(crate) const fn admits_only_known_to_redis(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// Whether the digest covers the contents of the replies of a backing Redis. In version 1 it
+    /// covers only their kind, and integers.
+    pub(crate) const fn compares_replies_of_redis(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// Whether a key in a backing Redis can expire at a date. Version 1 converts it to log time.
+    pub(crate) const fn keeps_dates_in_redis(self) -> bool {
         self.0 > FIRST_VERSION
     }
 

@@ -2,6 +2,8 @@
 //! and the few commands that need several exchanges.
 
 pub(crate) mod catalog;
+mod fingerprint;
+mod known;
 pub(crate) mod pipeline;
 mod rewrite;
 
@@ -17,6 +19,7 @@ use self::pipeline::Run;
 use self::rewrite::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
+use super::legacy::Version;
 use super::streams::Reading;
 use super::{IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set};
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
@@ -24,20 +27,29 @@ use crate::base::number::parse_double;
 use crate::commands::table::{Class, CommandSpec};
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::locks::Session;
-use crate::features::shadows::{change_redis, deadline_of};
+use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::scope::Scope;
 use crate::storage::redis::exchange::{Exchange, integer};
 
 /// Whether a command is one request to the backing Redis, whatever that answers.
-pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>) -> bool {
+pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {
     match spec.name {
+        _ if compares_deadlines(spec, request, version) => false,
         "flushall" | "flushdb" | "restore" | "swapdb" => false,
         "set" => !request.args().skip(3).any(|word| is_option(word, "SESSION")),
         "xadd" => !request.args().any(|word| is_option(word, "*")),
         _ if spec.class == Class::Write && lexical_source(spec, request).is_some() => false,
         _ => spec.is_proxied() && spec.bond(request).is_none(),
     }
+}
+
+/// Whether a command compares its deadline with that of its key. The backing Redis cannot do that
+/// if one is a date and the other is not.
+fn compares_deadlines(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {
+    matches!(spec.name, "expire" | "expireat" | "pexpire" | "pexpireat")
+        && request.args().skip(3).any(|word| is_option(word, "GT") || is_option(word, "LT"))
+        && version.keeps_dates_in_redis()
 }
 
 /// The sorted set in which a command looks for a range of names, if it does.
@@ -108,7 +120,13 @@ pub(crate) fn show(
             let Some(deadline) = integer(answer).and_then(deadline_of) else {
                 return reply.encoded(answer);
             };
-            let deadline = expiry::of_session(deadline, scope).ok().flatten().unwrap_or(deadline);
+            let deadline = match expiry::of_session(deadline, scope).ok().flatten() {
+                Some(of_session) => of_session,
+                None if Version(scope.shared.version()).keeps_dates_in_redis() => {
+                    shadows::shown(deadline)
+                }
+                None => deadline,
+            };
             let is_left = spec.name.ends_with("ttl");
             let ms = if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
             let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
@@ -187,6 +205,9 @@ impl Step<'_, '_, '_> {
         if spec.name == "restore" {
             rewritten.put(3, dump::rewritten(self, spec)?);
         }
+        if compares_deadlines(spec, &request, Version(self.scope.shared.version())) {
+            self.compare_deadlines(spec, &mut rewritten)?;
+        }
         if spec.class == Class::Write || self.scope.is_scripted {
             self.refuse_unordered(spec)?;
         }
@@ -201,6 +222,21 @@ impl Step<'_, '_, '_> {
                 self.take(spec, &mut run)
             }
         }
+    }
+
+    /// Decides `GT` and `LT` for a key that has a deadline, and leaves a condition that holds or
+    /// fails for any deadline.
+    fn compare_deadlines(&self, spec: &CommandSpec, rewritten: &mut Rewritten<'_>) -> Outcome {
+        let Some(old) = integer(&self.ask(&[PROBE, self.arg(1)])).and_then(deadline_of) else {
+            return Ok(());
+        };
+        let new = rewrite::expiry_of(spec, &self.request).future(self.scope)?;
+        let clock = self.scope.moment.log;
+        let old_ms = clock.date_ms(shadows::shown(old));
+        let new_ms = new.map_or(0, |new| clock.date_ms(new));
+        let is_allowed = expiry::Options::parse(self.args(3))?.allow(Some(old_ms), new_ms);
+        rewritten.end_with(3, if is_allowed { "XX" } else { "NX" });
+        Ok(())
     }
 
     /// Among different scores, where a name is found depends on the chance of each backing Redis.

@@ -6,6 +6,7 @@
 mod draw;
 mod engine;
 mod redis;
+mod redis_rules;
 mod state_kinds;
 
 use std::io;

@@ -22,6 +22,7 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     scripts_see_no_order_and_no_chance_of_the_side_server(make);
     no_spelling_lets_a_side_server_go_its_own_way(make);
     keys_end_with_their_session(make);
+    super::redis_rules::check(make);
     a_snapshot_is_the_state_when_it_was_taken(make);
     a_score_does_not_tell_whether_it_has_been_in_a_snapshot(make);
 }

@@ -30,8 +30,6 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     let records = RECORDS.iter().map(|(.., name)| *name).filter(|name| *name != REDIS_REPLIES);
     let of_backend = if has_redis { [REDIS_DATA, REDIS_REPLIES] } else { [PINNED, SWAPPED] };
     let names = records.chain([TTL, DATE, SESSION_KEY, LONG_KEY]).chain(of_backend);
-    // A backing Redis converts a date to a TTL, and holds all values.
-    let names = names.filter(|name| !has_redis || *name != DATE);
     let mut kinds: BTreeSet<String> = names.map(str::to_owned).collect();
     kinds.extend((!has_redis).then(|| FIELD_DATE.to_owned()));
     kinds.extend(Topic::ALL.map(subscription));

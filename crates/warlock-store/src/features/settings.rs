@@ -5,7 +5,7 @@ use warlock_resp::ReplyWriter;
 use super::parts::STRINGS;
 use crate::base::limits::PARTS;
 use crate::keyspace::Keyspace;
-use crate::keyspace::settings::{Policy, Settings};
+use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Policy, Settings};
 use crate::keyspace::shared::FIRST_VERSION;
 
 /// Tells whether the feature version in force has the setting with this name.
@@ -23,16 +23,40 @@ pub(crate) fn configure(
     exists: Exists<'_>,
     reply: &mut ReplyWriter<'_>,
 ) {
-    let Some(settings) = keyspace.state.settings.changed(changes, exists) else {
+    let Some(settings) = keyspace.state.settings.clone().changed(changes, exists) else {
         return reply.error("ERR the settings were damaged on their way into the log");
     };
     if keyspace.shared.redis.is_some() && settings.eviction != Policy::None {
         return reply.error("ERR the back end redis evicts nothing");
     }
+    if keyspace.shared.redis.is_none() && settings.module_commands != ModuleCommands::default() {
+        return reply.error("ERR only the back end redis has modules");
+    }
+    store(keyspace, &settings, exists);
+    reply.simple("OK");
+}
+
+/// Replaces `*` in `module-commands` by these names. What an operator has set since stays.
+pub(crate) fn name_module_commands(keyspace: &mut Keyspace, names: &[u8], exists: Exists<'_>) {
+    if keyspace.state.settings.module_commands == ModuleCommands::Loaded
+        && let Ok(module_commands) = ModuleCommands::parse(names)
+    {
+        store(keyspace, &Settings { module_commands, ..keyspace.state.settings }, exists);
+    }
+}
+
+/// Keeps the modules of a cluster working whose new feature version has brought `module-commands`.
+pub(crate) fn inherit_module_commands(keyspace: &mut Keyspace, exists: Exists<'_>) {
+    if keyspace.shared.redis.is_some() && exists(MODULE_COMMANDS) {
+        let module_commands = ModuleCommands::Loaded;
+        store(keyspace, &Settings { module_commands, ..keyspace.state.settings }, exists);
+    }
+}
+
+fn store(keyspace: &mut Keyspace, settings: &Settings, exists: Exists<'_>) {
     let names = Settings::NAMES.into_iter().filter(|name| exists(name));
     put(keyspace, SETTINGS, &settings.encode(names));
     load(keyspace, exists);
-    reply.simple("OK");
 }
 
 /// Puts the stored settings and memory limit into force.
@@ -43,7 +67,7 @@ pub(crate) fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     state.lacks_room = limit.len() > size_of::<u64>();
     state.settings = Settings::default().changed(&settings, exists).unwrap_or_default();
     shared.limit_work(state.memory_max);
-    *shared.settings.write() = state.settings;
+    shared.settings.write().clone_from(&state.settings);
 }
 
 /// Puts a higher feature version into force. It is recorded in the state, so that it is part of

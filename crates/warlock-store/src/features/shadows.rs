@@ -1,9 +1,9 @@
 //! Expires the keys of a backing Redis by log time.
 //!
-//! The backing Redis never expires a key by its own clock: its deadlines are those of the log plus
-//! [`FAR_MS`]. It therefore still decides which commands keep, move or clear a deadline. Each
-//! volatile key has a *shadow* in this store: an empty string with the true deadline. When the
-//! shadow is due, a batch removes the key.
+//! The backing Redis never expires a key by its own clock: it is given a log time plus [`FAR_MS`],
+//! or a date plus [`DATES_MS`]. It therefore still decides which commands keep, move or clear a
+//! deadline. Each volatile key has a *shadow* in this store: an empty string with the true
+//! deadline. When the shadow is due, a batch removes the key.
 
 use crate::base::deadline::Deadline;
 use crate::base::limits::DATABASES;
@@ -72,10 +72,32 @@ fn take_shadow(
 
 /// The deadline of the log for which a backing Redis has this answer to a [`PROBE`].
 pub(crate) fn deadline_of(redis_ms: i64) -> Option<Deadline> {
-    Some(Deadline::new(u64::try_from(redis_ms).ok()?.checked_sub(FAR_MS)?, false))
+    let ms = u64::try_from(redis_ms).ok()?;
+    let is_date = ms < FAR_MS;
+    Some(Deadline::new(ms.checked_sub(if is_date { DATES_MS } else { FAR_MS })?, is_date))
+}
+
+/// The deadline that a backing Redis is given.
+pub(crate) fn redis_ms(deadline: Deadline) -> u64 {
+    let is_date = deadline.is_date() && deadline.ms() < DATE_MAX_MS;
+    (deadline.ms() + if is_date { DATES_MS } else { FAR_MS }).min(Deadline::MAX_MS)
+}
+
+/// The deadline that clients are told. A date beyond [`DATE_MAX_MS`] is kept as the log time with
+/// the same number, which never comes either, and the very last ones are kept as one.
+pub(crate) fn shown(deadline: Deadline) -> Deadline {
+    match deadline.ms() {
+        ms if ms == Deadline::MAX_MS - FAR_MS => Deadline::new(Deadline::MAX_MS, true),
+        ms if ms >= DATE_MAX_MS => Deadline::new(ms, true),
+        _ => deadline,
+    }
 }
 
 pub(crate) const PROBE: &[u8] = b"PEXPIRETIME";
 
 /// By how much the deadlines of a backing Redis are later than those of the log: 35,000 years.
-pub(crate) const FAR_MS: u64 = 1 << 50;
+const FAR_MS: u64 = 1 << 50;
+/// The same for dates: 4,000 years.
+const DATES_MS: u64 = 1 << 47;
+/// Dates from here on, the year 33,000, would look like log times.
+const DATE_MAX_MS: u64 = FAR_MS - DATES_MS;

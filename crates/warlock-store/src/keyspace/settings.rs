@@ -1,22 +1,31 @@
 //! Cluster settings. They affect what steps do, so they are part of the replicated state.
 
+use std::collections::BTreeSet;
+use std::fmt;
+
 use super::events::Classes;
+use crate::base::limits::MODULE_COMMANDS_LENGTH;
 
 /// What `CONFIG SET` changes for the whole cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Settings {
     pub(crate) notified: Classes,
     pub(crate) eviction: Policy,
+    pub(crate) module_commands: ModuleCommands,
 }
 
 impl Settings {
-    /// Their names, which are those of Redis.
-    pub const NAMES: [&str; 2] = [NOTIFIED, EVICTION];
+    /// Their names, which are those of Redis where it has the setting.
+    pub const NAMES: [&str; 3] = [NOTIFIED, EVICTION, MODULE_COMMANDS];
 
     /// The value of the setting with one of the [names](Self::NAMES).
     #[must_use]
-    pub fn get(self, name: &str) -> String {
-        if name == NOTIFIED { self.notified.to_string() } else { self.eviction.name().to_owned() }
+    pub fn get(&self, name: &str) -> String {
+        match name {
+            NOTIFIED => self.notified.to_string(),
+            MODULE_COMMANDS => self.module_commands.to_string(),
+            _ => self.eviction.name().to_owned(),
+        }
     }
 
     /// Changes a setting.
@@ -27,13 +36,14 @@ impl Settings {
         match name {
             NOTIFIED => self.notified = Classes::parse(value)?,
             EVICTION => self.eviction = Policy::parse(value)?,
+            MODULE_COMMANDS => self.module_commands = ModuleCommands::parse(value)?,
             _ => return Err("there is no such setting"),
         }
         Ok(())
     }
 
     /// Encodes the settings with these names for [`Directive::Configure`](crate::Directive).
-    pub fn encode<'n>(self, names: impl Iterator<Item = &'n str>) -> Vec<u8> {
+    pub fn encode<'n>(&self, names: impl Iterator<Item = &'n str>) -> Vec<u8> {
         names.flat_map(|name| format!("{name}\n{}\n", self.get(name)).into_bytes()).collect()
     }
 
@@ -45,6 +55,63 @@ impl Settings {
             self.set(name, lines.next()?.as_bytes()).ok()?;
         }
         Some(self)
+    }
+}
+
+/// The commands of modules that every backing Redis may execute: `module-commands`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum ModuleCommands {
+    /// `*`: those that are loaded and not known to be random. Servers may differ in that, so the
+    /// master replaces it by their names.
+    Loaded,
+    /// In lower case.
+    Named(BTreeSet<String>),
+}
+
+impl ModuleCommands {
+    /// Parses names with spaces or commas between them.
+    pub(crate) fn parse(text: &[u8]) -> Result<Self, &'static str> {
+        if text.len() > MODULE_COMMANDS_LENGTH {
+            return Err("the list is longer than 64 KiB");
+        }
+        let text = String::from_utf8_lossy(text).to_ascii_lowercase();
+        let names = text.split([' ', ',', '\t', '\r', '\n']).filter(|name| !name.is_empty());
+        let names: BTreeSet<String> = names.map(str::to_owned).collect();
+        match names.iter().all(|name| Self::is_name(name)) {
+            true => Ok(Self::Named(names)),
+            false if text.trim() == "*" => Ok(Self::Loaded),
+            false => Err("argument must be names of commands with spaces between them, or *"),
+        }
+    }
+
+    /// The text that names these commands, as far as that is possible.
+    pub(crate) fn list<'n>(names: impl Iterator<Item = &'n str>) -> String {
+        let mut list = String::new();
+        for name in names.filter(|name| Self::is_name(name)) {
+            if list.len() + name.len() < MODULE_COMMANDS_LENGTH {
+                list.extend([name, " "]);
+            }
+        }
+        list
+    }
+
+    fn is_name(name: &str) -> bool {
+        name.bytes().all(|byte| byte.is_ascii_graphic() && !b",*".contains(&byte))
+    }
+}
+
+impl Default for ModuleCommands {
+    fn default() -> Self {
+        Self::Named(BTreeSet::new())
+    }
+}
+
+impl fmt::Display for ModuleCommands {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Loaded => f.write_str("*"),
+            Self::Named(names) => f.write_str(&Vec::from_iter(names.iter().cloned()).join(" ")),
+        }
     }
 }
 
@@ -81,3 +148,21 @@ impl Policy {
 
 const NOTIFIED: &str = "notify-keyspace-events";
 const EVICTION: &str = "maxmemory-policy";
+pub(crate) const MODULE_COMMANDS: &str = "module-commands";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn module_commands_are_names_up_to_a_length() {
+        let parsed = |text: &str| ModuleCommands::parse(text.as_bytes()).map(|it| it.to_string());
+        assert_eq!(parsed("VADD,\nft.add  vadd").as_deref(), Ok("ft.add vadd"));
+        assert_eq!(parsed("*").as_deref(), Ok("*"));
+        assert!(parsed("ft.*").is_err() && parsed("* vadd").is_err() && parsed("a\0").is_err());
+        let longest = "x".repeat(MODULE_COMMANDS_LENGTH);
+        assert!(parsed(&longest).is_ok() && parsed(&format!("{longest}x")).is_err());
+        let list = ModuleCommands::list(["a", &longest, "b*", "c"].into_iter());
+        assert_eq!(parsed(&list).as_deref(), Ok("a c"));
+    }
+}

@@ -19,6 +19,8 @@ pub enum Directive<'a> {
     Limit(&'a [u8]),
     /// Change [`Settings`](crate::Settings): names and values, each ended by a line feed.
     Configure(&'a [u8]),
+    /// The `*` in the setting `module-commands` stands for these names.
+    Modules(&'a [u8]),
     /// Tell the node of the caller which keys change.
     Track,
     /// End the wait of the connection with this id, as if its time were up.
@@ -49,6 +51,7 @@ impl<'a> Directive<'a> {
             b"RESET" => Self::Reset(content),
             b"LIMIT" => Self::Limit(content),
             b"CONFIGURE" => Self::Configure(content),
+            b"MODULES" => Self::Modules(content),
             b"TRACK" => Self::Track,
             b"TIMEOUT" => Self::TimeOut(content),
             b"UNBLOCK" => Self::Unblock(content),
@@ -70,6 +73,7 @@ impl<'a> Directive<'a> {
             Self::Reset(content) => [b"RESET", content],
             Self::Limit(content) => [b"LIMIT", content],
             Self::Configure(content) => [b"CONFIGURE", content],
+            Self::Modules(content) => [b"MODULES", content],
             Self::Track => [b"TRACK", b""],
             Self::TimeOut(content) => [b"TIMEOUT", content],
             Self::Unblock(content) => [b"UNBLOCK", content],
@@ -111,7 +115,7 @@ mod tests {
     #[test]
     fn every_directive_comes_back() {
         let with_content = [Keep, Run, Drop, Reset, Limit, Configure, TimeOut, Unblock, Cancel];
-        let others = [Absent(b"12"), Track, Present, Relayed, Nothing];
+        let others = [Absent(b"12"), Modules(b"vadd"), Track, Present, Relayed, Nothing];
         for directive in with_content.map(|of| of(b"content")).into_iter().chain(others) {
             let (mut batch, mut spans) = (Vec::new(), RequestSpans::default());
             directive.encode(&mut batch);

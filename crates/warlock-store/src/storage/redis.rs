@@ -46,7 +46,7 @@ pub trait RedisConnection: Debug + Send {
 pub enum RedisFault {
     /// Its contents are unknown. Restarting the node refills it.
     Lost(String),
-    /// It cannot execute the log until an operator intervenes.
+    /// It cannot execute the log until an operator intervenes. The text gives the remedy.
     Unfit(String),
 }
 

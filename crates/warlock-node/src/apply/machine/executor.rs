@@ -92,6 +92,7 @@ impl Executor {
             // A new directive is also listed in the store's `legacy.rs`.
             Directive::Limit(_)
             | Directive::Configure(_)
+            | Directive::Modules(_)
             | Directive::Track
             | Directive::TimeOut(_)
             | Directive::Unblock(_)

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use warlock_paxos::Slot;
 use warlock_resp::{Request, decimal};
 use warlock_store::{Pattern, Settings};
 
@@ -53,6 +54,8 @@ enum Change {
 }
 
 const MAJORITY: &str = "a majority has every write, and no other number is enough";
+const NOT_UPGRADED: &str =
+    "it needs a newer feature version than the cluster has: see `warlock-admin upgrade status`";
 const EVERY_NODE: &str = "every node takes writes";
 
 /// By name. Of some two hundred in Redis, those that mean something here or that clients read.
@@ -85,6 +88,7 @@ const PARAMETERS: &[Parameter] = &[
     ("maxmemory-samples", |_| "5".to_owned(), Kept),
     ("min-replicas-max-lag", |_| "10".to_owned(), Never(MAJORITY)),
     ("min-replicas-to-write", |_| "0".to_owned(), Never(MAJORITY)),
+    ("module-commands", |_| String::new(), Cluster),
     ("notify-keyspace-events", |_| String::new(), Cluster),
     ("port", |front| front.port.to_string(), Setting("client.listen")),
     (
@@ -173,6 +177,11 @@ fn set(call: &mut Call<'_>) -> Outcome {
     for (parameter, value) in &found {
         let (name, _, change) = parameter;
         if matches!(change, Cluster) {
+            let store = &call.node.shared.store;
+            // The first batch of a new cluster puts the newest version into force.
+            if !store.has_setting(name) && store.next_slot() > Slot::FIRST.position() {
+                return Err(refusal(name, NOT_UPGRADED).into());
+            }
             settings.set(name, value).map_err(|why| refusal(name, why))?;
             named.push(*name);
         }

@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use warlock_store::RedisConnection;
 
 use super::child::ChildServer;
 use super::error::LinkError;
+use super::loading::{self, Crashes};
 
 /// Time without an answer after which a warning is logged. A command may take any time, as in
 /// Redis.
@@ -105,10 +107,15 @@ pub(super) struct Link {
     target: Target,
     own_address: IpAddr,
     server: Option<ChildServer>,
+    crashes: Crashes,
 }
 
 impl Link {
-    pub(super) fn open(target: Target, server: Option<ChildServer>) -> Result<Self, LinkError> {
+    pub(super) fn open(
+        target: Target,
+        server: Option<ChildServer>,
+        directory: &Path,
+    ) -> Result<Self, LinkError> {
         let (mut socket, own_address) = target.connect()?;
         let info = socket.call(&["INFO", "server"])?;
         let version = info.lines().find_map(|line| line.strip_prefix("redis_version:"));
@@ -119,7 +126,7 @@ impl Link {
         if socket.call(&["SELECT", "16"]).is_err() {
             return Err(LinkError::TooFewDatabases);
         }
-        Ok(Self { socket, target, own_address, server })
+        Ok(Self { socket, target, own_address, server, crashes: Crashes::in_directory(directory) })
     }
 
     /// Marks the server as used by the node `name`. Fails if another node uses it.
@@ -196,18 +203,18 @@ impl RedisConnection for Link {
         // It sends line feeds while it loads, and then acknowledges its offset.
         let mut lines = replica.lines().map_while(Result::ok);
         if sent.is_ok() && lines.any(|line| line == "ACK") {
+            self.crashes.forget();
             return Ok(());
         }
         // One that was killed meanwhile gets another try.
         if let Err(error) = self.socket.call(&["INFO", "server"])
             && !self.server.as_mut().is_some_and(ChildServer::has_failed)
+            && self.crashes.allow_another()
         {
             return Err(error.into());
         }
-        Err(io::Error::new(
-            ErrorKind::Unsupported,
-            "it rejects the snapshot; see its log for the cause",
-        ))
+        self.crashes.forget();
+        Err(io::Error::new(ErrorKind::Unsupported, loading::refusal(rdb)))
     }
 }
 

@@ -15,8 +15,8 @@ fn a_side_server_conforms() {
     conformance::check_all(|| {
         let directory = tempfile::tempdir().unwrap();
         let (server, target) = ChildServer::start(&program, directory.path()).unwrap();
+        let mut link = Link::open(target, Some(server), directory.path()).unwrap();
         directories.lock().push(directory);
-        let mut link = Link::open(target, Some(server)).unwrap();
         link.set_up().unwrap();
         Backend::Redis(Arc::new(
             RedisBackend::open(Box::new(link), |fault| panic!("{fault:?}")).unwrap(),

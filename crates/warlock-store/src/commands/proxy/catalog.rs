@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use warlock_resp::{Frames, Request};
 
+use super::known::is_random;
 use crate::commands::CommandError;
 use crate::commands::table::{COMMANDS, Class, CommandSpec, check, lookup, wrong_arity};
 use crate::storage::redis::exchange::{encode, integer, unexpected};
@@ -115,6 +116,12 @@ impl Catalog {
         }
     }
 
+    /// The names of the commands of its modules that are not known to be random.
+    pub(crate) fn plausible(&self) -> impl Iterator<Item = &'static str> {
+        let specs = self.modules.values().filter(|spec| !spec.has_flag("random"));
+        specs.map(|spec| spec.name).filter(|name| !is_random(name))
+    }
+
     /// Whether another backing Redis may execute the command called `name`, and this one cannot.
     pub(crate) fn lacks(&self, name: &[u8]) -> bool {
         self.lookup(name).is_none_or(|spec| self.refusal(spec) == Some(LACKING))
@@ -168,4 +175,4 @@ const FLAGS: usize = 2;
 const TIPS: usize = 7;
 
 const LACKING: &str = "the side server does not have it";
-const BY_CHANCE: &str = "each side server would come to another result";
+pub(super) const BY_CHANCE: &str = "each side server would come to another result";

@@ -6,13 +6,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
+use std::ops::Range;
 
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::fingerprint::{fingerprint, is_comparable, sample};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
 use crate::commands::executor::Executor;
+use crate::commands::legacy::Version;
 use crate::commands::proxy::{self, Rewritten};
 use crate::commands::table::{Class, CommandSpec};
 use crate::features::parts::STRINGS;
@@ -52,6 +55,8 @@ enum Call {
     Sent {
         index: usize,
         is_probed: bool,
+        /// The indices of the answers that show what it has stored.
+        samples: Range<usize>,
     },
     Refused(CommandError),
     /// A read whose client is on another node.
@@ -105,7 +110,14 @@ impl Run {
                 self.exchange.push_plain(db, &[PROBE, key]);
             }
         }
-        self.calls.push_back(Call::Sent { index, is_probed });
+        let first = self.exchange.len();
+        let version = Version(scope.shared.version());
+        if is_write && spec.is_of_module() && version.compares_replies_of_redis() {
+            for (db, key) in proxy::keys_changed(spec, request, scope.db) {
+                self.exchange.push_plain(db, &sample(key));
+            }
+        }
+        self.calls.push_back(Call::Sent { index, is_probed, samples: first..self.exchange.len() });
     }
 
     fn send(mut self, scope: &mut Scope<'_>) -> Self {
@@ -189,7 +201,7 @@ impl Pipeline {
         reply: &mut ReplyWriter<'_>,
     ) -> Outcome {
         let outcome = match run.calls.pop_front().expect("each command of a run has a call") {
-            Call::Sent { index, is_probed } => {
+            Call::Sent { index, is_probed, samples } => {
                 if spec.class == Class::Write {
                     run.follow(scope, (spec, request), index, is_probed);
                 }
@@ -199,6 +211,13 @@ impl Pipeline {
                     let words = scope.is_scripted.then(|| request.args());
                     let parts = words.into_iter().flatten().chain([proxy::gist(answer)]);
                     self.sum = parts.fold(self.sum, |sum, part| xxh3_64_with_seed(part, sum));
+                    if Version(scope.shared.version()).compares_replies_of_redis() {
+                        let own = is_comparable(spec, scope.is_scripted).then_some(index);
+                        for index in own.into_iter().chain(samples) {
+                            let contents = fingerprint(run.answers.get(index));
+                            self.sum = xxh3_64_with_seed(&contents.to_le_bytes(), self.sum);
+                        }
+                    }
                 }
                 proxy::show(spec, answer, scope, reply);
                 Ok(())
@@ -249,7 +268,8 @@ impl Executor {
                     break 'run;
                 };
                 let spec = self.commands.check(scope.shared, &request).ok();
-                let spec = spec.filter(|spec| proxy::is_plain(spec, &request));
+                let version = Version(scope.shared.version());
+                let spec = spec.filter(|spec| proxy::is_plain(spec, &request, version));
                 let db = Some(usize::from(db)).filter(|db| *db < DATABASES);
                 let protocol = caller.map(|caller| caller.protocol).or(protocol);
                 let (Some(spec), Some(db), Some(protocol)) = (spec, db, protocol) else {

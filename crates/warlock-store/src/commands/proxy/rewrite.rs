@@ -8,15 +8,17 @@ use smallvec::SmallVec;
 use warlock_resp::{Request, decimal};
 
 use super::catalog::Catalog;
+use super::known;
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::limits::STEP_WORK_MAX;
 use crate::commands::args::Args;
 use crate::commands::blocking::parse_seconds;
 use crate::commands::expiry::{self, Expiry, Unit};
+use crate::commands::legacy::Version;
 use crate::commands::streams::Reading;
 use crate::commands::table::CommandSpec;
 use crate::commands::{CommandError, Outcome, TOO_MUCH, databases, parse_integer};
-use crate::features::shadows::FAR_MS;
+use crate::features::shadows;
 use crate::keyspace::scope::Scope;
 
 /// The arguments that are sent to the backing Redis.
@@ -43,12 +45,14 @@ pub(crate) fn rewrite<'r>(
     if let Some(why) = refusal(spec, request, scope.is_scripted) {
         return Err(Catalog::refused(spec, why));
     }
-    let unit = if spec.name.starts_with('p') { Unit::Milliseconds } else { Unit::Seconds };
+    if Version(scope.shared.version()).admits_only_known_to_redis() {
+        known::admit(spec, request, scope)?;
+    }
     match spec.name {
         "set" => it.time_options(spec, 3, request, scope)?,
         "getex" => it.time_options(spec, 2, request, scope)?,
         "setex" | "psetex" => {
-            let deadline = Expiry { unit, is_date: false, amount: &request[2] }.deadline(scope)?;
+            let deadline = expiry_of(spec, request).deadline(scope)?;
             it.put(0, "SET");
             it.words.swap(2, 3);
             it.words.insert(3, Cow::Borrowed(b"PXAT"));
@@ -56,9 +60,8 @@ pub(crate) fn rewrite<'r>(
         }
         "expire" | "pexpire" | "expireat" | "pexpireat" => {
             expiry::Options::parse(Args::new(*request, 3))?;
-            let expiry = Expiry { unit, is_date: spec.name.ends_with("at"), amount: &request[2] };
             it.put(0, "PEXPIREAT");
-            it.put_deadline(2, expiry.future(scope)?, scope);
+            it.put_deadline(2, expiry_of(spec, request).future(scope)?, scope);
         }
         "copy" | "move" => it.hide_databases(spec),
         "restore" => it.time_of_restore(request, scope)?,
@@ -87,6 +90,12 @@ pub(crate) fn rewrite<'r>(
     Ok(it)
 }
 
+/// The time that `EXPIRE`, `SETEX` or one of their like gives.
+pub(super) fn expiry_of<'r>(spec: &CommandSpec, request: &Request<'r>) -> Expiry<'r> {
+    let unit = if spec.name.starts_with('p') { Unit::Milliseconds } else { Unit::Seconds };
+    Expiry { unit, is_date: spec.name.ends_with("at"), amount: request.arg(2).unwrap_or_default() }
+}
+
 /// Why no words would have all backing Redis servers do the same.
 fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Option<&'static str> {
     const OF_NODE: &str = "dump hrandfield hscan memory object randomkey scan srandmember sscan \
@@ -106,10 +115,11 @@ fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Opti
     }
 }
 
-const NO_ORDER: &str = "what weighs the same would come in another order on each side server";
+pub(super) const NO_ORDER: &str =
+    "what weighs the same would come in another order on each side server";
 
 /// What Redis takes `word` for where an option may stand: it stops at a NUL.
-fn option(word: &[u8]) -> SmallVec<[u8; 16]> {
+pub(super) fn option(word: &[u8]) -> SmallVec<[u8; 16]> {
     word.iter().take(16).take_while(|byte| **byte != 0).map(u8::to_ascii_uppercase).collect()
 }
 
@@ -134,6 +144,12 @@ impl Rewritten<'_> {
 
     pub(super) fn put(&mut self, place: usize, word: impl Into<Vec<u8>>) {
         self.words[place] = Cow::Owned(word.into());
+    }
+
+    /// Replaces the words from `place` on by this one.
+    pub(super) fn end_with(&mut self, place: usize, word: &'static str) {
+        self.words.truncate(place);
+        self.words.push(Cow::Borrowed(word.as_bytes()));
     }
 
     /// Replaces the keys of a pop, which are at `places`, by this subset of them.
@@ -272,11 +288,18 @@ impl Rewritten<'_> {
         scope: &Scope<'_>,
     ) {
         let clock = scope.moment.log;
+        let keeps_dates = Version(scope.shared.version()).keeps_dates_in_redis();
         let ms = deadline.filter(|deadline| !clock.is_due(*deadline)).map_or(1, |deadline| {
-            let ms = if deadline.is_date() { clock.log_ms(deadline.ms()) } else { deadline.ms() };
-            ms.max(clock.log_time_us / MICROSECONDS + 1).saturating_add(FAR_MS)
+            shadows::redis_ms(match deadline.is_date() && !keeps_dates {
+                true => {
+                    let next_ms = clock.log_time_us / MICROSECONDS + 1;
+                    let ms = clock.log_ms(deadline.ms()).clamp(next_ms, Deadline::MAX_MS);
+                    Deadline::new(ms, false)
+                }
+                false => deadline,
+            })
         });
-        self.put(place, ms.min(Deadline::MAX_MS).to_string());
+        self.put(place, ms.to_string());
         self.has_deadline = true;
     }
 

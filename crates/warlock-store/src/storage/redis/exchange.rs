@@ -55,6 +55,11 @@ impl Exchange {
         self.push(db, self.protocol, words.iter().copied())
     }
 
+    /// The number of commands.
+    pub(crate) const fn len(&self) -> usize {
+        self.places.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.places.is_empty()
     }

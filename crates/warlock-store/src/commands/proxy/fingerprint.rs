@@ -1,0 +1,68 @@
+//! Reduces a reply of a backing Redis to what all servers must agree on, whatever their version.
+
+use warlock_resp::Frames;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::base::number::parse_double;
+use crate::commands::table::{Class, CommandSpec};
+
+/// Whether servers with equal data reply the same strings and numbers to this write, or to this
+/// call of a script.
+pub(super) fn is_comparable(spec: &CommandSpec, is_scripted: bool) -> bool {
+    match spec.name {
+        // Elements of equal weight come in any order, and `LIMIT` chooses among them.
+        "sort" => is_scripted,
+        // Such a read changes nothing, and what a script makes of it is compared.
+        _ if spec.is_of_module() && spec.class == Class::Read => false,
+        // Versions round coordinates differently, and graph modules report how long they took.
+        name => spec.group != "geo" && !name.starts_with("graph."),
+    }
+}
+
+/// The request for the start of a string that a module may have written. Its reply to the write
+/// need not show what it has stored.
+pub(super) const fn sample(key: &[u8]) -> [&[u8]; 4] {
+    [b"GETRANGE", key, b"0", b"4095"]
+}
+
+/// A hash of the strings and numbers in a reply. It depends neither on their order, nor on the
+/// protocol, nor on how a number is written, nor on the words of an error.
+pub(super) fn fingerprint(mut answer: &[u8]) -> u64 {
+    /// No server writes a number with more bytes.
+    const NUMBER_LENGTH_MAX: usize = 32;
+    let mut sum = 0_u64;
+    while let Some(kind) = answer.first() {
+        if matches!(kind, b'*' | b'~' | b'%' | b'>' | b'|') {
+            answer = Frames::body(answer);
+            continue;
+        }
+        let Some(leaf) = Frames::split(answer).next() else { break };
+        answer = &answer[leaf.len()..];
+        let line = match kind {
+            b'$' => Frames::body(leaf),
+            b'+' | b':' | b',' => &leaf[1..],
+            _ => continue,
+        };
+        let Some(text) = line.strip_suffix(b"\r\n") else { continue };
+        let number = Some(text).filter(|it| it.len() <= NUMBER_LENGTH_MAX).and_then(parse_double);
+        let hash = number.map_or_else(|| xxh3_64(text), |it| xxh3_64(&it.to_le_bytes()));
+        sum = sum.wrapping_add(hash);
+    }
+    sum
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_contents_of_a_reply_count() {
+        let of = |reply: &str| fingerprint(reply.as_bytes());
+        let pair = of("*2\r\n$1\r\na\r\n$19\r\n0.10000000000000001\r\n");
+        assert_eq!(pair, of("*1\r\n*3\r\n,0.1\r\n_\r\n$1\r\na\r\n"));
+        assert_ne!(pair, of("*2\r\n$1\r\nb\r\n,0.1\r\n"));
+        assert_ne!(pair, of("*2\r\n$1\r\na\r\n,0.2\r\n"));
+        assert_ne!(of("$15\r\n1798481711000-0\r\n"), of("$15\r\n1798481711001-0\r\n"));
+        assert_eq!([of("-ERR one\r\n"), of("$-1\r\n"), of("*-1\r\n"), of("*0\r\n")], [0; 4]);
+    }
+}
