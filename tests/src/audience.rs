@@ -134,7 +134,8 @@ impl Stage {
                     position = (position + 1) % self.nodes.len();
                     let node = u16::try_from(position + 1).expect("at most 7 nodes");
                     stream = connect(self.nodes[position]);
-                    stream.as_ref().map_or(Step::Rest, |_| actor.connected(node, self.now_ns()))
+                    let connected = |_| actor.connected(node, self.now_ns(), &self.journal());
+                    stream.as_ref().map_or(Step::Rest, connected)
                 }
                 (Step::Send(bytes), Some(stream)) => match stream.write_all(&bytes) {
                     Ok(()) => Step::Rest,

@@ -52,7 +52,7 @@ pub use membership::{
     Seat, Tally, UsedIds, Verdict,
 };
 pub use node::{Node, NodeEffect, NodeState};
-pub use replica::{Replica, ReplicaState};
+pub use replica::{Awake, Replica, ReplicaState};
 pub use role::{
     Adopted, Commander, Event, Fate, Input, Mastership, Notice, Output, Reason, RoleName, Scout,
     Tell, addressee, route_message,

@@ -32,6 +32,12 @@ fn await_queue(node: &Node, length: usize) {
     });
 }
 
+/// Tells a connection that the node has closed from one that only stayed silent.
+fn assert_dismissed(node: &Node, count: usize) {
+    let info = node.connect().text(&["INFO"]);
+    assert!(info.contains(&format!("dismissed_clients:{count}\r")), "{info}");
+}
+
 #[test]
 fn the_clients_of_a_dead_master_give_their_places_up_and_all_others_keep_theirs() {
     let mut cluster = Cluster::start();
@@ -77,17 +83,47 @@ fn nothing_is_given_to_clients_from_before_all_nodes_were_down() {
 }
 
 #[test]
-fn a_node_that_was_not_heard_tells_its_clients() {
+fn a_node_that_was_not_heard_took_nothing_and_tells_only_who_has_asked() {
     let mut cluster = Cluster::start();
     let (master, follower) = (cluster.master(), cluster.follower());
-    let (mut waiter, mut subscriber) =
-        (parked(cluster.node(follower)), subscribed(cluster.node(follower)));
+    let node = cluster.node(follower);
+    let (mut plain, mut curious) = ([parked(node), subscribed(node)], node.connect());
+    curious.ok(&["CLIENT", "CLOSE-REASON", "ON"]);
+    curious.send(&["BLPOP", "q", "0"]).expect("the request is sent");
+    await_queue(cluster.node(master), 2);
+    let mut living = parked(cluster.node(master));
     cluster.node_mut(follower).pause();
-    await_queue(cluster.node(master), 0);
+    let mut producer = cluster.node(master).connect();
+    assert_eq!(producer.text(&["RPUSH", "q", "a", "b", "c"]), "3");
+    assert_eq!(next(&mut living), "[q a]");
     cluster.node_mut(follower).resume();
-    assert!(next(&mut waiter).starts_with(['-']), "it took nothing, or cannot tell");
-    assert!(next(&mut subscriber).starts_with("-ERR closing the connection"));
-    assert!(subscriber.receive().is_err());
+    assert!(next(&mut curious).starts_with("-UNBLOCKED the master did not hear"));
+    assert!(plain.iter_mut().all(|client| client.receive().is_err()));
+    assert_dismissed(cluster.node(follower), 2);
+    assert_eq!(producer.text(&["LRANGE", "q", "0", "-1"]), "[b c]");
+}
+
+#[test]
+fn a_pause_of_its_own_node_is_no_timeout_for_a_pop() {
+    let mut cluster = Cluster::builder().set("client.request_timeout_ms", "2000").start();
+    let (master, follower) = (cluster.master(), cluster.follower());
+    let mut producer = cluster.node(master).connect();
+    producer.ok(&["RPUSH", "q", "a"]);
+    let mut worker = cluster.node(follower).connect();
+    let mut observer = cluster.node(follower).connect();
+    // The pop leaves its node while the master cannot answer it.
+    cluster.node_mut(master).pause();
+    worker.send(&["BLPOP", "q", "0"]).expect("the request is sent");
+    eventually("the node has taken the pop", || {
+        let clients = observer.text(&["CLIENT", "LIST"]);
+        clients.contains("cmd=blpop").then_some(()).ok_or(clients)
+    });
+    cluster.node_mut(follower).pause();
+    cluster.node_mut(master).resume();
+    // This wait makes the pause longer than the timeout.
+    eventually("the others go on", || producer.fate(&["BLPOP", "none", "3"]).done());
+    cluster.node_mut(follower).resume();
+    assert_eq!(next(&mut worker), "[q a]");
 }
 
 #[test]
@@ -99,9 +135,9 @@ fn a_node_without_a_majority_leaves_nobody_waiting() {
     cache.ok(&["CLIENT", "TRACKING", "ON"]);
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
-    assert!(next(&mut waiter).starts_with("-UNKNOWN this node has lost touch"));
-    assert!(next(&mut subscriber).starts_with("-ERR closing the connection"));
+    assert!(waiter.receive().is_err() && subscriber.receive().is_err());
     assert_eq!(next(&mut cache), "[invalidate nil]");
+    assert_dismissed(cluster.node(1), 3);
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! State that lasts too briefly to be caught in a running cluster, restored in one process.
 
+use warlock_resp::Protocol;
 use warlock_store::conformance::{MapEngine, Replica, state_kinds_in};
-use warlock_store::{Backend, with_backend};
+use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
+use warlock_store::{Backend, Directive, Process, with_backend};
 
 /// The kinds that this test covers instead of the clusters.
-pub(super) const KINDS: [&str; 2] = ["postponed lock queues", "reset marker"];
+pub(super) const KINDS: [&str; 3] = ["client: offer", "postponed lock queues", "reset marker"];
 
 const SHARDS: usize = 4;
 
@@ -15,6 +17,12 @@ fn transient_state_survives_a_restore_on_each_back_end() {
     };
     for backend in [Backend::Memory, Backend::Ordered, MapEngine::backend(1 << 20)] {
         let mut source = Replica::new(warlock_store::new(SHARDS));
+        let (remote, local) = (Process { node: 2, start: 1 }, Process { node: 1, start: 1 });
+        let caller = Some(Caller { connection: ConnectionId(1), protocol: Protocol::Resp2 });
+        source.applier.begin_proposal(remote, false);
+        source.apply_entry(Head { caller, ..Head::command(0) }, &[&b"BLPOP"[..], b"q", b"0"]);
+        source.applier.begin_proposal(local, false);
+        apply(&mut source, "RPUSH q offered");
         // More waiters than two steps may admit.
         let name = "n".repeat(1000);
         apply(&mut source, &format!("LOCK.ACQUIRE {name} first PX 100000"));
@@ -32,6 +40,11 @@ fn transient_state_survives_a_restore_on_each_back_end() {
             (0..20).for_each(|_| replica.batch(|applier| assert!(!applier.allow_reset(b"2"))));
             let last = apply(replica, &format!("LOCK.CANCEL {name} 3999"));
             assert!(last.starts_with(b":"), "the last waiter holds the lock");
+            assert_eq!(apply(replica, "LLEN q"), b":1\r\n");
+            let slot = replica.reader.next_slot().to_le_bytes();
+            replica.applier.begin_proposal(remote, false);
+            replica.apply_entry(Head::of(Kind::Directive), &Directive::Alive(&slot).words());
+            assert_eq!(apply(replica, "LLEN q"), b":0\r\n");
         }
         assert_eq!(copy.reader.checkpoint(), source.reader.checkpoint());
     }

@@ -65,9 +65,9 @@ const DIFFERENT: &[(&str, &str)] = &[
     (
         "blpop",
         "The timeout can fire up to one heartbeat late. A client can wait for at most 1,000 keys. \
-         It gets `-UNBLOCKED` if the master stops hearing from its node, and `-UNKNOWN` if its \
-         node loses contact with the cluster. A key that changes type during the wait is skipped. \
-         The same applies to all blocking commands.",
+         An element from another node stays in its key until the client's node has confirmed that \
+         it is alive. The connection is closed if its node loses contact with the cluster. A key \
+         that changes type during the wait is skipped. The same applies to all blocking commands.",
     ),
     ("client", CLIENT),
     (
@@ -179,7 +179,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     (
         "subscribe",
         "Goes through the log like a write, and is not allowed in a transaction. Channel names are \
-         limited to 16 KiB. A subscriber that would miss a message is disconnected with an error. \
+         limited to 16 KiB. A subscriber that would miss a message is disconnected. \
          The same applies to the other subscribe commands.",
     ),
     ("time", "Returns the cluster's wall-clock time, which is the same on all nodes."),

@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Acceptor, Ballot, Batch, ChangeRequest, Fault, Instant, Leader, LogTime, Membership, NodeId,
-    Output, Refusal, Replica, Shortage, Slot,
+    Acceptor, Awake, Ballot, Batch, ChangeRequest, Fault, Instant, Leader, LogTime, Membership,
+    NodeId, Output, Refusal, Replica, Shortage, Slot,
 };
 
 /// A request to the acceptor.
@@ -118,6 +118,8 @@ pub enum ToReplica {
         /// When the replica gives up.
         deadline: Instant,
     },
+    /// This process runs, maybe after a pause.
+    Awake(Awake),
     /// A local snapshot of all slots below this one is stored.
     SnapshotStored(Slot),
     /// This peer gets the slots below this one only as a snapshot.
@@ -152,6 +154,7 @@ impl ToReplica {
                 replica.handle_submit(now, ticket, commands, deadline, out);
             }
             Self::Read { ticket, deadline } => replica.handle_read(now, ticket, deadline, out),
+            Self::Awake(awake) => replica.note_awake(awake),
             Self::SnapshotStored(slot) => replica.note_snapshot(slot),
             Self::WithholdLog(peer, below) => replica.withhold_log(peer, below),
             Self::SnapshotWritten(slot, end) => replica.handle_snapshot_written(slot, end, out),

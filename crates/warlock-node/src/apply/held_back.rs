@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use warlock_paxos::{Instant, Span};
+use warlock_paxos::{Awake, Instant, Span};
 use warlock_resp::RequestSpans;
 use warlock_store::Directive;
 use warlock_store::entry::{self, Entries};
@@ -32,6 +32,10 @@ impl HeldBack {
     /// A client ended its side of the connection while there was no master.
     pub(crate) fn note_hung_up(&mut self, worker: usize, connection: ConnectionId) {
         self.hung_up.insert((worker, connection));
+    }
+
+    pub(crate) fn note_awake(&mut self, awake: Awake) {
+        self.chunks.iter_mut().for_each(|(due, _)| *due = awake.postponed(*due));
     }
 
     /// The next chunk and its deadline. Without a master only an overdue one: refusals keep order.

@@ -2,13 +2,14 @@
 //! that exist.
 //!
 //! Each node cancels its own closed connections, and confirms its presence when a new master
-//! doubts it. The master reports the nodes that it cannot hear. A node that has lost touch with the
-//! log interrupts its clients, which could not detect that otherwise.
+//! doubts it or something is on offer to its clients. The master reports the nodes that it cannot
+//! hear. A node that has lost touch with the log interrupts its clients, which could not detect
+//! that otherwise.
 
 use std::collections::BTreeMap;
 use std::mem;
 
-use warlock_paxos::{Instant, NodeId, Span, mutant};
+use warlock_paxos::{Instant, NodeId, Slot, Span, mutant};
 use warlock_store::{Directive, Presence, Process};
 
 use crate::api::worker::{Chunk, ConnectionId};
@@ -42,6 +43,8 @@ pub(crate) struct ClientLiveness {
     uncancelled: Vec<ConnectionId>,
     /// When this node last reported each node as present or absent.
     reported: BTreeMap<NodeId, Instant>,
+    /// The slot that this node last reported to have reached, and when it did.
+    answered: Option<(Slot, Instant)>,
     /// When each node last reported that it reaches the master through a relay.
     relayed: BTreeMap<NodeId, Instant>,
     /// The nodes that the leader notifies at once, and when each was last seen with clients.
@@ -120,6 +123,29 @@ impl ClientLiveness {
         })
     }
 
+    /// The sign of life that the state asks of this node, which has applied the log below `slot`.
+    pub(crate) fn report_alive(&mut self, now: Instant, slot: Slot) -> Option<Chunk> {
+        let asked = self.presences.iter().find(|it| Some(it.process) == self.own)?.asked_slot?;
+        let is_on_its_way = self.answered.is_some_and(|(reached, at)| {
+            reached.position() >= asked && now.since(at) < REPEATED_AFTER
+        });
+        if is_on_its_way {
+            return None;
+        }
+        self.answered = Some((slot, now));
+        let mut chunk = match self.uncancelled.is_empty() {
+            true => Chunk::default(),
+            false => cancellation(mem::take(&mut self.uncancelled)),
+        };
+        Directive::Alive(&slot.position().to_le_bytes()).encode(&mut chunk.entries);
+        Some(chunk)
+    }
+
+    /// Records that this process has not run for so long, which says nothing about its cluster.
+    pub(crate) fn note_pause(&mut self, now: Instant, pause: Span) {
+        self.in_touch = self.in_touch.map(|at| at.after(pause).min(now));
+    }
+
     /// Returns true once when this node has been out of touch with the log for over `timeout`.
     pub(crate) fn is_cut_off(&mut self, now: Instant, is_in_touch: bool, timeout: Span) -> bool {
         if is_in_touch {
@@ -148,4 +174,59 @@ impl ClientLiveness {
 pub(crate) fn cancellation(cancelled: Vec<ConnectionId>) -> Chunk {
     let ids: Vec<u8> = cancelled.iter().flat_map(|connection| connection.0.to_le_bytes()).collect();
     Chunk { cancelled, ..Chunk::of(Directive::Cancel(&ids)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use warlock_paxos::{Membership, View};
+
+    use super::*;
+    use crate::apply::pauses::Pauses;
+    use crate::health::overview::PeerFacts;
+
+    const PROCESS: Process = Process { node: 2, start: 7 };
+
+    fn at(milliseconds: u64) -> Instant {
+        Instant::from_nanos(0).after(Span::from_millis(milliseconds))
+    }
+
+    fn asked(slot: u64) -> Vec<Presence> {
+        let asked_slot = Some(slot);
+        vec![Presence { process: PROCESS, is_in_doubt: false, has_clients: true, asked_slot }]
+    }
+
+    #[test]
+    fn the_master_reports_a_node_that_it_does_not_hear() {
+        let (local, own, patience) = (NodeId::new(1), PeerFacts::default(), REPEATED_AFTER);
+        let members = Membership::new(View::new(1), [1, 2, 3].map(NodeId::new));
+        let overview = Overview::new(local, String::new(), &members, [].into(), own, patience);
+        let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
+        let [report] = &liveness.report_absent(at(0), &overview)[..] else { panic!("one") };
+        assert_eq!(report.entries, Chunk::of(Directive::Absent(&[2, 0])).entries);
+    }
+
+    #[test]
+    fn a_question_is_answered_once_unless_the_answer_is_lost() {
+        let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
+        assert!(liveness.report_alive(at(0), Slot::new(6)).is_none(), "it is for another start");
+        liveness.own = Some(PROCESS);
+        assert!(liveness.report_alive(at(0), Slot::new(6)).is_some());
+        assert!(liveness.report_alive(at(1), Slot::new(7)).is_none());
+        liveness.presences = asked(7);
+        assert!(liveness.report_alive(at(2), Slot::new(7)).is_some());
+        assert!(liveness.report_alive(at(2).after(REPEATED_AFTER), Slot::new(7)).is_some());
+    }
+
+    #[test]
+    fn a_pause_is_no_time_out_of_touch() {
+        let (mut liveness, mut pauses) = (ClientLiveness::default(), Pauses::default());
+        let mut tick = |milliseconds, is_in_touch| {
+            let now = at(milliseconds);
+            liveness.note_pause(now, pauses.note_tick(now).0);
+            liveness.is_cut_off(now, is_in_touch, Span::from_millis(1000))
+        };
+        assert!(!tick(0, true));
+        let mut after = (60_000..70_000).step_by(100);
+        assert_eq!(after.find(|milliseconds| tick(*milliseconds, false)), Some(60_800));
+    }
 }

@@ -4,6 +4,7 @@ pub mod backlog;
 pub(crate) mod held_back;
 pub(crate) mod liveness;
 pub(crate) mod machine;
+pub(crate) mod pauses;
 pub(crate) mod proposer;
 pub(crate) mod runner;
 pub(crate) mod uploads;

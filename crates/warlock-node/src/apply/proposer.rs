@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::mem;
 
-use warlock_paxos::{Instant, Span};
+use warlock_paxos::{Awake, Instant, Span};
 
 use crate::api::roles::ToReplica;
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::held_back::HeldBack;
+use crate::apply::pauses::Pauses;
 
 /// Once this many bytes of commands are undecided, further commands are held back.
 const PENDING_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -18,6 +19,7 @@ pub(crate) struct Proposer {
     /// How long a command may take before it gets an error.
     timeout: Span,
     held_back: HeldBack,
+    pauses: Pauses,
     /// Open submissions in order: the ticket, the length of the commands, and their callers.
     pending: VecDeque<(u64, usize, Chunk)>,
     pending_bytes: usize,
@@ -27,7 +29,8 @@ pub(crate) struct Proposer {
 impl Proposer {
     pub(crate) fn new(timeout: Span) -> Self {
         let (held_back, pending) = (HeldBack::default(), VecDeque::new());
-        Self { timeout, held_back, pending, pending_bytes: 0, next_ticket: 1 }
+        let pauses = Pauses::default();
+        Self { timeout, held_back, pauses, pending, pending_bytes: 0, next_ticket: 1 }
     }
 
     /// Queues a chunk behind all earlier ones.
@@ -38,6 +41,14 @@ impl Proposer {
     /// Cancels the queued commands of a client that hung up while there was no master.
     pub(crate) fn note_hung_up(&mut self, worker: usize, connection: ConnectionId) {
         self.held_back.note_hung_up(worker, connection);
+    }
+
+    /// Records a tick, and takes a pause before it off the time that queued commands have waited.
+    pub(crate) fn note_tick(&mut self, now: Instant) -> Awake {
+        let (pause, until) = self.pauses.note_tick(now);
+        let awake = Awake { pause, until, latest_deadline: now.after(self.timeout) };
+        self.held_back.note_awake(awake);
+        awake
     }
 
     /// Submits the next queued chunk, unless it must wait for a master or for earlier submissions.

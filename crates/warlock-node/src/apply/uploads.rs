@@ -228,6 +228,12 @@ impl Uploads {
         }
     }
 
+    /// Records that this process has not run for so long. No command has waited meanwhile.
+    pub(crate) fn note_pause(&mut self, now: Instant, pause: Span) {
+        self.note_standstill(now, now.before(pause));
+        self.waiting.iter_mut().for_each(|it| it.began = it.began.after(pause).min(now));
+    }
+
     /// Records that this ticket's submission failed. Returns the command that it was part of.
     pub(crate) fn failed(&mut self, ticket: u64) -> Option<Chunk> {
         self.running.retain(|running| running.ticket != ticket);

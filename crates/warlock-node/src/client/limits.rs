@@ -177,6 +177,10 @@ pub const READS_THROUGH_LOG: usize = 128;
 /// How long after the last moment for it an answer of the log may come.
 pub const LATE_ANSWER: Span = Span::from_millis(500);
 
+/// The longest time between two checks for overdue commands in a process that runs. The rest of a
+/// longer one is a pause, and does not count as time that they have waited.
+pub const CHECK_GAP_MAX: Span = Span::from_millis(750);
+
 /// How many times longer than others a command may take that looks at more than its words name.
 pub const HEAVY_PATIENCE: u64 = 3;
 

@@ -624,9 +624,11 @@ fn who_waits_too_long_for_the_log_hears_that_the_fate_is_open() {
     desk.receive("SET k 1\r\nSET k 2\r\n");
     desk.finish();
     let most = desk.turn.front.limits.answer.plus(LATE_ANSWER);
-    desk.clock.set(most.nanos());
-    desk.turn.begin();
-    assert!(!desk.connection.give_up(&mut desk.turn));
+    for tenth in 1..=10 {
+        desk.clock.set(most.per_mille(100 * tenth).nanos());
+        desk.turn.begin();
+        assert!(!desk.connection.give_up(&mut desk.turn));
+    }
     desk.receive("GET k\r\n");
     assert_eq!(desk.replies(), "", "it waits for its turn");
     desk.clock.set(most.nanos() + 1);

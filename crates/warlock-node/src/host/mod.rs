@@ -259,6 +259,7 @@ impl Host {
         ballot: Ballot,
         out: &mut Vec<Effect>,
     ) {
+        self.discount_pause(now, out);
         self.propose(now, out);
         self.report_liveness(now, out);
         self.check_cut_off(now, out);

@@ -8,7 +8,7 @@ use warlock_store::Directive;
 
 use super::{Effect, Host, TICK, answer_all, count};
 use crate::api::replies::{NO_TURN, NOT_EXECUTED, UNKNOWN};
-use crate::api::roles::ToLeader;
+use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::worker::{Answer, Bulletin, Chunk, ConnectionId, Maintenance};
 use crate::apply::liveness::CUT_OFF;
 use crate::apply::machine::refusal;
@@ -150,6 +150,17 @@ impl Host {
         if let Some(chunk) = self.liveness.report_present(now, self.node, is_relayed) {
             self.enqueue(now, chunk, out);
         }
+        if let Some(chunk) = self.liveness.report_alive(now, self.applied()) {
+            self.enqueue(now, chunk, out);
+        }
+    }
+
+    /// Keeps a pause of this process out of the time that its clients have waited for the log.
+    pub(super) fn discount_pause(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        let awake = self.proposer.note_tick(now);
+        self.liveness.note_pause(now, awake.pause);
+        self.uploads.note_pause(now, awake.pause);
+        out.push(Effect::Replica(ToReplica::Awake(awake)));
     }
 
     /// Interrupts blocked and subscribed clients once this node has lost touch with the log.

@@ -10,6 +10,7 @@
 //! | [`CatchUp`] | requests for missing slots and snapshots |
 //! | [`LogServer`] | the applied batches and the snapshot that lagging peers can get |
 
+mod awake;
 mod catch_up;
 mod log;
 mod reads;
@@ -20,6 +21,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+pub use self::awake::Awake;
 use crate::base::limits::LEARNED_BYTES;
 use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, Slot, Timing};
 use crate::replica::catch_up::CatchUp;
@@ -400,6 +402,12 @@ impl Replica {
     /// Sets how many bytes of the log stay in memory: `kept` while no peer lags, and `max` at most.
     pub const fn limit_log(&mut self, kept: usize, max: usize) {
         self.log.limit(kept, max);
+    }
+
+    /// Records that this process runs. Without such reports, all time counts towards deadlines.
+    pub fn note_awake(&mut self, awake: Awake) {
+        self.submissions.note_awake(awake);
+        self.reads.note_awake(awake);
     }
 
     /// Handles a closed connection.

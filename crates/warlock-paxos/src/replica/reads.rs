@@ -8,6 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::base::{Instant, NodeId, Slot, Span};
+use crate::replica::awake::{Awake, in_force};
 use crate::role::{Emit, Notice, Outputs};
 use crate::wire::{Message, ReadIndex};
 
@@ -26,11 +27,12 @@ pub(super) struct Reads {
     next_id: u64,
     reads: BTreeMap<u64, Read>,
     retry: Span,
+    awake_until: Option<Instant>,
 }
 
 impl Reads {
     pub(super) const fn new(node: NodeId, first_id: u64, retry: Span) -> Self {
-        Self { node, next_id: first_id, reads: BTreeMap::new(), retry }
+        Self { node, next_id: first_id, reads: BTreeMap::new(), retry, awake_until: None }
     }
 
     pub(super) fn ask(
@@ -68,9 +70,14 @@ impl Reads {
         self.answer(false, |_| true, out);
     }
 
+    pub(super) fn note_awake(&mut self, awake: Awake) {
+        self.awake_until = Some(awake.until);
+        self.reads.values_mut().for_each(|read| read.deadline = awake.postponed(read.deadline));
+    }
+
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        let instants = self.reads.values();
-        instants.flat_map(|read| [Some(read.deadline), read.ask_again_at]).flatten().min()
+        let timeouts = |read: &Read| [in_force(read.deadline, self.awake_until), read.ask_again_at];
+        self.reads.values().flat_map(timeouts).flatten().min()
     }
 
     pub(super) fn handle_timeout(
@@ -79,7 +86,8 @@ impl Reads {
         master: Option<NodeId>,
         out: &mut Outputs,
     ) {
-        self.answer(false, |read| read.deadline <= now, out);
+        let passed = self.awake_until.map_or(now, |until| until.min(now));
+        self.answer(false, |read| read.deadline <= passed, out);
         let due =
             |read: &Read| read.index.is_none() && read.ask_again_at.is_some_and(|at| at <= now);
         self.repeat(now, master, due, out);

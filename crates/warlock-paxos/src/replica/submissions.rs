@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::base::limits::SUBMISSIONS_BYTES_MAX;
 use crate::base::{Ballot, Incarnation, Instant, NodeId, Origin, Slot, Span};
+use crate::replica::awake::{Awake, in_force};
 use crate::role::{Emit, Fate, Mastership, Notice, Outputs};
 use crate::wire::{Declined, Message, Propose};
 
@@ -40,6 +41,7 @@ pub(super) struct Submissions {
     resend_after: Span,
     /// How often all proposals were resent since one was last applied.
     resends: u32,
+    awake_until: Option<Instant>,
 }
 
 /// How many times the resend interval doubles. A slow link needs long for a large backlog, and
@@ -62,6 +64,7 @@ impl Submissions {
             resend_at: None,
             resend_after,
             resends: 0,
+            awake_until: None,
         }
     }
 
@@ -167,9 +170,17 @@ impl Submissions {
         }
     }
 
+    pub(super) fn note_awake(&mut self, awake: Awake) {
+        self.awake_until = Some(awake.until);
+        self.waiting.iter_mut().for_each(|it| it.deadline = awake.postponed(it.deadline));
+    }
+
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        let deadline = self.waiting.front().map(|front| front.deadline);
-        deadline.into_iter().chain(self.resend_at).min()
+        self.next_deadline().into_iter().chain(self.resend_at).min()
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        in_force(self.waiting.front()?.deadline, self.awake_until)
     }
 
     /// Fails overdue submissions, and resends proposals that may have been lost.
@@ -179,7 +190,7 @@ impl Submissions {
         mastership: Option<Mastership>,
         out: &mut Outputs,
     ) {
-        while self.waiting.front().is_some_and(|front| front.deadline <= now) {
+        while self.next_deadline().is_some_and(|deadline| deadline <= now) {
             let Some(overdue) = self.pop() else { break };
             let open = overdue.sent.is_some() && !mutant!(NotExecutedForUnknown);
             let fate = if open { Fate::Unknown } else { Fate::NotExecuted };
@@ -356,6 +367,26 @@ mod tests {
         assert_eq!(failed(&mut out), []);
         submissions.handle_timeout(at(1001), None, &mut out);
         assert_eq!(failed(&mut out), [(1, Fate::Unknown), (9, Fate::NotExecuted)]);
+    }
+
+    #[test]
+    fn a_pause_of_the_process_does_not_count_towards_a_deadline() {
+        let (mut submissions, mut out) = (submissions(1), Vec::new());
+        let awake = |now: u64, pause| Awake {
+            pause: Span::from_millis(pause),
+            until: at(now + 300),
+            latest_deadline: at(now + 1000),
+        };
+        submissions.note_awake(awake(0, 0));
+        submissions.handle_timeout(at(9000), None, &mut out);
+        assert_eq!(submissions.next_timeout(), None, "the host has yet to notice");
+        assert!(submissions.submit(9, Bytes::from_static(b"y"), at(10_000)));
+        submissions.note_awake(awake(9000, 8700));
+        submissions.note_awake(awake(9700, 0));
+        submissions.handle_timeout(at(9700), None, &mut out);
+        assert_eq!(failed(&mut out), []);
+        submissions.handle_timeout(at(10_000), None, &mut out);
+        assert_eq!(failed(&mut out), [(1, Fate::NotExecuted), (9, Fate::NotExecuted)]);
     }
 
     #[test]

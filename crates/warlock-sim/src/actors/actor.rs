@@ -61,6 +61,8 @@ pub(super) struct Connection {
     expected: VecDeque<Expected>,
     /// Something was refused: another node may do better.
     is_spoilt: bool,
+    /// It has sent `CLIENT CLOSE-REASON ON`.
+    wants_reason: bool,
     /// Its place in the journal, once it listens.
     hearing: Option<usize>,
     pub(super) is_cached: [bool; CACHED_KEYS],
@@ -133,7 +135,7 @@ impl Actor {
     }
 
     /// It has a connection with this node now.
-    pub fn connected(&mut self, node: u16, now_ns: u64) -> Step {
+    pub fn connected(&mut self, node: u16, now_ns: u64, journal: &Journal) -> Step {
         let is_bound = matches!(
             self.role,
             Role::Consumer(_) | Role::Subscriber | Role::Tracker | Role::Contender
@@ -141,6 +143,10 @@ impl Actor {
         let stay_ns = if is_bound { self.random.around(self.pace.stay_ns) } else { u64::MAX };
         let (node, left_ns) = (Some(node), now_ns.saturating_add(stay_ns));
         self.connection = Connection { node, opened_ns: now_ns, left_ns, ..Connection::none() };
+        if is_bound && journal.has_close_reasons && self.random.chance(600) {
+            self.connection.wants_reason = true;
+            self.ask("CLIENT CLOSE-REASON ON", Expected::Aside);
+        }
         self.greet();
         self.send(now_ns)
     }
@@ -214,7 +220,12 @@ impl Actor {
 
     /// Takes a reply or a push; says whether the connection is of any use after it.
     fn take(&mut self, value: &Value, now_ns: u64, journal: &mut Journal) -> bool {
-        if matches!(value, Value::Error(text) if text.starts_with("ERR closing the connection")) {
+        let begins = |start| matches!(value, Value::Error(text) if text.starts_with(start));
+        let is_reason = begins("ERR closing the connection") || REASONS.into_iter().any(begins);
+        if is_reason && journal.has_close_reasons && !self.connection.wants_reason {
+            return self.wonder(&format!("{value:?} unasked"), journal);
+        }
+        if begins("ERR closing the connection") {
             journal.tally.dismissed += 1;
             return false;
         }
@@ -354,6 +365,7 @@ impl Connection {
             output: Vec::new(),
             expected: VecDeque::new(),
             is_spoilt: false,
+            wants_reason: false,
             hearing: None,
             is_cached: [false; CACHED_KEYS],
         }
@@ -374,6 +386,9 @@ impl Expected {
 
 /// How errors begin that say what a command has found.
 const VERDICTS: [&str; 4] = ["BUSYGROUP", "FENCED", "NOSESSION", "ERR the script"];
+
+/// How errors begin that say why a node has ended a wait.
+const REASONS: [&str; 3] = ["UNBLOCKED the master", "UNBLOCKED the node", "UNKNOWN this node"];
 
 /// Codes of errors after which a command has had no effect.
 const REFUSALS: [&str; 6] = ["BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];

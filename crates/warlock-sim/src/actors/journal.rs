@@ -15,6 +15,8 @@ pub struct Journal {
     pub hides_places: bool,
     /// What a script does stays if it is beyond its budget, as with a side server: none is.
     pub lacks_undo: bool,
+    /// All nodes know `CLIENT CLOSE-REASON`, and tell nobody a reason who has not asked.
+    pub has_close_reasons: bool,
     /// In the order in which they were asked.
     pub(crate) deeds: Vec<Deed>,
     pub(crate) hearings: Vec<Hearing>,
@@ -24,6 +26,8 @@ pub struct Journal {
     pub(crate) settled: Vec<(u64, u64)>,
     /// Masters that were killed, and when they were dead.
     pub(crate) deaths: Vec<(u16, u64)>,
+    /// Nodes whose process ended while offers were in force, and when it did.
+    pub(crate) ends: Vec<(u16, u64)>,
     /// The message that was published when all queues had been emptied.
     pub(crate) last_word: Option<DeedId>,
     /// Replies that nothing asked can have, in words.
@@ -185,6 +189,11 @@ impl Journal {
     /// The master has been killed: its successor gives nothing to its clients.
     pub fn note_master_dead(&mut self, node: u16, now_ns: u64) {
         self.deaths.push((node, now_ns));
+    }
+
+    /// A process has ended: what arrives from now on is not taken for its blocked clients.
+    pub fn note_node_ended(&mut self, node: u16, now_ns: u64) {
+        self.ends.push((node, now_ns));
     }
 
     pub(crate) fn begin(&mut self, actor: usize, node: u16, what: What, asked_ns: u64) -> DeedId {

@@ -60,7 +60,8 @@ const fn stored(
 
 const LOCKS: &[&str] = &["--test", "store", "locks::"];
 const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
-const PARKED: &[&str] = &["--test", "store", "parked::"];
+const PARKED: &[&str] = &["--test", "store", "blocked::"];
+const OFFERS: &[&str] = &["--test", "store", "offers::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
 
 /// All mutants, by the part that they sit in. A site and its line here belong together: the tidy
@@ -368,7 +369,15 @@ pub const MUTANTS: &[Mutant] = &[
         &["--lib", "horizon::"],
     ),
     simulated("blocking", "GoneStaysParked", "a disconnected client stays in the queue"),
-    simulated("blocking", "AbsentStay", "clients of an unreachable node stay in the queue"),
+    tested(
+        "blocking",
+        "AbsentStay",
+        "clients of an unreachable node stay in the queue",
+        "warlock-node",
+        &["--lib", "liveness::"],
+    ),
+    simulated("blocking", "DeadNodeServed", "a client takes an element without a sign of life"),
+    stored("blocking", "OldAnswerCounts", "a sign of life counts for later elements", OFFERS),
     simulated("blocking", "ServedStaysParked", "a served client stays in the queue"),
     simulated("blocking", "LastComeFirstServed", "the newest blocked client is served first"),
     simulated("blocking", "WaitCutShort", "a timeout fires after half of its time"),

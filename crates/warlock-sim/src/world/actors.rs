@@ -120,6 +120,7 @@ impl ClientActors {
             lines: Vec::new(),
             journal: Journal {
                 hides_places: profile.slow.long_command < LONG_COMMAND,
+                has_close_reasons: true,
                 ..Journal::default()
             },
         }
@@ -191,7 +192,7 @@ impl World {
         if sim_node.process.is_none() || !(is_member || is_astray) {
             return self.follow(actor, Step::Rest);
         }
-        let ClientActors { seats, lines, .. } = &mut self.actors;
+        let ClientActors { seats, lines, journal, .. } = &mut self.actors;
         seats[actor].line = Some(u32::try_from(lines.len()).expect("few connections"));
         lines.push(Line {
             node,
@@ -200,7 +201,7 @@ impl World {
             last_to_actor: time,
         });
         self.trace.line(time, "actor", || format!("a{actor} connects with {}", sim_node.id));
-        let step = seats[actor].actor.connected(sim_node.id.number(), time);
+        let step = seats[actor].actor.connected(sim_node.id.number(), time, journal);
         self.follow(actor, step);
     }
 
@@ -244,6 +245,16 @@ impl World {
             self.trace.line(self.time, "actor", || format!("a{actor} loses its connection"));
             seats[actor].actor.closed(self.time, journal);
             self.follow(actor, Step::Rest);
+        }
+    }
+
+    /// Tells the journal that the process of a node is about to end.
+    pub(super) fn end_for_actors(&mut self, index: NodeIndex) {
+        /// The first feature version in which a node has to answer an offer.
+        const OFFERS: u32 = 2;
+        let node = &self.nodes[index];
+        if node.process.as_ref().is_some_and(|it| it.shared.store.feature_version() >= OFFERS) {
+            self.actors.journal.note_node_ended(node.id.number(), self.time);
         }
     }
 

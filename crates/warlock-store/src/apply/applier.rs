@@ -16,7 +16,8 @@ use crate::base::placement::ODD;
 use crate::commands::executor::{CommandSet, Executor};
 use crate::commands::legacy::{FEATURE_VERSION, Version};
 use crate::features::clients::blocked::{self, BlockMode};
-use crate::features::clients::{self, subscriptions};
+use crate::features::clients::offers::{self, Living};
+use crate::features::clients::{self, queues, subscriptions};
 use crate::features::locks::{self, LockSummary};
 use crate::features::{eviction, parts, settings};
 use crate::keyspace::clients::Process;
@@ -144,7 +145,7 @@ impl Applier {
         if self.locks.first_due_us.is_some_and(|us| us <= log_time_us) {
             locks::expire(&mut self.keyspace, LOCKS_EXPIRED_PER_BATCH);
         }
-        self.serve_blocked();
+        self.serve_blocked(Living::Nobody);
     }
 
     /// Sets the process whose entries come next, and whether it is the process of this replica.
@@ -178,7 +179,7 @@ impl Applier {
     /// gets an error.
     pub fn apply(&mut self, head: Head, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
         self.execute(head, request, reply);
-        self.serve_blocked();
+        self.serve_after_entry();
     }
 
     /// Like [`apply`](Self::apply), but scripts draw on `fuel`. If that is not enough, it returns
@@ -197,7 +198,7 @@ impl Applier {
         let is_applied;
         (*fuel, is_applied) = self.executor.scripts.end_trial();
         if is_applied {
-            self.serve_blocked();
+            self.serve_after_entry();
         } else {
             // The entry gets the same place and seed when it comes again.
             (self.batch, self.executor.seed) = (batch, seed);
@@ -246,8 +247,17 @@ impl Applier {
     }
 
     #[inline]
-    fn serve_blocked(&mut self) {
-        blocked::serve(&mut self.keyspace, &mut self.executor);
+    fn serve_after_entry(&mut self) {
+        self.serve_blocked(Living::Proposer(self.keyspace.state.clients.origin()));
+    }
+
+    #[inline]
+    fn serve_blocked(&mut self, living: Living) {
+        if self.keyspace.state.clients.blocked.has_news() {
+            let has_offers = Version(self.keyspace.shared.version()).has_offers();
+            let living = if has_offers { living } else { Living::All };
+            queues::serve(&mut self.keyspace, &mut self.executor, living);
+        }
     }
 
     /// Parses a directive. One that the feature version in force lacks is [`Directive::Nothing`].
@@ -274,6 +284,7 @@ impl Applier {
             (Directive::Unblock(id), _) => clients::unblock(keyspace, id, Some(UNBLOCKED), reply),
             (Directive::Cancel(connections), _) => clients::cancel(keyspace, connections),
             (Directive::Present | Directive::Relayed, _) => clients::note_present(keyspace),
+            (Directive::Alive(slot), _) => offers::note_alive(keyspace, slot),
             (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
             _ => reply.error("ERR the directive was damaged on its way into the log"),
         }
@@ -322,7 +333,7 @@ impl Applier {
     pub fn end_batch(&mut self) {
         let Batch { slot, seed, commands } = self.batch.expect("P5: a batch ends that began");
         self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands);
-        self.serve_blocked();
+        self.serve_blocked(Living::Nobody);
         self.locks = LockSummary::of(&self.keyspace);
         self.executor.pipeline.end_batch(&mut self.keyspace);
         self.batch = None;

@@ -95,8 +95,11 @@ pub const BLOCKED_KEYS_MAX: usize = 1000;
 pub(crate) const WOKEN_ALWAYS: usize = 64 * 1024;
 
 /// Milliseconds of log time in which a node has to tell a new master that its clients are still
-/// there. Whoever waits behind one of them does so meanwhile.
+/// there, or to answer an offer. Whoever waits behind one of them does so meanwhile.
 pub const PRESENCE_PATIENCE_MS: u64 = 2000;
+
+/// The nodes of so many clients at the front of a queue are asked for a sign of life at once.
+pub(crate) const ASKED_AHEAD: usize = 32;
 
 /// Bytes of the name of a channel, or of a pattern, that a client may subscribe to.
 pub const CHANNEL_LENGTH_MAX: usize = 16 * 1024;

@@ -29,7 +29,7 @@ impl<'s> Step<'s, '_, '_> {
         Ok(None)
     }
 
-    /// Whether clients of an unconfirmed node are queued at `key` ahead of this client.
+    /// Whether clients whose node has yet to answer are queued at `key` ahead of this client.
     pub(super) fn is_reserved(&self, key: Key<'_>, wanted: Wanted) -> bool {
         matches!(self.block_mode, BlockMode::Allowed)
             && self.scope.state().clients.blocked.has_queue(self.scope.db, key, wanted)

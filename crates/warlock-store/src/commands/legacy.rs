@@ -35,8 +35,8 @@ static EARLIER: &[Differences] = &[
     // Release 0.1.0.
     Differences {
         version: 1,
-        missing_commands: &["warlock|upgrade"],
-        missing_directives: &["MODULES"],
+        missing_commands: &["client|close-reason", "warlock|upgrade"],
+        missing_directives: &["ALIVE", "MODULES"],
         missing_settings: &["module-commands"],
         functions: &[],
     },
@@ -64,6 +64,11 @@ impl Version {
     pub(crate) fn has_directive(self, name: &[u8]) -> bool {
         let mut missing = self.differences().flat_map(|it| it.missing_directives);
         !missing.any(|it| it.as_bytes() == name)
+    }
+
+    /// Whether blocked clients take something only after a sign of life of their node.
+    pub(crate) fn has_offers(self) -> bool {
+        self.has_directive(b"ALIVE")
     }
 
     pub(crate) fn has_setting(self, name: &str) -> bool {

@@ -9,31 +9,39 @@
 //! - Any node may have died together with the old master. Under a new master, every node is
 //!   therefore unconfirmed (*in doubt*) until it reports that it is present. Its clients keep their
 //!   places but receive nothing, and are removed after [`PRESENCE_PATIENCE_MS`].
+//! - A node may die at any other time too. A blocked client therefore takes something only after a
+//!   sign of life of its node; see [`offers`].
 
 pub(crate) mod blocked;
 mod grants;
+pub(crate) mod offers;
+pub(crate) mod queues;
 pub(crate) mod subscriptions;
 
 use warlock_resp::{ReplyWriter, mutant};
 
-use self::blocked::end_wait;
+use self::blocked::{end_wait, leave_queues};
 use self::subscriptions::unsubscribe_all;
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{CLIENTS, PRESENCE_PATIENCE_MS};
 use crate::keyspace::Keyspace;
-use crate::keyspace::clients::{Client, NODE, Node, Presence};
+use crate::keyspace::clients::{Client, NODE, Node, Presence, Question};
 use crate::keyspace::events::Event;
 use crate::keyspace::scope::Scope;
+use crate::keyspace::state::State;
 use crate::log::entry::{Caller, ConnectionId};
 
 /// Has every node be in doubt: the batch is the first of a new master.
 pub(crate) fn doubt_nodes(keyspace: &mut Keyspace) {
-    let end_us = keyspace.state.clock.log_time_us + PRESENCE_PATIENCE_MS * MICROSECONDS;
+    let end_us = patience_end_us(&keyspace.state);
     for Presence { process, has_clients, .. } in
         keyspace.state.clients.presences().collect::<Vec<_>>()
     {
         let patience_end_us = Some(end_us).filter(|_| !mutant!(NodesNeverDoubted));
-        let node = Some(Node { start: process.start, patience_end_us });
+        let node = keyspace.state.clients.node(process.node).map(|node| {
+            let question = node.question.map(|question| Question { end_us, ..question });
+            Node { patience_end_us, question, ..node }
+        });
         put_node(&mut keyspace.scope(CLIENTS), process.node, node.filter(|_| has_clients));
     }
 }
@@ -44,8 +52,9 @@ pub(crate) fn note_present(keyspace: &mut Keyspace) {
     if !keyspace.state.clients.is_known(origin) {
         forget_node(&mut keyspace.scope(CLIENTS), origin.node);
     } else if keyspace.state.clients.is_in_doubt(origin.node) {
-        let node = Node { start: origin.start, patience_end_us: None };
-        put_node(&mut keyspace.scope(CLIENTS), origin.node, Some(node));
+        let node = keyspace.state.clients.node(origin.node);
+        let node = node.map(|node| Node { patience_end_us: None, ..node });
+        put_node(&mut keyspace.scope(CLIENTS), origin.node, node);
         keyspace.state.clients.blocked.reconsider(|client, _| client.node == origin.node);
         keyspace.state.clients.blocked.call_all(origin.node);
     }
@@ -102,7 +111,7 @@ fn enter(scope: &mut Scope<'_>, caller: Caller) -> Client {
     let origin = scope.state().clients.origin();
     if !scope.state().clients.is_known(origin) {
         forget_node(scope, origin.node);
-        put_node(scope, origin.node, Some(Node { start: origin.start, patience_end_us: None }));
+        put_node(scope, origin.node, Some(Node { start: origin.start, ..Node::default() }));
     }
     scope.state().clients.client(caller.connection)
 }
@@ -116,7 +125,9 @@ fn forget_node(scope: &mut Scope<'_>, node: u16) {
 
 /// Ends the wait and the subscriptions of a client.
 fn forget(scope: &mut Scope<'_>, client: Client, reason: &'static str) {
-    end_wait(scope, client, Some(&format!("UNBLOCKED {reason}; the command took nothing")));
+    if leave_queues(scope, client).is_some() {
+        tell(scope, client, Event::Forgotten { connection: client.connection, reason });
+    }
     if unsubscribe_all(scope, client) {
         tell(scope, client, Event::Dismissed { connection: Some(client.connection), reason });
     }
@@ -129,10 +140,14 @@ fn tell(scope: &mut Scope<'_>, client: Client, event: Event) {
     }
 }
 
+/// The log time by which a node that is asked now has to answer, in microseconds.
+const fn patience_end_us(state: &State) -> u64 {
+    state.clock.log_time_us + PRESENCE_PATIENCE_MS * MICROSECONDS
+}
+
 fn put_node(scope: &mut Scope<'_>, id: u16, node: Option<Node>) {
-    let value = node.map(|it| [it.start, it.patience_end_us.unwrap_or(0)].map(u64::to_le_bytes));
     let key = [&[NODE], &id.to_le_bytes()[..]].concat();
-    put_record(scope, &key, value.as_ref().map(|value| value.as_flattened()));
+    put_record(scope, &key, node.map(Node::encode).as_deref());
     scope.state_mut().clients.set_node(id, node);
 }
 

@@ -4,12 +4,14 @@
 //! accounting need no special case. The index is rebuilt after a snapshot is installed.
 //!
 //! ```text
-//! 'N' node (2)                                 start (8), end of the patience or 0 (8)
+//! 'N' node (2)                                 a `Node`
+//! 'O' `Subject` group                          an `Offer`
 //! 'P' node (2) connection (8)                  a `Waiter`
 //! 'S' node (2) connection (8) topic (1) name   nothing
 //! ```
 
 pub(crate) mod blocked;
+pub(crate) mod offers;
 pub(crate) mod topics;
 
 use std::collections::BTreeMap;
@@ -18,6 +20,7 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use self::blocked::{BlockedClients, Waiter};
+use self::offers::Offers;
 use self::topics::{Topic, Topics};
 use super::Keyspace;
 use crate::base::limits::{CLIENTS, CROWD};
@@ -44,6 +47,8 @@ pub struct Presence {
     pub is_in_doubt: bool,
     /// It has such clients now.
     pub has_clients: bool,
+    /// Something is on offer to its clients, and it has to report that it has reached this slot.
+    pub asked_slot: Option<u64>,
 }
 
 /// The numbers of blocked clients and subscriptions in the whole cluster.
@@ -82,14 +87,53 @@ pub(crate) struct Clients {
     origin: Process,
     nodes: BTreeMap<u16, Node>,
     pub(crate) blocked: BlockedClients,
+    pub(crate) offers: Offers,
     pub(crate) topics: Topics,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Node {
     pub(crate) start: u64,
     /// While it is in doubt: the log time at which its clients are forgotten, in microseconds.
     pub(crate) patience_end_us: Option<u64>,
+    /// It was alive after it had applied every slot below this one.
+    pub(crate) reached_slot: u64,
+    pub(crate) question: Option<Question>,
+}
+
+/// A request for a sign of life that a node has not answered yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Question {
+    /// The slot that it has to reach.
+    pub(crate) slot: u64,
+    /// The log time at which its clients are forgotten, in microseconds.
+    pub(crate) end_us: u64,
+}
+
+impl Node {
+    /// Its fields as numbers of 8 bytes, with 0 for none. The last three are left out until the
+    /// node is first asked, which it never is under feature version 1.
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let [slot, end_us] = self.question.map_or([0; 2], |it| [it.slot, it.end_us]);
+        let all = [self.start, self.patience_end_us.unwrap_or(0), self.reached_slot, slot, end_us];
+        let count = if all[2..] == [0; 3] { 2 } else { all.len() };
+        all.into_iter().take(count).flat_map(u64::to_le_bytes).collect()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (numbers, []) = bytes.as_chunks() else { return None };
+        let mut numbers = numbers.iter().copied().map(u64::from_le_bytes);
+        let (start, patience_end_us) = (numbers.next()?, Some(numbers.next()?));
+        let [reached_slot, slot, end_us] = [(); 3].map(|()| numbers.next().unwrap_or(0));
+        let question = (slot > 0).then_some(Question { slot, end_us });
+        let patience_end_us = patience_end_us.filter(|end_us| *end_us > 0);
+        Some(Self { start, patience_end_us, reached_slot, question })
+    }
+
+    /// The log time at which its clients are forgotten unless it answers, in microseconds.
+    fn end_us(&self) -> Option<u64> {
+        self.patience_end_us.into_iter().chain(self.question.map(|it| it.end_us)).min()
+    }
 }
 
 impl Clients {
@@ -125,6 +169,10 @@ impl Clients {
         };
     }
 
+    pub(crate) fn node(&self, id: u16) -> Option<Node> {
+        self.nodes.get(&id).copied()
+    }
+
     pub(crate) const fn origin(&self) -> Process {
         self.origin
     }
@@ -138,19 +186,21 @@ impl Clients {
             process: Process { node, start: known.start },
             is_in_doubt: known.patience_end_us.is_some(),
             has_clients: self.of_node(node).next().is_some(),
+            asked_slot: known.question.map(|question| question.slot),
         })
     }
 
     /// The first unconfirmed node whose time is up at `now_us`.
     pub(crate) fn overdue_node(&self, now_us: u64) -> Option<u16> {
-        let is_due = |node: &Node| node.patience_end_us.is_some_and(|end_us| end_us <= now_us);
+        let is_due = |node: &Node| node.end_us().is_some_and(|end_us| end_us <= now_us);
         self.nodes.iter().find(|(_, node)| is_due(node)).map(|(id, _)| *id)
     }
 
     /// Whether any batch may take long, given so many places in the queues of locks.
     pub(crate) fn is_crowded(&self, waiting_for_locks: u64) -> bool {
-        self.blocked.tries() + self.topics.tries() + waiting_for_locks > CROWD
-            || self.overdue_node(u64::MAX).is_some()
+        let tries = self.blocked.tries() + self.offers.elements() + self.topics.tries();
+        tries + waiting_for_locks > CROWD
+            || self.nodes.values().any(|node| node.patience_end_us.is_some())
     }
 
     /// Whether a change of a key concerns anybody but who makes it.
@@ -166,7 +216,7 @@ impl Clients {
 
     /// The log time, in microseconds, at which a wait or the patience with a node ends next.
     pub(crate) fn next_deadline_us(&self) -> Option<u64> {
-        let nodes = self.nodes.values().filter_map(|node| node.patience_end_us);
+        let nodes = self.nodes.values().filter_map(Node::end_us);
         nodes.chain(self.blocked.first_deadline().map(|(us, _)| us)).min()
     }
 
@@ -197,12 +247,13 @@ impl Clients {
     /// Enters an item of the hidden database; `None` if no replica writes that.
     fn insert(&mut self, key: &[u8], value: &[u8], hasher: Hasher) -> Option<()> {
         let (&kind, rest) = key.split_first()?;
+        if kind == OFFER {
+            return self.offers.load(rest, value);
+        }
         let (node, rest) = rest.split_first_chunk()?;
         let node = u16::from_le_bytes(*node);
         if kind == NODE {
-            let (&[start, end], []) = value.as_chunks() else { return None };
-            let patience_end_us = Some(u64::from_le_bytes(end)).filter(|end| *end > 0);
-            self.nodes.insert(node, Node { start: u64::from_le_bytes(start), patience_end_us });
+            self.nodes.insert(node, Node::decode(value)?);
             return Some(());
         }
         let (id, rest) = rest.split_first_chunk()?;
@@ -220,5 +271,6 @@ impl Clients {
 }
 
 pub(crate) const NODE: u8 = b'N';
+pub(crate) const OFFER: u8 = b'O';
 pub(crate) const BLOCKED: u8 = b'P';
 pub(crate) const SUBSCRIPTION: u8 = b'S';

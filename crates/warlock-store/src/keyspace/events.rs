@@ -20,6 +20,14 @@ pub enum Event {
         /// The reply to its command.
         reply: Vec<u8>,
     },
+    /// A blocked client was removed from its queues together with its node or its connection. Its
+    /// command took nothing.
+    Forgotten {
+        /// The client.
+        connection: ConnectionId,
+        /// Why.
+        reason: &'static str,
+    },
     /// Something was published.
     Message {
         /// The subscribers.
@@ -66,7 +74,8 @@ impl Event {
                 | Self::Message { push: bytes, .. }
                 | Self::Changed { key: bytes, .. } => bytes.capacity(),
                 Self::Logged(line) => line.capacity(),
-                Self::Subscribed { .. }
+                Self::Forgotten { .. }
+                | Self::Subscribed { .. }
                 | Self::Flushed
                 | Self::PatternsUntried
                 | Self::Dismissed { .. } => 0,

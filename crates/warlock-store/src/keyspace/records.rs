@@ -29,6 +29,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
     (PARTS, Keys::Temporary, "command part"),
     (CLIENTS, Keys::Tagged(b'N'), "client: node"),
+    (CLIENTS, Keys::Tagged(b'O'), "client: offer"),
     (CLIENTS, Keys::Tagged(b'P'), WAITER),
     (CLIENTS, Keys::Tagged(b'S'), SUBSCRIPTION),
     (LOCKS, Keys::Tagged(b'C'), "lock counters"),

@@ -33,6 +33,8 @@ pub enum Directive<'a> {
     Present,
     /// The same from a node that does not reach the master but by way of others.
     Relayed,
+    /// The node that proposes this has applied every slot below this one, and runs.
+    Alive(&'a [u8]),
     /// The master does not hear the node with this id.
     Absent(&'a [u8]),
     /// Nothing that anybody would want.
@@ -58,6 +60,7 @@ impl<'a> Directive<'a> {
             b"CANCEL" => Self::Cancel(content),
             b"PRESENT" => Self::Present,
             b"RELAYED" => Self::Relayed,
+            b"ALIVE" => Self::Alive(content),
             b"ABSENT" => Self::Absent(content),
             _ => Self::Nothing,
         }
@@ -80,6 +83,7 @@ impl<'a> Directive<'a> {
             Self::Cancel(content) => [b"CANCEL", content],
             Self::Present => [b"PRESENT", b""],
             Self::Relayed => [b"RELAYED", b""],
+            Self::Alive(content) => [b"ALIVE", content],
             Self::Absent(content) => [b"ABSENT", content],
             Self::Nothing => [b"NOTHING", b""],
         }
@@ -115,7 +119,8 @@ mod tests {
     #[test]
     fn every_directive_comes_back() {
         let with_content = [Keep, Run, Drop, Reset, Limit, Configure, TimeOut, Unblock, Cancel];
-        let others = [Absent(b"12"), Modules(b"vadd"), Track, Present, Relayed, Nothing];
+        let others =
+            [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];
         for directive in with_content.map(|of| of(b"content")).into_iter().chain(others) {
             let (mut batch, mut spans) = (Vec::new(), RequestSpans::default());
             directive.encode(&mut batch);

@@ -11,6 +11,7 @@ mod locks;
 mod lua;
 mod messages;
 mod model;
+mod offers;
 mod oracle;
 mod readers;
 mod replay;
@@ -25,6 +26,8 @@ use warlock_store::conformance::{self, MapEngine};
 use warlock_store::{Applier, Backend, Reader};
 
 /// Few shards, so that keys meet in them, but more than one.
+const SHARDS: usize = 4;
+
 fn small() -> (Applier, Reader) {
     small_on(0)
 }
@@ -32,7 +35,7 @@ fn small() -> (Applier, Reader) {
 /// The same on each back end in turn.
 fn small_on(turn: usize) -> (Applier, Reader) {
     let backends = [Backend::Memory, Backend::Ordered, MapEngine::backend(1000)];
-    warlock_store::with_backend(4, backends[turn % backends.len()].clone())
+    warlock_store::with_backend(SHARDS, backends[turn % backends.len()].clone())
 }
 
 #[test]

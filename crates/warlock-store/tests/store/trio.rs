@@ -14,12 +14,14 @@ pub(crate) struct Trio {
     pub(crate) replicas: [Replica; 3],
     /// The start that each node is in.
     pub(crate) starts: [u64; 3],
+    /// Nodes that give no sign of life when they are asked for one. The others do so at once.
+    pub(crate) silent: Vec<u16>,
 }
 
 impl Trio {
     pub(crate) fn new() -> Self {
         let replicas = std::array::from_fn(|turn| Replica::new(crate::small_on(turn)));
-        Self { replicas, starts: [1; 3] }
+        Self { replicas, starts: [1; 3], silent: Vec::new() }
     }
 
     /// Has a client send a command. Gives the reply, which is empty if it is parked.
@@ -47,6 +49,23 @@ impl Trio {
             replica.log_time_us += milliseconds * 1000;
             replica.batch(|_| ());
         }
+        self.answer_questions();
+    }
+
+    /// The sign of life that a node would give now.
+    pub(crate) fn sign(&self) -> [u8; 8] {
+        self.replicas[0].reader.next_slot().to_le_bytes()
+    }
+
+    fn answer_questions(&mut self) {
+        let asked = self.replicas[0].applier.presences().find(|it| {
+            let Process { node, start } = it.process;
+            let runs = start == self.starts[usize::from(node) - 1] && !self.silent.contains(&node);
+            runs && it.asked_slot.is_some()
+        });
+        if let Some(presence) = asked {
+            self.direct(presence.process.node * 10, Directive::Alive(&self.sign()));
+        }
     }
 
     pub(crate) fn change_master(&mut self) {
@@ -67,6 +86,7 @@ impl Trio {
             Event::Woken { connection, reply } => {
                 vec![format!("{} {}", connection.0, show(&reply))]
             }
+            Event::Forgotten { connection, .. } => vec![format!("{} -UNBLOCKED", connection.0)],
             Event::Message { to, push } => {
                 to.iter().map(|to| format!("{} {}", to.0, show(&push))).collect()
             }
@@ -99,6 +119,7 @@ impl Trio {
         }
         let [first, others @ ..] = self.replicas.each_ref().map(|it| it.reader.checkpoint());
         assert_eq!(others, [first; 2], "the replicas differ");
+        self.answer_questions();
         shown
     }
 }

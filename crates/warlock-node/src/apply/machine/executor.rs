@@ -97,6 +97,7 @@ impl Executor {
             | Directive::TimeOut(_)
             | Directive::Unblock(_)
             | Directive::Cancel(_)
+            | Directive::Alive(_)
             | Directive::Present => return false,
         }
         true

@@ -53,6 +53,9 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("client|unblock", -3, unblock, CLIENT_ADMIN)
         .docs("5.0.0", "O(log(N)) for N clients", "End the wait of a client of this node")
         .usage("client-id [TIMEOUT | ERROR]"),
+    subcommand("client|close-reason", 3, close_reason, CLIENT)
+        .docs("0.2.0", "O(1)", "Get an error reply when the node ends a wait or a subscription")
+        .usage("<ON | OFF>"),
 ];
 
 fn set_name(call: &mut Call<'_>) -> Outcome {
@@ -165,6 +168,15 @@ fn reply(call: &mut Call<'_>) -> Outcome {
         _ => return Err(SYNTAX),
     }
     if *replies == Replies::All { call.ok() } else { DONE }
+}
+
+fn close_reason(call: &mut Call<'_>) -> Outcome {
+    let is_on = call.args.takes("ON");
+    if !is_on && !call.args.takes("OFF") {
+        return Err(SYNTAX);
+    }
+    call.connection.wants_close_reason = is_on;
+    call.ok()
 }
 
 fn unblock(call: &mut Call<'_>) -> Outcome {

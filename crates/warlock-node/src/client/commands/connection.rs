@@ -156,6 +156,7 @@ fn reset(call: &mut Call<'_>) -> Outcome {
     if state.replies != Replies::Skip {
         state.replies = Replies::All;
     }
+    state.wants_close_reason = false;
     state.transaction.discard();
     state.client.rename(|names| names.name.clear());
     call.reply.simple("RESET");

@@ -92,6 +92,9 @@ impl<C: Connections> Courier<'_, C> {
             Event::Woken { connection, reply } => {
                 self.push(*connection, |it, turn| it.on_woken(reply, turn));
             }
+            Event::Forgotten { connection, reason } => {
+                self.push(*connection, |it, turn| it.on_forgotten(reason, turn));
+            }
             Event::Message { to, push } => {
                 for id in to.iter() {
                     self.push(*id, |it, turn| it.on_message(push, turn));

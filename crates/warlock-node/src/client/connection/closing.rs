@@ -5,10 +5,19 @@
 pub(super) struct Closing {
     /// The connection closes once all replies are sent.
     has_begun: bool,
-    /// The error to send after all earlier replies, such as a protocol error.
-    fault: Option<String>,
-    /// That error was written. The client may still be sending.
+    /// What ends the connection after all earlier replies.
+    fault: Option<Fault>,
+    /// That has happened. The client may still be sending.
     was_at_fault: bool,
+}
+
+/// How a connection ends that cannot go on.
+#[derive(Debug)]
+pub(super) enum Fault {
+    /// With this error reply, such as a protocol error.
+    Told(String),
+    /// Without a further reply.
+    Untold,
 }
 
 impl Closing {
@@ -22,15 +31,18 @@ impl Closing {
         (self.has_begun, self.fault) = (true, None);
     }
 
-    pub(super) fn fail(&mut self, text: String) {
-        self.fault = Some(text);
+    pub(super) fn fail(&mut self, fault: Fault) {
+        self.fault = Some(fault);
     }
 
     /// The error to write as the last reply, if there is one.
     pub(super) fn take_fault(&mut self) -> Option<String> {
-        let text = self.fault.take()?;
+        let fault = self.fault.take()?;
         (self.has_begun, self.was_at_fault) = (true, true);
-        Some(text)
+        match fault {
+            Fault::Told(text) => Some(text),
+            Fault::Untold => None,
+        }
     }
 
     pub(super) const fn takes_requests(&self) -> bool {

@@ -6,7 +6,7 @@ use warlock_paxos::{Instant, Span};
 use warlock_store::CommandSpec;
 use warlock_store::limits::SHORT_VALUE;
 
-use crate::client::limits::{HEAVY_PATIENCE, LATE_ANSWER};
+use crate::client::limits::{CHECK_GAP_MAX, HEAVY_PATIENCE, LATE_ANSWER};
 
 /// The commands that were sent to the log or the backing Redis. They are answered in order.
 #[derive(Debug)]
@@ -28,6 +28,8 @@ pub(super) struct InFlight {
     proxied_batch: Option<u64>,
     /// When the log last answered, or the first command was sent.
     heard: Instant,
+    /// When they were last checked for being overdue.
+    checked: Instant,
 }
 
 impl InFlight {
@@ -42,6 +44,7 @@ impl InFlight {
             is_long: false,
             proxied_batch: None,
             heard: now,
+            checked: now,
         }
     }
 
@@ -128,6 +131,12 @@ impl InFlight {
         let spec = self.commands.get(self.given_up)?;
         self.given_up += 1;
         Some(spec)
+    }
+
+    /// Records a periodic check. If it is very late, this process was paused, not the log silent.
+    pub(super) fn note_check(&mut self, now: Instant) {
+        let pause = now.since(self.checked.max(self.heard).after(CHECK_GAP_MAX));
+        (self.heard, self.checked) = (self.heard.after(pause), now);
     }
 
     /// Whether the log has been silent for much longer than a command may take. The host times a

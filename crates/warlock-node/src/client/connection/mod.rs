@@ -26,6 +26,7 @@ use warlock_store::Fetch;
 use warlock_store::limits::LOOKED_AHEAD;
 
 pub use self::answers::Connections;
+use self::closing::Fault;
 use self::pipeline::Pipeline;
 use super::front::registry::{Client, Usage};
 use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
@@ -161,8 +162,8 @@ impl Connection {
         self.pipeline.output.check_progress(turn.now);
     }
 
-    /// Answers overdue commands with `-UNKNOWN`, and returns whether there were any. Call it
-    /// periodically.
+    /// Answers overdue commands with `-UNKNOWN`, and returns whether there were any. Call it at
+    /// least once in [`CHECK_GAP_MAX`](super::limits::CHECK_GAP_MAX) while commands await the log.
     pub fn give_up(&mut self, turn: &mut Turn) -> bool {
         self.pipeline.give_up(turn)
     }
@@ -257,8 +258,8 @@ impl Connection {
             || (self.stalled && !self.pipeline.is_stalled(turn))
     }
 
-    /// Whether the last reply was a fatal error and the client may still be sending. Closing a
-    /// socket with unread input would discard that reply.
+    /// Whether the node has ended the connection and the client may still be sending. Closing a
+    /// socket with unread input would discard the last replies.
     #[must_use]
     pub const fn was_at_fault(&self) -> bool {
         self.pipeline.closing.was_at_fault() && !self.ended
@@ -283,7 +284,7 @@ impl Connection {
             return Some("it does not read its replies");
         }
         if pipeline.subscriptions.is_dismissed() && self.unsent() > 0 && stalled > DISMISSAL_MAX {
-            return Some("it has missed messages, and does not read the error reply");
+            return Some("it has missed messages, and does not read its last replies");
         }
         if self.is_spare() && turn.now.since(self.began) > SPARE_MAX && pipeline.is_quiet() {
             return Some("it is over client.connections_max, and its time is up");
@@ -329,7 +330,7 @@ impl Connection {
                 Ok(Progress::Empty { consumed }) => start += consumed,
                 Ok(Progress::Incomplete) => break,
                 Err(error) => {
-                    self.pipeline.fail(self.protocol_error(error, turn));
+                    self.pipeline.fail(Fault::Told(self.protocol_error(error, turn)));
                     start = input.len();
                 }
             }

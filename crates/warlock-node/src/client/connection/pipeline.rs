@@ -13,7 +13,7 @@ use warlock_store::entry::Caller;
 use warlock_store::{Class, CommandSpec};
 
 use super::admit::Admitted;
-use super::closing::Closing;
+use super::closing::{Closing, Fault};
 use super::deferred::{Deferred, DeferredKind};
 use super::in_flight::InFlight;
 use super::output::Output;
@@ -172,9 +172,9 @@ impl Pipeline {
         self.closing.begin();
     }
 
-    /// Closes the connection with this error, once all earlier requests are answered.
-    pub(super) fn fail(&mut self, text: String) {
-        self.closing.fail(text);
+    /// Closes the connection, once all earlier requests are answered.
+    pub(super) fn fail(&mut self, fault: Fault) {
+        self.closing.fail(fault);
         self.report_fault();
     }
 

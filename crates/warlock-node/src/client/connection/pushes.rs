@@ -1,5 +1,8 @@
 //! Delivers what a client gets without asking: messages, invalidations, monitor lines, and the
 //! reply that ends a blocked command. A client that would miss one of them is closed.
+//!
+//! It gets an error reply first only if it has asked for one (`CLIENT CLOSE-REASON`). Redis sends
+//! none, so libraries reconnect after a close but pass an error on, and workers exit at it.
 
 use std::mem;
 use std::sync::atomic::Ordering;
@@ -8,6 +11,7 @@ use warlock_paxos::mutant;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::{Class, CommandSpec};
 
+use super::closing::Fault;
 use super::pipeline::Pipeline;
 use super::subscriptions::Pending;
 use super::wait::Awaiting;
@@ -82,18 +86,37 @@ impl Pipeline {
     pub(super) fn on_woken(&mut self, reply: &[u8], turn: &mut Turn) {
         let Some(Awaiting::Data(spec)) = self.wait.awaiting() else { return };
         self.wait.end(&turn.front);
-        if turn.stopping && reply.starts_with(b"-UNBLOCKED") {
-            // As when Redis stops: clients reconnect by themselves, but pass errors on.
-            return self.drop_deferred_and_close();
-        }
         self.deliver(spec, reply, turn);
     }
 
-    /// Tells a blocked client that it may have been served without this node knowing.
+    /// Ends the wait of a client that the state machine has removed from its queues.
+    pub(super) fn on_forgotten(&mut self, reason: &str, turn: &mut Turn) {
+        if turn.stopping && self.wait.is_blocked() {
+            self.wait.end(&turn.front);
+            return self.drop_deferred_and_close();
+        }
+        self.break_wait(
+            &format!("-UNBLOCKED {reason}; the command took nothing\r\n"),
+            reason,
+            turn,
+        );
+    }
+
+    /// Ends a wait with an error if the client has asked for that, and else closes the connection.
+    fn break_wait(&mut self, error: &str, reason: &str, turn: &mut Turn) {
+        if self.state.wants_close_reason {
+            self.on_woken(error.as_bytes(), turn);
+        } else if self.wait.is_blocked() {
+            self.wait.end(&turn.front);
+            self.dismiss(reason, turn);
+        }
+    }
+
+    /// Ends the wait of a client that may have been served without this node knowing.
     pub(super) fn give_up_blocked(&mut self, reason: &str, turn: &mut Turn) {
         if self.wait.is_blocked() {
             let text = format!("-UNKNOWN {reason}; the command may or may not take effect\r\n");
-            self.on_woken(text.as_bytes(), turn);
+            self.break_wait(&text, reason, turn);
             self.dismiss_if_subscribed(reason, turn);
             self.cancel(turn);
         }
@@ -198,7 +221,7 @@ impl Pipeline {
         }
     }
 
-    /// Closes the connection with an error, because it would miss messages from now on.
+    /// Closes the connection, because it would miss messages from now on.
     pub(super) fn dismiss(&mut self, reason: &str, turn: &mut Turn) {
         if !self.subscriptions.dismiss() {
             return;
@@ -218,7 +241,8 @@ impl Pipeline {
         self.drop_deferred();
         self.unsubscribe_all(turn);
         self.state.replies = Replies::All;
-        self.fail(format!("ERR closing the connection, which would miss messages: {reason}"));
+        let text = format!("ERR closing the connection, which would miss messages: {reason}");
+        self.fail(if self.state.wants_close_reason { Fault::Told(text) } else { Fault::Untold });
     }
 }
 

@@ -10,6 +10,7 @@ use warlock_paxos::mutant;
 use warlock_resp::{Request, looks_like_http};
 
 use super::admit::{Admitted, admit};
+use super::closing::Fault;
 use super::deferred::DeferredKind;
 use super::pipeline::Pipeline;
 use crate::client::commands::{self, Needs, Route};
@@ -40,7 +41,7 @@ impl Pipeline {
             return self.drop_deferred_and_close();
         }
         if self.state.is_spare && !commands::is_connection_command(request) {
-            return self.fail(TOO_MANY_CONNECTIONS.to_owned());
+            return self.fail(Fault::Told(TOO_MANY_CONNECTIONS.to_owned()));
         }
         if self.deferred_count() > 0 {
             let kind = self.deferred_kind(request, turn);

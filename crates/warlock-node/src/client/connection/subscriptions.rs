@@ -6,7 +6,7 @@
 
 use std::mem;
 
-use warlock_store::Bond;
+use warlock_store::{Bond, CommandSpec};
 
 use crate::client::state::tracking::Tracking;
 
@@ -81,6 +81,16 @@ impl Subscriptions {
             None => false,
             Some(Pending::Subscription) => bond != Some(Bond::Listens),
             Some(Pending::Block | Pending::Tracking(_)) => true,
+        }
+    }
+
+    /// Whether the next reply, which is to `spec`, is that of a command that blocks or subscribes.
+    #[inline]
+    pub(super) fn is_awaited(&self, spec: &CommandSpec, is_last: bool) -> bool {
+        match &self.pending {
+            Some(Pending::Block) => is_last,
+            Some(Pending::Subscription) => spec.is_subscription(),
+            Some(Pending::Tracking(_)) | None => false,
         }
     }
 

@@ -150,6 +150,7 @@ impl Pipeline {
 
     /// Answers all commands in flight with `-UNKNOWN` if the log is overdue. Returns whether it is.
     pub(super) fn give_up(&mut self, turn: &mut Turn) -> bool {
+        self.in_flight.note_check(turn.now);
         if !self.in_flight.is_overdue(turn.front.limits.answer, turn.now) {
             return false;
         }
@@ -163,17 +164,21 @@ impl Pipeline {
 
     fn take_reply(&mut self, spec: &'static CommandSpec, reply: &[u8], turn: &mut Turn) {
         const UNCERTAIN: &str = "it is unknown what became of its last command";
-        if !reply.is_empty() {
+        let is_last = !self.awaits_log();
+        // Such a client reconnects after a close, but may end for good at an error.
+        let closes_instead = self.subscriptions.is_awaited(spec, is_last)
+            && !self.state.wants_close_reason
+            && reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(UNKNOWN.as_bytes()));
+        if !reply.is_empty() && !closes_instead {
             self.deliver(spec, reply, turn);
         }
-        let is_last = !self.awaits_log();
         match self.subscriptions.conclude(reply, is_last) {
             Conclusion::Unchanged => {}
             Conclusion::Blocked => self.wait.begin(Awaiting::Data(spec), &turn.front),
             Conclusion::Tracks(tracking) => self.state.track(Some(tracking), &mut turn.tracked),
             // The later commands of the same chunk are about to get the same reply.
             Conclusion::Uncertain { was_subscription } => {
-                if was_subscription {
+                if was_subscription || closes_instead {
                     self.dismiss(UNCERTAIN, turn);
                 }
                 if is_last {

@@ -39,6 +39,8 @@ pub(crate) struct ConnectionState {
     pub(super) is_monitor: bool,
     /// The connection is over the connection limit, and may run only connection commands.
     pub(super) is_spare: bool,
+    /// It gets an error reply when the node has to end its wait or its subscriptions.
+    pub(super) wants_close_reason: bool,
 }
 
 impl ConnectionState {
@@ -57,6 +59,7 @@ impl ConnectionState {
             tracking: None,
             is_monitor: false,
             is_spare: false,
+            wants_close_reason: false,
         }
     }
 

@@ -4,6 +4,7 @@ use warlock_store::limits::SHORT_VALUE;
 use warlock_store::{Event, Process};
 
 use super::*;
+use crate::api::replies::UNKNOWN;
 use crate::api::worker::{Answer, Bulletin, Events, Replies, Undelivered};
 use crate::client::limits::{PREFIX_LENGTH_MAX, PREFIXES_MAX, SUBSCRIBER_OUTPUT_MAX};
 
@@ -76,7 +77,7 @@ fn a_wait_of_unknown_fate_is_cancelled_and_its_late_reply_dropped() {
 
 #[test]
 fn after_a_snapshot_only_who_is_still_parked_waits_on() {
-    let mut desk = Desk::after("BLPOP q 0");
+    let mut desk = Desk::after("CLIENT CLOSE-REASON ON\r\nBLPOP q 0");
     for (parked, reply) in [(vec![OWN], ""), (Vec::new(), "-UNKNOWN why;")] {
         desk.take(Answer::Told([Bulletin::Interrupted { reason: "why", parked }].into()));
         assert_eq!(desk.replies().split(" the").next(), Some(reply));
@@ -84,8 +85,58 @@ fn after_a_snapshot_only_who_is_still_parked_waits_on() {
 }
 
 #[test]
+fn only_who_has_asked_gets_an_error_when_the_node_was_not_heard() {
+    let forgotten = Event::Forgotten { connection: OWN, reason: "why" };
+    let dismissed = Event::Dismissed { connection: Some(OWN), reason: "why" };
+    for (command, event, error) in [
+        ("BLPOP q 0\r\nPING", &forgotten, "-UNBLOCKED why"),
+        ("XREAD BLOCK 0 STREAMS s $", &forgotten, "-UNBLOCKED why"),
+        ("PSUBSCRIBE c", &dismissed, "-ERR closing the connection, which would miss messages: why"),
+    ] {
+        let mut desk = Desk::after(command);
+        desk.tell(vec![event.clone()]);
+        assert_eq!(desk.replies(), "", "{command}");
+        assert!(desk.connection.is_done(&desk.turn), "{command}");
+        let mut desk = Desk::after(&format!("CLIENT CLOSE-REASON ON\r\n{command}"));
+        desk.tell(vec![event.clone()]);
+        assert!(desk.replies().starts_with(error), "{command}");
+    }
+}
+
+#[test]
+fn a_wait_or_a_subscription_of_unknown_outcome_ends_without_an_error() {
+    let unknown = format!("-{UNKNOWN}\r\n");
+    for command in ["BLPOP q 0", "SUBSCRIBE c"] {
+        let mut desk = Desk::after(command);
+        let interrupted = Bulletin::Interrupted { reason: "why", parked: Vec::new() };
+        desk.take(Answer::Told([interrupted].into()));
+        assert_eq!(desk.replies(), "", "{command}");
+        assert!(desk.connection.is_done(&desk.turn) && desk.cancels(), "{command}");
+
+        let mut desk = Desk::new();
+        desk.receive(format!("SET k v\r\n{command}\r\n"));
+        desk.finish();
+        (0..2).for_each(|_| desk.connection.pipeline.on_reply(unknown.as_bytes(), &mut desk.turn));
+        assert_eq!(desk.replies(), unknown, "only the write before {command} is answered");
+        assert!(desk.connection.is_done(&desk.turn) && desk.cancels(), "{command}");
+    }
+}
+
+#[test]
+fn an_element_that_was_taken_before_a_pause_is_delivered_after_it() {
+    let mut desk = Desk::after("RPUSH q a");
+    desk.receive("BLPOP q 0\r\n");
+    desk.finish();
+    desk.clock.set(Span::from_millis(3_600_000).nanos());
+    desk.turn.begin();
+    assert!(!desk.connection.give_up(&mut desk.turn));
+    desk.execute_asked();
+    assert_eq!(desk.replies(), "*2\r\n$1\r\nq\r\n$1\r\na\r\n");
+}
+
+#[test]
 fn a_subscriber_that_does_not_read_is_told_why_it_gets_no_more() {
-    let mut desk = Desk::after("SUBSCRIBE c");
+    let mut desk = Desk::after("CLIENT CLOSE-REASON ON\r\nSUBSCRIBE c");
     let message = |length| Event::Message { to: Arc::new(vec![OWN]), push: vec![b'*'; length] };
     desk.tell(vec![message(SUBSCRIBER_OUTPUT_MAX - 1), message(1)]);
     assert!(!desk.cancels());
@@ -112,7 +163,8 @@ fn a_change_before_a_read_in_the_log_does_not_use_its_key_up() {
 fn a_connection_that_tracks_keys_forgets_all_before_it_is_dismissed() {
     let mut desk = Desk::after("CLIENT TRACKING ON");
     desk.tell(vec![Event::Dismissed { connection: None, reason: "why" }]);
-    assert!(desk.replies().starts_with(">2\r\n$10\r\ninvalidate\r\n_\r\n-ERR closing"));
+    assert_eq!(desk.replies(), ">2\r\n$10\r\ninvalidate\r\n_\r\n");
+    assert!(desk.connection.is_done(&desk.turn));
 }
 
 #[test]
@@ -144,7 +196,7 @@ fn only_who_listens_to_patterns_is_dismissed_when_these_were_not_tried() {
     for (command, is_dismissed) in [("SUBSCRIBE c", false), ("PSUBSCRIBE c", true)] {
         let mut desk = Desk::after(command);
         desk.tell(vec![Event::PatternsUntried]);
-        assert_eq!(desk.replies().starts_with("-ERR closing"), is_dismissed);
+        assert_eq!(desk.connection.is_done(&desk.turn), is_dismissed);
     }
 }
 

@@ -1,7 +1,8 @@
 //! Each element goes to one consumer.
 //!
 //! One may be lost to a pop whose client never learned its fate, as in Redis: one element to each
-//! such pop, and only while the state may still have had that client.
+//! such pop, and only while the state may still have had that client. Nothing that was pushed after
+//! the end of a node is lost to a client that was blocked there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,8 +82,11 @@ fn lost(journal: &Journal) -> Vec<Loss> {
 fn suspect(journal: &Journal, pop: &Deed) -> Option<Suspect> {
     let (What::Pop { queues, .. }, Fate::Unknown) = (pop.what, pop.fate) else { return None };
     let settled = journal.settled.iter().find(|(ended_ns, _)| pop.ended_ns < *ended_ns);
-    let death = journal.deaths.iter().find(|(node, at)| *node == pop.node && pop.asked_ns < *at);
-    let times = settled.map(|(_, at_ns)| *at_ns).into_iter().chain(death.map(|(_, at_ns)| *at_ns));
+    let is_own = |(node, at_ns): &&(u16, u64)| *node == pop.node && pop.asked_ns < *at_ns;
+    // A pop without a place may enter the log after the end of its node, and find an element.
+    let end = journal.ends.iter().find(is_own).filter(|_| pop.placed_ns.is_some());
+    let deaths = journal.deaths.iter().find(is_own).into_iter().chain(end);
+    let times = settled.map(|(_, at_ns)| *at_ns).into_iter().chain(deaths.map(|(_, at_ns)| *at_ns));
     Some(Suspect { queues, asked_ns: pop.asked_ns, forgotten_ns: times.min().unwrap_or(u64::MAX) })
 }
 
@@ -149,9 +153,10 @@ mod tests {
 
     #[test]
     fn an_element_for_a_client_that_is_long_gone_is_found() {
-        let marks: [fn(&mut Journal); 2] = [
+        let marks: [fn(&mut Journal); 3] = [
             |journal| journal.note_settled(3 * MILLISECOND, 4 * MILLISECOND),
             |journal| journal.note_master_dead(1, 4 * MILLISECOND),
+            |journal| journal.note_node_ended(1, 4 * MILLISECOND),
         ];
         for mark in marks {
             let mut journal = Journal::default();

@@ -257,6 +257,7 @@ impl World {
             self.take_image(index);
         }
         self.observe_end(index);
+        self.end_for_actors(index);
         self.trace_node(index, || String::from(if power { "loses power" } else { "ends" }));
         if !power {
             self.send_obituaries(index);

@@ -22,7 +22,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         name("client|no-touch", 3), name("client|pause", -3), name("client|unpause", 2),
         name("client|reply", 3), name("client|unblock", -3), name("client|tracking", -3),
         name("client|caching", 3), name("client|getredir", 2), name("client|trackinginfo", 2),
-        name("client|maint_notifications", -3),
+        name("client|maint_notifications", -3), name("client|close-reason", 3),
     ]),
     name("latency", -2).subcommands(&[
         name("latency|doctor", 2), name("latency|graph", 3), name("latency|help", 2),

@@ -1,44 +1,23 @@
-//! Blocks clients on keys, and serves them.
-//!
-//! Each key has a queue in log order. After a step has changed the key, the queued commands are
-//! executed again in turn while there is data. Clients are thus served first come, first served,
-//! and no other step comes between an element and its delivery.
+//! Blocks clients, and ends their waits.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans, mutant};
 
-use super::grants::{serve_called, withdraw};
+use super::grants::withdraw;
+use super::offers::put_offers;
 use super::{enter, put_record, tell};
 use crate::base::deadline::MICROSECONDS;
 use crate::base::error::OVERFULL;
 use crate::base::limits::{BLOCKED_KEYS_MAX, BLOCKED_LENGTH_MAX, BLOCKED_LENGTH_OVERFULL, CLIENTS};
-use crate::base::placement::Key;
 use crate::keyspace::Keyspace;
-use crate::keyspace::clients::blocked::{QueueEntry, Waiter, Wanted};
+use crate::keyspace::clients::blocked::{Waiter, Wanted};
+use crate::keyspace::clients::offers::{ByGroup, Subject};
 use crate::keyspace::clients::{BLOCKED, Client};
-use crate::keyspace::events::{Event, LOST_REPLY};
+use crate::keyspace::events::Event;
 use crate::keyspace::scope::Scope;
 use crate::log::entry::{self, Caller, Entries, Head};
-use crate::value::Kind;
-use crate::value::stream::{Id, Stream};
-
-/// Executes the commands of blocked clients.
-pub(crate) trait Dispatcher {
-    /// Executes a command again, whose turn it is at `key`. Returns whether it has replied.
-    fn retry(
-        &mut self,
-        keyspace: &mut Keyspace,
-        db: usize,
-        request: &Request<'_>,
-        key: &[u8],
-        reply: &mut ReplyWriter<'_>,
-    ) -> bool;
-
-    /// Sends a read to the backing Redis, and returns its reply in RESP2.
-    fn ask_redis(&self, scope: &Scope<'_>, words: &[&[u8]]) -> Vec<u8>;
-}
+use crate::value::stream::Id;
 
 /// What a command that found nothing waits for.
 #[derive(Debug)]
@@ -112,144 +91,6 @@ pub(crate) fn block(
     scope.state_mut().clients.blocked.insert(client, waiter, hasher);
 }
 
-/// Serves those for whom the last step has brought something.
-#[inline]
-pub(crate) fn serve(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher) {
-    while let Some(client) = keyspace.state.clients.blocked.next_called() {
-        serve_called(keyspace, client);
-    }
-    while let Some((db, key)) = keyspace.state.clients.blocked.next_ready() {
-        let key = keyspace.shared.hasher().key(&key);
-        for wanted in [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery] {
-            Queues { keyspace, dispatcher }.serve_queue(db, key, wanted);
-        }
-    }
-}
-
-/// Serves the queues of keys.
-struct Queues<'a, D> {
-    keyspace: &'a mut Keyspace,
-    dispatcher: &'a mut D,
-}
-
-impl<D: Dispatcher> Queues<'_, D> {
-    fn serve_queue(&mut self, db: usize, key: Key<'_>, wanted: Wanted) {
-        let mut queued = QueueEntry::front(db, key.hash, wanted);
-        let mut groups_served = BTreeSet::new();
-        while let Some((next, client)) = self.keyspace.state.clients.blocked.behind(queued)
-            && self.may_have(db, key, wanted)
-        {
-            queued = next;
-            let waiter = Arc::clone(
-                self.keyspace.state.clients.blocked.waiter(client).expect("it is queued"),
-            );
-            if groups_served.contains(&waiter.group) {
-                continue;
-            }
-            // What is given to a client that may be gone may be lost.
-            let is_in_doubt = self.keyspace.state.clients.is_in_doubt(client.node);
-            if !is_in_doubt && !has_nothing_new(self.keyspace, &waiter, key) {
-                let key = self.preferred(&waiter, key);
-                if self.retry(client, &waiter, key) {
-                    continue;
-                }
-            }
-            match wanted {
-                Wanted::Element | Wanted::Member if is_in_doubt => return,
-                Wanted::Delivery => drop(groups_served.insert(waiter.group.clone())),
-                Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Grant { .. } => {}
-            }
-        }
-    }
-
-    /// The key at which to serve a client whose turn it is at `key`. One step may have filled
-    /// several of its keys, and it has listed them by priority.
-    fn preferred<'k>(&self, waiter: &'k Waiter, key: Key<'k>) -> Key<'k> {
-        let Waiter { db, wanted, place, .. } = *waiter;
-        let is_its_turn = |other: &Key<'_>| {
-            let front = QueueEntry::front(db.into(), other.hash, wanted);
-            let first = self.keyspace.state.clients.blocked.behind(front);
-            first.is_some_and(|(queued, _)| queued.place == place)
-                && self.may_have(db.into(), *other, wanted)
-        };
-        let before = waiter.keys.iter().take_while(|it| wanted < Wanted::Entry && *it != key.bytes);
-        before
-            .map(|other| self.keyspace.shared.hasher().key(other))
-            .find(is_its_turn)
-            .unwrap_or(key)
-    }
-
-    /// Whether a key is of the type that has what is wanted.
-    fn may_have(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
-        let mut scope = self.keyspace.view(db);
-        let kind = match self.keyspace.shared.redis {
-            Some(_) => match &self.dispatcher.ask_redis(&scope, &[b"TYPE", key.bytes])[..] {
-                b"+list\r\n" => Some(Kind::List),
-                b"+zset\r\n" => Some(Kind::SortedSet),
-                b"+stream\r\n" => Some(Kind::Stream),
-                _ => None,
-            },
-            None => scope.get(key).ok().flatten().map(|item| item.kind()),
-        };
-        match wanted {
-            Wanted::Element => kind == Some(Kind::List),
-            Wanted::Member => kind == Some(Kind::SortedSet),
-            Wanted::Entry => kind == Some(Kind::Stream),
-            Wanted::Delivery | Wanted::Grant { .. } => true,
-        }
-    }
-
-    /// Executes the command of a blocked client again; returns whether that has ended its wait.
-    fn retry(&mut self, client: Client, waiter: &Waiter, key: Key<'_>) -> bool {
-        let mut spans = RequestSpans::default();
-        let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
-            return false;
-        };
-        let Some(caller) = head.caller else { return false };
-        let mut bytes = Vec::new();
-        let mut reply = ReplyWriter::new(&mut bytes, caller.protocol);
-        reply.bound(self.keyspace.state.events.room_for_reply());
-        let is_own = self.keyspace.state.clients.is_own(client);
-        if !is_own {
-            reply.limit(0);
-        }
-        self.keyspace.state.author = is_own.then_some(client.connection);
-        let has_replied =
-            self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
-        self.keyspace.state.author = None;
-        if !has_replied {
-            return false;
-        }
-        #[expect(clippy::disallowed_methods, reason = "the command has been executed")]
-        if reply.is_out_of_bounds() {
-            reply.take_back_to(0);
-            reply.error(LOST_REPLY);
-        }
-        let mut scope = self.keyspace.scope(CLIENTS);
-        if !mutant!(ServedStaysParked) {
-            leave_queues(&mut scope, client);
-        }
-        tell(&mut scope, client, Event::Woken { connection: client.connection, reply: bytes });
-        true
-    }
-}
-
-/// Whether the stream at `key` has nothing new for a client. Its command would look at all its
-/// streams to find that out, and so for each of them that changes.
-fn has_nothing_new(keyspace: &Keyspace, waiter: &Waiter, key: Key<'_>) -> bool {
-    if waiter.wanted < Wanted::Entry {
-        return false;
-    }
-    let mut scope = keyspace.view(waiter.db.into());
-    let Ok(Some(stream)) = scope.view::<Stream<'_>>(key) else { return false };
-    let newest = stream.iter_from(stream.len().saturating_sub(1)).next().map(|(id, _)| id);
-    if waiter.wanted == Wanted::Delivery {
-        return stream.group(&waiter.group).is_some_and(|it| newest <= Some(it.delivered));
-    }
-    let mut seen = waiter.keys.iter().zip(&waiter.seen).filter(|(it, _)| *it == key.bytes);
-    seen.all(|(_, &[ms, sequence])| newest <= Some(Id { ms, sequence }))
-}
-
 /// Answers a blocked client with an error, or as if its time were up. Returns whether it waited.
 pub(super) fn end_wait(scope: &mut Scope<'_>, client: Client, error: Option<&str>) -> bool {
     wake(scope, client, |reply, wanted| match (error, wanted) {
@@ -275,7 +116,7 @@ pub(super) fn wake(
     true
 }
 
-fn leave_queues(scope: &mut Scope<'_>, client: Client) -> Option<Arc<Waiter>> {
+pub(super) fn leave_queues(scope: &mut Scope<'_>, client: Client) -> Option<Arc<Waiter>> {
     let hasher = scope.hasher;
     let clients = &mut scope.state_mut().clients;
     let waiter = clients.blocked.remove(client, hasher)?;
@@ -285,8 +126,18 @@ fn leave_queues(scope: &mut Scope<'_>, client: Client) -> Option<Arc<Waiter>> {
             clients.blocked.note_change(waiter.db.into(), hasher.key(key));
         }
     }
+    if !clients.offers.is_empty() {
+        // What was on offer to it goes to the next client, or to nobody.
+        let Waiter { db, wanted, .. } = *waiter;
+        for key in &waiter.keys {
+            if clients.offers.of(&Subject::Queue { db, key: key.clone(), wanted }).is_some() {
+                clients.blocked.revisit(db.into(), key.clone());
+            }
+        }
+    }
     put_record(scope, &client.key(BLOCKED), None);
     if let Wanted::Grant { number, .. } = waiter.wanted {
+        put_offers(scope, Subject::Claim(client), ByGroup::new());
         withdraw(scope, client, number);
     }
     Some(waiter)

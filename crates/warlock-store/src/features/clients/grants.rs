@@ -1,11 +1,13 @@
 //! Clients that are blocked until a lock is granted.
 //!
 //! They are served in the order of their claims. A claim that is admitted at all its names *calls*
-//! its client, and is granted after the step unless the client's node is unconfirmed.
+//! its client, and is granted after the step, or once its node has answered the
+//! [offer](super::offers).
 
 use warlock_resp::{ReplyWriter, mutant};
 
 use super::blocked::{Wait, wake};
+use super::offers::{Living, may_grant};
 use crate::base::error::Outcome;
 use crate::base::limits::LOCKS;
 use crate::features::locks::{EXPIRED, Locks, NO_SESSION, WHOLE};
@@ -24,12 +26,12 @@ impl Wait {
 }
 
 /// Answers a client that was called, if its wait is over.
-pub(super) fn serve_called(keyspace: &mut Keyspace, client: Client) {
+pub(super) fn serve_called(keyspace: &mut Keyspace, living: Living, client: Client) {
     let wanted = keyspace.state.clients.blocked.waiter(client).map(|waiter| waiter.wanted);
     let Some(Wanted::Grant { number, session }) = wanted else { return };
     let mut scope = keyspace.scope(LOCKS);
-    let outcome =
-        Locks::with(&mut scope, |locks| outcome(locks, client, number, session)).expect(WHOLE);
+    let outcome = Locks::with(&mut scope, |locks| outcome(locks, living, client, number, session))
+        .expect(WHOLE);
     if let Some(outcome) = outcome {
         wake(&mut scope, client, |reply: &mut ReplyWriter<'_>, _| match outcome {
             Ok(token) => reply.integer(token.cast_signed()),
@@ -41,6 +43,7 @@ pub(super) fn serve_called(keyspace: &mut Keyspace, client: Client) {
 /// The token for a client, or why it gets none; nothing if it has to wait.
 fn outcome(
     locks: &mut Locks<'_, '_>,
+    living: Living,
     client: Client,
     number: u64,
     session: Option<u64>,
@@ -54,7 +57,7 @@ fn outcome(
     let Some(claim) = locks.claim(number)?.filter(|claim| claim.client == Some(client)) else {
         return Ok(Some(Err("UNBLOCKED the owner has cancelled this request, or made it again")));
     };
-    if claim.missing != Some(0) || locks.scope.state().clients.is_in_doubt(client.node) {
+    if claim.missing != Some(0) || !may_grant(locks.scope, living, client) {
         return Ok(None);
     }
     Ok(Some(Ok(locks.grant(Some(number), claim)?)))

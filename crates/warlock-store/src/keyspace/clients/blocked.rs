@@ -118,6 +118,11 @@ impl BlockedClients {
         }
     }
 
+    /// Has the queues of a key looked at again, even if they are empty.
+    pub(crate) fn revisit(&mut self, db: usize, key: Vec<u8>) {
+        self.ready.push_back((db, key));
+    }
+
     /// Whether somebody waits for anything at a key.
     pub(crate) fn is_awaited(&self, db: usize, key: Key<'_>) -> bool {
         let first = self.queues.range(QueueEntry::front(db, key.hash, Wanted::Element)..).next();
@@ -146,6 +151,12 @@ impl BlockedClients {
     /// Marks a client whose claim on a lock has to be checked after this step.
     pub(crate) fn call(&mut self, client: Option<Client>) {
         self.called.extend(client);
+    }
+
+    /// Whether a client or a queue has to be looked at.
+    #[inline]
+    pub(crate) fn has_news(&self) -> bool {
+        !self.called.is_empty() || !self.ready.is_empty()
     }
 
     #[inline]

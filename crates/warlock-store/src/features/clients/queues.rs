@@ -1,0 +1,274 @@
+//! Serves the queues of blocked clients.
+//!
+//! Each key has a queue in log order. After a step has changed the key, the queued commands are
+//! executed again in turn while there is data. Clients are thus served first come, first served. A
+//! client whose node has yet to answer [an offer](super::offers) holds up those behind it.
+
+use std::collections::BTreeSet;
+use std::iter::successors;
+use std::sync::Arc;
+
+use warlock_resp::{ReplyWriter, Request, RequestSpans, mutant};
+
+use super::blocked::leave_queues;
+use super::grants::serve_called;
+use super::offers::{self, Living};
+use super::tell;
+use crate::base::limits::{ASKED_AHEAD, CLIENTS};
+use crate::base::placement::Key;
+use crate::keyspace::Keyspace;
+use crate::keyspace::clients::Client;
+use crate::keyspace::clients::blocked::{QueueEntry, Waiter, Wanted};
+use crate::keyspace::clients::offers::{ByGroup, Offer, Subject};
+use crate::keyspace::events::{Event, LOST_REPLY};
+use crate::keyspace::scope::Scope;
+use crate::log::entry::Entries;
+use crate::storage::redis::exchange::integer;
+use crate::value::Kind;
+use crate::value::list::List;
+use crate::value::sorted::SortedSet;
+use crate::value::stream::{Id, Stream};
+
+/// Executes the commands of blocked clients.
+pub(crate) trait Dispatcher {
+    /// Executes a command again, whose turn it is at `key`. Returns whether it has replied.
+    fn retry(
+        &mut self,
+        keyspace: &mut Keyspace,
+        db: usize,
+        request: &Request<'_>,
+        key: &[u8],
+        reply: &mut ReplyWriter<'_>,
+    ) -> bool;
+
+    /// Sends a read to the backing Redis, and returns its reply in RESP2.
+    fn ask_redis(&self, scope: &Scope<'_>, words: &[&[u8]]) -> Vec<u8>;
+}
+
+/// Serves those for whom the last step has brought something.
+pub(crate) fn serve(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher, living: Living) {
+    while let Some(client) = keyspace.state.clients.blocked.next_called() {
+        serve_called(keyspace, living, client);
+    }
+    while let Some((db, key)) = keyspace.state.clients.blocked.next_ready() {
+        let key = keyspace.shared.hasher().key(&key);
+        for wanted in [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery] {
+            Queues { keyspace, dispatcher, living }.serve_queue(db, key, wanted);
+        }
+    }
+}
+
+/// Serves the queues of keys.
+struct Queues<'a, D> {
+    keyspace: &'a mut Keyspace,
+    dispatcher: &'a mut D,
+    living: Living,
+}
+
+impl<D: Dispatcher> Queues<'_, D> {
+    fn serve_queue(&mut self, db: usize, key: Key<'_>, wanted: Wanted) {
+        let mut queued = QueueEntry::front(db, key.hash, wanted);
+        let mut groups_served = BTreeSet::new();
+        let mut earlier = self.offers_at(db, key, wanted).cloned().unwrap_or_default();
+        let (had_offers, mut open) = (!earlier.is_empty(), ByGroup::new());
+        while let Some((next, client)) = self.keyspace.state.clients.blocked.behind(queued)
+            && self.may_have(db, key, wanted)
+        {
+            queued = next;
+            let waiter = Arc::clone(
+                self.keyspace.state.clients.blocked.waiter(client).expect("it is queued"),
+            );
+            if groups_served.contains(&waiter.group) {
+                continue;
+            }
+            // What is given to a client that may be gone may be lost.
+            let mut is_held = self.keyspace.state.clients.is_in_doubt(client.node);
+            if !has_nothing_new(self.keyspace, &waiter, key) {
+                let offer = self.offer(client, &waiter, key, earlier.remove(&waiter.group));
+                is_held |= offer.is_some_and(|it| !offers::is_answered(&self.keyspace.state, it));
+                if !is_held && self.retry(client, &waiter, self.preferred(client, &waiter, key)) {
+                    let rest = offer.filter(|_| self.can_count(wanted));
+                    earlier.extend(rest.map(|offer| (waiter.group.clone(), offer)));
+                    continue;
+                }
+                if let Some(offer) = offer.filter(|_| is_held) {
+                    self.ask_ahead((queued, client), offer);
+                    open.insert(waiter.group.clone(), offer);
+                }
+            }
+            match wanted {
+                Wanted::Element | Wanted::Member if is_held => break,
+                Wanted::Delivery => drop(groups_served.insert(waiter.group.clone())),
+                Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Grant { .. } => {}
+            }
+        }
+        if had_offers || !open.is_empty() {
+            offers::put_offers(&mut self.keyspace.scope(CLIENTS), subject(db, key, wanted), open);
+        }
+    }
+
+    fn offers_at(&self, db: usize, key: Key<'_>, wanted: Wanted) -> Option<&ByGroup> {
+        let offers = &self.keyspace.state.clients.offers;
+        if offers.is_empty() { None } else { offers.of(&subject(db, key, wanted)) }
+    }
+
+    /// What `key` has on offer for a client; `None` if its command needs no answer of its node.
+    /// Without an `earlier` offer, all that is there has arrived in the last step.
+    fn offer(
+        &self,
+        client: Client,
+        waiter: &Waiter,
+        key: Key<'_>,
+        earlier: Option<Offer>,
+    ) -> Option<Offer> {
+        let state = &self.keyspace.state;
+        let is_alive = earlier.is_none()
+            && self.living.has(state, client.node)
+            && !state.clients.is_in_doubt(client.node);
+        if is_alive || self.living == Living::All {
+            return None;
+        }
+        let length = self.takeable(waiter, key).filter(|length| *length > 0)?;
+        Some(offers::renewed(state, earlier, client.node, length))
+    }
+
+    /// How many elements the command of a client could take away from `key`.
+    fn takeable(&self, waiter: &Waiter, key: Key<'_>) -> Option<u64> {
+        let mut scope = self.keyspace.view(waiter.db.into());
+        if self.keyspace.shared.redis.is_some() {
+            let name: &[u8] = match waiter.wanted {
+                Wanted::Element => b"LLEN",
+                Wanted::Member => b"ZCARD",
+                Wanted::Delivery => return Some(1),
+                Wanted::Entry | Wanted::Grant { .. } => return None,
+            };
+            return integer(&self.dispatcher.ask_redis(&scope, &[name, key.bytes]))?
+                .try_into()
+                .ok();
+        }
+        match waiter.wanted {
+            Wanted::Element => Some(scope.view::<List<'_>>(key).ok()??.len()),
+            Wanted::Member => Some(scope.view::<SortedSet<'_>>(key).ok()??.len()),
+            Wanted::Delivery => {
+                let stream = scope.view::<Stream<'_>>(key).ok()??;
+                Some(stream.len() - stream.behind(stream.group(&waiter.group)?.delivered))
+            }
+            Wanted::Entry | Wanted::Grant { .. } => None,
+        }
+    }
+
+    /// Whether [`Self::takeable`] is exact. Versions of Redis differ on what is new to a group, so
+    /// a backing Redis is taken to have one more entry until a consumer gets none.
+    fn can_count(&self, wanted: Wanted) -> bool {
+        wanted != Wanted::Delivery || self.keyspace.shared.redis.is_none()
+    }
+
+    /// Asks the node of the `first` client, and those of the next that the offer suffices for.
+    fn ask_ahead(&mut self, first: (QueueEntry, Client), offer: Offer) {
+        let blocked = &self.keyspace.state.clients.blocked;
+        let count = usize::try_from(offer.length).unwrap_or(usize::MAX).min(ASKED_AHEAD);
+        let clients = successors(Some(first), |(queued, _)| blocked.behind(*queued)).take(count);
+        for node in clients.map(|(_, client)| client.node).collect::<BTreeSet<_>>() {
+            offers::ask(&mut self.keyspace.scope(CLIENTS), node, offer);
+        }
+    }
+
+    /// The key at which to serve a client whose turn it is at `key`. One step may have filled
+    /// several of its keys, and it has listed them by priority.
+    fn preferred<'k>(&self, client: Client, waiter: &'k Waiter, key: Key<'k>) -> Key<'k> {
+        let Waiter { db, wanted, place, .. } = *waiter;
+        let may_take = |other: Key<'_>| {
+            let earlier =
+                self.offers_at(db.into(), other, wanted).and_then(|it| it.values().next());
+            let offer = self.offer(client, waiter, other, earlier.copied());
+            offer.is_none_or(|offer| offers::is_answered(&self.keyspace.state, offer))
+        };
+        let is_its_turn = |other: &Key<'_>| {
+            let front = QueueEntry::front(db.into(), other.hash, wanted);
+            let first = self.keyspace.state.clients.blocked.behind(front);
+            first.is_some_and(|(queued, _)| queued.place == place)
+                && self.may_have(db.into(), *other, wanted)
+                && may_take(*other)
+        };
+        let before = waiter.keys.iter().take_while(|it| wanted < Wanted::Entry && *it != key.bytes);
+        before
+            .map(|other| self.keyspace.shared.hasher().key(other))
+            .find(is_its_turn)
+            .unwrap_or(key)
+    }
+
+    /// Whether a key is of the type that has what is wanted.
+    fn may_have(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
+        let mut scope = self.keyspace.view(db);
+        let kind = match self.keyspace.shared.redis {
+            Some(_) => match &self.dispatcher.ask_redis(&scope, &[b"TYPE", key.bytes])[..] {
+                b"+list\r\n" => Some(Kind::List),
+                b"+zset\r\n" => Some(Kind::SortedSet),
+                b"+stream\r\n" => Some(Kind::Stream),
+                _ => None,
+            },
+            None => scope.get(key).ok().flatten().map(|item| item.kind()),
+        };
+        match wanted {
+            Wanted::Element => kind == Some(Kind::List),
+            Wanted::Member => kind == Some(Kind::SortedSet),
+            Wanted::Entry => kind == Some(Kind::Stream),
+            Wanted::Delivery | Wanted::Grant { .. } => true,
+        }
+    }
+
+    /// Executes the command of a blocked client again; returns whether that has ended its wait.
+    fn retry(&mut self, client: Client, waiter: &Waiter, key: Key<'_>) -> bool {
+        let mut spans = RequestSpans::default();
+        let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
+            return false;
+        };
+        let Some(caller) = head.caller else { return false };
+        let mut bytes = Vec::new();
+        let mut reply = ReplyWriter::new(&mut bytes, caller.protocol);
+        reply.bound(self.keyspace.state.events.room_for_reply());
+        let is_own = self.keyspace.state.clients.is_own(client);
+        if !is_own {
+            reply.limit(0);
+        }
+        self.keyspace.state.author = is_own.then_some(client.connection);
+        let has_replied =
+            self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
+        self.keyspace.state.author = None;
+        if !has_replied {
+            return false;
+        }
+        #[expect(clippy::disallowed_methods, reason = "the command has been executed")]
+        if reply.is_out_of_bounds() {
+            reply.take_back_to(0);
+            reply.error(LOST_REPLY);
+        }
+        let mut scope = self.keyspace.scope(CLIENTS);
+        if !mutant!(ServedStaysParked) {
+            leave_queues(&mut scope, client);
+        }
+        tell(&mut scope, client, Event::Woken { connection: client.connection, reply: bytes });
+        true
+    }
+}
+
+/// Whether the stream at `key` has nothing new for a client. Its command would look at all its
+/// streams to find that out, and so for each of them that changes.
+fn has_nothing_new(keyspace: &Keyspace, waiter: &Waiter, key: Key<'_>) -> bool {
+    if waiter.wanted < Wanted::Entry {
+        return false;
+    }
+    let mut scope = keyspace.view(waiter.db.into());
+    let Ok(Some(stream)) = scope.view::<Stream<'_>>(key) else { return false };
+    let newest = stream.iter_from(stream.len().saturating_sub(1)).next().map(|(id, _)| id);
+    if waiter.wanted == Wanted::Delivery {
+        return stream.group(&waiter.group).is_some_and(|it| newest <= Some(it.delivered));
+    }
+    let mut seen = waiter.keys.iter().zip(&waiter.seen).filter(|(it, _)| *it == key.bytes);
+    seen.all(|(_, &[ms, sequence])| newest <= Some(Id { ms, sequence }))
+}
+
+fn subject(db: usize, key: Key<'_>, wanted: Wanted) -> Subject {
+    let db = u8::try_from(db).expect("clients wait in the databases that they can select");
+    Subject::Queue { db, key: key.bytes.to_vec(), wanted }
+}
