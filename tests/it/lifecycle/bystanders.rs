@@ -51,6 +51,7 @@ impl Listeners {
             await_no_blocked_clients(&mut node);
             let setup = [
                 "FLUSHDB",
+                "WATCH absent",
                 "XGROUP CREATE jobs group $ MKSTREAM",
                 "LOCK.FORCE short-lived:held test",
                 "LOCK.ACQUIRE short-lived:held first PX 86400000",

@@ -192,9 +192,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("warlock", "Inspects and administers the cluster. Not in Redis."),
     (
         "watch",
-        "A transaction can be aborted although the key did not change. A write that changes \
-         nothing counts as a change, and so does a flush or swap of any database. Keys are also \
-         watched in groups: writes to 1,000 other keys abort about one transaction in nine.",
+        "Takes as long as a write, and can fail like one. See \
+         [Transactions](../concepts/guarantees.md#transactions).",
     ),
     ("xadd", "`~` keeps up to 100 extra entries. The same applies to `XTRIM`."),
     ("xgroup", "Names are limited to 1,024 bytes. `SETID` serves blocked consumers."),

@@ -65,8 +65,13 @@ impl Desk {
     }
 
     fn with_limits(limits: Limits) -> Self {
+        Self::at_version(limits, warlock_store::FEATURE_VERSION)
+    }
+
+    fn at_version(limits: Limits, version: u32) -> Self {
         let clock = Clock::default();
         let (mut applier, reader) = warlock_store::new(warlock_store::limits::SHARDS);
+        applier.request_feature_version(version);
         applier.begin_batch(1, 0, 1);
         applier.end_batch();
         let shared = Arc::new(Shared::new(reader, status()));
@@ -646,8 +651,42 @@ fn who_waits_too_long_for_the_log_hears_that_the_fate_is_open() {
 }
 
 #[test]
-fn keys_are_watched_as_a_read_would_see_them() {
+fn a_watch_is_answered_by_the_log_and_is_exact() {
     let mut desk = Desk::new();
+    desk.receive("WATCH k\r\nSWAPDB 1 2\r\nMULTI\r\nINCR n\r\nEXEC\r\n");
+    assert_eq!(desk.replies(), "");
+    desk.execute();
+    desk.execute();
+    assert_eq!(desk.replies(), "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+}
+
+#[test]
+fn a_watch_that_the_log_has_not_confirmed_misses_no_change() {
+    let mut desk = Desk::new();
+    desk.receive("WATCH k\r\n");
+    desk.finish();
+    desk.clock.set(desk.turn.front.limits.answer.plus(LATE_ANSWER).nanos() + 1);
+    desk.turn.begin();
+    assert!(desk.connection.give_up(&mut desk.turn));
+    assert!(desk.replies().starts_with("-UNKNOWN "));
+    // Another client writes the key before the registration arrives.
+    let slot = desk.turn.shared.store.next_slot();
+    desk.applier.begin_batch(slot, 0, slot);
+    warlock_store::conformance::with_request(&[b"SET", b"k", b"theirs"], |request| {
+        let mut out = Vec::new();
+        let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
+        desk.applier.apply(Head::command(0), request, reply);
+    });
+    desk.applier.end_batch();
+    desk.execute_asked();
+    desk.receive("MULTI\r\nEXEC\r\n");
+    desk.execute();
+    assert_eq!(desk.replies(), "+OK\r\n*-1\r\n");
+}
+
+#[test]
+fn at_version_1_keys_are_watched_as_a_read_would_see_them() {
+    let mut desk = Desk::at_version(Limits::DEFAULT, 1);
     desk.receive("WATCH k\r\nMULTI\r\n");
     assert_eq!(desk.replies(), "", "this node may lack what was acknowledged before");
     assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));

@@ -121,6 +121,12 @@ pub const MUTANTS: &[Mutant] = &[
         "warlock-store",
         &["--test", "store", "transactions::"],
     ),
+    simulated(
+        "replica",
+        "WatchedInGroups",
+        "a transaction is aborted though no watched key changed",
+    ),
+    simulated("replica", "WatchUnspoiled", "the record of a watched key outlives a change"),
     tested(
         "replica",
         "FlushStays",

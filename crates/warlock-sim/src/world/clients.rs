@@ -48,6 +48,8 @@ pub(super) struct Client {
     is_watching: bool,
     /// That counter, and what it was.
     watched: Option<(Key, i64)>,
+    /// The counter of its last `WATCH` and when that was sent, if the log has registered it.
+    registered: Option<(Key, u64)>,
     /// The locks that it believes to hold.
     locks: Vec<u64>,
     /// It wakes up to ask more while it waits, and not to give up.
@@ -85,6 +87,7 @@ impl Client {
             values: 0,
             is_watching: false,
             watched: None,
+            registered: None,
             locks: Vec::new(),
             asks_more: false,
             looks_at: None,

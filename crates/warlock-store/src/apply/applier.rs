@@ -19,7 +19,7 @@ use crate::features::clients::blocked::{self, BlockMode};
 use crate::features::clients::offers::{self, Living};
 use crate::features::clients::{self, queues, subscriptions};
 use crate::features::locks::{self, LockSummary};
-use crate::features::{eviction, parts, settings};
+use crate::features::{eviction, parts, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
@@ -202,6 +202,7 @@ impl Applier {
         } else {
             // The entry gets the same place and seed when it comes again.
             (self.batch, self.executor.seed) = (batch, seed);
+            self.executor.is_resuming = head.kind == Kind::Transaction;
             self.keyspace.state.clients.blocked.forget_changes();
             reply.take_back_to(position);
         }
@@ -280,6 +281,7 @@ impl Applier {
                 subscriptions::subscribe(&mut keyspace.scope(CLIENTS), caller, Topic::Keys, b"");
                 reply.simple("OK");
             }
+            (Directive::Watch(keys), _) => watches::register(&mut keyspace.scope(0), keys, reply),
             (Directive::TimeOut(id), _) => clients::unblock(keyspace, id, None, reply),
             (Directive::Unblock(id), _) => clients::unblock(keyspace, id, Some(UNBLOCKED), reply),
             (Directive::Cancel(connections), _) => clients::cancel(keyspace, connections),
@@ -334,6 +336,9 @@ impl Applier {
         let Batch { slot, seed, commands } = self.batch.expect("P5: a batch ends that began");
         self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands);
         self.serve_blocked(Living::Nobody);
+        if !self.keyspace.state.clients.watches.is_empty() {
+            watches::end_batch(&mut self.keyspace.scope(CLIENTS));
+        }
         self.locks = LockSummary::of(&self.keyspace);
         self.executor.pipeline.end_batch(&mut self.keyspace);
         self.batch = None;

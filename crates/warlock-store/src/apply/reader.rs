@@ -224,6 +224,12 @@ impl Reader {
         self.shared.has_engine
     }
 
+    /// Whether the feature version in force has [`Directive::Watch`](crate::Directive::Watch).
+    #[must_use]
+    pub fn registers_watches(&self) -> bool {
+        Version(self.shared.version()).has_directive(b"WATCH")
+    }
+
     /// The feature version in force.
     #[must_use]
     pub fn feature_version(&self) -> u32 {

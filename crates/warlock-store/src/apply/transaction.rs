@@ -8,6 +8,7 @@ use crate::base::placement::ODD;
 use crate::commands::Step;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::table::{Class, lookup};
+use crate::features::watches;
 use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Entries;
 use crate::log::transaction;
@@ -25,8 +26,9 @@ pub(super) fn transact(
         return reply.error("ERR the transaction was damaged on its way into the log");
     };
     let seed = scope.seed;
-    let is_touched = request.args().skip(2).any(|watched| is_touched(scope, watched));
-    if is_touched && !mutant!(ConflictMissed) {
+    // The writes of a first try would count as changes, on this replica only.
+    let has_passed = std::mem::take(&mut executor.is_resuming);
+    if !has_passed && watches::conclude(scope, request.args().skip(2)) && !mutant!(ConflictMissed) {
         return reply.null_array();
     }
     let position = reply.position();
@@ -80,10 +82,4 @@ fn execute(step: &mut Step<'_, '_, '_>) {
         Class::Read | Class::Write => step.run(spec),
         Class::Connection(command) => answer_here(step, command),
     }
-}
-
-fn is_touched(scope: &mut Scope<'_>, watched: &[u8]) -> bool {
-    let Some((db, slot, key)) = transaction::watched(watched) else { return true };
-    scope.select(db);
-    scope.touched_since(scope.key(key), slot)
 }

@@ -15,10 +15,24 @@ pub(crate) const LOCKS: usize = DATABASES + 2;
 /// All databases, the hidden ones included.
 pub(crate) const TABLES: usize = DATABASES + 3;
 
-/// Groups of keys of which the state knows when one was touched last, for `WATCH`: a transaction
-/// that takes a millisecond fails for no reason once in some hundred times beside 50,000 writes a
-/// second.
+/// Groups of keys of which the state knows when one was touched last, for a `WATCH` that has no
+/// record.
 pub(crate) const TOUCHED_GROUPS: usize = 8192;
+
+/// How long the record of a watched key is kept. Its client may be gone.
+pub const WATCH_KEPT_MS: u64 = 2 * 60 * 1000;
+
+/// The same while there are at most [`WATCHES_FEW`] records.
+pub const WATCH_KEPT_LONG_MS: u64 = 60 * 60 * 1000;
+
+/// Records of watched keys whose memory does not matter.
+pub const WATCHES_FEW: usize = 10_000;
+
+/// Records of watched keys in a cluster. A further one replaces the oldest.
+pub(crate) const WATCHES_MAX: usize = 1_000_000;
+
+/// Bytes of a `WATCH` that does not [take long](crate::is_heavy).
+pub(crate) const SHORT_WATCH: usize = 512;
 
 /// How long a part of a command is kept, in case its node dies before it has sent the rest.
 pub(crate) const PART_KEPT_MS: u64 = 20 * 60 * 1000;

@@ -3,6 +3,7 @@
 use super::{CommandError, Outcome, Step, parse_integer};
 use crate::base::limits::DATABASES;
 use crate::commands::table::{CommandSpec, read, write};
+use crate::features::watches::note_replacement;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dbsize", 1, dbsize, "fast", "server")
@@ -41,6 +42,7 @@ fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
     let mut args = step.args(1);
     let _ = args.takes("ASYNC") || args.takes("SYNC");
     args.end()?;
+    (first..=last).for_each(|db| note_replacement(step.scope, db, None));
     step.scope.clear(first, last);
     step.ok()
 }
@@ -58,6 +60,8 @@ fn swapdb(step: &mut Step<'_, '_, '_>) -> Outcome {
     number(step.arg(2), "ERR invalid second DB index")?;
     let (first, second) = (parse(step.arg(1))?, parse(step.arg(2))?);
     if first != second {
+        note_replacement(step.scope, first, Some(second));
+        note_replacement(step.scope, second, Some(first));
         step.scope.swap(first, second);
     }
     step.ok()

@@ -73,6 +73,8 @@ pub(crate) struct Executor {
     pub(crate) pipeline: Pipeline,
     /// The random seed of the current entry.
     pub(crate) seed: u64,
+    /// The next entry is a transaction that was tried and undone. Its watches have passed.
+    pub(crate) is_resuming: bool,
 }
 
 impl Executor {

@@ -117,7 +117,7 @@ fn each(
     change: impl Fn(&mut Hash<'_>, &[u8]) -> i64,
 ) -> Outcome {
     let key = step.key(1);
-    let said = match step.scope.view::<Hash<'_>>(key)?.is_some() {
+    let said: Vec<i64> = match step.scope.view::<Hash<'_>>(key)?.is_some() {
         true => step.scope.edit(key, |hash: &mut Hash<'_>| {
             let of_field = |field: &&[u8]| match hash.get(field) {
                 Some(_) => change(hash, field),
@@ -127,6 +127,10 @@ fn each(
         })?,
         false => vec![NO_FIELD; fields.len()],
     };
+    if said.contains(&CHANGED) {
+        // As in Redis, it counts even if the deadline is what it was.
+        step.scope.spoil_watches(key);
+    }
     reply_codes(step, &said)
 }
 
@@ -176,6 +180,10 @@ fn get_and(step: &mut Step<'_, '_, '_>, fields: &[&[u8]], life: Life) -> Outcome
         fields.iter().for_each(|field| reply_bytes(value(field), step.reply));
         return Ok(());
     }
+    let has_one = hash.is_some_and(|hash| fields.iter().any(|field| hash.get(field).is_some()));
+    if has_one && life.until().is_some() {
+        step.scope.spoil_watches(key);
+    }
     step.scope.call_it(life.notified());
     step.scope.edit(key, |hash: &mut Hash<'_>| {
         // One that is named again may be gone.
@@ -207,6 +215,9 @@ fn hsetex(step: &mut Step<'_, '_, '_>) -> Outcome {
         });
         Ok(true)
     })?;
+    if is_set {
+        step.scope.spoil_watches(step.key(1));
+    }
     if is_set && matches!(life, Life::Until(_)) {
         step.scope.notify(step.key(1), Notification::of_group("hash", life.notified()));
     }

@@ -6,6 +6,7 @@ mod fingerprint;
 mod known;
 pub(crate) mod pipeline;
 mod rewrite;
+mod witness;
 
 use std::mem;
 

@@ -8,6 +8,7 @@ mod engine;
 mod redis;
 mod redis_rules;
 mod state_kinds;
+mod watches;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,6 +37,7 @@ const SHARDS: usize = 4;
 /// Runs every check on backends made by `backend`, each of them empty and independent.
 pub fn check_all(backend: impl Fn() -> Backend) {
     let make = || with_backend(SHARDS, backend());
+    watches::check(&make);
     if make().1.has_redis() {
         return redis::check(&make);
     }

@@ -28,8 +28,8 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
 }
 
 /// What tells of the server itself, or is a matter of chance or of its clock.
-const UNCOMPARED: &str = "dump hrandfield memory object randomkey restore srandmember xautoclaim \
-                          xclaim zrandmember";
+pub(super) const UNCOMPARED: &str = "dump hrandfield memory object randomkey restore srandmember \
+                                     xautoclaim xclaim zrandmember";
 
 fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reader)) {
     let (mut both, mut draw) = ([make(), new(SHARDS)].map(Replica::new), Draw(17));

@@ -7,3 +7,4 @@ pub(crate) mod parts;
 pub(crate) mod scripts;
 pub(crate) mod settings;
 pub(crate) mod shadows;
+pub(crate) mod watches;

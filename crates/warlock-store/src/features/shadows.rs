@@ -35,6 +35,7 @@ pub(crate) fn expire(
             Some(deadline) if is_over(deadline) => {
                 removals.push_plain(*db, &[b"UNLINK", key]);
                 scope.touch(scope.key(key), Notification::EXPIRED);
+                scope.spoil_watches(scope.key(key));
             }
             other => scope.shadow(scope.key(key), other),
         }

@@ -8,11 +8,13 @@
 //! 'O' `Subject` group                          an `Offer`
 //! 'P' node (2) connection (8)                  a `Waiter`
 //! 'S' node (2) connection (8) topic (1) name   nothing
+//! 'W' node (2) start (8) ticket db (1) hash    log time in milliseconds (8), key
 //! ```
 
 pub(crate) mod blocked;
 pub(crate) mod offers;
 pub(crate) mod topics;
+pub(crate) mod watches;
 
 use std::collections::BTreeMap;
 
@@ -22,6 +24,7 @@ use wincode::{SchemaRead, SchemaWrite};
 use self::blocked::{BlockedClients, Waiter};
 use self::offers::Offers;
 use self::topics::{Topic, Topics};
+use self::watches::Watches;
 use super::Keyspace;
 use crate::base::limits::{CLIENTS, CROWD};
 use crate::base::placement::Hasher;
@@ -89,6 +92,7 @@ pub(crate) struct Clients {
     pub(crate) blocked: BlockedClients,
     pub(crate) offers: Offers,
     pub(crate) topics: Topics,
+    pub(crate) watches: Watches,
 }
 
 #[derive(Clone, Copy, Default, Debug)]
@@ -250,6 +254,9 @@ impl Clients {
         if kind == OFFER {
             return self.offers.load(rest, value);
         }
+        if kind == WATCH {
+            return self.watches.load(key, value);
+        }
         let (node, rest) = rest.split_first_chunk()?;
         let node = u16::from_le_bytes(*node);
         if kind == NODE {
@@ -274,3 +281,4 @@ pub(crate) const NODE: u8 = b'N';
 pub(crate) const OFFER: u8 = b'O';
 pub(crate) const BLOCKED: u8 = b'P';
 pub(crate) const SUBSCRIPTION: u8 = b'S';
+pub(crate) const WATCH: u8 = b'W';

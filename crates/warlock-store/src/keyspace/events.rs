@@ -183,6 +183,13 @@ impl Notification {
         Self::new(Classes::of(letter), name)
     }
 
+    /// Whether a change with this name aborts a transaction that watches the key, which `is_new`
+    /// or not. As in Redis, the consumer groups and the last id of a stream do not count.
+    pub(crate) fn spoils_watches(self, is_new: bool) -> bool {
+        let is_beside_entries = self.name.starts_with("xgroup-") || self.name == "xsetid";
+        self != Self::NONE && (is_new || !is_beside_entries)
+    }
+
     const fn new(class: Classes, name: &'static str) -> Self {
         Self { class, name, is_certain: false }
     }

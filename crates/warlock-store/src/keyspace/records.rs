@@ -32,6 +32,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (CLIENTS, Keys::Tagged(b'O'), "client: offer"),
     (CLIENTS, Keys::Tagged(b'P'), WAITER),
     (CLIENTS, Keys::Tagged(b'S'), SUBSCRIPTION),
+    (CLIENTS, Keys::Tagged(b'W'), "client: watching"),
     (LOCKS, Keys::Tagged(b'C'), "lock counters"),
     (LOCKS, Keys::Tagged(b'D'), "lock deadlines"),
     (LOCKS, Keys::Tagged(b'L'), "lock queue"),

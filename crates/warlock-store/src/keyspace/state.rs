@@ -58,6 +58,8 @@ pub(crate) struct Undo {
     pub(crate) order: Order,
     /// How many events there were.
     pub(crate) events: usize,
+    /// How many changes of watched keys there were.
+    pub(crate) watched_changes: usize,
     /// Keys that were changed, before their database was emptied if it was.
     pub(crate) keys: Past,
     /// Each database once. A snapshot gets them when the transaction has ended: until then all

@@ -1,7 +1,7 @@
-//! The index behind `WATCH`: for a fixed number of groups of keys, the last slot that changed one.
+//! For a fixed number of groups of keys, the last slot that changed one.
 //!
-//! It never misses a conflict, even on a node that started after the client began to watch.
-//! Occasionally it reports a false one.
+//! It decides a `WATCH` that has no [record](crate::features::watches). It never misses a conflict,
+//! but it may report a false one.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

@@ -2,6 +2,7 @@
 
 use warlock_resp::Request;
 
+use crate::base::limits::SHORT_WATCH;
 use crate::log::entry::{self, Head, Kind};
 
 /// What an entry of [`Kind::Directive`] wants. Numbers in it are little-endian.
@@ -23,6 +24,8 @@ pub enum Directive<'a> {
     Modules(&'a [u8]),
     /// Tell the node of the caller which keys change.
     Track,
+    /// [Register](crate::Transaction::register) these keys of a `WATCH`.
+    Watch(&'a [u8]),
     /// End the wait of the connection with this id, as if its time were up.
     TimeOut(&'a [u8]),
     /// End it with an error.
@@ -55,6 +58,7 @@ impl<'a> Directive<'a> {
             b"CONFIGURE" => Self::Configure(content),
             b"MODULES" => Self::Modules(content),
             b"TRACK" => Self::Track,
+            b"WATCH" => Self::Watch(content),
             b"TIMEOUT" => Self::TimeOut(content),
             b"UNBLOCK" => Self::Unblock(content),
             b"CANCEL" => Self::Cancel(content),
@@ -78,6 +82,7 @@ impl<'a> Directive<'a> {
             Self::Configure(content) => [b"CONFIGURE", content],
             Self::Modules(content) => [b"MODULES", content],
             Self::Track => [b"TRACK", b""],
+            Self::Watch(content) => [b"WATCH", content],
             Self::TimeOut(content) => [b"TIMEOUT", content],
             Self::Unblock(content) => [b"UNBLOCK", content],
             Self::Cancel(content) => [b"CANCEL", content],
@@ -99,13 +104,19 @@ impl<'a> Directive<'a> {
     pub const fn is_answered(self) -> bool {
         matches!(
             self,
-            Self::Run(_) | Self::Configure(_) | Self::Track | Self::TimeOut(_) | Self::Unblock(_)
+            Self::Run(_)
+                | Self::Configure(_)
+                | Self::Track
+                | Self::Watch(_)
+                | Self::TimeOut(_)
+                | Self::Unblock(_)
         )
     }
 
     /// Whether it may take long: a long command is, and so is what thousands of clients had.
     pub(crate) const fn is_heavy(self) -> bool {
         matches!(self, Self::Run(_) | Self::Cancel(_) | Self::Present | Self::Absent(_))
+            || matches!(self, Self::Watch(keys) if keys.len() > SHORT_WATCH)
     }
 }
 
@@ -118,7 +129,8 @@ mod tests {
 
     #[test]
     fn every_directive_comes_back() {
-        let with_content = [Keep, Run, Drop, Reset, Limit, Configure, TimeOut, Unblock, Cancel];
+        let with_content =
+            [Keep, Run, Drop, Reset, Limit, Configure, TimeOut, Unblock, Cancel, Watch];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];
         for directive in with_content.map(|of| of(b"content")).into_iter().chain(others) {

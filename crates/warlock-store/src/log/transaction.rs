@@ -2,7 +2,7 @@
 
 use warlock_resp::{Request, RequestSpans};
 
-use super::entry::{self, Entries, Head, Kind};
+use super::entry::{self, ConnectionId, Entries, Head, Kind};
 use crate::base::limits::DATABASES;
 
 /// A transaction as it goes into the log: an entry of [`Kind::Transaction`].
@@ -10,14 +10,48 @@ use crate::base::limits::DATABASES;
 pub struct Transaction {
     commands: Vec<u8>,
     count: usize,
-    /// Database, slot and key of what was watched.
+    /// Each an encoded [`Watched`].
     watched: Vec<Vec<u8>>,
+    /// The number of its first registration.
+    oldest: Option<u64>,
 }
 
 impl Transaction {
-    /// Has the transaction fail if `key` was touched in `slot` or later.
+    /// Has the transaction fail if `key`, or another of its group, was touched in `slot` or later.
     pub fn watch(&mut self, db: u8, key: &[u8], slot: u64) {
         self.watched.push([&[db], &slot.to_le_bytes()[..], key].concat());
+    }
+
+    /// Has the transaction fail if one of `keys` changes after a [`Directive::Watch`] with the
+    /// returned content. `number` rises with each call for a `connection`. If the state has given
+    /// the registration up, it is a [`watch`](Self::watch) from `slot` on.
+    ///
+    /// [`Directive::Watch`]: crate::Directive::Watch
+    pub fn register<'k>(
+        &mut self,
+        (connection, number): (ConnectionId, u64),
+        db: u8,
+        keys: impl Iterator<Item = &'k [u8]>,
+        slot: u64,
+    ) -> Vec<u8> {
+        let ticket = Ticket { connection: connection.0, number }.encode();
+        let oldest = self.oldest.get_or_insert(number).to_le_bytes();
+        let mut content = [&[db][..], &ticket, &oldest].concat();
+        for key in keys {
+            self.watched.push([&[db | HAS_TICKET][..], &ticket, &slot.to_le_bytes(), key].concat());
+            content.extend((key.len() as u64).to_le_bytes());
+            content.extend(key);
+        }
+        content
+    }
+
+    /// Stops relying on its registrations. One that was not confirmed may enter the log later,
+    /// after a change that the client has not seen.
+    pub fn distrust_registrations(&mut self) {
+        for word in self.watched.iter_mut().filter(|word| word[0] & HAS_TICKET != 0) {
+            word[0] &= !HAS_TICKET;
+            word.drain(1..=Ticket::LENGTH);
+        }
     }
 
     /// Adds a command, to be executed in database `db`.
@@ -61,9 +95,80 @@ pub(crate) fn commands(bytes: &[u8]) -> Option<Vec<(u8, RequestSpans, &[u8])>> {
     }
 }
 
-/// The database, slot and key that [`Transaction::watch`] has encoded.
-pub(crate) fn watched(bytes: &[u8]) -> Option<(usize, u64, &[u8])> {
-    let (db, rest) = bytes.split_first().filter(|(db, _)| usize::from(**db) < DATABASES)?;
-    let (slot, key) = rest.split_first_chunk()?;
-    Some((usize::from(*db), u64::from_le_bytes(*slot), key))
+/// Names one `WATCH` command among those of a process.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub(crate) struct Ticket {
+    pub(crate) connection: u64,
+    pub(crate) number: u64,
 }
+
+impl Ticket {
+    const LENGTH: usize = 2 * size_of::<u64>();
+
+    pub(crate) fn encode(self) -> Vec<u8> {
+        [self.connection, self.number].map(u64::to_le_bytes).concat()
+    }
+
+    /// The ticket at the start of `bytes`, and the rest.
+    pub(crate) fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let (connection, rest) = split_number(bytes)?;
+        let (number, rest) = split_number(rest)?;
+        Some((Self { connection, number }, rest))
+    }
+}
+
+/// A watched key of a transaction: database (1), ticket if it is [marked](HAS_TICKET), slot (8),
+/// key.
+#[derive(Debug)]
+pub(crate) struct Watched<'a> {
+    pub(crate) db: u8,
+    pub(crate) ticket: Option<Ticket>,
+    pub(crate) slot: u64,
+    pub(crate) key: &'a [u8],
+}
+
+impl<'a> Watched<'a> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let (first, rest) = bytes.split_first()?;
+        let (ticket, rest) = match first & HAS_TICKET {
+            0 => (None, rest),
+            _ => Ticket::split(rest).map(|(ticket, rest)| (Some(ticket), rest))?,
+        };
+        let (db, (slot, key)) = (first & !HAS_TICKET, split_number(rest)?);
+        (usize::from(db) < DATABASES).then_some(Self { db, ticket, slot, key })
+    }
+}
+
+/// The content of a [`Directive::Watch`](crate::Directive): database (1), ticket, oldest (8), and
+/// each key behind its length (8).
+#[derive(Debug)]
+pub(crate) struct Registration<'a> {
+    pub(crate) db: u8,
+    pub(crate) ticket: Ticket,
+    /// The connection no longer needs its tickets below this number.
+    pub(crate) oldest: u64,
+    pub(crate) keys: Vec<&'a [u8]>,
+}
+
+impl<'a> Registration<'a> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let (&db, rest) = bytes.split_first().filter(|(db, _)| usize::from(**db) < DATABASES)?;
+        let (ticket, rest) = Ticket::split(rest)?;
+        let (oldest, mut rest) = split_number(rest)?;
+        let mut keys = Vec::new();
+        while !rest.is_empty() {
+            let (length, tail) = split_number(rest)?;
+            let key;
+            (key, rest) = tail.split_at_checked(usize::try_from(length).ok()?)?;
+            keys.push(key);
+        }
+        Some(Self { db, ticket, oldest, keys })
+    }
+}
+
+fn split_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    bytes.split_first_chunk().map(|(number, rest)| (u64::from_le_bytes(*number), rest))
+}
+
+/// A bit beside the database of a watched key.
+const HAS_TICKET: u8 = 0x80;

@@ -1,5 +1,7 @@
 //! Transactions: all of their commands or none, and none once a watched key was touched.
 
+mod watches;
+
 use warlock_resp::{Protocol, ReplyWriter};
 use warlock_store::Transaction;
 use warlock_store::conformance::{Replica, with_request};

@@ -94,6 +94,7 @@ impl Executor {
             | Directive::Configure(_)
             | Directive::Modules(_)
             | Directive::Track
+            | Directive::Watch(_)
             | Directive::TimeOut(_)
             | Directive::Unblock(_)
             | Directive::Cancel(_)

@@ -81,6 +81,8 @@ pub(crate) enum Next {
     Unblock { connection: ConnectionId, is_error: bool },
     /// Changes these encoded cluster settings. The log gives the reply.
     Configure(Vec<u8>),
+    /// Registers these encoded keys of a `WATCH`. The log gives the reply.
+    Watch(Vec<u8>),
     /// Executes a transaction that may visit `value_bytes`. The log gives the reply.
     Execute { transaction: Transaction, value_bytes: usize },
     /// Waits until so many followers hold the writes, then replies.

@@ -28,6 +28,8 @@ pub(crate) enum Needs {
     FreshState,
     /// The same, but it does not wait on a node that is not ready: an operator must not be held up.
     FreshStateIfReady,
+    /// The same as `FreshState`, unless the log [registers](super::Next::Watch) watched keys.
+    FreshStateOrLog,
     /// Proof that linearizable reads work. Without it the command fails with `-CLUSTERDOWN`.
     Quorum,
     /// The host: the function returns [`Next::Operate`](super::Next::Operate).
@@ -41,7 +43,10 @@ pub(crate) enum Needs {
 impl Needs {
     /// Whether `CLIENT LIST` shows such a command as the last one of its connection.
     pub(crate) const fn is_listed(self) -> bool {
-        matches!(self, Self::Nothing | Self::FreshState | Self::FreshStateIfReady)
+        matches!(
+            self,
+            Self::Nothing | Self::FreshState | Self::FreshStateIfReady | Self::FreshStateOrLog
+        )
     }
 }
 

@@ -14,7 +14,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("1.2.0", "O(N) for N commands", "Execute the commands of a transaction"),
     command("discard", 1, discard, TRANSACTION, "transactions").never_queued()
         .docs("2.0.0", "O(N) for N commands", "Give a transaction up"),
-    command("watch", -2, watch, TRANSACTION, "transactions").needs(Needs::FreshState)
+    command("watch", -2, watch, TRANSACTION, "transactions").needs(Needs::FreshStateOrLog)
         .never_queued().keys("RO")
         .docs("2.2.0", "O(N) for N keys", "Have a transaction fail if others touch these keys")
         .usage("key [key ...]"),
@@ -46,14 +46,20 @@ fn discard(call: &mut Call<'_>) -> Outcome {
     unwatch(call)
 }
 
-/// Watches from a state that includes all acknowledged writes, so that those are no conflict. If no
-/// master confirms that state, it watches from an older one: a conflict is never missed.
+/// Registers the keys in the log. At feature version 1, it watches from a state that includes
+/// all acknowledged writes. If no master confirms one, it takes an older one: a conflict is never
+/// missed.
 fn watch(call: &mut Call<'_>) -> Outcome {
     if call.connection.transaction.is_open() {
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
     // A later read sees everything below this slot too.
     let (slot, database) = (call.node.shared.store.next_slot(), call.connection.database);
+    if call.node.shared.store.registers_watches() {
+        let (id, transaction) =
+            (call.connection.client.connection(), &mut call.connection.transaction);
+        return Ok(Next::Watch(transaction.register(id, database, call.args.rest(), slot)));
+    }
     call.args.rest().for_each(|key| call.connection.transaction.watch(database, key, slot));
     call.ok()
 }

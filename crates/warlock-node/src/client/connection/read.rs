@@ -94,6 +94,7 @@ impl Pipeline {
         match needs {
             Needs::FreshState => awaits_answer(),
             Needs::FreshStateIfReady => awaits_answer() && !is_unready(),
+            Needs::FreshStateOrLog => !turn.shared.store.registers_watches() && awaits_answer(),
             Needs::Quorum => !turn.conditions.is_loading() && lacks(ReadLevel::Linearizable),
             Needs::Nothing | Needs::Host | Needs::Replicas | Needs::Transaction => false,
         }

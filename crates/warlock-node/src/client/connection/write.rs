@@ -119,7 +119,10 @@ impl Pipeline {
         turn: &mut Turn,
     ) {
         let (caller, head) = (self.caller(), self.head(Kind::Directive, true, turn));
-        let length = turn.batcher.submit(caller, head, directive.words().into_iter(), 0, turn.now);
+        let words = directive.words();
+        let weight = weight(words[1].len(), 0, turn);
+        self.in_flight.note_weight(weight);
+        let length = turn.batcher.submit(caller, head, words.into_iter(), weight, turn.now);
         self.note_submitted(spec, length, false, turn);
     }
 
@@ -193,6 +196,9 @@ impl Pipeline {
     #[inline]
     pub(super) fn deliver(&mut self, spec: &CommandSpec, reply: &[u8], turn: &mut Turn) {
         turn.stats.replied(Some(spec), reply);
+        if reply.starts_with(b"-") && spec.name == "watch" {
+            self.state.transaction.note_failed_watch();
+        }
         if let Some(database) = self.state.transaction.selected_by(reply) {
             self.state.database = database;
         }

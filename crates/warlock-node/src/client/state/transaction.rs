@@ -3,6 +3,7 @@
 use std::mem;
 
 use warlock_resp::Request;
+use warlock_store::entry::ConnectionId;
 use warlock_store::{Bond, Class, CommandSpec, ConnectionCommand, Transaction, parse_database};
 
 /// The transaction of one connection.
@@ -13,6 +14,8 @@ pub(crate) struct TransactionState {
     open: Option<Open>,
     /// The database that the transaction in the log selects if it is executed.
     selects: Option<u8>,
+    /// How many `WATCH` commands it has sent to the log.
+    registrations: u64,
 }
 
 /// A transaction between `MULTI` and `EXEC`.
@@ -35,6 +38,23 @@ impl TransactionState {
     /// Watches a key for changes from `slot` on.
     pub(crate) fn watch(&mut self, database: u8, key: &[u8], slot: u64) {
         self.next.watch(database, key, slot);
+    }
+
+    /// Watches keys through the log. Returns the content of the directive.
+    pub(crate) fn register<'k>(
+        &mut self,
+        connection: ConnectionId,
+        database: u8,
+        keys: impl Iterator<Item = &'k [u8]>,
+        slot: u64,
+    ) -> Vec<u8> {
+        self.registrations += 1;
+        self.next.register((connection, self.registrations), database, keys, slot)
+    }
+
+    /// The log has not confirmed a `WATCH`. Its keys stay watched, for a client that goes on.
+    pub(crate) fn note_failed_watch(&mut self) {
+        self.next.distrust_registrations();
     }
 
     /// Queues a command, unless the transaction would exceed `length_max` bytes.
@@ -116,7 +136,7 @@ impl TransactionState {
 
     /// Forgets the watched keys and the queued commands.
     pub(crate) fn discard(&mut self) {
-        *self = Self::default();
+        *self = Self { registrations: self.registrations, ..Self::default() };
     }
 
     pub(crate) const fn is_open(&self) -> bool {

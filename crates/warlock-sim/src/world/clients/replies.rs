@@ -5,7 +5,7 @@ use warlock_resp::Value;
 
 use super::super::World;
 use super::workload::Shape;
-use crate::history::{OpId, Outcome, Reply};
+use crate::history::{Key, OpId, Outcome, Reply};
 
 /// The property that a wrong reply breaks.
 const PROPERTY: &str = "replies";
@@ -47,6 +47,13 @@ impl World {
         let node = self.nodes[self.clients[index].node].id;
         let (form, command) = expected.form;
         let value = form.reply(command.as_bytes(), value);
+        if matches!((&expected.shape, &value), (Shape::Swapped(_), Value::Null))
+            && let Some(key) = self.unchanged_since_watch(index, expected.op)
+        {
+            let key = self.history.key_text(key);
+            let sentence = format!("{node} aborts the EXEC of client {index}: nobody wrote {key}");
+            return self.violate(PROPERTY, &[node], sentence);
+        }
         let outcome = match self.judge(&expected.shape, value) {
             Ok(outcome) => outcome,
             Err(text) => {
@@ -97,6 +104,7 @@ impl World {
             return match text.split(' ').next() {
                 Some("UNKNOWN") => Ok(Outcome::Unknown),
                 Some("ERR") if *shape == Shape::Refused => Ok(Outcome::Ok(Reply::Done)),
+                Some("WRONGTYPE") if *shape == Shape::Unchanged => Ok(Outcome::Ok(Reply::Done)),
                 Some("OOM") => {
                     self.counters.refused_for_room += 1;
                     Ok(Outcome::NotExecuted(text.as_str().into()))
@@ -112,8 +120,8 @@ impl World {
             };
         }
         let reply = match (shape, value) {
-            (Shape::Done, Value::Simple(text)) if text == "OK" => Reply::Done,
-            (Shape::Any, _) => Reply::Done,
+            (Shape::Done | Shape::Watching(_), Value::Simple(text)) if text == "OK" => Reply::Done,
+            (Shape::Any, _) | (Shape::Unchanged, Value::Integer(0)) => Reply::Done,
             (Shape::Hello, Value::Map(_) | Value::Array(_)) => Reply::Done,
             (Shape::Pong, Value::Simple(text)) if text == "PONG" => Reply::Done,
             (Shape::Queued, Value::Simple(text)) if text == "QUEUED" => Reply::Done,
@@ -160,8 +168,22 @@ impl World {
         (0..=most).contains(&followers)
     }
 
+    /// The counter that a client watches, if nothing but its own `transaction` can have changed it.
+    fn unchanged_since_watch(&self, index: usize, transaction: Option<OpId>) -> Option<Key> {
+        let (key, since) = self.clients[index].registered?;
+        let may_have_changed = self.history.iter().any(|(id, other)| {
+            let is_write = Some(id) != transaction && other.command.writes() == Some(key);
+            is_write && !other.is_refused() && other.effect_by_ns() >= since
+        });
+        (!may_have_changed).then_some(key)
+    }
+
     /// A client that watches a counter will set it to the next number.
     fn note_watched(&mut self, index: usize, shape: &Shape, outcome: &Outcome) {
+        if let Shape::Watching(registered) = shape {
+            self.clients[index].registered =
+                registered.filter(|_| matches!(outcome, Outcome::Ok(_)));
+        }
         if let (Shape::Watched(key), Outcome::Ok(Reply::Value(value))) = (shape, outcome) {
             let text = value.map_or(&b"0"[..], |value| self.history.value_bytes(value));
             let count = std::str::from_utf8(text).ok().and_then(|text| text.parse().ok());

@@ -67,6 +67,10 @@ pub(in super::super) enum Shape {
     Queued,
     /// What a transaction replies that wrote so many keys.
     Written(usize),
+    /// `OK`, of `WATCH`; with its counter and the time, if the log is to register it.
+    Watching(Option<(Key, u64)>),
+    /// 0 or `WRONGTYPE`, of a write that changes nothing.
+    Unchanged,
     /// A value or nothing, of a counter that the client watches.
     Watched(Key),
     /// The reply to a transaction that sets a counter to this, or nothing if somebody else touched
@@ -168,13 +172,25 @@ impl World {
         let is_plain = Form::of(name.as_bytes()) == Form::Key;
         if is_plain && !self.clients[index].is_watching && self.random.chance(300) {
             self.clients[index].is_watching = true;
-            let watch = Asked::aside(Shape::Done, request(&[b"WATCH", name.as_bytes()]));
-            return vec![watch, Asked { shape: Shape::Watched(key), ..get(key, &name) }];
+            return self.watch(index, key, &name);
         }
         let by = i64::try_from(self.random.between(1, 3)).expect("small");
         let words = [name.as_bytes(), by.to_string().as_bytes()].map(<[u8]>::to_vec);
         let words = [&words[0][..], &words[1][..]];
         vec![Asked::of(Command::Incr { key, by }, Shape::Number, "INCRBY", &words)]
+    }
+
+    /// Watches a counter and reads it, sometimes around a write that must abort no transaction.
+    fn watch(&mut self, index: usize, key: Key, name: &str) -> Vec<Asked> {
+        let process = self.nodes[self.clients[index].node].process.as_ref();
+        let is_registered = process.is_some_and(|it| it.shared.store.registers_watches());
+        let shape = Shape::Watching(is_registered.then_some((key, self.time)));
+        let mut asked = vec![Asked::aside(shape, request(&[b"WATCH", name.as_bytes()]))];
+        if self.random.chance(300) {
+            asked.push(Asked::aside(Shape::Unchanged, request(&[b"SREM", name.as_bytes(), b"x"])));
+        }
+        asked.push(Asked { shape: Shape::Watched(key), ..get(key, name) });
+        asked
     }
 
     /// Sets a counter that the client watches to the next number, which it then has grown by one

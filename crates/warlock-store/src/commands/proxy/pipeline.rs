@@ -12,6 +12,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::fingerprint::{fingerprint, is_comparable, sample};
+use super::witness::{Witness, may_change_any_key};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
 use crate::commands::executor::Executor;
@@ -47,6 +48,8 @@ pub(crate) struct Run {
     is_probed: bool,
     /// Keys that a module has given a deadline by the clock of the backing Redis.
     strays: BTreeSet<(usize, Vec<u8>)>,
+    /// Of the writes to watched keys, each with the index of its answer.
+    witnesses: VecDeque<(usize, Box<Witness>)>,
 }
 
 #[derive(Debug)]
@@ -95,6 +98,7 @@ impl Run {
         rewritten: &Rewritten<'_>,
         protocol: Protocol,
     ) {
+        let witness = Witness::begin(&mut self.exchange, scope, (spec, request));
         let index = self.exchange.push(scope.db, protocol, rewritten.words());
         let is_write = spec.class == Class::Write;
         if is_write {
@@ -109,6 +113,10 @@ impl Run {
             for (db, key) in proxy::keys_changed(spec, request, scope.db) {
                 self.exchange.push_plain(db, &[PROBE, key]);
             }
+        }
+        if let Some(mut witness) = witness {
+            witness.end(&mut self.exchange, scope.db);
+            self.witnesses.push_back((index, witness));
         }
         let first = self.exchange.len();
         let version = Version(scope.shared.version());
@@ -159,10 +167,16 @@ impl Run {
                 }
             });
         }
+        if let Some((_, witness)) = self.witnesses.pop_front_if(|(of, _)| *of == index) {
+            witness.testify(scope, (spec, request), &self.answers, index);
+        }
         if spec.is_of_module() {
             // A module command may change keys that it does not name.
             let state = scope.state_mut();
             state.touched.note_all(state.slot);
+            if may_change_any_key(spec) {
+                state.clients.watches.note_all();
+            }
         }
     }
 }

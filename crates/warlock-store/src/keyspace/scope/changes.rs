@@ -10,6 +10,7 @@ use crate::base::deadline::Deadline;
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, TABLES};
 use crate::base::placement::Key;
+use crate::keyspace::clients::watches::Place;
 use crate::keyspace::events::{Event, Notification};
 use crate::keyspace::state::{Flushed, State, Undo};
 use crate::keyspace::stats::{Contribution, DatabaseStats};
@@ -21,13 +22,37 @@ use crate::value::tree::Tree;
 use crate::value::{Encoding, Value, View};
 
 impl Scope<'_> {
-    /// Whether `key` may have been touched in `slot` or later: it counts if it has expired and was
-    /// not removed yet.
-    pub(crate) fn touched_since(&mut self, key: Key<'_>, slot: u64) -> bool {
-        let (clock, hasher, db) = (self.moment.log, self.hasher, self.table);
-        let (table, state) = self.parts(key.hash);
-        let deadline = table.find(hasher, key).and_then(|item| item.deadline());
-        state.touched.since(db, key.hash, slot) || deadline.is_some_and(|it| clock.is_due(it))
+    /// Whether `key` may have been touched in `slot` or later.
+    pub(crate) fn touched_since(&self, key: Key<'_>, slot: u64) -> bool {
+        self.state().touched.since(self.table, key.hash, slot)
+    }
+
+    /// Whether `key` has expired and was not removed yet.
+    pub(crate) fn is_due(&mut self, key: Key<'_>) -> bool {
+        let (clock, hasher) = (self.moment.log, self.hasher);
+        let deadline = self.parts(key.hash).0.find(hasher, key).and_then(|item| item.deadline());
+        deadline.is_some_and(|it| clock.is_due(it))
+    }
+
+    /// Whether `key` has an item, due or not.
+    pub(crate) fn has_item(&mut self, key: Key<'_>) -> bool {
+        let hasher = self.hasher;
+        self.parts(key.hash).0.find(hasher, key).is_some()
+    }
+
+    /// The place of `key` in database `db`, if a client watches it.
+    pub(crate) fn watched_place(&self, db: usize, key: Key<'_>) -> Option<Place> {
+        let place = (u8::try_from(db).ok()?, key.hash);
+        self.state().clients.watches.at(place).map(|_| place)
+    }
+
+    /// Aborts the transactions that watch `key`.
+    pub(crate) fn spoil_watches(&mut self, key: Key<'_>) {
+        if let Some(place) = self.watched_place(self.db, key).filter(|_| !mutant!(WatchUnspoiled)) {
+            let (table, state) = (self.table, self.state_mut());
+            state.clients.watches.note_change(place);
+            state.touched.note(table, key.hash, state.slot);
+        }
     }
 
     /// Gives `key` this value, and this deadline or none, whatever it held.
@@ -196,11 +221,11 @@ impl Scope<'_> {
         }
     }
 
-    /// Tells of a change that a backing Redis has made.
+    /// Tells of a change that a backing Redis may have made. That spoils no registered watch.
     pub(crate) fn touch(&mut self, key: Key<'_>, notification: Notification) {
         let (table, state) = (self.table, self.state_mut());
         state.touched.note(table, key.hash, state.slot);
-        self.announce(key, Change::OTHER, notification);
+        self.tell(key, Change::OTHER, notification);
     }
 
     /// Removes every key of the databases from `first` to `last`.
@@ -277,7 +302,8 @@ impl Scope<'_> {
     pub(crate) fn begin_changes(&mut self) {
         let (order, events) = (self.order, self.state().events.len());
         let (keys, flushed) = (std::mem::take(&mut self.state_mut().spare), Vec::new());
-        self.state_mut().undo = Some(Undo { order, events, keys, flushed });
+        let watched_changes = self.state().clients.watches.changes();
+        self.state_mut().undo = Some(Undo { order, events, watched_changes, keys, flushed });
     }
 
     /// What has changed since [`begin_changes`](Self::begin_changes) stays.
@@ -290,7 +316,9 @@ impl Scope<'_> {
 
     /// Takes back what has changed since [`begin_changes`](Self::begin_changes).
     pub(crate) fn undo_changes(&mut self) {
-        let Undo { order, events, keys, flushed } = self.state_mut().undo.take().expect(BEGUN);
+        let Undo { order, events, watched_changes, keys, flushed } =
+            self.state_mut().undo.take().expect(BEGUN);
+        self.state_mut().clients.watches.take_back_to(watched_changes);
         if !mutant!(UndoneIsTold) {
             self.state_mut().events.take_back_to(events);
         }
@@ -314,9 +342,19 @@ impl Scope<'_> {
         state
     }
 
-    /// Tells of a change whoever waits for the key, tracks it, or has subscribed to it.
+    /// Tells of a change whoever it concerns.
     #[inline]
     fn announce(&mut self, key: Key<'_>, change: Change, notification: Notification) {
+        let is_any_watched = !self.state().clients.watches.is_empty();
+        if is_any_watched && change.differs && notification.spoils_watches(change.is_new) {
+            self.spoil_watches(key);
+        }
+        self.tell(key, change, notification);
+    }
+
+    /// Tells of a change whoever waits for the key, tracks it, or has subscribed to it.
+    #[inline]
+    fn tell(&mut self, key: Key<'_>, change: Change, notification: Notification) {
         let (db, state) = (self.db, self.state_mut());
         if !state.clients.are_concerned() || !change.differs || db >= DATABASES {
             return;

@@ -55,6 +55,11 @@ impl Exchange {
         self.push(db, self.protocol, words.iter().copied())
     }
 
+    /// Asks how many changes the server has made; see [`Answers::count`].
+    pub(crate) fn push_count(&mut self, db: usize) -> usize {
+        self.push_plain(db, &[b"INFO", b"persistence"])
+    }
+
     /// The number of commands.
     pub(crate) const fn len(&self) -> usize {
         self.places.len()
@@ -103,6 +108,11 @@ pub(crate) struct Answers {
 impl Answers {
     pub(crate) fn get(&self, index: usize) -> &[u8] {
         &self.bytes[self.spans[index].clone()]
+    }
+
+    /// The answer to [`Exchange::push_count`].
+    pub(crate) fn count(&self, index: usize) -> Option<u64> {
+        field(Frames::body(self.get(index)), CHANGES)
     }
 
     /// The answer, if it is an integer.
