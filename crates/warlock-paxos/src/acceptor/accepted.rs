@@ -3,7 +3,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::limits::{ACCEPTED_BYTES_MAX, MESSAGE_LENGTH_MAX, PVALUE_OVERHEAD_BYTES};
+use crate::base::limits::{
+    ACCEPTED_BYTES_MAX, PROMISE_BYTES_MAX, PROMISE_PART_BYTES, PVALUE_OVERHEAD_BYTES,
+};
 use crate::base::{Ballot, Slot, SlotRange};
 use crate::wire::{Batch, PValue};
 
@@ -15,6 +17,7 @@ pub(super) struct AcceptedLog {
     /// The approximate memory use of `pvalues`.
     bytes: usize,
     bytes_max: usize,
+    promise_bytes_max: usize,
 }
 
 impl AcceptedLog {
@@ -23,11 +26,21 @@ impl AcceptedLog {
         let pvalues: BTreeMap<_, _> =
             undecided.map(|it| (it.slot, (it.ballot, it.batch))).collect();
         let bytes = pvalues.values().map(|(_, batch)| footprint(batch)).sum();
-        Self { pvalues, unknown, bytes, bytes_max: ACCEPTED_BYTES_MAX }
+        Self {
+            pvalues,
+            unknown,
+            bytes,
+            bytes_max: ACCEPTED_BYTES_MAX,
+            promise_bytes_max: PROMISE_BYTES_MAX,
+        }
     }
 
     pub(super) const fn limit(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max;
+    }
+
+    pub(super) const fn limit_promise(&mut self, bytes_max: usize) {
+        self.promise_bytes_max = bytes_max;
     }
 
     /// Accepts `pvalue`. If its slot was unknown, it is known again.
@@ -95,15 +108,24 @@ impl AcceptedLog {
         self.bytes >= self.bytes_max
     }
 
-    /// Whether the pvalues from the slot `from` on are too large for one `P1b`.
-    pub(super) fn exceeds_a_message(&self, from: Slot) -> bool {
-        let mut lengths = self.pvalues.range(from..).map(|(_, (_, batch))| batch.as_bytes().len());
-        lengths.try_fold(MESSAGE_LENGTH_MAX, usize::checked_sub).is_none()
+    /// The first slot from `first` on whose pvalue is left for another `P1b`.
+    pub(super) fn end_of_part(&self, first: Slot) -> Option<Slot> {
+        let beyond = |bytes_max: usize| {
+            let mut bytes = 0;
+            let mut pvalues = self.pvalues.range(first..).enumerate();
+            pvalues.find_map(|(index, (&slot, (_, batch)))| {
+                bytes += footprint(batch);
+                (index > 0 && bytes > bytes_max).then_some(slot)
+            })
+        };
+        beyond(self.promise_bytes_max).and(beyond(PROMISE_PART_BYTES.min(self.promise_bytes_max)))
     }
 
-    pub(super) fn pvalues_from(&self, from: Slot) -> Vec<PValue> {
+    /// The pvalues from `first` to below `end`.
+    pub(super) fn pvalues(&self, first: Slot, end: Option<Slot>) -> Vec<PValue> {
         self.pvalues
-            .range(from..)
+            .range(first..)
+            .take_while(|&(&slot, _)| end.is_none_or(|end| slot < end))
             .map(|(&slot, (ballot, batch))| PValue { ballot: *ballot, slot, batch: batch.clone() })
             .collect()
     }

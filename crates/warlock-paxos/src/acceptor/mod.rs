@@ -151,14 +151,17 @@ impl Acceptor {
         if (!ahead && !takes) || self.has_lost_state() {
             return;
         }
-        if self.refuses_promise(now, p1a.ballot) {
+        // The parts of a promise must all be read under that promise.
+        let is_forgotten = p1a.rest.is_some() && p1a.ballot > self.ballot;
+        if self.refuses_promise(now, p1a.ballot) || is_forgotten {
             out.send(from, Message::P1b(self.p1b(now, p1a)));
             return;
         }
-        if from != self.node && self.accepted.exceeds_a_message(p1a.decided) {
-            // The promise could not be delivered, and would only block candidates that have caught
-            // up.
-            return;
+        if p1a.rest.is_some() {
+            if mutant!(PromiseNeverContinued) {
+                return;
+            }
+            out.tell(Tell::Collecting(p1a.ballot));
         }
         let record =
             self.promise(now, p1a.ballot, out).then_some(Record::Promise { ballot: p1a.ballot });
@@ -219,6 +222,7 @@ impl Acceptor {
         if self.answers_stranger(from, heartbeat.view, out) {
             return;
         }
+        self.disk.discount_pause(now);
         let ballot = heartbeat.ballot;
         let is_current =
             ballot.node == from && ballot.view == self.membership.view() && ballot >= self.ballot;
@@ -329,6 +333,11 @@ impl Acceptor {
     /// Replaces the limit [`ACCEPTED_BYTES_MAX`](crate::limits::ACCEPTED_BYTES_MAX).
     pub const fn limit_accepted(&mut self, bytes_max: usize) {
         self.accepted.limit(bytes_max);
+    }
+
+    /// Replaces the limit [`PROMISE_BYTES_MAX`](crate::limits::PROMISE_BYTES_MAX).
+    pub const fn limit_promise(&mut self, bytes_max: usize) {
+        self.accepted.limit_promise(bytes_max);
     }
 
     /// The highest ballot promised or accepted.
@@ -447,18 +456,23 @@ impl Acceptor {
     }
 
     fn p1b(&self, now: Instant, p1a: &P1a) -> P1b {
-        let from = p1a.decided.max(self.decided());
+        let first = p1a.rest.unwrap_or(p1a.decided).max(self.decided());
         let promised = self.ballot == p1a.ballot;
+        // The local scout gets its promise without a message.
+        let is_sent = promised && p1a.ballot.node != self.node;
+        let rest = is_sent.then(|| self.accepted.end_of_part(first)).flatten();
         P1b {
             asked: p1a.ballot,
             promised: self.ballot,
             decided: self.decided(),
-            pvalues: if promised { self.accepted.pvalues_from(from) } else { Vec::new() },
-            unknown: self.unknown().iter().copied().filter(|range| range.last >= from).collect(),
+            pvalues: if promised { self.accepted.pvalues(first, rest) } else { Vec::new() },
+            unknown: self.unknown().iter().copied().filter(|range| range.last >= first).collect(),
             log_time: self.clock.lower_bound(now, &self.timing),
             view: self.membership.view(),
             known: self.watermarks.known().max(self.decided()),
             reconfiguration: self.reconfiguration.clone().filter(|_| promised),
+            first,
+            rest,
         }
     }
 

@@ -43,6 +43,14 @@ pub const ACCEPTED_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Bytes that acceptor and replica need for a pvalue in addition to its batch.
 pub const PVALUE_OVERHEAD_BYTES: usize = 256;
 
+/// Bytes of pvalues in a promise that is sent as one message. The remainder of the message is
+/// for the other fields. A larger promise is sent in parts, which release 0.1.0 cannot receive.
+pub const PROMISE_BYTES_MAX: usize = MESSAGE_LENGTH_MAX - 64 * 1024;
+
+/// Bytes of pvalues in one part of a promise. A single larger pvalue is sent alone. A part must
+/// cross a slow link before the candidate gives up.
+pub const PROMISE_PART_BYTES: usize = 256 * 1024;
+
 /// Bytes of batches in one `Learned`. A single larger batch is sent alone.
 pub const LEARNED_BYTES: usize = 256 * 1024;
 
@@ -93,10 +101,10 @@ pub const PROMOTION_LAG_MAX: u64 = 2 * WINDOW_MAX;
 
 const _: () = assert!(ID_RANGES_MAX > VOTERS_MAX + 1);
 const _: () = assert!(WINDOW_MIN <= WINDOW_MAX && WINDOW_MIN > 0);
-// The undecided pvalues of an acceptor must fit into one `P1b`: the slots that a master recovered
+// The promise of an acceptor without a gap fits into one `P1b`: the slots that a master recovered
 // and proposed again, its barrier, and as many again after that.
 const _: () = {
-    assert!(4 * WINDOW_MAX < (MESSAGE_LENGTH_MAX / BATCH_BYTES) as u64);
+    assert!(4 * WINDOW_MAX < (PROMISE_BYTES_MAX / BATCH_BYTES) as u64);
     assert!(LEARNED_BYTES + BATCH_BYTES < MESSAGE_LENGTH_MAX);
 };
 const _: () = assert!(LOG_BYTES_KEPT <= LOG_BYTES_MAX);

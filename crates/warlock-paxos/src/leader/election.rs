@@ -91,6 +91,19 @@ impl Leader {
         assert!(outbids, "P2: the leader keeps a ballot below its acceptor's promise {ballot}");
     }
 
+    /// Gives a scout that still receives parts of a promise more time. A rival ballot would make
+    /// the transfer start again.
+    pub(super) fn handle_collecting(&mut self, now: Instant, ballot: Ballot) {
+        let cx = &mut self.context;
+        if let Phase::Scouting { ballot: own, give_up } = &mut self.phase
+            && *own == ballot
+        {
+            *give_up = (*give_up).max(now.after(cx.timing.lease()).after(cx.timing.lease()));
+        } else if ballot.node != cx.node {
+            cx.candidacy.pause(now, &cx.timing);
+        }
+    }
+
     /// Handles the completion of phase 1.
     pub(super) fn handle_adopted(&mut self, now: Instant, adopted: &Adopted, out: &mut Outputs) {
         let ballot = adopted.ballot;

@@ -142,6 +142,7 @@ impl Leader {
                 Tell::Applied { slot, log_time } => self.handle_applied(now, slot, log_time, out),
                 Tell::Restored => self.context.health.forget_own_state(),
                 Tell::Promised(ballot) => self.handle_promised(now, ballot, out),
+                Tell::Collecting(ballot) => self.handle_collecting(now, ballot),
                 Tell::Adopted(adopted) => self.handle_adopted(now, &adopted, out),
                 Tell::Preempted { ballot, by } => self.handle_preempted(now, ballot, by, out),
                 Tell::Accomplished { ballot, slot } => {

@@ -5,6 +5,7 @@
 mod commander;
 mod display;
 mod output;
+mod promise;
 mod route;
 mod scout;
 

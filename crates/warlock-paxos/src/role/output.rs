@@ -197,6 +197,9 @@ pub enum Tell {
     },
     /// To the leader: the acceptor has promised a ballot, or accepted under it.
     Promised(Ballot),
+    /// To the leader: the scout of this ballot, here or on another node, is receiving a promise in
+    /// parts and needs more time.
+    Collecting(Ballot),
     /// To the leader: its scout has completed phase 1.
     Adopted(Adopted),
     /// To the leader: a scout or commander has met a higher ballot.

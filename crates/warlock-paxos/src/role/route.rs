@@ -93,6 +93,7 @@ pub const fn addressee(tell: &Tell) -> RoleName {
         Tell::Applied { .. }
         | Tell::Restored
         | Tell::Promised(_)
+        | Tell::Collecting(_)
         | Tell::Adopted(_)
         | Tell::Preempted { .. }
         | Tell::Accomplished { .. }

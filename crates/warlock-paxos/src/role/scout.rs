@@ -2,15 +2,18 @@
 //!
 //! It collects promises until they are a quorum, and finds for each undecided slot the pvalue with
 //! the highest ballot (P3). An acceptor does not count for a slot that it cannot read (P6). Replies
-//! to other ballots never count (P4).
+//! to other ballots never count (P4). A large promise comes in parts, and counts once it is whole.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 
+use super::promise::{Added, Promise};
 use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, Span};
 use crate::membership::{Membership, Tally};
 use crate::role::{Adopted, Emit, Event, Outputs, Tell};
-use crate::wire::{Batch, InForce, Message, P1a, P1b, PValue, Reconfiguration};
+use crate::wire::{Batch, InForce, Message, P1a, P1b, PValue};
+
+/// The factor by which a request for a part waits longer than the first request.
+const PART_RETRY_FACTOR: u64 = 8;
 
 /// Phase 1 of one ballot.
 #[derive(Clone, Debug, Hash)]
@@ -21,22 +24,12 @@ pub struct Scout {
     retry: Span,
     retry_at: Option<Instant>,
     promises: Tally,
-    answers: BTreeMap<NodeId, Answer>,
+    answers: BTreeMap<NodeId, Promise>,
+    /// The promises of which parts are missing, and when the next part was last requested.
+    incomplete: BTreeMap<NodeId, (Promise, Instant)>,
     done: bool,
     /// The lost slot that was last reported to the host.
     lost_logged: Option<Slot>,
-}
-
-/// The content of one promise.
-#[derive(Clone, Debug, Hash)]
-struct Answer {
-    decided: Slot,
-    known: Slot,
-    pvalues: Vec<PValue>,
-    unknown: Vec<crate::base::SlotRange>,
-    /// The lower bound on the log clock, and when the promise arrived.
-    log_clock: Option<(LogTime, Instant)>,
-    reconfiguration: Option<Reconfiguration>,
 }
 
 impl Scout {
@@ -52,6 +45,7 @@ impl Scout {
             retry_at: None,
             promises: Tally::default(),
             answers: BTreeMap::new(),
+            incomplete: BTreeMap::new(),
             done: false,
             lost_logged: None,
         }
@@ -67,7 +61,7 @@ impl Scout {
     pub fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.retry_at = Some(now.after(self.retry));
         let to = self.membership.electors().clone();
-        out.broadcast(to, self.request());
+        out.broadcast(to, self.request(None));
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
@@ -85,7 +79,15 @@ impl Scout {
         assert!(!self.done, "P4: the finished scout of {} retries", self.ballot);
         self.retry_at = Some(now.after(self.retry));
         for to in self.promises.missing(&self.membership) {
-            out.send(to, self.request());
+            let Some((promise, asked_at)) = self.incomplete.get_mut(&to) else {
+                out.send(to, self.request(None));
+                continue;
+            };
+            if now >= asked_at.after(self.retry.per_mille(1000 * PART_RETRY_FACTOR)) {
+                *asked_at = now;
+                let rest = promise.end;
+                out.send(to, self.request(Some(rest)));
+            }
         }
     }
 
@@ -103,15 +105,17 @@ impl Scout {
             // The acceptor can promise once it knows the view.
             let record = self.membership.record().clone();
             out.send(from, Message::InForce(InForce { record }));
-            out.send(from, self.request());
+            out.send(from, self.request(None));
             return;
         }
-        if p1b.promised < self.ballot || !self.promises.add(&self.membership, from) {
+        let is_wanted = self.membership.is_elector(from) && !self.promises.contains(from);
+        if p1b.promised < self.ballot || !(is_wanted || mutant!(DuplicateAnswersCount)) {
             return;
         }
-        let P1b { decided, known, pvalues, unknown, log_time, reconfiguration, .. } = p1b;
-        let log_clock = log_time.map(|time| (time, now));
-        let answer = Answer { decided, known, pvalues, unknown, log_clock, reconfiguration };
+        let Some(answer) = self.collect(now, from, p1b, out) else { return };
+        if !self.promises.add(&self.membership, from) {
+            return;
+        }
         let earlier = self.answers.insert(from, answer);
         assert!(earlier.is_none(), "P4: the promise of {from} is counted twice");
         // The local promise is required: two successive processes of this node could both use a
@@ -125,8 +129,35 @@ impl Scout {
         }
     }
 
-    fn request(&self) -> Message {
-        Message::P1a(P1a { ballot: self.ballot, decided: self.decided_here })
+    /// Adds a part to the promise of `from`. Returns the promise once it is complete.
+    fn collect(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        p1b: P1b,
+        out: &mut Outputs,
+    ) -> Option<Promise> {
+        let new = (Promise::new(self.decided_here), now);
+        let (promise, asked_at) = self.incomplete.entry(from).or_insert(new);
+        match promise.add(now, p1b) {
+            Added::Nothing => None,
+            Added::Last => self.incomplete.remove(&from).map(|(promise, _)| promise),
+            Added::Part => {
+                *asked_at = now;
+                let rest = promise.end;
+                out.send(from, self.request(Some(rest)));
+                // The request keeps the nodes whose promises are complete from campaigning.
+                for (&to, promise) in self.answers.iter().filter(|it| *it.0 != self.ballot.node) {
+                    out.send(to, self.request(Some(promise.end)));
+                }
+                out.tell(Tell::Collecting(self.ballot));
+                None
+            }
+        }
+    }
+
+    fn request(&self, rest: Option<Slot>) -> Message {
+        Message::P1a(P1a { ballot: self.ballot, decided: self.decided_here, rest })
     }
 
     fn finish(&mut self) {
@@ -173,8 +204,7 @@ impl Scout {
     }
 
     fn reads(&self, node: NodeId, slot: Slot) -> bool {
-        let answer = self.answers.get(&node);
-        answer.is_some_and(|answer| !answer.unknown.iter().any(|range| range.contains(slot)))
+        self.answers.get(&node).is_some_and(|answer| answer.reads(slot))
     }
 
     fn adopted(&self, now: Instant) -> Adopted {
@@ -217,6 +247,7 @@ impl Scout {
 #[cfg(test)]
 mod tests {
     use alloc::vec;
+    use alloc::vec::Vec;
 
     use super::*;
     use crate::base::View;
@@ -233,6 +264,8 @@ mod tests {
             view: ballot.view,
             known: Slot::FIRST,
             reconfiguration: None,
+            first: Slot::FIRST,
+            rest: None,
         };
         (NodeId::new(from), p1b)
     }

@@ -131,9 +131,10 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
     let of = highest_of;
     let time = |time: &Option<LogTime>| time.map_or(0, LogTime::highest_number);
     match message {
-        Message::P1a(P1a { ballot, decided }) | Message::Decision(Decision { ballot, decided }) => {
-            of(ballot).max(decided.position())
+        Message::P1a(P1a { ballot, decided, rest }) => {
+            of(ballot).max(decided.position()).max(rest.map_or(0, Slot::position))
         }
+        Message::Decision(Decision { ballot, decided }) => of(ballot).max(decided.position()),
         Message::P1b(p1b) => highest_of_promise(p1b),
         Message::P2a(P2a { ballot, slot, decided, .. }) => {
             of(ballot).max(slot.position()).max(decided.position())
@@ -223,6 +224,7 @@ fn highest_of_promise(p1b: &P1b) -> u64 {
         highest_of(&p1b.asked),
         highest_of(&p1b.promised),
         p1b.log_time.map_or(0, LogTime::highest_number),
+        p1b.first.max(p1b.rest.unwrap_or(p1b.first)).position(),
     ]
     .into_iter()
     .chain(watermarks);

@@ -7,7 +7,10 @@ use crate::wire::{Heartbeat, Memory, Message, P1b, PValue, Reconfiguration, Remi
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::P1a(m) => write!(f, "P1a {} decided {}", m.ballot, m.decided),
+            Self::P1a(m) => match m.rest {
+                None => write!(f, "P1a {} decided {}", m.ballot, m.decided),
+                Some(rest) => write!(f, "P1a {} rest from {rest}", m.ballot),
+            },
             Self::P1b(m) => write!(f, "{m}"),
             Self::P2a(m) => {
                 write!(f, "P2a {} {} {} decided {}", m.ballot, m.slot, m.batch, m.decided)
@@ -96,6 +99,7 @@ impl fmt::Display for P1b {
             write!(f, " of {}", self.known)?;
         }
         self.pvalues.iter().try_for_each(|pvalue| write!(f, " {pvalue}"))?;
+        self.rest.map_or(Ok(()), |rest| write!(f, " more from {rest}"))?;
         self.unknown.iter().try_for_each(|range| write!(f, " unknown {range}"))?;
         self.reconfiguration.as_ref().map_or(Ok(()), |accepted| write!(f, " {accepted}"))
     }

@@ -120,6 +120,8 @@ pub struct P1a {
     pub ballot: Ballot,
     /// The candidate has decided every slot below.
     pub decided: Slot,
+    /// The ballot is already promised, and the candidate has the parts below this slot.
+    pub rest: Option<Slot>,
 }
 
 /// Answers a [`P1a`].
@@ -133,7 +135,7 @@ pub struct P1b {
     /// The acceptor knows every slot below to be decided. The candidate's replica must fetch those,
     /// as no pvalues are sent for them.
     pub decided: Slot,
-    /// Accepted pvalues at or above both watermarks, in slot order.
+    /// The accepted pvalues from `first` to below `rest`, in slot order.
     pub pvalues: Vec<PValue>,
     /// Slots that this acceptor held but cannot read: it abstains for them (P6).
     pub unknown: Vec<SlotRange>,
@@ -148,6 +150,10 @@ pub struct P1b {
     pub known: Slot,
     /// The membership accepted for the reconfiguration slot after `view`.
     pub reconfiguration: Option<Reconfiguration>,
+    /// The first slot that this message describes.
+    pub first: Slot,
+    /// The first slot of the next part; `None` if no pvalue follows those in this message.
+    pub rest: Option<Slot>,
 }
 
 /// A membership accepted for its reconfiguration slot under a ballot.

@@ -50,7 +50,7 @@ fn batch(sequence: u64) -> Batch {
 
 fn scout(acceptor: &mut Acceptor, from: NodeId, ballot: Ballot) -> Vec<Output> {
     let mut out = Vec::new();
-    acceptor.handle_p1a(NOW, from, &P1a { ballot, decided: Slot::FIRST }, &mut out);
+    acceptor.handle_p1a(NOW, from, &P1a { ballot, decided: Slot::FIRST, rest: None }, &mut out);
     out
 }
 
@@ -275,26 +275,6 @@ fn a_master_that_cannot_fill_the_gap_gets_its_votes() {
     for slot in [6, 5, 1] {
         assert!(votes(&mut acceptor, 2, slot, 1), "s{slot}");
     }
-}
-
-#[test]
-fn nothing_is_promised_to_a_candidate_that_lacks_more_than_a_message_holds() {
-    let (mut acceptor, mut out) = (acceptor(), Vec::new());
-    let origin = Origin { node: node(2), incarnation: Incarnation::new(1), sequence: 1 };
-    let commands = Bytes::from(vec![0; 200_000]);
-    let batch = Batch::new(batch(1).stamp(), &[Proposal { origin, commands }]);
-    for slot in (2..100).map(Slot::new) {
-        let p2a = P2a { ballot: ballot(1, 2), slot, batch: batch.clone(), decided: slot };
-        acceptor.handle_p2a(NOW, node(2), p2a, &mut out);
-    }
-    assert!(scout(&mut acceptor, node(3), ballot(2, 3)).is_empty());
-    assert_eq!(acceptor.ballot(), ballot(1, 2));
-
-    let caught_up = P1a { ballot: ballot(2, 3), decided: Slot::new(90) };
-    acceptor.handle_p1a(NOW, node(3), &caught_up, &mut out);
-    assert_eq!(acceptor.ballot(), ballot(2, 3));
-    scout(&mut acceptor, node(1), ballot(3, 1));
-    assert_eq!(acceptor.ballot(), ballot(3, 1), "its own scout needs no message");
 }
 
 /// M5, L1: whatever view the others are in, a lease that was granted is kept.

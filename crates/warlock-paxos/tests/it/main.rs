@@ -4,6 +4,7 @@ mod acceptor;
 mod exploration;
 mod hostile;
 mod membership;
+mod promises;
 mod properties;
 mod replica;
 mod rivals;

@@ -131,9 +131,11 @@ fn answers() -> impl Strategy<Value = Message> {
         ranges.into_iter().map(|(first, last)| SlotRange { first, last }).collect()
     });
     let parts = (ballots(), ballots(), slots(), vec(pvalues(), 0..4), unknown);
+    let bounds = (slots(), slots(), proptest::option::of(slots()));
     let accepted = proptest::option::of(reconfigurations());
-    (parts, slots(), proptest::option::of(log_times()), accepted).prop_map(
-        |((asked, promised, decided, pvalues, unknown), known, log_time, reconfiguration)| {
+    (parts, bounds, proptest::option::of(log_times()), accepted).prop_map(
+        |((asked, promised, decided, pvalues, unknown), bounds, log_time, reconfiguration)| {
+            let (known, first, rest) = bounds;
             let view = promised.view;
             Message::P1b(P1b {
                 asked,
@@ -145,6 +147,8 @@ fn answers() -> impl Strategy<Value = Message> {
                 view,
                 known,
                 reconfiguration,
+                first,
+                rest,
             })
         },
     )
@@ -157,7 +161,8 @@ fn decisions() -> impl Strategy<Value = Decision> {
 fn messages() -> impl Strategy<Value = Message> {
     let previous = proptest::option::of(any::<u64>());
     let phases = prop_oneof![
-        (ballots(), slots()).prop_map(|(ballot, decided)| Message::P1a(P1a { ballot, decided })),
+        (ballots(), slots(), proptest::option::of(slots()))
+            .prop_map(|(ballot, decided, rest)| Message::P1a(P1a { ballot, decided, rest })),
         answers(),
         (ballots(), slots(), batches(), slots()).prop_map(|(ballot, slot, batch, decided)| {
             Message::P2a(P2a { ballot, slot, batch, decided })
@@ -297,11 +302,18 @@ proptest! {
     }
 
     #[test]
-    fn version_1_loses_only_the_manual_upgrade(mut message in messages()) {
+    fn version_1_loses_the_manual_upgrade_and_refuses_in_place_of_a_part(mut message in messages()) {
         let mut bytes = Vec::new();
         encode(&message, 1, &mut bytes);
         if let Message::Heartbeat(heartbeat) = &mut message {
             heartbeat.is_upgrade_manual = false;
+        } else if let Message::P1a(p1a) = &mut message {
+            p1a.rest = None;
+        } else if let Message::P1b(p1b) = &mut message {
+            p1b.first = Slot::FIRST;
+            if p1b.rest.take().is_some() {
+                (p1b.promised, p1b.pvalues) = (Ballot::ZERO, Vec::new());
+            }
         }
         prop_assert_eq!(decode(&bytes), Ok(message));
     }

@@ -91,6 +91,8 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("acceptor", "SyncTriedAgain", "a failed sync is retried"),
     simulated("leader", "QuorumIsHalf", "half of the voters are a quorum"),
     simulated("leader", "LowestBallotWins", "phase 1 takes the pvalue of the lowest ballot"),
+    simulated("leader", "FirstPartIsWholePromise", "the first part counts as the whole promise"),
+    simulated("acceptor", "PromiseNeverContinued", "only the first part of a promise is sent"),
     simulated("leader", "GapsAssumed", "a gap is filled with a no-op without phase 1"),
     simulated("leader", "OwnValueOverAccepted", "a new batch replaces an accepted one"),
     simulated("leader", "DuplicateAnswersCount", "a node's duplicate reply counts twice"),

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use warlock_paxos::limits::PROMISE_BYTES_MAX;
+
 use super::actors::Cast;
 use super::operator::Changes;
 use crate::random::Random;
@@ -130,6 +132,8 @@ pub(super) struct FaultProfile {
     pub(super) has_local_limits: bool,
     /// The new program waits for an operator before the feature version rises.
     pub(super) is_upgrade_manual: bool,
+    /// A larger promise is sent in parts.
+    pub(super) promise_bytes_max: usize,
 }
 
 /// Links that content takes long on, and commands that are long for them.
@@ -201,6 +205,7 @@ impl FaultProfile {
         let mut local = Random::new(seed ^ LOCAL);
         (profile.has_local_limits, profile.is_upgrade_manual) =
             (local.chance(300), local.chance(400));
+        profile.promise_bytes_max = local.pick(&[0, 0, 2_000, PROMISE_BYTES_MAX]);
         if Random::new(seed ^ BLACKOUTS).chance(30) {
             // Among other faults hardly any outage can be measured.
             profile.unreliable = 0;
@@ -269,6 +274,7 @@ impl FaultProfile {
             applying: MILLISECOND,
             has_local_limits: false,
             is_upgrade_manual: false,
+            promise_bytes_max: PROMISE_BYTES_MAX,
         }
     }
 }

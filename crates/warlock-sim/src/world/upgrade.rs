@@ -49,6 +49,11 @@ impl World {
         }
     }
 
+    /// Whether every machine runs today's program from now on.
+    pub(super) fn stays_newest(&self) -> bool {
+        !self.profile.is_upgrade_manual && self.nodes.iter().all(|it| it.feature_version == NEWEST)
+    }
+
     /// A node met a feature version that it does not support. That may happen to one that was
     /// removed, as nobody waits for it any more.
     pub(super) fn left_behind(&mut self, index: NodeIndex, reason: &str) {

@@ -1,24 +1,57 @@
-//! Message version 1, which release 0.1.0 speaks. It differs from the next in one field: a
-//! heartbeat lacks its last byte, `is_upgrade_manual`.
+//! Message version 1, which release 0.1.0 speaks. Three messages lack their last fields: a
+//! heartbeat `is_upgrade_manual`, a `P1a` `rest`, and a `P1b` `first` and `rest`.
 
 use alloc::vec::Vec;
 
 use super::DecodeError;
-use crate::wire::Message;
+use crate::base::{Ballot, Slot};
+use crate::wire::{Message, P1a, P1b};
 
-/// How a heartbeat begins: with the index of its variant.
+/// How these messages begin: with the index of their variant.
+const P1A: [u8; 4] = 0_u32.to_le_bytes();
+const P1B: [u8; 4] = 1_u32.to_le_bytes();
 const HEARTBEAT: [u8; 4] = 10_u32.to_le_bytes();
 
+/// The encoding of `false` and of `None`.
+const NOTHING: &[u8] = &[0];
+
+/// The encoding of `first` and `rest` in a promise that has one part.
+const ONE_PART: &[u8] = &[1, 0, 0, 0, 0, 0, 0, 0, 0];
+const _: () = assert!(Slot::FIRST.position() == 1);
+
 pub(super) fn serialize(message: &Message, out: &mut Vec<u8>) {
-    super::serialize(message, out);
-    if matches!(message, Message::Heartbeat(_)) {
-        out.pop();
+    let start = out.len();
+    if let Message::P1a(p1a) = message {
+        super::serialize(&Message::P1a(P1a { rest: None, ..*p1a }), out);
+    } else if let Message::P1b(p1b) = message {
+        super::serialize(&Message::P1b(whole_or_refusal(p1b)), out);
+    } else {
+        super::serialize(message, out);
     }
+    out.truncate(out.len() - missing_fields(&out[start..]).len());
 }
 
 pub(super) fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
-    match body.starts_with(&HEARTBEAT) {
-        true => super::deserialize(&[body, &[u8::from(false)]].concat()),
-        false => super::deserialize(body),
+    match missing_fields(body) {
+        [] => super::deserialize(body),
+        missing => super::deserialize(&[body, missing].concat()),
+    }
+}
+
+/// The bytes that version 2 appends to the message in `body`.
+fn missing_fields(body: &[u8]) -> &'static [u8] {
+    match body.first_chunk() {
+        Some(&(P1A | HEARTBEAT)) => NOTHING,
+        Some(&P1B) => ONE_PART,
+        _ => &[],
+    }
+}
+
+/// An old scout would take a part for the whole promise, so it gets a refusal instead.
+fn whole_or_refusal(p1b: &P1b) -> P1b {
+    let whole = P1b { first: Slot::FIRST, rest: None, ..p1b.clone() };
+    match p1b.rest {
+        None => whole,
+        Some(_) => P1b { promised: Ballot::ZERO, pvalues: Vec::new(), ..whole },
     }
 }

@@ -138,7 +138,11 @@ impl Liar<'_> {
     fn message(&mut self) -> Message {
         let kind = self.random.index(21);
         match kind {
-            0 => Message::P1a(P1a { ballot: self.ballot(), decided: self.slot() }),
+            0 => Message::P1a(P1a {
+                ballot: self.ballot(),
+                decided: self.slot(),
+                rest: self.flag().then(|| self.slot()),
+            }),
             1 | 2 => Message::P1b(P1b {
                 asked: self.heard,
                 promised: if self.flag() { self.heard } else { self.ballot() },
@@ -151,6 +155,8 @@ impl Liar<'_> {
                 reconfiguration: self
                     .flag()
                     .then(|| Reconfiguration { ballot: self.ballot(), record: self.record() }),
+                first: self.slot(),
+                rest: self.flag().then(|| self.slot()),
             }),
             3 => Message::P2a(P2a {
                 ballot: self.ballot(),

@@ -129,6 +129,9 @@ impl World {
             assembly::assemble(options, Arc::clone(&shared), machine, roles, Self::TIMING, now);
         roles.replica.limit_log(self.profile.log_kept, 16 * self.profile.log_kept);
         roles.acceptor.limit_accepted(ACCEPTED_BYTES_MAX / BACKLOG_SCALE);
+        if self.stays_newest() {
+            roles.acceptor.limit_promise(self.profile.promise_bytes_max);
+        }
         let started = Node::new(node, roles, now);
         let (listed, is_founded) =
             (self.nodes[index].listed.clone(), recovery.membership.is_some());
