@@ -78,8 +78,12 @@ impl Survey {
         let is_ailing = |node: &&Node| (!node.is_healthy() || node.is_full()) && !is_cut_off(node);
         let links =
             cuts.iter().map(|(one, other)| format!("n{one} and n{other} are not connected"));
-        let problems: Vec<String> =
+        let mut problems: Vec<String> =
             self.voters().filter(is_ailing).map(problem).chain(links).collect();
+        if problems.is_empty() {
+            let behind = self.voter_ids().filter(|node| self.misses_master(*node));
+            problems.extend(behind.map(|node| format!("n{node} does not know the master yet")));
+        }
         match problems.is_empty() {
             true => format!("healthy, survives {survives}"),
             false => format!("degraded, survives {survives}: {}", problems.join(", ")),
@@ -126,13 +130,19 @@ impl Survey {
         self.voters().map(|node| node.id)
     }
 
-    /// Whether two nodes see each other as healthy. A node that did not reply is assumed to see
-    /// the same as the node that was asked.
+    /// Whether two nodes see each other as healthy, and both know the master. A node that did not
+    /// reply is assumed to see the same as the node that was asked.
     fn are_connected(&self, one: u64, other: u64) -> bool {
         let sees = |node: u64, peer: u64| {
             self.report_of(node).unwrap_or(&self.status).node(peer).is_some_and(Node::is_healthy)
         };
-        sees(one, other) && sees(other, one)
+        let serves = |node: u64| !self.misses_master(node);
+        sees(one, other) && sees(other, one) && serves(one) && serves(other)
+    }
+
+    /// Whether `node` reports no master, although the node that was asked knows one.
+    fn misses_master(&self, node: u64) -> bool {
+        self.status.master.is_some() && self.report_of(node).is_some_and(|it| it.master.is_none())
     }
 
     /// How many nodes may fail, whichever they are, without affecting the service.
@@ -218,6 +228,15 @@ mod tests {
         assert_eq!(survey.verdict(), "degraded, survives no failure: n3 is faulty");
         survey.status.nodes[1].state = "down".to_owned();
         assert_eq!(survey.verdict(), "takes no writes: n3 is faulty");
+    }
+
+    #[test]
+    fn a_node_that_does_not_know_the_master_is_not_healthy() {
+        let joining = Status { master: None, ..status(&[], &[]) };
+        let survey = Survey::new(1, status(&[], &[]), vec![(3, joining)]);
+        assert_eq!(survey.health(), Health::Degraded);
+        let verdict = "degraded, survives no failure: n3 does not know the master yet";
+        assert_eq!(survey.verdict(), verdict);
     }
 
     #[test]
