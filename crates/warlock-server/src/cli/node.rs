@@ -15,9 +15,9 @@ use crate::backend::lsm::{self, damage};
 use crate::cluster::migrate::follow_join_file;
 use crate::daemon::{self, Restart, RunError};
 use crate::process::log::Log;
-use crate::process::program;
 use crate::process::systemd::Manager;
 use crate::process::watcher::Watcher;
+use crate::process::{program, restarts};
 use crate::settings::{BackendKind, Settings};
 
 /// How long an orderly stop may take after the parent process has ended.
@@ -73,6 +73,7 @@ fn watch_engine(settings: &Settings, watcher: Watcher) -> io::Result<()> {
 /// service manager sees no exit. Returns only on failure.
 fn execute_again(reason: Restart) -> io::Error {
     let mut command = program::command();
+    restarts::pass_on(&mut command);
     if let Restart::Reset(below) = reason {
         command.arg(format!("{FORGET_FLAG}{}", below.position()));
     }

@@ -13,13 +13,13 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use warlock_node::Shared;
 use warlock_node::api::status::{NodeStatus, State, Status};
 
-use crate::process::clock;
+use crate::process::{clock, restarts};
 
 /// The number of databases that a client can select.
 const DATABASES: u8 = 16;
 
-/// Without a node, while the disk is read, reports only the gauges that are known to be 0. A 0 for
-/// the number of keys or the applied slot would be wrong.
+/// Without a node, while the disk is read, reports only the metrics that are known. A 0 for the
+/// number of keys or the applied slot would be wrong.
 pub(super) struct NodeCollector(pub(super) Option<Arc<Shared>>);
 
 impl fmt::Debug for NodeCollector {
@@ -42,6 +42,8 @@ impl Collector for NodeCollector {
         out.gauge("recovered", "1 once this node has replayed its log", recovered)?;
         let stopping = is(|shared, _| shared.stopping.load(Ordering::Acquire));
         out.gauge("stopping", "1 while this node shuts down", stopping)?;
+        let help = "Times that this node has restarted itself since its process was created";
+        out.metric("self_restarts", help, &ConstCounter::new(restarts::count()))?;
         let Some((shared, status)) = node else { return Ok(()) };
         cluster(out, &status)?;
         let own = status.nodes.iter().find(|node| node.id == status.local);

@@ -197,7 +197,7 @@ fn starting_node_reports_only_what_is_known() {
     let (address, _server) = (listener.local_addr().unwrap(), start(listener).unwrap());
     let response = fetch(address, "/metrics");
     let samples: Vec<&str> = response.lines().filter(|it| it.starts_with("warlock_")).collect();
-    let names = ["is_master", "has_master", "recovered", "stopping"];
+    let names = ["is_master", "has_master", "recovered", "stopping", "self_restarts_total"];
     assert_eq!(samples, names.map(|name| format!("warlock_{name} 0")));
 }
 
@@ -205,8 +205,9 @@ const REFERENCE_HEAD: &str = "\
 # Metrics
 
 Each node serves these metrics at `/metrics` on `http.listen`, in the OpenMetrics text format.
-Counters start at 0 when the process starts. While a node reads its disk, it reports only the first
-four. [Monitoring](../operating/monitoring.md#metrics-to-alert-on) says which ones to alert on.
+Counters start at 0 when the node starts; only `warlock_self_restarts_total` continues when it
+restarts itself. While a node reads its disk, it reports only the first five metrics.
+[Monitoring](../operating/monitoring.md#metrics-to-alert-on) says which ones to alert on.
 
 This page is generated from the program. Do not edit it; run
 `UPDATE=1 cargo test --package warlock-server reference`.

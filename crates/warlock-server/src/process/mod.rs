@@ -6,6 +6,7 @@ pub(crate) mod log;
 pub(crate) mod priority;
 pub(crate) mod program;
 pub(crate) mod readiness;
+pub(crate) mod restarts;
 pub(crate) mod shutdown;
 pub(crate) mod systemd;
 pub(crate) mod watcher;

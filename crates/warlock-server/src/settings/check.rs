@@ -128,6 +128,13 @@ fn is_loopback(address: &str) -> bool {
 /// What is allowed but probably not meant.
 pub(super) fn doubts(settings: &Settings) -> Vec<String> {
     let mut doubts = settings.warnings.clone();
+    if settings.data_dir.is_relative() {
+        doubts.push(format!(
+            "data_dir = {:?} is relative: started from another directory, the node does not find \
+             its data. Write the absolute path",
+            settings.data_dir.to_string_lossy()
+        ));
+    }
     let members = &settings.cluster.initial_members;
     match members.len() {
         _ if settings.cluster.start != ClusterStart::Members => {}

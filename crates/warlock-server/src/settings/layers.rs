@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
+use super::home::Home;
 use super::keys::{Key, Kind, RETIRED, Standard, keys, variable_of};
 use super::problem::{Place, Problem, Problems, suggestion};
 use super::value::{Given, Values};
@@ -14,7 +15,7 @@ use super::{Settings, check};
 pub struct Layers {
     /// The file and its content.
     pub file: Option<(PathBuf, String)>,
-    /// Environment variables; those without the prefix `WARLOCK_` are ignored.
+    /// Environment variables. Those of settings have the prefix `WARLOCK_`.
     pub environment: Vec<(String, String)>,
     /// Values of flags by key path.
     pub flags: Vec<(String, String)>,
@@ -52,11 +53,7 @@ impl Layers {
         }
         // Who joins gets another id if that is taken.
         let joins = is_given("cluster.join");
-        let variable = |wanted: &str| {
-            let known =
-                self.environment.iter().find(|(name, value)| name == wanted && !value.is_empty());
-            known.map(|(_, value)| PathBuf::from(value))
-        };
+        let variable = |name| self.variable(name).map(PathBuf::from);
         let home = || Some(variable("HOME")?.join(".local/share"));
         let data = variable("XDG_DATA_HOME").or_else(home).map(|it| it.join("warlock"));
         let data = data.map(|path| ("data_dir", path.display().to_string()));
@@ -85,6 +82,7 @@ impl Layers {
         }
         reading.environment(&self.environment);
         reading.flags(&self.flags);
+        self.expand_home(&mut reading);
         let is_member = knows_its_cluster(Path::new(reading.values.text("data_dir")));
         if !reading.unparsed {
             reading.required(is_member);
@@ -97,6 +95,18 @@ impl Layers {
         } else {
             Err(Problems(reading.problems))
         }
+    }
+
+    fn expand_home(&self, reading: &mut Reading) {
+        let beside_file = self.file.as_ref().and_then(|(path, _)| path.parent());
+        let places: Vec<&Path> = [Path::new("")].into_iter().chain(beside_file).collect();
+        let home = Home { path: self.variable("HOME"), places: &places };
+        reading.problems.extend(home.expand_all(&mut reading.values, &mut reading.warnings));
+    }
+
+    fn variable(&self, wanted: &str) -> Option<&str> {
+        let found = self.environment.iter().find(|(name, _)| name == wanted);
+        found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
     }
 }
 
@@ -166,7 +176,8 @@ impl Reading {
         let names: Vec<(String, &'static Key)> =
             keys().iter().map(|key| (key.variable(), key)).collect();
         for (variable, value) in variables {
-            if !variable.starts_with("WARLOCK_") {
+            let capitals = variable.to_ascii_uppercase();
+            if !capitals.starts_with("WARLOCK_") {
                 continue;
             }
             let place = Place::Environment(variable.clone());
@@ -182,11 +193,14 @@ impl Reading {
                 continue;
             }
             // Other programs use the prefix too, so only a likely typo is refused.
-            let hint = suggestion(variable, names.iter().map(|(name, _)| name.as_str()));
-            if !hint.is_empty() {
+            let hint = suggestion(&capitals, names.iter().map(|(name, _)| name.as_str()));
+            if !hint.is_empty() && capitals == *variable {
                 let complaint = format!("no setting has this variable{hint}");
                 self.problems.push(Problem::new(place, format!("value {value:?}"), complaint));
+                continue;
             }
+            // The value may be a secret.
+            self.warnings.push(format!("{place} is ignored: no setting has this variable{hint}"));
         }
     }
 

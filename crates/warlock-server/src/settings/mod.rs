@@ -6,6 +6,7 @@
 
 mod cgroup;
 mod check;
+mod home;
 mod keys;
 mod layers;
 mod machine;
@@ -56,7 +57,7 @@ pub struct Settings {
     pub log: LogSettings,
     /// Sizes of the write-ahead log.
     pub wal: WalSettings,
-    /// A warning for each [retired](RETIRED) setting that was given.
+    /// Warnings from reading the settings, such as one for each [retired](RETIRED) setting.
     pub warnings: Vec<String>,
 }
 

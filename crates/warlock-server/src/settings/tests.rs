@@ -7,7 +7,7 @@ use crate::cli::manual::reference;
 
 const GOOD: &str = r#"
 node_id = 2
-data_dir = "data"
+data_dir = "/data"
 
 [cluster.initial_members]
 1 = "one:7379"
@@ -394,6 +394,29 @@ fn a_retired_setting_is_accepted_with_a_warning() {
 }
 
 #[test]
+fn an_unknown_variable_is_named_without_its_value() {
+    let mut layers = layers(GOOD);
+    layers.environment = pairs(&[("WARLOCK_PASSWORD", "secret"), ("warlock_log_level", "debug")]);
+    assert_eq!(
+        layers.settings().unwrap().warnings,
+        [
+            "environment WARLOCK_PASSWORD is ignored: no setting has this variable",
+            "environment warlock_log_level is ignored: no setting has this variable; did you mean \
+             \"WARLOCK_LOG_LEVEL\"?",
+        ]
+    );
+}
+
+#[test]
+fn a_data_directory_is_expanded_or_doubted() {
+    let mut layers = layers(GOOD);
+    layers.environment = pairs(&[("HOME", "/home/ops"), ("WARLOCK_DATA_DIR", "~/warlock")]);
+    assert_eq!(layers.settings().unwrap().data_dir, Path::new("/home/ops/warlock"));
+    layers.flags = pairs(&[("data_dir", "data")]);
+    assert!(layers.settings().unwrap().doubts()[0].starts_with("data_dir = \"data\" is relative"));
+}
+
+#[test]
 fn variables_of_kubernetes_services_are_not_typos() {
     let url = "tcp://10.0.0.1:6379";
     let suffixes = [
@@ -438,6 +461,9 @@ Each setting can be given in three ways. A flag overrides a variable, which over
 
 Sizes are in bytes, and numbers have no unit. `warlockd check-config FILE` validates a file. A node
 reads its settings when it starts; see [Restart and reconfigure nodes](../operating/maintenance.md).
+
+A path may start with `~` or `$HOME`. No other variable is expanded. A node logs a warning for each
+unknown variable that starts with `WARLOCK_`, and refuses to start if the name is a likely typo.
 
 This page is generated from the program. Do not edit it; run
 `UPDATE=1 cargo test --package warlock-server reference`.

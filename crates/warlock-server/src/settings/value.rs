@@ -279,6 +279,12 @@ impl Values {
         }
     }
 
+    /// Replaces the text of `path`. Messages still show the value as it was given.
+    pub(super) fn replace_text(&mut self, path: &'static str, text: String) {
+        let (value, ..) = self.0.get_mut(path).expect("only values that exist are replaced");
+        *value = Value::Text(text);
+    }
+
     pub(super) fn has(&self, path: &str) -> bool {
         self.0.contains_key(path)
     }
