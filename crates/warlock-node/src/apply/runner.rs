@@ -160,6 +160,11 @@ impl BatchRunner {
         self.applied
     }
 
+    /// Does not count a `pause` of this process as work on the current batch.
+    pub(crate) fn note_pause(&mut self, now: Instant, pause: Span) {
+        self.busy_since = self.busy_since.map(|since| since.after(pause).min(now));
+    }
+
     /// Since when another thread has the state machine.
     pub(crate) const fn busy_since(&self) -> Option<Instant> {
         self.busy_since

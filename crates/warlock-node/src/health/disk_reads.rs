@@ -33,6 +33,11 @@ impl DiskReads {
         is_due
     }
 
+    /// Does not count a `pause` of this process against the disk.
+    pub(crate) fn note_pause(&mut self, now: Instant, pause: Span) {
+        self.last = self.last.map(|(at, answered)| (at.after(pause).min(now), answered));
+    }
+
     /// Reports an overdue probe, once.
     pub(crate) fn overdue(&mut self, now: Instant) -> Option<ToAcceptor> {
         let (at, _) = self.last.filter(|(at, answered)| !answered && now.since(*at) > PATIENCE)?;
@@ -83,6 +88,14 @@ mod tests {
             assert!(reads.overdue(now).is_none() && !reads.start_probe(now));
         }
         assert!(reads.overdue(at(70)).is_some());
+    }
+
+    #[test]
+    fn a_pause_of_the_process_is_no_fault() {
+        let mut reads = DiskReads::default();
+        assert!(reads.start_probe(at(1)));
+        reads.note_pause(at(31), Span::from_millis(30_000));
+        assert!(reads.overdue(at(41)).is_none() && reads.overdue(at(42)).is_some());
     }
 
     #[test]

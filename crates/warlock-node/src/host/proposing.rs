@@ -155,11 +155,13 @@ impl Host {
         }
     }
 
-    /// Keeps a pause of this process out of the time that its clients have waited for the log.
+    /// Keeps a pause of this process out of the time that it has waited for log, disk and backend.
     pub(super) fn discount_pause(&mut self, now: Instant, out: &mut Vec<Effect>) {
         let awake = self.proposer.note_tick(now);
         self.liveness.note_pause(now, awake.pause);
         self.uploads.note_pause(now, awake.pause);
+        self.disk_reads.note_pause(now, awake.pause);
+        self.runner.note_pause(now, awake.pause);
         out.push(Effect::Replica(ToReplica::Awake(awake)));
     }
 
