@@ -2,15 +2,12 @@
 
 use core::fmt;
 
-use crate::wire::{Heartbeat, Memory, Message, P1b, PValue, Reconfiguration, Reminded, Standing};
+use crate::wire::{Heartbeat, Memory, Message, P1a, P1b, PValue, Reconfiguration, Reminded, Standing};
 
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::P1a(m) => match m.rest {
-                None => write!(f, "P1a {} decided {}", m.ballot, m.decided),
-                Some(rest) => write!(f, "P1a {} rest from {rest}", m.ballot),
-            },
+            Self::P1a(m) => write!(f, "{m}"),
             Self::P1b(m) => write!(f, "{m}"),
             Self::P2a(m) => {
                 write!(f, "P2a {} {} {} decided {}", m.ballot, m.slot, m.batch, m.decided)
@@ -83,6 +80,15 @@ impl fmt::Display for Reminded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let state_lost = if self.state_lost { ", lost promises too" } else { "" };
         write!(f, "Reminded #{} {}{state_lost}", self.question, self.memory)
+    }
+}
+
+impl fmt::Display for P1a {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.rest {
+            None => write!(f, "P1a {} decided {}", self.ballot, self.decided),
+            Some(rest) => write!(f, "P1a {} rest from {rest}", self.ballot),
+        }
     }
 }
 

@@ -302,7 +302,7 @@ proptest! {
     }
 
     #[test]
-    fn version_1_loses_the_manual_upgrade_and_refuses_in_place_of_a_part(mut message in messages()) {
+    fn version_1_loses_the_manual_upgrade_and_refuses_for_a_part(mut message in messages()) {
         let mut bytes = Vec::new();
         encode(&message, 1, &mut bytes);
         if let Message::Heartbeat(heartbeat) = &mut message {

@@ -3,11 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use warlock_wal::holds_membership;
-
 use super::problem::Problem;
 use super::value::Values;
-use crate::first_release::is_first_release;
 
 /// The spellings of the home directory at the start of a path.
 const SPELLINGS: [&str; 3] = ["~", "$HOME", "${HOME}"];
@@ -78,8 +75,8 @@ impl Home<'_> {
         let literal = std::path::absolute(&literal).unwrap_or(literal).display().to_string();
         match expanded.ok().map(PathBuf::from).filter(|path| holds_data(path)) {
             Some(other) => Err(format!(
-                "both {literal:?} and {other:?} hold the data of a node: write the absolute path \
-                 of the right one"
+                "both {literal:?} and {other:?} hold files: write the absolute path of the one \
+                 with this node's data"
             )),
             None => {
                 warnings.push(format!(
@@ -93,7 +90,7 @@ impl Home<'_> {
 }
 
 fn holds_data(path: &Path) -> bool {
-    holds_membership(path) || is_first_release(path)
+    path.read_dir().is_ok_and(|mut entries| entries.next().is_some())
 }
 
 #[cfg(test)]
@@ -113,19 +110,19 @@ mod tests {
 
     #[test]
     fn each_spelling_of_the_home_directory_is_expanded() {
-        let home = Home { path: Some("/home/ops/"), places: &[] };
+        let home = Home { path: Some("/users/me/"), places: &[] };
         for spelling in SPELLINGS {
-            assert_eq!(home.expand(spelling).unwrap(), "/home/ops");
-            assert_eq!(home.expand(&format!("{spelling}/a/~")).unwrap(), "/home/ops/a/~");
+            assert_eq!(home.expand(spelling).unwrap(), "/users/me");
+            assert_eq!(home.expand(&format!("{spelling}/a/~")).unwrap(), "/users/me/a/~");
         }
         assert_eq!(home.expand("./~/a").unwrap(), "./~/a");
         let command = home.command("~/bin/redis-server --loadmodule ~/m.so $key");
-        assert_eq!(command.unwrap(), "/home/ops/bin/redis-server --loadmodule /home/ops/m.so $key");
+        assert_eq!(command.unwrap(), "/users/me/bin/redis-server --loadmodule /users/me/m.so $key");
     }
 
     #[test]
     fn a_path_that_cannot_be_expanded_is_refused() {
-        let home = Home { path: Some("/home/ops"), places: &[] };
+        let home = Home { path: Some("/users/me"), places: &[] };
         assert!(home.expand("~other/a").unwrap_err().starts_with("~other is not expanded"));
         assert!(home.expand("$DATA/a").unwrap_err().starts_with("$DATA is not expanded"));
         for path in [None, Some("")] {

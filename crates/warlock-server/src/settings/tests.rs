@@ -410,8 +410,8 @@ fn an_unknown_variable_is_named_without_its_value() {
 #[test]
 fn a_data_directory_is_expanded_or_doubted() {
     let mut layers = layers(GOOD);
-    layers.environment = pairs(&[("HOME", "/home/ops"), ("WARLOCK_DATA_DIR", "~/warlock")]);
-    assert_eq!(layers.settings().unwrap().data_dir, Path::new("/home/ops/warlock"));
+    layers.environment = pairs(&[("HOME", "/users/me"), ("WARLOCK_DATA_DIR", "~/warlock")]);
+    assert_eq!(layers.settings().unwrap().data_dir, Path::new("/users/me/warlock"));
     layers.flags = pairs(&[("data_dir", "data")]);
     assert!(layers.settings().unwrap().doubts()[0].starts_with("data_dir = \"data\" is relative"));
 }

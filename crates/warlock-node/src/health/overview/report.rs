@@ -63,8 +63,8 @@ impl Overview {
                 {
                     let own = self.peer_addr(self.local);
                     format!(
-                        "it lets this node in and says nothing: its disk hangs, or it does not \
-                         reach this node at {own}, where the cluster knows it"
+                        "it lets this node in and says nothing: it is paused, its disk hangs, or \
+                         it does not reach this node at {own}, where the cluster knows it"
                     )
                 }
                 (None, None) => "it was not heard since this node started".to_owned(),
@@ -310,8 +310,8 @@ mod tests {
         overview.members.get_mut(&node(2)).unwrap().heard = None;
         let reason = |now| overview.trouble(now, node(2)).unwrap().reason;
         assert_eq!(reason(at(10)), "it was not heard since this node started", "it needs a moment");
-        let moved = "it lets this node in and says nothing: its disk hangs, or it does not reach \
-                     this node at host-1:1, where the cluster knows it";
+        let moved = "it lets this node in and says nothing: it is paused, its disk hangs, or it \
+                     does not reach this node at host-1:1, where the cluster knows it";
         assert_eq!(reason(at(1000)), moved);
     }
 }
