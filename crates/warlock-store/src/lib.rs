@@ -50,6 +50,7 @@ pub use base::pattern::Pattern;
 pub use commands::Args;
 pub use commands::executor::parse_database;
 pub use commands::legacy::FEATURE_VERSION;
+pub use commands::listing::{Listing, ListingStep};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::table::{
     Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, check, command_reply,

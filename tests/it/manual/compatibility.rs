@@ -43,15 +43,16 @@ const PATTERN: &str = "A part of a pattern between two `*` is limited to 64 char
                        contains `?` or `[]`.";
 const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work, or at 32 to 128 \
                       MiB of memory, it is stopped and rolled back. Memory is counted during \
-                      garbage collection, so a script may reach twice the limit. A script gets \
-                      `-BUSY` if earlier scripts in its batch ran too long. It can call only data \
-                      commands, `SELECT`, `PING` and `ECHO`, and only its declared keys are \
-                      tracked. Lua differs as follows: `pairs` iterates in insertion order; \
-                      `table.sort` is stable; `#` may stop at a different hole; tables are never \
-                      weak; a zero byte does not end a string in `%s` or in a status reply; a \
-                      pattern has at most 200 items that can backtrack; `newproxy`, `string.dump`, \
-                      `arg`, `cjson.new` and the debugger are absent. The same applies to the \
-                      other `EVAL` commands.";
+                      garbage collection, so a script may reach twice the limit. The scripts of \
+                      one transaction share that memory: their replies count towards it, and so \
+                      does the data that they add beyond their arguments. A script gets `-BUSY` if \
+                      earlier scripts in its batch ran too long. It can call only data commands, \
+                      `SELECT`, `PING` and `ECHO`, and only its declared keys are tracked. Lua \
+                      differs as follows: `pairs` iterates in insertion order; `table.sort` is \
+                      stable; `#` may stop at a different hole; tables are never weak; a zero byte \
+                      does not end a string in `%s` or in a status reply; a pattern has at most \
+                      200 items that can backtrack; `newproxy`, `string.dump`, `arg`, `cjson.new` \
+                      and the debugger are absent. The same applies to the other `EVAL` commands.";
 const REPEATED: &str = "Returns at most 2,097,152 elements per call.";
 
 /// The differences that a client can notice.

@@ -158,6 +158,9 @@ pub(crate) const POLLED_COMMANDS_MAX: usize = 4;
 /// How long slow commands may run in one turn. Each other connection then runs at least one.
 pub const TURN_MAX: Span = Span::from_millis(5);
 
+/// How long one command that lists many keys runs before the other connections are served.
+pub const LISTING_SLICE: Span = Span::from_millis(1);
+
 /// To write a reply of so many bytes may take long.
 pub const HEAVY_REPLY: usize = 64 * 1024;
 

@@ -2,6 +2,7 @@
 
 mod commands;
 mod listening;
+mod listing;
 mod server;
 
 use std::mem;
@@ -25,9 +26,9 @@ use crate::api::worker::{Answer, ConnectionId, WorkerRequest};
 
 const KIB: usize = 1024;
 
-/// A clock that stands still between two looks of a test.
+/// A clock, and the nanoseconds that each reading adds: none, unless a test sets them.
 #[derive(Clone, Debug, Default)]
-struct Clock(Arc<AtomicU64>);
+struct Clock(Arc<AtomicU64>, Arc<AtomicU64>);
 
 impl Clock {
     fn set(&self, nanos: u64) {
@@ -37,7 +38,7 @@ impl Clock {
 
 impl Surroundings for Clock {
     fn now(&self) -> Instant {
-        Instant::from_nanos(self.0.load(Ordering::Relaxed))
+        Instant::from_nanos(self.0.fetch_add(self.1.load(Ordering::Relaxed), Ordering::Relaxed))
     }
 
     fn wall(&self) -> LogTime {

@@ -9,6 +9,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 use crate::base::limits::DATABASES;
 use crate::commands::executor::CommandSet;
 use crate::commands::legacy::Version;
+use crate::commands::listing::Listing;
 use crate::commands::table::{Class, CommandSpec};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
@@ -106,6 +107,23 @@ impl Reader {
             }
         }
         ReadOutcome::NeedsLog
+    }
+
+    /// Starts a [checked](Self::check) command that [lists](CommandSpec::is_listing), if it
+    /// would delay others as a single [read](Self::read_checked). `reply` is the protocol of the
+    /// reply, and the bytes that it may have.
+    #[must_use]
+    pub fn listing(
+        &self,
+        spec: &CommandSpec,
+        db: u8,
+        request: Request<'_>,
+        now_us: u64,
+        reply: (Protocol, usize),
+    ) -> Option<Listing> {
+        let db = usize::from(db);
+        let has_keys = db < DATABASES && !self.has_redis() && self.shared.hasher().is_seeded();
+        has_keys.then(|| Listing::of(&self.shared, (spec, db, request), now_us, reply))?
     }
 
     /// Whether a backing Redis can answer this read in database `db` [beside the log](Self::proxy).

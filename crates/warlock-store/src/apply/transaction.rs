@@ -61,7 +61,8 @@ pub(super) fn transact(
         if step.scope.is_exhausted() && !has_redis {
             step.scope.undo_changes();
             step.reply.take_back_to(position);
-            return step.reply.error(TOO_MUCH_TOGETHER);
+            let lacks_memory = step.scope.script_bytes == u64::MAX;
+            return step.reply.error(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER });
         }
         // All replies are one to the client. What is for nobody has no room at all.
         step.reply_max = step.reply_max.saturating_sub(step.reply.length()).max(1);
@@ -71,6 +72,9 @@ pub(super) fn transact(
 
 const TOO_MUCH_TOGETHER: &str = "ERR the transaction would work on too many elements, and hold up \
                                  everybody: it was not executed";
+
+const TOO_LARGE: &str = "ERR the scripts of the transaction need too much memory together: it was \
+                         not executed. Do less in one transaction";
 
 fn execute(step: &mut Step<'_, '_, '_>) {
     let (shared, request) = (step.scope.shared, step.request);

@@ -81,6 +81,22 @@ pub const CONSUMER_NAME_MAX: usize = 1024;
 /// The work of a read that is not [long](crate::Reader::keep_short): about a millisecond.
 pub(crate) const SHORT_READ: u64 = 5000;
 
+/// The keys that a read lists in one step if each may cost a read of the disk.
+pub(crate) const SHORT_DISK_READ: u64 = 256;
+
+/// [Listings](crate::Listing) of keys that run at once on a node; further ones wait for their turn.
+/// The applier saves the old version of a changed key for each of them.
+pub const LISTINGS_MAX: usize = 16;
+
+/// Keys or fields that one step of a listing takes from an index or a value, or encodes.
+pub(crate) const LISTED_PER_STEP: u64 = 64;
+
+/// How long a listing waits for the log to expire the keys that were due when it arrived.
+pub(crate) const EXPIRY_PATIENCE_US: u64 = 100_000;
+
+/// Shards that a search for keys passes in the time that it takes to look at an element.
+pub(crate) const SHARDS_PER_WORK: u64 = 4;
+
 /// Values up to this length, in bytes, are returned by many commands at once.
 pub const SHORT_VALUE: usize = 8 * 1024;
 
@@ -194,7 +210,7 @@ pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;
 /// Bytes that a snapshot copies per step, or one larger item. The applier may wait for one step.
 pub const SNAPSHOT_STEP_LENGTH: usize = 128 * 1024;
 
-/// The average keys per segment at which a table splits. Bounds a `SCAN` page and a snapshot step.
+/// The average keys per segment at which a table splits. Bounds a step of a listing or snapshot.
 pub const SEGMENT_KEYS: usize = 800;
 
 /// Commands that a backing Redis is sent at once, and the bytes of their words after which there is

@@ -1,10 +1,10 @@
 //! Commands on hashes.
 
-use warlock_resp::{Protocol, decimal};
+use warlock_resp::{Protocol, ReplyWriter, decimal};
 
 use super::numbers::parse_float;
 use super::random::Sample;
-use super::scan::{self, reply_cursor};
+use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, Step, reply_bytes, to_usize};
 use crate::base::number::LongDouble;
 use crate::base::placement::Key;
@@ -263,16 +263,19 @@ fn copy_to_draw_from(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Optio
 }
 
 fn hscan(step: &mut Step<'_, '_, '_>) -> Outcome {
-    scan::look(step, |hash: &Hash<'_>, options, reply| {
-        let (next, mut found) = options.page(hash.fields());
-        found.retain(|[field, _]| hash.shows(field));
-        reply_cursor(next, reply);
-        reply.array(if options.is_bare { found.len() } else { 2 * found.len() });
+    scan::look::<Hash<'static>>(step)
+}
+
+impl Scanned for Hash<'static> {
+    fn write_page(&self, options: &ScanOptions, reply: &mut ReplyWriter<'_>, begin: Begin<'_>) {
+        let (next, mut found) = options.page(self.fields());
+        found.retain(|[field, _]| self.shows(field));
+        begin(next, if options.is_bare { found.len() } else { 2 * found.len() }, reply);
         for [field, value] in found {
             reply.bulk(field);
             if !options.is_bare {
                 reply.bulk(value);
             }
         }
-    })
+    }
 }

@@ -98,6 +98,18 @@ impl Version {
         self.0 > FIRST_VERSION
     }
 
+    /// Whether `SCAN` and `RANDOMKEY` are charged for the shards and keys that they pass. Version 1
+    /// charges `SCAN` for no shard, and `RANDOMKEY` for all shards and no key.
+    pub(crate) const fn charges_searches(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// Whether the error of a script costs fuel, and what earlier scripts of a transaction leave
+    /// in memory counts towards the limit of the next.
+    pub(crate) const fn shares_script_memory(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
     /// What executes the command in this version.
     #[inline]
     pub(crate) fn function(self, spec: &CommandSpec) -> Option<Function> {

@@ -17,6 +17,7 @@ pub(crate) mod hashes;
 pub(crate) mod hyperloglog;
 pub(crate) mod keys;
 pub(crate) mod legacy;
+pub(crate) mod listing;
 pub(crate) mod lists;
 pub(crate) mod locks;
 pub(crate) mod memory;

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use warlock_resp::Request;
+
 use super::args::Args;
+use super::listing::query::{Form, Query};
 use super::strings::reply_if_string;
 use super::{Outcome, SYNTAX, Step, refuse, to_usize};
 use crate::commands::table::{CommandSpec, read};
@@ -45,7 +48,7 @@ impl Span {
         start..end.max(start)
     }
 
-    fn contains(&self, key: &[u8]) -> bool {
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
         *self.from <= *key && self.until.as_deref().is_none_or(|until| key < until)
     }
 
@@ -63,15 +66,23 @@ fn successor(key: &[u8]) -> Vec<u8> {
 }
 
 fn prefix(step: &mut Step<'_, '_, '_>) -> Outcome {
-    list(step, Span::of_prefix(step.arg(1)), step.args(2))
+    list(step, &prefix_query(step.request)?)
 }
 
 fn range(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let span = match (boundary(step.arg(1), b'(')?, boundary(step.arg(2), b'[')?) {
+    list(step, &range_query(step.request)?)
+}
+
+pub(super) fn prefix_query(request: Request<'_>) -> Outcome<Query> {
+    query(Span::of_prefix(&request[1]), Args::new(request, 2))
+}
+
+pub(super) fn range_query(request: Request<'_>) -> Outcome<Query> {
+    let span = match (boundary(&request[1], b'(')?, boundary(&request[2], b'[')?) {
         (Some(from), until) => Span { from, until },
         (None, _) => Span { from: Vec::new(), until: Some(Vec::new()) },
     };
-    list(step, span, step.args(3))
+    query(span, Args::new(request, 3))
 }
 
 /// The first key behind a bound, if any is. With the mark `behind` that is not the key it names.
@@ -85,8 +96,8 @@ fn boundary(word: &[u8], behind: u8) -> Outcome<Option<Vec<u8>>> {
     }
 }
 
-fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outcome {
-    let (mut last, mut is_reversed, mut limit, mut with_values) = (None, false, usize::MAX, false);
+fn query(mut span: Span, mut args: Args<'_>) -> Outcome<Query> {
+    let (mut last, mut is_reversed, mut limit, mut has_values) = (None, false, usize::MAX, false);
     while !args.is_empty() {
         match () {
             () if args.takes("AFTER") => last = Some(args.next()?),
@@ -94,14 +105,19 @@ fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outc
             () if args.takes("LIMIT") => {
                 limit = args.next_natural("ERR LIMIT can't be negative")?;
             }
-            () if args.takes("WITHVALUES") => with_values = true,
+            () if args.takes("WITHVALUES") => has_values = true,
             () => return Err(SYNTAX),
         }
     }
     last.into_iter().for_each(|last| span.go_on(last, is_reversed));
+    Ok(Query { span, limit, has_values, ..Query::all(Form::Sorted { is_reversed }) })
+}
+
+fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
+    let (span, limit, is_reversed) = (&query.span, query.limit, query.is_reversed());
     let index = match step.scope.index()? {
         Some(index) => index,
-        None => index_of(step.scope, &span, is_reversed, limit)?,
+        None => index_of(step.scope, span, is_reversed, limit)?,
     };
     let positions = span.positions(&index);
     let count = to_usize(positions.end - positions.start);
@@ -109,10 +125,10 @@ fn list(step: &mut Step<'_, '_, '_>, mut span: Span, mut args: Args<'_>) -> Outc
         true => present(step.scope, index.iter_back(positions.end).take(count), limit)?,
         false => present(step.scope, index.iter_from(positions.start).take(count), limit)?,
     };
-    step.reply.array(keys.len() * (1 + usize::from(with_values)));
+    step.reply.array(keys.len() * (1 + usize::from(query.has_values)));
     for key in keys {
         step.reply.bulk(key);
-        if with_values && !step.is_read_cut() {
+        if query.has_values && !step.is_read_cut() {
             reply_if_string(step, step.scope.key(key))?;
         }
     }

@@ -1,19 +1,26 @@
 //! Commands that look for keys, and walk through values a page at a time.
 //!
-//! Keys come in ascending order of their hashes, which is the same on every replica.
+//! Keys come in ascending order of their hashes, which is the same on every replica. Outside the
+//! log, a command that has to look at many keys runs as a [listing](super::listing) instead.
 
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::fmt::Debug;
+use std::ops::Range;
+use std::sync::atomic::Ordering;
 
-use warlock_resp::ReplyWriter;
+use warlock_resp::{ReplyWriter, Request};
 
 use super::args::Args;
+use super::legacy::Version;
+use super::listing::query::{Form, Query};
 use super::ranges::{Span, present};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes, to_usize};
-use crate::base::limits::{MOVED_BYTES, SHORT_READ, TRANSACTION_WORK_MAX};
+use crate::base::limits::{MOVED_BYTES, SHARDS_PER_WORK, SHORT_READ, TRANSACTION_WORK_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
+use crate::keyspace::shared::Shared;
 use crate::value::View;
 use crate::value::fields::Fields;
 use crate::value::item::Item;
@@ -55,6 +62,9 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut found, mut looked_at) = (Vec::new(), 0);
     for item in step.scope.all_items() {
         looked_at += 1 + wanted.cost(item.key());
+        if step.scope.stops_script(looked_at) {
+            break;
+        }
         if wanted.matches(item.key()) && step.scope.sees(item.deadline())? {
             found.push(match item {
                 Cow::Borrowed(item) => Cow::Borrowed(item.key()),
@@ -69,9 +79,27 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     Ok(())
 }
 
+pub(super) fn keys_query(request: Request<'_>) -> Option<Query> {
+    Some(Query { pattern: Some(Pattern::parse(&request[1])?), ..Query::all(Form::Unordered) })
+}
+
+pub(super) fn scan_query(request: Request<'_>) -> Option<Query> {
+    let cursor = parse_cursor(&request[1]).ok().filter(|cursor| *cursor <= CURSOR_MAX)?;
+    let ScanOptions { count, wanted, kind, .. } =
+        ScanOptions::parse(cursor, Args::new(request, 2)).ok()?;
+    let from = cursor << CURSOR_SHIFT;
+    Some(Query { pattern: wanted, kind, from, count, ..Query::all(Form::Page) })
+}
+
+/// The query for the first key behind a random place.
+pub(super) fn any_query(shared: &Shared) -> Query {
+    let from = shared.hasher().hash(&shared.draws.fetch_add(1, Ordering::Relaxed).to_le_bytes());
+    Query { from, limit: 1, ..Query::all(Form::OneKey) }
+}
+
 /// The keys that begin as a pattern does, in an index.
 #[derive(Debug)]
-struct Candidates {
+pub(super) struct Candidates {
     index: Tree,
     first: u64,
     count: u64,
@@ -82,11 +110,16 @@ impl Candidates {
     fn of(scope: &mut Scope<'_>, pattern: &Pattern) -> Outcome<Option<Self>> {
         let index = if scope.is_outside_log() { scope.index()? } else { None };
         Ok(index.and_then(|index| {
-            let positions = Span::of_prefix(&pattern.prefix()).positions(&index);
-            let (first, count) = (positions.start, positions.end - positions.start);
-            let most = (index.summary().count / PAGES).min(TRANSACTION_WORK_MAX / 4);
-            (count <= most && pattern.tries() == 1).then_some(Self { index, first, count })
+            let Range { start, end } = Self::positions(&index, pattern)?;
+            Some(Self { index, first: start, count: end - start })
         }))
+    }
+
+    /// Where those of a pattern are, if they are much fewer than all keys.
+    pub(super) fn positions(index: &Tree, pattern: &Pattern) -> Option<Range<u64>> {
+        let positions = Span::of_prefix(&pattern.prefix()).positions(index);
+        let most = (index.summary().count / PAGES).min(TRANSACTION_WORK_MAX / 4);
+        (positions.end - positions.start <= most && pattern.tries() == 1).then_some(positions)
     }
 
     fn keys(&self) -> impl Iterator<Item = &[u8]> {
@@ -94,7 +127,7 @@ impl Candidates {
     }
 
     /// Replies a page of a scan. Each looks at all candidates, so there are few pages.
-    fn scan(&self, step: &mut Step<'_, '_, '_>, options: &ScanOptions<'_>) -> Outcome {
+    fn scan(&self, step: &mut Step<'_, '_, '_>, options: &ScanOptions) -> Outcome {
         step.scope.work(self.count)?;
         let cursors = self.keys().map(|key| (step.scope.hasher.hash(key) >> CURSOR_SHIFT, key));
         let mut rest: Vec<_> = cursors.filter(|(cursor, _)| *cursor >= options.cursor).collect();
@@ -137,17 +170,21 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
         return candidates.scan(step, &options);
     }
     let from = options.cursor << CURSOR_SHIFT;
-    let mut page = Page { options, looked_at: 0, last: 0, is_full: false, keys: Vec::new() };
+    let mut page = Page { options, end: PageEnd::default(), keys: Vec::new() };
+    let mut shards = 0;
     for shard in step.scope.hasher.shard(from)..step.scope.shared.shards() {
         page.take(step.scope, shard, from)?;
-        if page.is_full {
+        shards += 1;
+        if page.end.is_full() || step.scope.stops_script(page.work()) {
             break;
         }
     }
-    let next = if page.is_full { page.last + 1 } else { CURSOR_END };
-    reply_cursor(if next > CURSOR_MAX { CURSOR_END } else { next }, step.reply);
+    reply_cursor(page.end.cursor(), step.reply);
     step.reply_array(&page.keys)?;
-    step.scope.note_work(page.looked_at + page.options.spent.get());
+    step.scope.note_work(page.work());
+    if Version(step.scope.shared.version()).charges_searches() {
+        step.scope.note_work(shards / SHARDS_PER_WORK);
+    }
     Ok(())
 }
 
@@ -155,13 +192,16 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// before it is long, and some hardly ever.
 fn randomkey(step: &mut Step<'_, '_, '_>) -> Outcome {
     let place = step.scope.hasher.hash(&step.scope.chance().to_le_bytes());
-    step.scope.note_work(step.scope.shared.shards() as u64);
-    let mut index = step.scope.draw(NEAR);
-    let mut found = key_behind(step.scope, place, index)?;
+    let (mut index, mut passed) = (step.scope.draw(NEAR), 0);
+    let mut found = key_behind(step.scope, place, index, &mut passed)?;
     if let Err(keys @ 1..) = found {
         index %= keys;
-        found = key_behind(step.scope, place, index)?;
+        found = key_behind(step.scope, place, index, &mut passed)?;
     }
+    step.scope.note_work(match Version(step.scope.shared.version()).charges_searches() {
+        true => NEAR + passed / SHARDS_PER_WORK,
+        false => step.scope.shared.shards() as u64,
+    });
     reply_bytes(found.ok().as_deref(), step.reply);
     Ok(())
 }
@@ -170,14 +210,22 @@ fn randomkey(step: &mut Step<'_, '_, '_>) -> Outcome {
 const NEAR: u64 = 16;
 
 /// The key with this index behind a place, round to the place again; else how many there are.
-fn key_behind(scope: &mut Scope<'_>, place: u64, index: u64) -> Outcome<Result<Vec<u8>, u64>> {
+/// Adds its work to `passed`, in units of one shard.
+fn key_behind(
+    scope: &mut Scope<'_>,
+    place: u64,
+    index: u64,
+    passed: &mut u64,
+) -> Outcome<Result<Vec<u8>, u64>> {
     let start = scope.hasher.shard(place);
     let mut keys = 0;
     for (turn, shard) in (start..scope.shared.shards()).chain(0..=start).enumerate() {
         scope.lock(shard)?;
+        *passed += 1;
         let from = if turn == 0 { place } else { 0 };
         let is_new = |hash| turn == 0 || shard != start || hash < place;
-        for (_, item) in scope.items(shard, from).take_while(|(hash, _)| is_new(*hash)) {
+        for (_, item) in scope.some_items(shard, from).take_while(|(hash, _)| is_new(*hash)) {
+            *passed += SHARDS_PER_WORK * (1 + (item.key().len() / LONG_KEY) as u64);
             if scope.sees(item.deadline())? {
                 if keys == index {
                     return Ok(Ok(item.key().to_vec()));
@@ -189,55 +237,83 @@ fn key_behind(scope: &mut Scope<'_>, place: u64, index: u64) -> Outcome<Result<V
     Ok(Err(keys))
 }
 
-/// One reply to `SCAN` in the making.
-#[derive(Debug)]
-struct Page<'a> {
-    options: ScanOptions<'a>,
+/// Finds where a page of `SCAN` ends.
+#[derive(Debug, Default)]
+pub(super) struct PageEnd {
     /// Keys looked at, matching or not: this is what `COUNT` counts.
     looked_at: u64,
     /// Cursor of the key that was looked at last.
     last: u64,
     /// Enough was looked at, and more keys may follow.
     is_full: bool,
+}
+
+impl PageEnd {
+    /// Whether the next key belongs to a page of `count` keys.
+    pub(super) const fn admits(&mut self, hash: u64, key: &[u8], count: u64) -> bool {
+        let cursor = hash >> CURSOR_SHIFT;
+        // Keys that share a cursor must share a page.
+        self.is_full |= self.looked_at >= count && cursor != self.last;
+        if !self.is_full {
+            self.looked_at += 1 + (key.len() / LONG_KEY) as u64;
+            self.last = cursor;
+        }
+        !self.is_full
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// The cursor of the next page.
+    pub(super) const fn cursor(&self) -> u64 {
+        if self.is_full && self.last < CURSOR_MAX { self.last + 1 } else { CURSOR_END }
+    }
+}
+
+/// One reply to `SCAN` in the making.
+#[derive(Debug)]
+struct Page {
+    options: ScanOptions,
+    end: PageEnd,
     /// Those that are there and match.
     keys: Vec<Vec<u8>>,
 }
 
-impl Page<'_> {
+impl Page {
     /// Takes the keys of a shard with a hash of at least `from`.
     fn take(&mut self, scope: &mut Scope<'_>, shard: usize, from: u64) -> Outcome {
         scope.lock(shard)?;
-        for (hash, item) in scope.items(shard, from) {
-            let cursor = hash >> CURSOR_SHIFT;
-            // Keys that share a cursor must share a page.
-            if self.looked_at >= self.options.count && cursor != self.last {
-                self.is_full = true;
+        for (hash, item) in scope.some_items(shard, from) {
+            if !self.end.admits(hash, item.key(), self.options.count) {
                 break;
             }
-            self.looked_at += 1 + (item.key().len() / LONG_KEY) as u64;
-            self.last = cursor;
             if self.options.wants(&item) && scope.sees(item.deadline())? {
                 self.keys.push(item.key().to_vec());
             }
         }
         Ok(())
     }
+
+    const fn work(&self) -> u64 {
+        self.end.looked_at + self.options.spent.get()
+    }
 }
 
 #[derive(Debug)]
-pub(super) struct ScanOptions<'a> {
-    cursor: u64,
-    count: u64,
+pub(super) struct ScanOptions {
+    pub(super) cursor: u64,
+    pub(super) count: u64,
     wanted: Option<Pattern>,
-    kind: Option<&'a [u8]>,
+    kind: Option<Vec<u8>>,
     /// What the names have cost that were looked at.
     spent: Cell<u64>,
     /// Without what belongs to the names.
     pub(super) is_bare: bool,
 }
 
-impl<'a> ScanOptions<'a> {
-    pub(super) fn parse(cursor: u64, mut args: Args<'a>) -> Outcome<Self> {
+impl ScanOptions {
+    pub(super) fn parse(cursor: u64, mut args: Args<'_>) -> Outcome<Self> {
         let spent = Cell::new(0);
         let mut options =
             Self { cursor, count: COUNT, wanted: None, kind: None, spent, is_bare: false };
@@ -251,7 +327,7 @@ impl<'a> ScanOptions<'a> {
                 () if args.takes("MATCH") => {
                     options.wanted = Some(Pattern::parse(args.next()?).ok_or(PATTERN_TOO_LONG)?);
                 }
-                () if args.takes("TYPE") => options.kind = Some(args.next()?),
+                () if args.takes("TYPE") => options.kind = Some(args.next()?.to_vec()),
                 () if args.takes("NOVALUES") => options.is_bare = true,
                 () => return Err(SYNTAX),
             }
@@ -273,7 +349,9 @@ impl<'a> ScanOptions<'a> {
         let mut found = Vec::new();
         let (mut looked_at, mut last) = (0, 0);
         for (field, value) in fields.iter_from(fields.position_of(from)) {
-            let hash = if fields.is_packed() { 0 } else { fields.hash(field) };
+            // Only the end of a page needs hashes.
+            let is_near_end = looked_at + 1 >= self.count && !fields.is_packed();
+            let hash = if is_near_end { fields.hash(field) } else { 0 };
             if looked_at >= self.count && hash != last {
                 return (u64::from(hash), found);
             }
@@ -287,23 +365,30 @@ impl<'a> ScanOptions<'a> {
 
     fn wants(&self, item: &Item) -> bool {
         let kind = item.kind().name().as_bytes();
-        self.kind.is_none_or(|wanted| wanted.eq_ignore_ascii_case(kind)) && self.matches(item.key())
+        self.kind.as_ref().is_none_or(|wanted| wanted.eq_ignore_ascii_case(kind))
+            && self.matches(item.key())
     }
 }
 
 /// Reads a cursor as Redis does: any unsigned number of 64 bits.
-fn parse_cursor(text: &[u8]) -> Outcome<u64> {
+pub(super) fn parse_cursor(text: &[u8]) -> Outcome<u64> {
     let plain = text.iter().all(u8::is_ascii_digit);
     let cursor = std::str::from_utf8(text).ok().filter(|_| plain).and_then(|it| it.parse().ok());
     cursor.ok_or(CommandError::refused("ERR invalid cursor"))
 }
 
+/// A value whose fields or members can be read a page at a time.
+pub(super) trait Scanned: Debug + Send {
+    /// Calls `begin`, and then writes the elements of a page.
+    fn write_page(&self, options: &ScanOptions, reply: &mut ReplyWriter<'_>, begin: Begin<'_>);
+}
+
+/// Takes the cursor of the next page, and the number of elements of this one.
+pub(super) type Begin<'b> = &'b mut dyn FnMut(u64, usize, &mut ReplyWriter<'_>);
+
 /// Looks at a part of what a key holds: the cursor and the options are behind the key. Without a
 /// key the options do not matter.
-pub(super) fn look<V: View<'static>>(
-    step: &mut Step<'_, '_, '_>,
-    show: impl FnOnce(&V, &ScanOptions<'_>, &mut ReplyWriter<'_>),
-) -> Outcome {
+pub(super) fn look<V: View<'static> + Scanned>(step: &mut Step<'_, '_, '_>) -> Outcome {
     let cursor = parse_cursor(step.arg(2))?;
     let Some(value) = step.scope.copy::<V>(step.key(1))? else {
         reply_cursor(CURSOR_END, step.reply);
@@ -311,15 +396,21 @@ pub(super) fn look<V: View<'static>>(
     };
     step.scope.release()?;
     let options = ScanOptions::parse(cursor, step.args(3))?;
-    show(&value, &options, step.reply);
+    value.write_page(&options, step.reply, &mut begin_page);
     step.scope.note_work(options.spent.get());
     Ok(())
 }
 
 /// Begins the reply to a scan, which has two parts.
-pub(super) fn reply_cursor(next: u64, reply: &mut ReplyWriter<'_>) {
+fn reply_cursor(next: u64, reply: &mut ReplyWriter<'_>) {
     reply.array(2);
     reply.bulk(itoa::Buffer::new().format(next).as_bytes());
+}
+
+/// Writes all of the reply to a scan but its elements.
+pub(super) fn begin_page(next: u64, elements: usize, reply: &mut ReplyWriter<'_>) {
+    reply_cursor(next, reply);
+    reply.array(elements);
 }
 
 /// What begins a scan ends it.

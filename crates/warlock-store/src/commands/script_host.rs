@@ -145,6 +145,7 @@ impl Step<'_, '_, '_> {
         if is_alone {
             self.scope.begin_changes();
         }
+        let used_bytes = self.scope.state().stats.used_bytes;
         let result =
             self.interpret(only_reads, flags.is_some(), |interpreter, allowance, host, reply| {
                 interpreter.run(invocation, allowance, host, reply)
@@ -155,7 +156,10 @@ impl Step<'_, '_, '_> {
             (_, true) => self.scope.end_changes(),
             (_, false) => {}
         }
-        result.map_err(|failure| match failure {
+        if !is_alone {
+            self.note_left(&result, used_bytes);
+        }
+        result.map(drop).map_err(|failure| match failure {
             Failure::Error { text, place: None } => CommandError::Refused(text.into()),
             Failure::Error { text, place: Some(place) } => {
                 let name = String::from_utf8_lossy(name);
@@ -163,6 +167,24 @@ impl Step<'_, '_, '_> {
             }
             Failure::Exhausted(what) => self.exhausted(what),
         })
+    }
+
+    /// Charges later scripts of the transaction for what this one leaves in memory: its reply, and
+    /// the growth of the data since `used_bytes`, as far as the client did not send those bytes.
+    fn note_left(&mut self, result: &Result<usize, Failure>, used_bytes: u64) {
+        if !Version(self.scope.shared.version()).shares_script_memory() {
+            return;
+        }
+        let reply = match result {
+            Ok(bytes) => *bytes as u64,
+            Err(Failure::Error { text, .. }) => text.len() as u64,
+            Err(Failure::Exhausted(Exhausted::Memory)) => u64::MAX,
+            Err(Failure::Exhausted(Exhausted::Fuel)) => 0,
+        };
+        let sent: u64 = self.request.args().map(|word| word.len() as u64).sum();
+        let grown = self.scope.state().stats.used_bytes.saturating_sub(used_bytes + sent);
+        self.scope.script_bytes =
+            self.scope.script_bytes.saturating_add(reply.saturating_add(grown));
     }
 
     /// Runs the top level of a library; returns the functions that it registers.
@@ -190,7 +212,9 @@ impl Step<'_, '_, '_> {
         ) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (db, budget, seed) = (self.scope.db, self.scope.budget, self.scope.seed);
+        let charges_errors = Version(self.scope.shared.version()).shares_script_memory();
         let memory = self.scope.shared.work_max() * MEMORY_PER_SCRIPT_WORK;
+        let memory = memory.saturating_sub(self.scope.script_bytes);
         let executor = self.executor.as_deref_mut().expect(IN_LOG);
         let scripts = &mut executor.scripts;
         let full = BATCH_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
@@ -202,7 +226,10 @@ impl Step<'_, '_, '_> {
         let lines = if self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
         let mut host =
             Commands { scope: self.scope, executor, seed, only_reads, may_grow, is_tried, lines };
-        let result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
+        let mut result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
+        if charges_errors {
+            result = result.map_err(|failure| pay_for_error(failure, &mut allowance));
+        }
         let (scripts, used) = (&mut self.executor().scripts, fuel - allowance.fuel);
         scripts.interpreter = Some(interpreter);
         scripts.spent = scripts.spent.saturating_add(used);
@@ -234,6 +261,17 @@ impl Step<'_, '_, '_> {
         self.scope.note_work(u64::MAX);
         CommandError::Long
     }
+}
+
+/// Charges the text of an error like any other reply.
+fn pay_for_error(failure: Failure, allowance: &mut Allowance) -> Failure {
+    let Failure::Error { text, .. } = &failure else { return failure };
+    if text.len() > allowance.memory {
+        return Failure::Exhausted(Exhausted::Memory);
+    }
+    let left = allowance.fuel.checked_sub(text.len() as u64);
+    allowance.fuel = left.unwrap_or(0);
+    if left.is_some() { failure } else { Failure::Exhausted(Exhausted::Fuel) }
 }
 
 /// Executes the commands of a script.

@@ -1,7 +1,9 @@
 //! Commands on single sets.
 
+use warlock_resp::ReplyWriter;
+
 use super::random::Sample;
-use super::scan::{self, reply_cursor};
+use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, Outcome, Step, parse_count, reply_bytes};
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::set::Set;
@@ -175,10 +177,13 @@ fn smove(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn sscan(step: &mut Step<'_, '_, '_>) -> Outcome {
-    scan::look(step, |set: &Set<'_>, options, reply| {
-        let (next, found) = options.page(set.members());
-        reply_cursor(next, reply);
-        reply.array(found.len());
+    scan::look::<Set<'static>>(step)
+}
+
+impl Scanned for Set<'static> {
+    fn write_page(&self, options: &ScanOptions, reply: &mut ReplyWriter<'_>, begin: Begin<'_>) {
+        let (next, found) = options.page(self.members());
+        begin(next, found.len(), reply);
         found.iter().for_each(|[member, _]| reply.bulk(member));
-    })
+    }
 }

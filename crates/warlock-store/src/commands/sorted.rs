@@ -6,7 +6,7 @@ use warlock_resp::{Protocol, ReplyWriter};
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::random::Sample;
-use super::scan::{self, CURSOR_END, reply_cursor};
+use super::scan::{self, Begin, CURSOR_END, ScanOptions, Scanned};
 use super::sets::REMOVED;
 use super::{NOT_FLOAT, Outcome, SYNTAX, Step, parse_count, refuse};
 use crate::base::number::parse_double;
@@ -438,22 +438,25 @@ fn zrandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn zscan(step: &mut Step<'_, '_, '_>) -> Outcome {
-    scan::look(step, |set: &SortedSet<'_>, options, reply| {
-        let (next, found): (u64, Vec<(&[u8], f64)>) = match set.by_member() {
+    scan::look::<SortedSet<'static>>(step)
+}
+
+impl Scanned for SortedSet<'static> {
+    fn write_page(&self, options: &ScanOptions, reply: &mut ReplyWriter<'_>, begin: Begin<'_>) {
+        let (next, found): (u64, Vec<(&[u8], f64)>) = match self.by_member() {
             Some(by_member) => {
                 let (next, found) = options.page(by_member);
                 (next, found.into_iter().map(|[name, score]| (name, score_of(score))).collect())
             }
             None => {
-                let all = set.iter_from(0);
+                let all = self.iter_from(0);
                 (CURSOR_END, all.filter(|(name, _)| options.matches(name)).collect())
             }
         };
-        reply_cursor(next, reply);
-        reply.array(2 * found.len());
+        begin(next, 2 * found.len(), reply);
         for (member, score) in found {
             reply.bulk(member);
             reply.bulk_double(score);
         }
-    })
+    }
 }

@@ -4,6 +4,7 @@ pub(crate) mod clients;
 pub(crate) mod events;
 pub(crate) mod image;
 pub(crate) mod prefetch;
+pub(crate) mod read_view;
 pub(crate) mod records;
 pub(crate) mod scope;
 pub(crate) mod settings;

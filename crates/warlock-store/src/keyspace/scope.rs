@@ -26,6 +26,7 @@ use crate::keyspace::events::Notification;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::state::State;
+use crate::storage::Holder;
 use crate::storage::redis::BackingRedis;
 use crate::value::item::Item;
 use crate::value::string::Text;
@@ -73,6 +74,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) notification: Notification,
     /// A script gives the commands.
     pub(crate) is_scripted: bool,
+    /// Bytes that the scripts of this step have left in memory; `u64::MAX` if one ran out of it.
+    pub(crate) script_bytes: u64,
     /// The step has changed something, or is about to.
     has_changed: bool,
     /// The item that was last asked for, if it was read from an engine.
@@ -142,6 +145,7 @@ impl<'a> Scope<'a> {
             may_take_long: false,
             notification: Notification::NONE,
             is_scripted: false,
+            script_bytes: 0,
             has_changed: false,
             loaded: None,
             role,
@@ -293,6 +297,12 @@ impl<'a> Scope<'a> {
         self.budget.spent = self.budget.spent.saturating_add(amount);
     }
 
+    /// Whether a script will be stopped once `amount` is charged, so that its command may as well
+    /// stop now.
+    pub(crate) const fn stops_script(&self, amount: u64) -> bool {
+        self.is_scripted && self.budget.spent.saturating_add(amount) > self.budget.most
+    }
+
     pub(crate) const fn is_exhausted(&self) -> bool {
         self.budget.spent > self.budget.most
     }
@@ -389,9 +399,25 @@ impl<'a> Scope<'a> {
         shard: usize,
         from: u64,
     ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
+        let (table, from) = self.locked_table(shard, from);
+        table.walk(self.hasher, shard, from)
+    }
+
+    /// The same for a command that may stop after a few.
+    pub(crate) fn some_items(
+        &self,
+        shard: usize,
+        from: u64,
+    ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
+        let (table, from) = self.locked_table(shard, from);
+        table.walk_some(self.hasher, shard, from)
+    }
+
+    /// The table of a locked shard, and where in it the hashes of at least `from` begin.
+    fn locked_table(&self, shard: usize, from: u64) -> (&Holder, u64) {
         let lock = self.locks.binary_search_by_key(&shard, |(locked, _)| *locked);
         let table = &self.locks[lock.expect("the shard is locked")].1.tables[self.table];
-        table.walk(self.hasher, shard, if self.hasher.shard(from) == shard { from } else { 0 })
+        (table, if self.hasher.shard(from) == shard { from } else { 0 })
     }
 
     /// Whether all that was seen was there at one moment. Log time does not wait for readers: a

@@ -13,6 +13,7 @@ use crate::base::limits::{
 };
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
+use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
 use crate::keyspace::state::State;
 use crate::storage::redis::BackingRedis;
@@ -76,6 +77,8 @@ pub(crate) struct Shared {
     pub(crate) reply_max: AtomicUsize,
     /// Held by readers that hold locks for long.
     pub(crate) long_reads: RwLock<()>,
+    /// Those of the listings under way; no part of the state.
+    pub(crate) read_views: ReadViews,
 }
 
 /// A copy of a [`DatabaseStats`](crate::keyspace::stats::DatabaseStats) for readers.
@@ -118,6 +121,7 @@ impl Shared {
             evicted: AtomicU64::new(0),
             draws: AtomicU64::new(0),
             long_reads: RwLock::new(()),
+            read_views: ReadViews::default(),
             reply_max: AtomicUsize::new(REPLY_LENGTH_MAX),
         };
         for counters in &shared.counters {

@@ -59,6 +59,7 @@ impl Restored {
             (None, _) => {}
         }
         let mut guards: Vec<_> = (0..shared.shards()).map(|shard| shared.write(shard)).collect();
+        (0..TABLES).for_each(|table| shared.read_views.lose(table));
         let mut tables = Vec::with_capacity(TABLES * guards.len());
         for (index, (guard, new)) in guards.iter_mut().zip(shards).enumerate() {
             let old = std::mem::replace(&mut **guard, new);

@@ -15,6 +15,7 @@
 //! ```
 
 mod cache;
+mod gap;
 mod record;
 mod write_back;
 
@@ -28,6 +29,7 @@ use smallvec::SmallVec;
 
 use self::cache::Recent;
 pub(crate) use self::cache::Wanted;
+use self::gap::Gap;
 pub use self::write_back::Pressure;
 pub(crate) use self::write_back::{Frozen, NodeWriter};
 use self::write_back::{ROOT, Root};
@@ -71,6 +73,7 @@ pub(crate) struct Disk {
     /// Bytes that were read to be changed, since the last freezing.
     read_bytes: Arc<AtomicU64>,
     recent: Recent,
+    gap: Gap,
     own: Weak<Self>,
 }
 
@@ -128,6 +131,7 @@ impl Disk {
             root.iter().flat_map(|it| it.spaces()).fold(next_space, |a, b| a.max(b + 1));
         Arc::new_cyclic(|own| Self {
             recent: Recent::new(options.changed_bytes / 2),
+            gap: Gap::default(),
             options,
             writing: Mutex::new(()),
             spaces: Mutex::default(),
@@ -341,14 +345,13 @@ impl Table for DiskTable {
     }
 
     fn page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_> {
-        let (first, last) = hasher.hashes(shard).into_inner();
-        let from = from.max(first);
+        let from = from.max(*hasher.hashes(shard).start());
         let layers = [&self.changed].into_iter().chain(self.frozen.as_deref());
         let held = layers.flat_map(|layer| layer.range(from..).take(PAGE + 1));
         let mut hashes: Vec<u64> = held.map(|(hash, _)| *hash).collect();
         if self.space.is_written() {
-            let [start, end] = [from, last].map(|hash| self.space.key(Kind::Items, hash));
-            hashes.extend(self.edition().keys(start..end + 1, PAGE + 1).into_iter().map(number_of));
+            let edition = self.edition();
+            hashes.extend(self.disk.gap.hashes(&edition, &self.space, hasher, from, PAGE + 1));
         }
         hashes.sort_unstable();
         hashes.dedup();

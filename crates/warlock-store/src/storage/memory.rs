@@ -2,6 +2,8 @@
 //!
 //! The highest bits of a key's hash choose its shard, the next ones its segment in the table.
 
+mod order;
+
 use std::borrow::Cow;
 use std::hint::black_box;
 
@@ -9,6 +11,7 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use smallvec::SmallVec;
 
+use self::order::HashOrder;
 use crate::base::limits::SEGMENT_KEYS;
 use crate::base::placement::{Hasher, Key, spread};
 use crate::base::prefetch;
@@ -68,7 +71,8 @@ impl Table for Segments {
             self.split(hasher);
         }
         let index = segment_of(hasher, hash, self.segments.len());
-        let entry = self.segments[index].items.entry(
+        let Segment { items, order } = &mut self.segments[index];
+        let entry = items.entry(
             spread(hash),
             |present| present.key() == item.key(),
             |present| spread(hasher.hash(present.key())),
@@ -77,6 +81,7 @@ impl Table for Segments {
             Entry::Occupied(mut occupied) => Some(std::mem::replace(occupied.get_mut(), item)),
             Entry::Vacant(vacant) => {
                 vacant.insert(item);
+                order.add(hash);
                 self.keys += 1;
                 None
             }
@@ -85,9 +90,10 @@ impl Table for Segments {
 
     fn remove(&mut self, hasher: Hasher, key: Key<'_>) -> Option<Item> {
         let index = self.index(hasher, key.hash)?;
-        let items = &mut self.segments[index].items;
+        let Segment { items, order } = &mut self.segments[index];
         let entry = items.find_entry(spread(key.hash), |item| item.key() == key.bytes).ok()?;
         let (item, _) = entry.remove();
+        order.remove(key.hash);
         if items.capacity() > SHRINK_FACTOR * items.len().max(SHRUNK_MIN) {
             items.iter().for_each(Item::prefetch_key);
             items.shrink_to(2 * items.len(), |item| spread(hasher.hash(item.key())));
@@ -107,6 +113,16 @@ impl Table for Segments {
             },
             None => Page { items: Vec::new(), next: None },
         }
+    }
+
+    fn short_page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_> {
+        let is_large = |index: &usize| self.segments[*index].items.len() > 2 * SHORT_PAGE;
+        let Some(index) = self.index(hasher, from).filter(is_large) else {
+            return self.page(hasher, shard, from);
+        };
+        let Page { items, next } = self.segments[index].first(hasher, from);
+        let behind = || segment_start(hasher, shard, index + 1, self.segments.len());
+        Page { items, next: next.or_else(behind) }
     }
 
     fn reserve(&mut self, hasher: Hasher, keys: usize) {
@@ -167,11 +183,28 @@ impl Segments {
 #[derive(Debug)]
 struct Segment {
     items: HashTable<Item>,
+    order: HashOrder,
 }
 
 impl Segment {
     fn with_capacity(keys: usize) -> Self {
-        Self { items: HashTable::with_capacity(keys) }
+        Self { items: HashTable::with_capacity(keys), order: HashOrder::default() }
+    }
+
+    /// The first few items whose hash is at least `from`, in ascending order of hash, then key.
+    fn first(&self, hasher: Hasher, from: u64) -> Page<'_> {
+        let mut hashes = self.order.starting_at(from, || {
+            self.items.iter().for_each(Item::prefetch_key);
+            self.items.iter().map(|item| hasher.hash(item.key())).collect()
+        });
+        let mut items = Vec::with_capacity(SHORT_PAGE);
+        for hash in hashes.by_ref().take(SHORT_PAGE) {
+            let near = self.items.iter_hash(spread(hash));
+            let found = near.filter(|item| hasher.hash(item.key()) == hash);
+            items.extend(found.map(|item| (hash, Cow::Borrowed(item))));
+        }
+        items.sort_unstable_by(|(a, one), (b, two)| (a, one.key()).cmp(&(b, two.key())));
+        Page { items, next: hashes.next() }
     }
 
     /// The items whose hash is at least `from`, in ascending order of hash, then key.
@@ -201,6 +234,37 @@ fn segment_start(hasher: Hasher, shard: usize, index: usize, segments: usize) ->
     Some(hasher.hashes(shard).start() | (index as u64).checked_shl(shift).unwrap_or(0))
 }
 
+/// Hashes of a short page: a `SCAN` with the default `COUNT` needs eleven.
+const SHORT_PAGE: usize = 12;
+
 /// A segment whose table could hold this many times its keys is made smaller.
 const SHRINK_FACTOR: usize = 8;
 const SHRUNK_MIN: usize = 8;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_pages_are_short_and_have_every_key_while_keys_come_and_go() {
+        let hasher = Hasher { seed: 7, shard_bits: 1 };
+        let names = (0..8000_u32).map(u32::to_le_bytes);
+        let names: Vec<_> = names.filter(|name| hasher.shard(hasher.hash(name)) == 0).collect();
+        let mut table = Segments::default();
+        for some in names.chunks(100) {
+            for name in some {
+                table.put(hasher, hasher.hash(name), Item::named(name));
+            }
+            assert!(table.remove(hasher, hasher.key(&some[0])).is_some());
+            let (mut hashes, mut from) = (Vec::new(), Some(0));
+            while let Some(Page { items, next }) = from.map(|it| table.short_page(hasher, 0, it)) {
+                assert!(items.len() <= 2 * SHORT_PAGE, "{} items", items.len());
+                hashes.extend(items.iter().map(|(hash, _)| *hash));
+                from = next;
+            }
+            assert_eq!(hashes.len(), table.keys);
+            assert!(hashes.is_sorted_by(|one, next| one < next));
+        }
+        assert!(table.segments.len() > 1);
+    }
+}

@@ -95,6 +95,11 @@ pub(crate) trait Table: Debug + Send + Sync {
     /// hash, then key. All keys of one hash come together. The table belongs to `shard`.
     fn page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_>;
 
+    /// The same for a caller that may need only a few: it costs about what it returns.
+    fn short_page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_> {
+        self.page(hasher, shard, from)
+    }
+
     /// Makes room for so many further keys at once.
     fn reserve(&mut self, _hasher: Hasher, _keys: usize) {}
 
@@ -123,14 +128,32 @@ impl dyn Table {
         shard: usize,
         from: u64,
     ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
-        let mut next = Some(from);
-        let pages = std::iter::from_fn(move || {
-            let page = self.page(hasher, shard, next?);
-            next = page.next;
-            Some(page.items)
-        });
-        pages.flatten()
+        items_of(from, move |from| self.page(hasher, shard, from))
     }
+
+    /// The same for a caller that may stop after a few.
+    pub(crate) fn walk_some(
+        &self,
+        hasher: Hasher,
+        shard: usize,
+        from: u64,
+    ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
+        items_of(from, move |from| self.short_page(hasher, shard, from))
+    }
+}
+
+/// The items of consecutive pages, the first of which starts at `from`.
+fn items_of<'t>(
+    from: u64,
+    page_at: impl Fn(u64) -> Page<'t>,
+) -> impl Iterator<Item = (u64, Cow<'t, Item>)> {
+    let mut next = Some(from);
+    let pages = std::iter::from_fn(move || {
+        let page = page_at(next?);
+        next = page.next;
+        Some(page.items)
+    });
+    pages.flatten()
 }
 
 /// A predicate that selects an item.

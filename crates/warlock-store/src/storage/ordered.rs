@@ -65,6 +65,10 @@ impl Table for Indexed {
         self.items.page(hasher, shard, from)
     }
 
+    fn short_page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_> {
+        self.items.short_page(hasher, shard, from)
+    }
+
     fn index(&self) -> Option<&Tree> {
         Some(&self.index)
     }

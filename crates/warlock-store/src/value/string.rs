@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use super::item::Item;
 use super::tree::{Leaves, Sequence, Tree};
 use super::{Encoding, Value, View};
 use crate::base::placement::Hasher;
@@ -47,6 +48,11 @@ impl<'a> View<'a> for Text<'a> {
 }
 
 impl Text<'_> {
+    /// The value of an item that is a string.
+    pub(crate) fn of_item(item: &Item) -> Text<'_> {
+        Text(item.value())
+    }
+
     pub(crate) fn len(&self) -> usize {
         match &self.0 {
             Value::Packed(bytes) => bytes.len(),

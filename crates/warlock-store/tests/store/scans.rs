@@ -1,5 +1,8 @@
 //! `SCAN` and `RANDOMKEY` while keys come and go.
 
+mod costs;
+mod listings;
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;

@@ -2,8 +2,9 @@
 
 use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Replica, with_request};
-use warlock_store::entry::Head;
+use warlock_store::entry::{Head, Kind};
 use warlock_store::limits::SCRIPT_FUEL;
+use warlock_store::{Directive, Transaction};
 
 use crate::oracle::parsed;
 use crate::trio::Trio;
@@ -192,4 +193,36 @@ fn a_transaction_is_taken_back_with_its_script_and_scripts_outlast_a_snapshot() 
     assert_eq!(trio.transact(21, &["INCR n", &format!("EVALSHA {sha} 0 3")]), "[1 3]");
     assert!(trio.transact(21, &["INCR n", &format!("EVALSHA {sha} 0 2e9")]).starts_with('-'));
     assert_eq!(trio.ask(31, "GET n"), "1");
+}
+
+/// The error of a transaction that runs a script on each of several keys, if it has no effect.
+fn refusal_of_several(version: u32, script: &str, argument: &[u8]) -> Option<String> {
+    let mut replica = Replica::new(crate::small());
+    replica.applier.request_feature_version(version);
+    // Scripts then have their smallest budget, 32 MiB.
+    let limit = (1_u64 << 29).to_le_bytes();
+    replica.apply_entry(Head::of(Kind::Directive), &Directive::Limit(&limit).words());
+    let mut transaction = Transaction::default();
+    for key in 0..10 {
+        let words: [&[u8]; 5] = [b"EVAL", script.as_bytes(), b"1", &[key], argument];
+        with_request(&words, |request| transaction.push(0, request));
+    }
+    let words: Vec<_> = transaction.words().collect();
+    let reply = replica.apply_entry(Head::of(Kind::Transaction), &words);
+    let is_refused = reply.starts_with(b"-");
+    assert!(!is_refused || replica.reader.keys(0) == 0, "{script} is taken back");
+    is_refused.then(|| String::from_utf8(reply).unwrap())
+}
+
+#[test]
+fn the_scripts_of_a_transaction_share_one_memory_budget() {
+    for leaving in ["return a", "error(a)", "redis.call('set', KEYS[1], a)"] {
+        let script = format!("local a = ('x'):rep(5e6) {leaving}");
+        let refusal = refusal_of_several(2, &script, b"");
+        assert!(refusal.is_some_and(|it| it.contains("too much memory together")), "{leaving}");
+        assert_eq!(refusal_of_several(1, &script, b""), None, "{leaving}");
+    }
+    assert_eq!(refusal_of_several(2, "local garbage = ('x'):rep(5e6)", b""), None);
+    let sent = vec![b'x'; 5_000_000];
+    assert_eq!(refusal_of_several(2, "redis.call('set', KEYS[1], ARGV[1])", &sent), None);
 }

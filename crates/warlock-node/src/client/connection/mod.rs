@@ -5,6 +5,7 @@ mod answers;
 mod closing;
 mod deferred;
 mod in_flight;
+mod listing;
 mod local;
 mod output;
 mod pipeline;
@@ -238,11 +239,11 @@ impl Connection {
         self.pipeline.output.pending()
     }
 
-    /// Bytes of incomplete requests, waiting requests and unsent replies.
+    /// Bytes of incomplete requests, waiting requests, and unfinished or unsent replies.
     #[must_use]
     pub fn memory(&self) -> usize {
         let requests = self.input.capacity() + self.pipeline.buffered_bytes();
-        requests + self.parser.memory() + self.unsent()
+        requests + self.parser.memory() + self.pipeline.listing_bytes() + self.unsent()
     }
 
     /// Whether the client stopped sending in the middle of a request.

@@ -16,6 +16,7 @@ use super::admit::Admitted;
 use super::closing::{Closing, Fault};
 use super::deferred::{Deferred, DeferredKind};
 use super::in_flight::InFlight;
+use super::listing::RunningListing;
 use super::output::Output;
 use super::read_grant::ReadGrant;
 use super::request::Step;
@@ -40,11 +41,13 @@ pub(crate) struct Pipeline {
     /// Allocated on first use, and taken out while its requests run.
     pub(super) deferred: Option<Box<Deferred>>,
     pub(super) read_grant: ReadGrant,
+    /// The work on the first deferred request, if that lists many keys.
+    pub(super) listing: Option<Box<RunningListing>>,
     pub(super) wait: Wait,
     pub(super) subscriptions: Subscriptions,
     pub(super) closing: Closing,
     /// Deferred requests could run, but had to yield to other connections or to a slow reader.
-    is_interrupted: bool,
+    pub(super) is_interrupted: bool,
 }
 
 impl Pipeline {
@@ -56,6 +59,7 @@ impl Pipeline {
             in_flight: InFlight::new(now),
             deferred: None,
             read_grant: ReadGrant::default(),
+            listing: None,
             wait: Wait::default(),
             subscriptions: Subscriptions::default(),
             closing: Closing::default(),
@@ -79,6 +83,8 @@ impl Pipeline {
             match self.step(request, turn) {
                 Step::Done => {
                     deferred.pop();
+                    // The request may have been refused halfway.
+                    self.listing = None;
                     self.read_grant.spend();
                 }
                 Step::Last => {
@@ -164,6 +170,7 @@ impl Pipeline {
         if let Some(deferred) = &mut self.deferred {
             deferred.clear();
         }
+        self.listing = None;
         self.read_grant.revoke();
     }
 

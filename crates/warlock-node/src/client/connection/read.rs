@@ -29,11 +29,19 @@ impl Pipeline {
         request: Request<'_>,
         turn: &mut Turn,
     ) -> Step {
+        if let Some(running) = self.listing.take() {
+            return self.continue_listing(running, turn);
+        }
         let (now_us, level) = (turn.log_time_us(), self.state.reads);
         let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
             return self.await_read_index(turn);
         };
         self.state.note_command(spec, request);
+        if spec.is_listing()
+            && let Some(running) = self.start_listing(&permit, spec, request, now_us, turn)
+        {
+            return self.continue_listing(running, turn);
+        }
         let store = &turn.shared.store;
         let mut read_at = |_: &Permit<'_>, now_us| {
             let database = self.state.database;

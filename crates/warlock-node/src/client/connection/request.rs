@@ -102,8 +102,13 @@ impl Pipeline {
     /// How a request that is about to be deferred affects those after it.
     fn deferred_kind(&self, request: Request<'_>, turn: &Turn) -> DeferredKind {
         let admitted = self.look_up_and_admit(request, turn).ok();
-        match admitted.map(|admitted| admitted.command().route(request)) {
+        let command = admitted.map(|admitted| admitted.command());
+        match command.map(|command| command.route(request)) {
             _ if self.state.transaction.is_open() => DeferredKind::Local,
+            // In the log it would delay everybody.
+            Some(Route::Read) if command.is_some_and(|it| it.spec.is_listing()) => {
+                DeferredKind::Local
+            }
             Some(Route::Read) => DeferredKind::Read,
             Some(Route::Log | Route::Here(Needs::Replicas | Needs::Transaction)) => {
                 DeferredKind::Barrier

@@ -17,6 +17,8 @@ pub(crate) struct TimeSlice {
     is_heavy: bool,
     /// When the last timed command ended; saves the next reading of the clock.
     ended: Cell<Option<Instant>>,
+    /// How long the command that is about to end has run in earlier turns.
+    earlier: Cell<Option<Span>>,
 }
 
 impl TimeSlice {
@@ -33,7 +35,12 @@ impl TimeSlice {
     pub(crate) fn stop(&self, began: Instant, front: &Front) -> Span {
         let ended = front.now();
         self.ended.set(Some(ended));
-        ended.since(began)
+        ended.since(began).plus(self.earlier.take().unwrap_or(Span::ZERO))
+    }
+
+    /// Adds to the duration of the timed command that is about to end.
+    pub(crate) fn note_earlier(&self, took: Span) {
+        self.earlier.set(Some(took));
     }
 
     /// Records a command that ran and wrote a reply of `length` bytes.

@@ -64,14 +64,14 @@ impl Interpreter {
     }
 
     /// Runs a script or a function, writes its result, and deducts its cost from `allowance`.
-    /// After a failure, part of a reply may have been written.
+    /// Returns the bytes that the reply counts as. After a failure, part of it may be written.
     pub(crate) fn run(
         &mut self,
         invocation: Invocation<'_>,
         allowance: &mut Allowance,
         dispatcher: &mut dyn Dispatcher,
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<usize, Failure> {
         self.with(allowance, dispatcher, |vm, run| {
             let Invocation { chunk, function, keys, arguments } = invocation;
             let callback = function.map(|name| run.callback(vm, chunk, name)).transpose()?;

@@ -48,14 +48,16 @@ fn take<'r>(rest: &mut &'r [u8], length: usize) -> &'r [u8] {
     taken
 }
 
-/// Writes a value. That costs the same whoever gets the reply, and in whatever protocol.
+/// Writes a value, and returns the bytes that it was charged. They are the same whoever gets the
+/// reply, and in whatever protocol.
 pub(super) fn write(
     vm: &mut Vm<'_>,
     value: Value,
     protocol: Protocol,
     reply: &mut ReplyWriter<'_>,
-) -> Result<(), Fault> {
-    Writer { vm, protocol, reply }.value(value, 0)
+) -> Result<usize, Fault> {
+    let mut writer = Writer { vm, protocol, reply, paid: 0 };
+    writer.value(value, 0).map(|()| writer.paid)
 }
 
 struct Writer<'a, 'v, 'r> {
@@ -63,6 +65,7 @@ struct Writer<'a, 'v, 'r> {
     /// The protocol that the script has chosen.
     protocol: Protocol,
     reply: &'a mut ReplyWriter<'r>,
+    paid: usize,
 }
 
 impl Writer<'_, '_, '_> {
@@ -147,6 +150,7 @@ impl Writer<'_, '_, '_> {
     /// they outlast the run, so that only the fuel of a batch bounds what its scripts leave behind.
     fn pay(&mut self, bytes: usize) -> Result<(), Fault> {
         self.vm.heap.allocate(bytes)?;
+        self.paid += bytes;
         Ok(self.vm.heap.spend(bytes)?)
     }
 }

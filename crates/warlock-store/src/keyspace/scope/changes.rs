@@ -247,6 +247,7 @@ impl Scope<'_> {
     /// Gives a database other contents, and returns what it held. Every shard is locked.
     fn exchange(&mut self, mut other: Flushed) -> Flushed {
         assert_eq!(self.locks.len(), self.shared.shards(), "every shard is locked");
+        self.shared.read_views.lose(other.table);
         for ((_, shard), part) in self.locks.iter_mut().zip(&mut other.parts) {
             std::mem::swap(&mut shard.tables[other.table], part);
         }
@@ -389,8 +390,11 @@ impl Scope<'_> {
     /// Saves reading the item of `key`, which is about to be replaced, unless that may have to be
     /// taken back; returns its share then. A snapshot has the engine keep what it needs.
     fn stub(&mut self, key: Key<'_>) -> Option<Contribution> {
-        let db = self.table;
+        let (db, views) = (self.table, &self.shared.read_views);
         let (table, state) = self.parts(key.hash);
+        if views.need_values(db) {
+            return None;
+        }
         let stub = if state.undo.is_none() || mutant!(StubUndone) { table.stub(key) } else { None };
         stub.map(|stub| Contribution::of_stub(&stub, db))
     }
@@ -414,12 +418,14 @@ impl Scope<'_> {
         let (db, hasher, clock) = (self.table, self.hasher, self.moment.log);
         // What a script makes may be a lock.
         let pins = self.is_scripted;
+        let views = &self.shared.read_views;
         let (table, state) = self.parts(key.hash);
         if db < DATABASES {
             state.touched.note(db, key.hash, state.slot);
         }
         let mut present = table.find_mut(hasher, key);
         state.keep(hasher.shard(key.hash), db, key, present.as_deref());
+        views.keep(db, key, present.as_deref());
         let before = stubbed.or_else(|| present.as_deref().map(|item| Contribution::of(item, db)));
         let has_expired = present.as_deref().is_some_and(|item| item.is_due(clock));
         if let Some(item) = present.as_deref_mut().filter(|_| has_expired) {
@@ -478,6 +484,7 @@ impl Scope<'_> {
             state.touched.note(db, key.hash, state.slot);
         }
         state.stats.removed(db, key.hash, Contribution::of(&item, db), table, hasher);
+        self.shared.read_views.keep(db, key, Some(&item));
         if let Some(index) = self.index_mut().filter(|_| !mutant!(RemovedKeyStaysListed)) {
             index.delete(key.bytes, true);
         }

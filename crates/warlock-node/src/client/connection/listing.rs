@@ -1,0 +1,72 @@
+//! Runs a command that lists many keys or fields in slices, so that other connections are served.
+//!
+//! The request stays first among the deferred ones until it has its reply.
+
+use warlock_paxos::Span;
+use warlock_resp::Request;
+use warlock_store::{CommandSpec, Listing, ListingStep};
+
+use super::pipeline::Pipeline;
+use super::read_grant::Permit;
+use super::request::Step;
+use crate::client::limits::LISTING_SLICE;
+use crate::client::state::ReadLevel;
+use crate::client::worker::Turn;
+
+/// A listing, and how long its slices have taken.
+#[derive(Debug)]
+pub(super) struct RunningListing {
+    listing: Listing,
+    took: Span,
+}
+
+impl Pipeline {
+    /// Starts a listing, if the request needs one. The permit covers all its steps: the local state
+    /// only moves forward, so any later moment includes what the permit vouches for (L3).
+    pub(super) fn start_listing(
+        &self,
+        _: &Permit<'_>,
+        spec: &CommandSpec,
+        request: Request<'_>,
+        now_us: u64,
+        turn: &Turn,
+    ) -> Option<Box<RunningListing>> {
+        // A key is tracked from its reply on, so a change between the slices would go unreported.
+        if spec.lists_fields() && self.state.tracking.is_some() {
+            return None;
+        }
+        let store = &turn.shared.store;
+        // A client that accepts any staleness does not wait for the log to expire keys.
+        let now_us = if self.state.reads == ReadLevel::Any { store.log_time_us() } else { now_us };
+        let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));
+        let listing = store.listing(spec, self.state.database, request, now_us, reply)?;
+        Some(Box::new(RunningListing { listing, took: Span::ZERO }))
+    }
+
+    /// Runs one slice, and replies if that was the last.
+    pub(super) fn continue_listing(
+        &mut self,
+        mut running: Box<RunningListing>,
+        turn: &mut Turn,
+    ) -> Step {
+        let (began, now_us) = (turn.front.now(), turn.log_time_us());
+        let elapsed = || turn.front.now().since(began);
+        let mut progress = running.listing.step(now_us);
+        while progress == ListingStep::More && elapsed() < LISTING_SLICE {
+            progress = running.listing.step(now_us);
+        }
+        if progress == ListingStep::Done {
+            turn.time_slice.note_earlier(running.took);
+            running.listing.reply(&mut self.reply());
+            return Step::Done;
+        }
+        running.took = running.took.plus(elapsed());
+        (self.listing, self.is_interrupted) = (Some(running), true);
+        Step::Blocked
+    }
+
+    /// Bytes that a listing holds for the connection.
+    pub(super) fn listing_bytes(&self) -> usize {
+        self.listing.as_ref().map_or(0, |running| running.listing.memory())
+    }
+}

@@ -1,0 +1,102 @@
+//! Answers a command that lists many keys or fields in short steps, beside the log.
+//!
+//! The reply is that of the command at a single moment between its arrival and its reply. Scripts
+//! and transactions execute the same commands in one step.
+
+mod fields;
+mod found;
+mod keys;
+pub(super) mod query;
+
+use std::sync::Arc;
+
+use warlock_resp::{Protocol, ReplyWriter, Request};
+
+use self::fields::FieldListing;
+use self::keys::KeyListing;
+use super::table::CommandSpec;
+use crate::keyspace::shared::Shared;
+
+/// A command that [lists](CommandSpec::is_listing) keys or fields, while it is under way.
+#[derive(Debug)]
+pub struct Listing(Subject);
+
+#[derive(Debug)]
+enum Subject {
+    Keys(Box<KeyListing>),
+    Fields(Box<FieldListing>),
+}
+
+/// The result of one step of a [`Listing`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum ListingStep {
+    /// The next step can follow at once.
+    More,
+    /// It waits for other listings or for the log. Try again later.
+    Waits,
+    /// The reply is ready.
+    Done,
+}
+
+impl CommandSpec {
+    /// Whether it may need a [`Listing`]. In the log it would delay all other commands.
+    #[must_use]
+    #[inline]
+    pub fn is_listing(&self) -> bool {
+        self.lists_fields()
+            || matches!(self.name, "keys" | "scan" | "randomkey" | "key.prefix" | "key.range")
+    }
+
+    /// Whether it is `HSCAN`, `SSCAN` or `ZSCAN`.
+    #[must_use]
+    #[inline]
+    pub fn lists_fields(&self) -> bool {
+        matches!(self.name, "hscan" | "sscan" | "zscan")
+    }
+}
+
+impl Listing {
+    /// One for a request that is valid, and too much work for a single step.
+    pub(crate) fn of(
+        shared: &Arc<Shared>,
+        command @ (spec, ..): (&CommandSpec, usize, Request<'_>),
+        now_us: u64,
+        (protocol, room): (Protocol, usize),
+    ) -> Option<Self> {
+        let reply = (protocol, room.min(shared.reply_max()));
+        Some(Self(match spec.lists_fields() {
+            true => Subject::Fields(Box::new(FieldListing::of(shared, command, now_us, reply)?)),
+            false => Subject::Keys(Box::new(KeyListing::of(shared, command, now_us, reply)?)),
+        }))
+    }
+
+    /// Looks at some hundred keys or fields at most, and holds no lock afterwards. `now_us` is the
+    /// estimate of log time.
+    pub fn step(&mut self, now_us: u64) -> ListingStep {
+        match &mut self.0 {
+            Subject::Keys(keys) => keys.step(now_us),
+            Subject::Fields(fields) => fields.step(),
+        }
+    }
+
+    /// Writes the reply.
+    ///
+    /// # Panics
+    /// Unless the listing is [done](ListingStep::Done).
+    pub fn reply(self, reply: &mut ReplyWriter<'_>) {
+        match self.0 {
+            Subject::Keys(keys) => keys.reply(reply),
+            Subject::Fields(fields) => fields.reply(reply),
+        }
+    }
+
+    /// Bytes that it holds: the reply so far, and old versions of changed keys.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        match &self.0 {
+            Subject::Keys(keys) => keys.memory(),
+            Subject::Fields(fields) => fields.memory(),
+        }
+    }
+}
