@@ -81,7 +81,7 @@ pub(crate) async fn import(
     output.progress_end();
     // The report is useful after a failure too, but JSON output is a single object.
     if result.is_ok() || (report.method.is_some() && !output.json) {
-        report.print(output);
+        report.print(output, result.is_ok());
     }
     result.map(|()| report.exit_code())
 }

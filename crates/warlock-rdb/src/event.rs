@@ -36,13 +36,15 @@ pub enum Event<'a> {
     Consumer { group: &'a [u8], name: &'a [u8], seen_ms: u64, active_ms: Option<u64> },
     /// An unacknowledged entry, with the time of its last delivery and the number of deliveries.
     Pending { group: &'a [u8], consumer: &'a [u8], id: StreamId, delivered_ms: u64, count: u64 },
+    /// The stream remembers which entries its producers have sent. That was skipped.
+    Producers,
     /// The value is incomplete, because a string in it or its key was too long and was skipped.
     TooLong,
     /// The end of a value.
     End,
     /// The source code of a function library.
     Library(&'a [u8]),
-    /// State that the named module keeps outside of keys. It was skipped.
+    /// State that modules keep outside of values, with a name for it. It was skipped.
     ModuleState(&'a [u8]),
 }
 

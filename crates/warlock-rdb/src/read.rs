@@ -218,10 +218,11 @@ impl<'a, 'v, E: From<Error>> Reader<'a, 'v, E> {
     }
 
     /// Skips the metadata that modules have attached to a key.
-    fn skip_key_meta(&mut self) -> Result<(), Error> {
+    fn skip_key_meta(&mut self) -> Result<(), E> {
         for _ in 0..self.input.number()? {
             self.input.skip(4)?;
             self.skip_module_data()?;
+            self.emit(Event::ModuleState(b"metadata of a key"))?;
         }
         Ok(())
     }

@@ -60,6 +60,7 @@ fn every_type_arrives_by_every_way_and_differences_are_found() {
         client.ok(&["FLUSHALL"]);
         let (code, summary) = import(&cluster, &[&url, "--verify"]);
         assert_eq!((code, &summary["method"]), (0, &method.into()), "{summary}");
+        assert_eq!(reasons(&summary["skipped"]), ["pending_deleted 1 stream"]);
         assert!(summary["keys"] == 17 && summary["verified"]["equal"] == true, "{summary}");
     }
     assert!(refused(cluster.node(1), &["import", &url]).contains("not empty"));
@@ -226,6 +227,7 @@ fn no_import_ends_well_after_either_side_has_become_unfit() {
         follower.signal(Signal::INT);
         let finished = follower.finish();
         assert!(finished.code == Some(code) && finished.log.contains(words), "{}", finished.log);
+        assert!(!finished.log.contains("nothing was skipped"), "{}", finished.log);
     };
     redis.run("SET k v");
     let follower = level(&cluster, &redis, &[]);

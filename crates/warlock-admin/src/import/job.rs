@@ -53,6 +53,13 @@ pub(super) fn run(
         servers.confirm()?;
         servers.sources.iter_mut().try_for_each(|source| job.inspect(source))?;
     }
+    if has_keys && options.follow {
+        job.warn(
+            "the cluster has keys: a followed write to one that is not in the copy builds on the \
+             cluster's value; compare with --verify"
+                .into(),
+        );
+    }
     if !options.verify_only {
         let copied = match &mut servers {
             Some(servers) => job.take_servers(&mut servers.sources, options),

@@ -32,21 +32,31 @@ pub(super) fn list(side: &mut dyn Endpoint) -> Result<Result<Codes, String>, Fai
     Ok(if has_none { Ok(Codes::new()) } else { Err(refusal) })
 }
 
-/// The libraries that the cluster had before the import.
+/// The libraries of the cluster.
 pub(super) struct Libraries {
+    /// Those that it had before the import.
     own: Codes,
+    /// Those of the copies so far.
+    copied: Codes,
     may_replace: bool,
 }
 
 impl Libraries {
     pub(super) fn of(cluster: &mut dyn Endpoint, may_replace: bool) -> Result<Self, Failure> {
         let own = list(cluster)?.map_err(|text| super::refusal("FUNCTION LIST", &text))?;
-        Ok(Self { own, may_replace })
+        Ok(Self { own, copied: Codes::new(), may_replace })
     }
 
-    /// Loads a library of the source.
-    pub(super) fn load(&self, writer: &mut Writer, code: &[u8]) {
-        self.repeat(writer, &[b"FUNCTION", b"LOAD", code]);
+    /// Loads a library of a copy. Each shard of a Redis Cluster has its own, usually the same.
+    pub(super) fn load(&mut self, writer: &mut Writer, code: &[u8]) {
+        match self.copied.get(name(code)) {
+            Some(earlier) if earlier == code => {}
+            Some(_) => writer.skipped.note(Reason::LibraryDiffers, "", 0, name(code)),
+            None => {
+                self.copied.insert(name(code).to_vec(), code.to_vec());
+                self.repeat(writer, &[b"FUNCTION", b"LOAD", code]);
+            }
+        }
     }
 
     /// Repeats a `FUNCTION` command of the source, unless it would harm a library of the cluster.
@@ -59,7 +69,9 @@ impl Libraries {
             let words = [b"FUNCTION", &b"LOAD"[..], b"REPLACE", last];
             writer.push(0, Purpose::Write, words.into_iter());
         } else {
-            writer.push(0, Purpose::Write, words.iter().copied());
+            // Nothing is lost if a library is gone already, as after another shard's `DELETE`.
+            let purpose = if subcommand == b"DELETE" { Purpose::Message } else { Purpose::Write };
+            writer.push(0, purpose, words.iter().copied());
         }
     }
 
@@ -114,7 +126,7 @@ mod tests {
         ] {
             for (may_replace, expected) in [(false, plain), (true, replacing)] {
                 let own = [(b"own".to_vec(), code.into())].into();
-                let libraries = Libraries { own, may_replace };
+                let libraries = Libraries { own, copied: [].into(), may_replace };
                 let found = libraries.objection(subcommand.as_bytes(), last.as_bytes());
                 assert_eq!(found.map(|(reason, _)| reason), expected, "{subcommand} {last}");
             }

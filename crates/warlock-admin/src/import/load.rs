@@ -16,7 +16,7 @@ use crate::output::failure::Failure;
 pub(super) struct Loader<'a> {
     writer: &'a mut Writer,
     deadlines: &'a mut HeldDeadlines,
-    libraries: &'a Libraries,
+    libraries: &'a mut Libraries,
     progress: &'a Progress,
     /// The date of the cluster when the copy began, in milliseconds.
     now_ms: u64,
@@ -45,7 +45,7 @@ impl<'a> Loader<'a> {
     pub(super) const fn new(
         writer: &'a mut Writer,
         deadlines: &'a mut HeldDeadlines,
-        libraries: &'a Libraries,
+        libraries: &'a mut Libraries,
         progress: &'a Progress,
         now_ms: u64,
     ) -> Self {
@@ -78,6 +78,9 @@ impl<'a> Loader<'a> {
             Event::End => self.end(),
             _ if self.state == State::Skipped => {}
             Event::Begin(ValueType::Unsupported) => self.skip(Reason::Type),
+            Event::Producers => {
+                self.writer.skipped.note(Reason::Producers, "", self.database, &self.key);
+            }
             Event::TooLong => self.skip(Reason::TooLong),
             Event::String(string) => self.string(string)?,
             _ => rewrite(&event, |piece| {

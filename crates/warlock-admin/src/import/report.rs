@@ -45,6 +45,8 @@ pub(super) enum Reason {
     Type,
     TooLong,
     ModuleState,
+    Producers,
+    PendingDeleted,
     KeyRefused,
     WriteRefused,
     MessageRefused,
@@ -55,6 +57,7 @@ pub(super) enum Reason {
     LibrariesHidden,
     LibraryKept,
     LibrariesKept,
+    LibraryDiffers,
     Missing,
     Extra,
     OtherType,
@@ -69,10 +72,12 @@ impl Reason {
             Self::Database => "in a database beyond 15",
             Self::Type => "of a module, or of a type that Warlock does not have",
             Self::TooLong => "with a string of more than 128 MiB",
-            Self::ModuleState => "module state outside of keys",
+            Self::ModuleState => "module state outside of values",
+            Self::Producers => "streams whose record of idempotent producers (IDMP) was left out",
+            Self::PendingDeleted => "pending entries that had been deleted from their stream",
             Self::KeyRefused => "keys that the cluster refused",
             Self::WriteRefused => "writes that the cluster refused",
-            Self::MessageRefused => "messages and scripts that the cluster refused",
+            Self::MessageRefused => "commands that the cluster refused, without loss of data",
             Self::Sweeping => "would have affected unrelated keys in the cluster",
             Self::RenewedLate => "not in the cluster when the source changed their time to live",
             Self::Truncated => "command or transaction that is cut off at the end of the file",
@@ -80,6 +85,7 @@ impl Reason {
             Self::LibrariesHidden => "function libraries that the source does not show",
             Self::LibraryKept => "changes of the cluster's function libraries, without --replace",
             Self::LibrariesKept => "would have deleted unrelated function libraries",
+            Self::LibraryDiffers => "function libraries that have other code in an earlier shard",
             Self::Missing => "only in the source",
             Self::Extra => "only in the cluster",
             Self::OtherType => "of another type",
@@ -90,7 +96,15 @@ impl Reason {
 
     /// Whether the cluster lacks something that an application could ask for.
     const fn is_loss(self) -> bool {
-        !matches!(self, Self::Expired | Self::ModuleState | Self::MessageRefused | Self::Extra)
+        !matches!(
+            self,
+            Self::Expired
+                | Self::ModuleState
+                | Self::Producers
+                | Self::PendingDeleted
+                | Self::MessageRefused
+                | Self::Extra
+        )
     }
 }
 
@@ -161,7 +175,8 @@ impl Tally {
 }
 
 impl Report {
-    pub(super) fn print(&self, output: &Output) {
+    /// Prints it for an import that `is_complete`, or has failed.
+    pub(super) fn print(&self, output: &Output, is_complete: bool) {
         if output.json {
             return output.print_json(self);
         }
@@ -177,6 +192,7 @@ impl Report {
                 text += &format!("{} repeated\n", counted(*writes, "later write"));
             }
             text += match skipped.is_empty() {
+                true if !is_complete => "",
                 true if keys + writes == 0 => "the source holds no keys\n",
                 true => "nothing was skipped\n",
                 false => "skipped:\n",

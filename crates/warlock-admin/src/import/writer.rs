@@ -67,7 +67,7 @@ pub(super) enum Purpose {
     Write,
     /// The same, and it has changed a time to live there: 0 says that the key is missing here.
     Renewal,
-    /// It changes no data.
+    /// No data is lost if it is refused.
     Message,
 }
 
@@ -340,6 +340,9 @@ impl Writer {
             self.note_refusal(entry, text);
         } else if entry.purpose == Purpose::Renewal && *reply == Value::Integer(0) {
             self.skipped.note(Reason::RenewedLate, "", entry.database, &self.head(entry).1);
+        } else if entry.purpose == Purpose::Copy && *reply == Value::Array(Vec::new()) {
+            // Only `XCLAIM` has this reply, for an entry that the stream no longer holds.
+            self.skipped.note(Reason::PendingDeleted, "", entry.database, &self.head(entry).1);
         }
     }
 

@@ -116,16 +116,18 @@ impl<E: From<Error>> Reader<'_, '_, E> {
     }
 
     /// Skips the state with which Redis 8.6 deduplicates the entries of producers.
-    fn skip_producers(&mut self) -> Result<(), Error> {
+    fn skip_producers(&mut self) -> Result<(), E> {
         self.input.skip_numbers(2)?;
-        for _ in 0..self.input.number()? {
+        let producers = self.input.number()?;
+        for _ in 0..producers {
             self.input.string()?;
             for _ in 0..self.input.number()? {
                 self.input.string()?;
                 self.input.skip_numbers(2)?;
             }
         }
-        self.input.skip_numbers(2)
+        self.input.skip_numbers(2)?;
+        if producers > 0 { self.emit_content(Event::Producers) } else { Ok(()) }
     }
 
     fn id(&mut self) -> Result<StreamId, Error> {

@@ -58,6 +58,19 @@ fn old_and_new_forms_are_read() {
 }
 
 #[test]
+fn state_beside_a_value_is_reported_when_it_is_skipped() {
+    let read = |parts: &[&[u8]]| events(&file("REDIS0013", &parts.concat())).unwrap();
+    let (stream, plain) =
+        (b"\x1a\x01x\0\0\0\0\0\0\0\0\0\0\x05\x05", "0 x None; Stream; head 0-0 0 0-0; ");
+    assert_eq!(read(&[stream, b"\0\0\0"]), plain);
+    assert_eq!(read(&[stream, b"\x01\x01p\x01\x01i\x01\0\x01\0"]), format!("{plain}producers; "));
+    assert_eq!(
+        read(&[b"\xf3\x01....\x02\x07\0\0\x01k\x01v"]),
+        "metadata of a key; 0 k None; String; v; "
+    );
+}
+
+#[test]
 fn valkey_has_its_own_hashes_with_dates() {
     let hash =
         b"\x16\x01h\x02\x01f\x01v\x09\0\0\0\0\0\0\0\x01g\x01w\xff\xff\xff\xff\xff\xff\xff\xff";

@@ -27,6 +27,7 @@ fn an_aof_arrives_whole_and_is_not_added_to_what_the_cluster_holds() {
     await_reply(&mut redis, "INFO persistence", "aof_rewrite_in_progress:0");
     redis.run(
         "SET balance new; MULTI; INCR n; RPUSH queue a; SET kept 1 PX 1; PERSIST kept; EXEC; \
+         PFADD visitors a; PFCOUNT visitors; \
          COPY queue copy DB 2; SELECT 3; RPUSH moved a; MOVE moved 4; SELECT 0",
     );
     let directory = redis.directory.join("appendonlydir");
@@ -73,9 +74,6 @@ fn a_sentinel_leads_to_its_master_and_a_scan_brings_libraries_and_dates() {
     redis.run("SET k v PXAT 9000000000000; SET far v PXAT 9223372036854775807");
     let (ip, port) = (redis.address.ip(), redis.address.port());
     sentinel.run(&format!("SENTINEL MONITOR shop {ip} {port} 1"));
-    let info = redis.client.text(&["INFO", "server"]);
-    let run_id = &info.split("run_id:").nth(1).unwrap()[..40];
-    await_reply(&mut sentinel, "SENTINEL MASTER shop", run_id);
     let mut client = cluster.node(1).connect();
     client.ok(&["FUNCTION", "LOAD", &LIBRARY.replace('1', "2")]);
     let (code, summary) = import(&cluster, &[&sentinel.url, "--scan"]);
@@ -109,6 +107,9 @@ fn a_replica_of_a_redis_cluster_leads_to_all_shards() {
     }
     low.run("SET b 1");
     high.run("SET a 1");
+    for shard in [&mut low, &mut high] {
+        shard.client.ok(&["FUNCTION", "LOAD", LIBRARY]);
+    }
     let [low_id, high_id] = [&mut low, &mut high].map(|it| it.client.text(&["CLUSTER", "MYID"]));
     replica.run(&format!("CLUSTER REPLICATE {low_id}"));
     await_reply(&mut replica, "INFO replication", "master_link_status:up");
@@ -120,11 +121,18 @@ fn a_replica_of_a_redis_cluster_leads_to_all_shards() {
         client.ok(&["FLUSHALL"]);
     }
     let follower = level(&cluster, &low, &["--verify"]);
-    low.run("INCR b");
-    high.run("INCR a");
+    low.run("INCR b; FUNCTION DELETE mine");
+    high.run("INCR a; FUNCTION DELETE mine");
     follower.signal(Signal::INT);
     assert_eq!(follower.finish().code, Some(0));
     assert_eq!([client.text(&["GET", "a"]), client.text(&["GET", "b"])], ["2", "2"]);
+    low.client.ok(&["FUNCTION", "LOAD", LIBRARY]);
+    high.client.ok(&["FUNCTION", "LOAD", &LIBRARY.replace('1', "2")]);
+    let (code, summary) = import(&cluster, &[&low.url, "--replace"]);
+    assert_eq!(
+        (code, reasons(&summary["skipped"])),
+        (9, vec!["library_differs 1 mine".to_owned()])
+    );
     low.run(&format!("CLUSTER SETSLOT 7 MIGRATING {high_id}"));
     assert!(refused(cluster.node(1), &["import", &high.url, "--replace"]).contains("slots"));
 }

@@ -36,8 +36,9 @@ pub(super) fn locate(path: &Path) -> Result<Located, Failure> {
 
 /// The failure for a part of an AOF whose other parts cannot be found.
 pub(super) fn only_a_part(path: &Path) -> Failure {
+    let name = if path == Path::new("-") { Path::new("the standard input") } else { path };
     unfit(
-        format!("{} is only a part of an AOF, and no manifest beside it names it", path.display()),
+        format!("{} is only a part of an AOF, and the others cannot be found", name.display()),
         "Name the directory with the base, the incr files and the manifest (appendonlydir).",
     )
 }

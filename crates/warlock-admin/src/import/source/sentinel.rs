@@ -1,10 +1,14 @@
 //! Asks a Sentinel, which has no data, for the master that has.
 
+use std::thread;
+use std::time::Instant;
+
 use warlock_resp::Value;
 
 use super::{Source, address};
 use crate::import::connection::{bytes, items, named};
 use crate::import::endpoint::Endpoint;
+use crate::import::limits::{PAUSE, REPLY_TIMEOUT};
 use crate::import::{refusal, unfit};
 use crate::output::failure::Failure;
 
@@ -25,6 +29,18 @@ pub(super) fn is_sentinel(info: &Value) -> bool {
 impl Master {
     /// The master with the `wanted` name, or the only one.
     pub(super) fn ask(sentinel: &mut Source, wanted: Option<&str>) -> Result<Self, Failure> {
+        let began = Instant::now();
+        loop {
+            let master = Self::ask_once(sentinel, wanted)?;
+            // A Sentinel that has just started has not heard from its master yet.
+            if !master.run_id.is_empty() || began.elapsed() >= REPLY_TIMEOUT {
+                return Ok(master);
+            }
+            thread::sleep(PAUSE);
+        }
+    }
+
+    fn ask_once(sentinel: &mut Source, wanted: Option<&str>) -> Result<Self, Failure> {
         let reply = sentinel.call(&[b"SENTINEL", b"MASTERS"])?;
         if let Value::Error(text) = &reply {
             return Err(refusal("SENTINEL MASTERS", text)

@@ -123,7 +123,7 @@ impl Fingerprint {
             }
             Query::Ttl => self.ttl_ms = integer(reply).try_into().ok(),
             Query::Bytes(from) => {
-                self.add((from, bytes(reply)));
+                self.add((from, without_cache(from, bytes(reply))));
                 if bytes(reply).len() == PIECE_LENGTH {
                     ask(Query::Bytes(from + PIECE_LENGTH));
                 }
@@ -201,6 +201,14 @@ impl Fingerprint {
             () if self.contents != other.contents => Some(Reason::OtherContents),
             () => (!is_ttl_alike).then_some(Reason::OtherTtl),
         }
+    }
+}
+
+/// A piece of a string, less the count that a HyperLogLog caches: `PFCOUNT` writes it in Redis.
+fn without_cache(from: usize, piece: &[u8]) -> [&[u8]; 2] {
+    match piece.split_at_checked(16) {
+        Some((head, rest)) if from == 0 && head.starts_with(b"HYLL") => [&head[..8], rest],
+        _ => [piece, &[]],
     }
 }
 
