@@ -49,13 +49,15 @@ TESTS = [
     Test("follow-redis-py", "follow.py", "pypi redis", True),
     Test("follow-ioredis", "follow.py", "npm ioredis", False),
     Test("follow-node-redis", "follow.py", "npm redis", False),
+    Test("faults-celery", "workers.py", "pypi celery", True),
+    Test("faults-arq", "workers.py", "pypi arq", True),
     Test("lock-test", "contest.py", "pypi redis", True),
     Test("lock-test-redlock-py", "contest.py", "pypi redlock-py", False),
     Test("lock-test-pottery", "contest.py", "pypi pottery", False),
     Test("lock-test-python-redis-lock", "contest.py", "pypi python-redis-lock", False),
     Test("lock-test-on-redis", "contest.py", "debian redis-server", False),
 ]
-MAKE_FAULTS = ("follow.py", "contest.py")
+MAKE_FAULTS = ("follow.py", "workers.py", "contest.py")
 
 
 def needs(test):
