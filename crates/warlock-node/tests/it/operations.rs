@@ -53,7 +53,9 @@ fn the_membership_is_told_as_json() {
     let directory = rig.incarnation;
     let member =
         format!(r#"{{"id":1,"seat":"voter","peer":"n1:7379","incarnation":"{directory}"}}"#);
-    let members = format!(r#"{{"node":1,"view":1,"transitional":false,"members":[{member}]}}"#);
+    let members = format!(
+        r#"{{"node":1,"cluster_id":null,"view":1,"transitional":false,"members":[{member}]}}"#
+    );
     let expected = format!("${}\r\n{members}\r\n", members.len());
     rig.expect("WARLOCK MEMBERSHIP\r\n", &expected);
 }

@@ -170,8 +170,8 @@ impl Rig {
                 break;
             }
             self.sleep();
-            // What waits for a master is refused from time to time.
-            if step == STEPS_MAX / 2 {
+            // Only ticks refuse what waits for a master, and time without them counts as a pause.
+            if step >= STEPS_MAX / 2 {
                 self.tick();
             }
         }

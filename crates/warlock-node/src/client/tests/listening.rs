@@ -117,6 +117,7 @@ fn a_wait_or_a_subscription_of_unknown_outcome_ends_without_an_error() {
         desk.receive(format!("SET k v\r\n{command}\r\n"));
         desk.finish();
         (0..2).for_each(|_| desk.connection.pipeline.on_reply(unknown.as_bytes(), &mut desk.turn));
+        desk.connection.advance(&mut desk.turn);
         assert_eq!(desk.replies(), unknown, "only the write before {command} is answered");
         assert!(desk.connection.is_done(&desk.turn) && desk.cancels(), "{command}");
     }
