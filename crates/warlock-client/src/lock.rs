@@ -347,10 +347,19 @@ impl Request {
     /// Sends the request until there is an answer, and says whether that is a grant.
     async fn ask(&self, command: &Command) -> Result<bool, Error> {
         let core = &self.session.core;
-        let reply = tokio::select! {
-            biased;
-            loss = self.session.lost() => return Err(Error::Lost(loss)),
-            asked = core.own.repeat(command) => asked.result.map_err(|error| core.judge(error))?,
+        let reply = loop {
+            let asked = tokio::select! {
+                biased;
+                loss = self.session.lost() => return Err(Error::Lost(loss)),
+                asked = core.own.repeat(command) => asked.result,
+            };
+            match asked {
+                // The cluster took it for the late duplicate of an earlier attempt.
+                Err(Error::Server(text)) if text.starts_with("TRYAGAIN ") => {
+                    sleep(core.own.options().backoff_min).await;
+                }
+                asked => break asked.map_err(|error| core.judge(error))?,
+            }
         };
         if matches!(reply, Value::Null | Value::Simple(_)) {
             return Ok(false);

@@ -6,7 +6,15 @@ use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
 use warlock_store::{Backend, Directive, Process, with_backend};
 
 /// The kinds that this test covers instead of the clusters.
-pub(super) const KINDS: [&str; 3] = ["client: offer", "postponed lock queues", "reset marker"];
+pub(super) const KINDS: [&str; 7] = [
+    "client: blocked on a sweep",
+    "client: offer",
+    "clients of a sweep",
+    "forced locks",
+    "postponed lock queues",
+    "reprieve of leases",
+    "reset marker",
+];
 
 const SHARDS: usize = 4;
 
@@ -29,7 +37,19 @@ fn transient_state_survives_a_restore_on_each_back_end() {
         for owner in 0..4000 {
             apply(&mut source, &format!("LOCK.ACQUIRE {name} {owner} PX 100000 SHARED QUEUE 0"));
         }
+        // More holders than two steps may remove.
+        let shared = "s".repeat(1000);
+        for owner in 0..500 {
+            apply(&mut source, &format!("LOCK.ACQUIRE {shared} {owner} PX 100000 SHARED"));
+        }
+        // It runs out while the log is held up.
+        let session = apply(&mut source, "SESSION.OPEN 100");
+        let renewal = format!("SESSION.RENEW {}", String::from_utf8_lossy(&session[1..]).trim());
+        source.log_time_us += 200_000;
+        source.applier.note_waiting(None, true);
         source.batch(|applier| assert!(applier.allow_reset(b"1")));
+        let force = [&b"LOCK.FORCE"[..], shared.as_bytes(), b"test"];
+        source.apply_entry(Head { caller, ..Head::command(0) }, &force);
         apply(&mut source, &format!("LOCK.FORCE {name} test"));
         let chunks: Vec<_> = source.applier.snapshot().collect();
         let kinds = state_kinds_in(SHARDS, &chunks).expect("a complete snapshot");
@@ -37,7 +57,9 @@ fn transient_state_survives_a_restore_on_each_back_end() {
         let mut copy = Replica::new(with_backend(SHARDS, backend));
         copy.restore(&chunks).expect("a complete snapshot");
         for replica in [&mut source, &mut copy] {
-            (0..20).for_each(|_| replica.batch(|applier| assert!(!applier.allow_reset(b"2"))));
+            assert_eq!(apply(replica, &renewal), b"+OK\r\n");
+            (0..200).for_each(|_| replica.batch(|applier| assert!(!applier.allow_reset(b"2"))));
+            assert_eq!(apply(replica, "LOCK.LIST s*"), b"*0\r\n");
             let last = apply(replica, &format!("LOCK.CANCEL {name} 3999"));
             assert!(last.starts_with(b":"), "the last waiter holds the lock");
             assert_eq!(apply(replica, "LLEN q"), b":1\r\n");

@@ -5,5 +5,6 @@ pub mod operations;
 pub(crate) mod replies;
 pub mod roles;
 pub mod shared;
+pub mod stalls;
 pub mod status;
 pub mod worker;

@@ -6,8 +6,10 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, RwLock};
 use warlock_paxos::{Instant, LogTime, Membership, Run, Span, mutant};
 use warlock_store::Reader;
+use warlock_store::entry::{Arrival, ConnectionId};
 use warlock_wal::ClusterId;
 
+use crate::api::stalls::Stalls;
 use crate::api::status::Status;
 
 /// The master lease as workers see it (L3).
@@ -105,6 +107,8 @@ pub struct Shared {
     pub freshness: Freshness,
     /// Estimate of the log time.
     pub log_clock: LogClockCell,
+    /// When the sockets of clients were left unread.
+    pub stalls: Stalls,
     /// State machine, for readers.
     pub store: Reader,
     /// What `status`, `INFO` and `ROLE` show; replaced by the core a few times per second.
@@ -192,6 +196,7 @@ impl Shared {
             lease: LeaseCell::default(),
             freshness: Freshness::default(),
             log_clock: LogClockCell::default(),
+            stalls: Stalls::default(),
             store,
             status: Mutex::new(Arc::new(status)),
             membership: Mutex::new(Arc::new(Membership::unknown())),
@@ -208,5 +213,21 @@ impl Shared {
             counters: Counters::default(),
             snapshots: Mutex::default(),
         }
+    }
+
+    /// The arrival of a command that reached this node at `since`, if the log may carry one.
+    pub(crate) fn arrival(
+        &self,
+        now: Instant,
+        since: Instant,
+        connection: ConnectionId,
+    ) -> Option<Arrival> {
+        if self.store.feature_version() < Arrival::FEATURE_VERSION {
+            return None;
+        }
+        let estimate = self.log_clock.at(now).map(LogTime::micros);
+        let now_us = estimate.unwrap_or_else(|| self.store.log_time_us());
+        let log_time_us = now_us.saturating_sub(now.since(since).nanos() / 1000);
+        Some(Arrival { log_time_us, is_guess: estimate.is_none(), connection })
     }
 }

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use warlock_paxos::Instant;
+use warlock_store::entry::{self, Arrival, Head, Kind};
 pub use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{Directive, Event};
 
@@ -35,6 +36,13 @@ impl Chunk {
     pub(crate) fn of(directive: Directive<'_>) -> Self {
         let mut chunk = Self::default();
         directive.encode(&mut chunk.entries);
+        chunk
+    }
+
+    /// One that does nothing. It causes a batch, and may tell it that commands have waited.
+    pub(crate) fn nudge(arrival: Option<Arrival>) -> Self {
+        let (mut chunk, head) = (Self::default(), Head { arrival, ..Head::of(Kind::Directive) });
+        entry::encode(head, Directive::Drop(&[]).words().into_iter(), &mut chunk.entries);
         chunk
     }
 }

@@ -153,7 +153,7 @@ impl Machine {
             progress.engine_error = self.make_room().err().map(|error| error.to_string());
             self.executor.applier.limit_events(self.outboxes.begin_batch());
             let before = self.feature_version();
-            self.executor.begin_batch(*slot, batch.stamp());
+            self.executor.begin_batch(*slot, batch);
             if self.feature_version() > before && !self.is_repeating {
                 tracing::info!(%slot, "{} is in force", self.feature_version());
             }

@@ -78,6 +78,11 @@ impl Proposer {
         chunk
     }
 
+    /// Whether nothing of this node is on its way to the log.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.pending.is_empty()
+    }
+
     pub(crate) const fn next_ticket(&self) -> u64 {
         self.next_ticket
     }

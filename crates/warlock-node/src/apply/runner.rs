@@ -39,6 +39,8 @@ pub(crate) struct BatchRunner {
     slow_until: Option<Instant>,
     /// The earliest expiry of a key, as last reported to the leader.
     expiry: Option<u64>,
+    /// After the last batch there were locks or sessions.
+    has_leases: bool,
     /// The log on disk ends here, and is still being applied.
     replay_end: Option<Slot>,
     /// When the log on disk had been applied.
@@ -62,6 +64,7 @@ impl BatchRunner {
             long_batch,
             slow_until: None,
             expiry: None,
+            has_leases: false,
             replay_end: None,
             recovered: None,
         }
@@ -135,6 +138,7 @@ impl BatchRunner {
     /// The earliest expiry of a key, if it has changed since the last call.
     pub(crate) fn changed_expiry(&mut self) -> Option<Option<LogTime>> {
         let expiry = self.machine().applier().next_deadline_us();
+        self.has_leases = self.machine().applier().may_end_lease(u64::MAX);
         let has_changed = std::mem::replace(&mut self.expiry, expiry) != expiry;
         has_changed.then(|| expiry.map(LogTime::from_micros))
     }
@@ -154,6 +158,10 @@ impl BatchRunner {
     pub(crate) fn is_stalled(&self, now: Instant, store: &Reader) -> bool {
         let is_stuck = self.busy_since.is_some_and(|since| now.since(since) > REDIS_PATIENCE);
         (is_stuck || self.replay_end.is_some()) && store.has_redis()
+    }
+
+    pub(crate) const fn has_leases(&self) -> bool {
+        self.has_leases
     }
 
     pub(crate) const fn applied(&self) -> Slot {

@@ -80,6 +80,7 @@ impl Host {
         self.check_memory(now, out);
         self.propose(now, out);
         self.report_liveness(now, out);
+        self.continue_lock_work(now, out);
         if !self.uploads.is_idle() {
             let proposals = decided.batch.proposals();
             for (index, ticket) in &decided.tickets {

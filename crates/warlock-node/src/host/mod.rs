@@ -260,6 +260,7 @@ impl Host {
         out: &mut Vec<Effect>,
     ) {
         self.discount_pause(now, out);
+        self.report_stall(now, out);
         self.propose(now, out);
         self.report_liveness(now, out);
         self.check_cut_off(now, out);

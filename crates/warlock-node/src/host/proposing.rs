@@ -165,6 +165,27 @@ impl Host {
         out.push(Effect::Replica(ToReplica::Awake(awake)));
     }
 
+    /// Tells the log that renewals may be waiting in this node's sockets.
+    pub(super) fn report_stall(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        if let Some(since) = self.shared.stalls.note_tick(now)
+            && self.runner.has_leases()
+            && self.overview.master().is_some()
+            && let Some(arrival) = self.shared.arrival(now, since, ConnectionId(0))
+        {
+            self.enqueue(now, Chunk::nudge(Some(arrival)), out);
+        }
+    }
+
+    /// Has the next step of work on locks follow at once, and not with the next heartbeat.
+    pub(super) fn continue_lock_work(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        if self.overview.is_master()
+            && self.proposer.is_idle()
+            && self.runner.applier().is_some_and(|applier| applier.has_lock_work())
+        {
+            self.enqueue(now, Chunk::nudge(None), out);
+        }
+    }
+
     /// Interrupts blocked and subscribed clients once this node has lost touch with the log.
     pub(super) fn check_cut_off(&mut self, now: Instant, out: &mut Vec<Effect>) {
         let is_in_touch =

@@ -71,6 +71,9 @@ impl Socket {
     pub(super) fn note_event(&mut self, readable: bool, hung_up: bool) {
         self.readable |= readable || hung_up;
         self.hung_up |= hung_up;
+        if hung_up {
+            self.connection.note_hang_up();
+        }
     }
 
     /// Parses what is left and reads what has come, as far as the connection wants it. `scratch` is

@@ -31,6 +31,8 @@ pub enum Move {
     Extend(DeedId, u64),
     /// Give the lock back.
     Release(DeedId),
+    /// Ask whether its owner holds it again, after it was given back; gives that token.
+    Recheck(DeedId),
     /// Count up twice in a script; gives the count, or 0 if the two differ.
     Run(Effort),
 }
@@ -64,6 +66,8 @@ pub(super) struct Contest {
     session: Option<DeedId>,
     /// Its latest request for a lock, and what has told it most of that.
     take: Option<(DeedId, DeedId)>,
+    /// A request that was repeated and then released. Its first try may still be on its way.
+    repeated: Option<DeedId>,
 }
 
 /// Words end at spaces, so the script has none. What it draws must be the same on all nodes.
@@ -101,6 +105,9 @@ impl Actor {
             (Some(session), 5) => Move::Close(session),
             _ => of_lock,
         };
+        if let (Move::Take(_), Some(take)) = (next, self.contest.repeated) {
+            self.make(Move::Recheck(take), now_ns, journal);
+        }
         self.make(next, now_ns, journal);
         // What is over must stay so.
         match (next, self.contest.take) {
@@ -113,6 +120,9 @@ impl Actor {
             }
             (Move::Release(take), _) => {
                 self.make(Move::Use(take), now_ns, journal);
+                if journal.deed(take).fate == Fate::Unknown {
+                    self.contest.repeated = Some(take);
+                }
                 self.contest.take = None;
             }
             _ => {}
@@ -155,7 +165,9 @@ impl Actor {
             Move::Close(session) => format!("SESSION.CLOSE {}", number(session)),
             Move::Take(_) => acquire(id, journal),
             Move::Retake(take) => acquire(take, journal),
-            Move::Cancel(take) => format!("LOCK.CANCEL {} {take}", name(take)),
+            Move::Cancel(take) | Move::Recheck(take) => {
+                format!("LOCK.CANCEL {} {take}", name(take))
+            }
             Move::Use(take) => format!("LOCK.GUARD {} {token} INCR uses", name(take)),
             Move::Extend(take, ms) => format!("LOCK.EXTEND {} {token} {ms}", name(take)),
             Move::Release(take) => format!("LOCK.RELEASE {} {token}", name(take)),

@@ -17,6 +17,9 @@ pub struct Journal {
     pub lacks_undo: bool,
     /// All nodes know `CLIENT CLOSE-REASON`, and tell nobody a reason who has not asked.
     pub has_close_reasons: bool,
+    /// Nodes can tell how long a request has waited: the feature version is new, and no clock has
+    /// stood still.
+    pub refuses_late: bool,
     /// In the order in which they were asked.
     pub(crate) deeds: Vec<Deed>,
     pub(crate) hearings: Vec<Hearing>,

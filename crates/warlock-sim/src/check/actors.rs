@@ -1,6 +1,7 @@
 //! Runs all checkers on the journal of the client actors.
 
 mod caches;
+mod duplicates;
 mod elements;
 mod endless;
 mod fairness;
@@ -29,6 +30,7 @@ use crate::actors::Journal;
 /// | tokens | they only grow, and who excludes another holder is used in their order |
 /// | one holder | no two hold a lock that exclude each other, and no more than it has permits |
 /// | lifetimes | locks and sessions last as long as was asked for, and what is over stays over |
+/// | late duplicates | a request that was repeated and released is not granted again |
 /// | scripts | each happens once and whole, or not at all if it is beyond its budget |
 /// | endless waits | in the end all who wait are served, and all who listen hear |
 ///
@@ -48,6 +50,7 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     grants::holders_get_along(journal)?;
     grants::nobody_overtaken(journal)?;
     lifetimes::as_long_as_asked(journal, bound)?;
+    duplicates::never_granted(journal)?;
     scripts::whole_or_not_at_all(journal)?;
     endless::nobody_left(journal)?;
     elements::none_lost(journal)

@@ -272,6 +272,7 @@ impl World {
             self.run_until(self.time + 50 * MILLISECOND, |_| false)?;
         }
         self.count_actors();
+        self.actors.journal.refuses_late = !self.has_frozen && self.profile.weights.upgrade == 0;
         let bound = crate::judge::ttl_bound(&self.time_losses, Self::RHO_PER_MILLE);
         crate::check::judge_journal(&self.actors.journal, &bound)
     }

@@ -18,7 +18,7 @@ use crate::commands::legacy::{FEATURE_VERSION, Version};
 use crate::features::clients::blocked::{self, BlockMode};
 use crate::features::clients::offers::{self, Living};
 use crate::features::clients::{self, queues, subscriptions};
-use crate::features::locks::{self, LockSummary};
+use crate::features::locks::{self, Delay, LockSummary};
 use crate::features::{eviction, parts, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
@@ -46,6 +46,8 @@ pub struct Applier {
     requested_version: u32,
     /// The next batch is the first of its master.
     has_new_master: bool,
+    /// Of the next batch.
+    delay: Delay,
     batch: Option<Batch>,
     /// As of the end of the last batch.
     locks: LockSummary,
@@ -73,6 +75,7 @@ impl Applier {
             date_ahead_us: 0,
             requested_version: FEATURE_VERSION,
             has_new_master: false,
+            delay: Delay::default(),
             batch: None,
             locks: LockSummary::default(),
             is_evicting: false,
@@ -94,6 +97,14 @@ impl Applier {
     /// Marks the next batch as the first of a new master.
     pub const fn note_new_master(&mut self) {
         self.has_new_master = true;
+    }
+
+    /// Tells when the oldest entry of the next batch has [arrived](crate::entry::Arrival), and
+    /// whether the batch is so full that commands may have been left for a later one. Only a batch
+    /// that [may end a lease](Self::may_end_lease) needs this.
+    pub const fn note_waiting(&mut self, oldest_us: Option<u64>, is_full: bool) {
+        (self.delay.oldest_us, self.delay.is_full) = (oldest_us, is_full);
+        self.delay.is_timed = true;
     }
 
     /// Starts the batch of `slot` at `log_time_us`, in microseconds since the Unix epoch. Keys
@@ -127,8 +138,14 @@ impl Applier {
             self.expire_dates();
         }
         let has_stepped = clock.date_ahead_us != self.keyspace.state.clock.date_ahead_us;
-        self.keyspace.state.clock = clock;
+        let last = std::mem::replace(&mut self.keyspace.state.clock, clock);
         self.keyspace.state.slot = slot;
+        self.keyspace.state.locking.work = 0;
+        let delay =
+            Delay { has_new_master: self.has_new_master, ..std::mem::take(&mut self.delay) };
+        if locks::weigh_delay(&mut self.keyspace, &self.locks, last.log_time_us, delay) {
+            self.locks = LockSummary::of(&self.keyspace);
+        }
         if has_stepped {
             // Keys that expire at a date do so at another log time.
             (0..TABLES).for_each(|db| self.keyspace.shared.publish_stats(db, &self.keyspace.state));
@@ -146,6 +163,7 @@ impl Applier {
             locks::expire(&mut self.keyspace, LOCKS_EXPIRED_PER_BATCH);
         }
         self.serve_blocked(Living::Nobody);
+        self.keyspace.state.locking.work = 0;
     }
 
     /// Sets the process whose entries come next, and whether it is the process of this replica.
@@ -193,6 +211,7 @@ impl Applier {
         fuel: &mut u64,
     ) -> bool {
         let (batch, seed, position) = (self.batch, self.executor.seed, reply.position());
+        let locking = self.keyspace.state.locking;
         self.executor.scripts.begin_trial(*fuel);
         self.execute(head, request, reply);
         let is_applied;
@@ -203,6 +222,7 @@ impl Applier {
             // The entry gets the same place and seed when it comes again.
             (self.batch, self.executor.seed) = (batch, seed);
             self.executor.is_resuming = head.kind == Kind::Transaction;
+            self.keyspace.state.locking = locking;
             self.keyspace.state.clients.blocked.forget_changes();
             reply.take_back_to(position);
         }
@@ -214,6 +234,7 @@ impl Applier {
         batch.commands += 1;
         self.executor.seed = batch.seed ^ batch.commands.wrapping_mul(ODD);
         self.keyspace.state.caller = head.caller;
+        self.keyspace.state.locking.arrival = head.arrival;
         self.keyspace.state.author = self.keyspace.state.clients.own_caller(head.caller);
         match head.kind {
             _ if head.user != User::DEFAULT => reply.error("NOPERM there is no such user"),
@@ -226,6 +247,7 @@ impl Applier {
             Kind::Directive => self.direct(self.directive(request), reply),
         }
         (self.keyspace.state.caller, self.keyspace.state.author) = (None, None);
+        self.keyspace.state.locking.arrival = None;
     }
 
     fn command(&mut self, head: Head, db: u8, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {

@@ -122,7 +122,8 @@ impl Reader {
         reply: (Protocol, usize),
     ) -> Option<Listing> {
         let db = usize::from(db);
-        let has_keys = db < DATABASES && !self.has_redis() && self.shared.hasher().is_seeded();
+        let is_here = !self.has_redis() || spec.lists_locks();
+        let has_keys = db < DATABASES && is_here && self.shared.hasher().is_seeded();
         has_keys.then(|| Listing::of(&self.shared, (spec, db, request), now_us, reply))?
     }
 

@@ -197,11 +197,44 @@ pub const LOCKS_EXPIRED_PER_BATCH: usize = 250;
 /// The same for a session that is closed.
 pub(crate) const DISSOLVED_AT_ONCE: usize = 100_000;
 
-/// The work on locks after which a step takes no more of a session apart: about half a second.
+/// The work on locks that the commands of one batch do although later batches could: removing
+/// claims, and letting waiters in. Expiry, forced locks and postponed queues each get as much.
+pub(crate) const LOCK_WORK_PER_BATCH: u64 = 20_000;
+
+/// What each command may do of that work in any case: enough to hand a lock over.
+pub(crate) const LOCK_WORK_ALWAYS: u64 = 300;
+
+/// The same for a command of a transaction or script, whose client cannot wait for later batches.
+pub(crate) const LOCK_WORK_UNBLOCKED: u64 = 5 * LOCK_WORK_PER_BATCH;
+
+/// Records of locks and sessions that one read lists. Beyond that, a listing takes several steps.
+pub const LOCK_RECORDS_AT_ONCE: usize = 5000;
+
+/// Milliseconds for which the end of a lock request is remembered. An older request is refused.
+pub const ENDING_KEPT_MS: u64 = 60_000;
+
+/// The records that remember those ends, and how many each holds: about 8 MB in all.
+pub(crate) const ENDING_BUCKETS: u16 = 16_384;
+pub(crate) const ENDINGS_PER_BUCKET: usize = 16;
+
+/// Milliseconds that a lock request must have been on its way to count as late. The log clocks of
+/// two nodes differ by less.
+pub const LATE_MS_MIN: u64 = 50;
+
+/// Milliseconds after the end of a lease from which a batch shows that the log was held up. An idle
+/// master proposes one with its next heartbeat.
+pub const OVERDUE_MS_MIN: u64 = 150;
+
+/// Milliseconds for which one batch may put off the end of locks and sessions.
+pub const REPRIEVE_MS_MAX: u64 = 250;
+
+/// Milliseconds by which a series of batches may put it off.
+pub const REPRIEVED_MS_MAX: u64 = 30_000;
+
+/// Feature version 1: the work on locks after which a step takes no more of a session apart.
 pub(crate) const DISSOLVING_WORK_MAX: u64 = STEP_WORK_MAX / 2;
 
-/// The same for letting waiters in: about a tenth of a second, or a full line of requests for one
-/// name. With 32 names each that would take seconds.
+/// The same for letting waiters in.
 pub(crate) const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
 
 /// Bytes at which a chunk of a snapshot is full. A larger entry makes a larger chunk.

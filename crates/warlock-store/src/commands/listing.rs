@@ -1,11 +1,12 @@
-//! Answers a command that lists many keys or fields in short steps, beside the log.
+//! Answers a command that lists many keys, fields or locks in short steps, beside the log.
 //!
-//! The reply is that of the command at a single moment between its arrival and its reply. Scripts
-//! and transactions execute the same commands in one step.
+//! For keys and fields, the reply is that of the command at a single moment between its arrival and
+//! its reply. Scripts and transactions execute the same commands in one step.
 
 mod fields;
 mod found;
 mod keys;
+mod locks;
 pub(super) mod query;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use self::fields::FieldListing;
 use self::keys::KeyListing;
+use self::locks::LockListing;
 use super::table::CommandSpec;
 use crate::keyspace::shared::Shared;
 
@@ -25,6 +27,7 @@ pub struct Listing(Subject);
 enum Subject {
     Keys(Box<KeyListing>),
     Fields(Box<FieldListing>),
+    Locks(Box<LockListing>),
 }
 
 /// The result of one step of a [`Listing`].
@@ -45,7 +48,13 @@ impl CommandSpec {
     #[inline]
     pub fn is_listing(&self) -> bool {
         self.lists_fields()
+            || self.lists_locks()
             || matches!(self.name, "keys" | "scan" | "randomkey" | "key.prefix" | "key.range")
+    }
+
+    #[inline]
+    pub(crate) fn lists_locks(&self) -> bool {
+        matches!(self.name, "lock.list" | "session.list" | "session.info")
     }
 
     /// Whether it is `HSCAN`, `SSCAN` or `ZSCAN`.
@@ -66,6 +75,9 @@ impl Listing {
     ) -> Option<Self> {
         let reply = (protocol, room.min(shared.reply_max()));
         Some(Self(match spec.lists_fields() {
+            _ if spec.lists_locks() => {
+                Subject::Locks(Box::new(LockListing::of(shared, command, now_us, reply)?))
+            }
             true => Subject::Fields(Box::new(FieldListing::of(shared, command, now_us, reply)?)),
             false => Subject::Keys(Box::new(KeyListing::of(shared, command, now_us, reply)?)),
         }))
@@ -77,6 +89,7 @@ impl Listing {
         match &mut self.0 {
             Subject::Keys(keys) => keys.step(now_us),
             Subject::Fields(fields) => fields.step(),
+            Subject::Locks(locks) => locks.step(now_us),
         }
     }
 
@@ -88,6 +101,7 @@ impl Listing {
         match self.0 {
             Subject::Keys(keys) => keys.reply(reply),
             Subject::Fields(fields) => fields.reply(reply),
+            Subject::Locks(locks) => locks.reply(reply),
         }
     }
 
@@ -97,6 +111,7 @@ impl Listing {
         match &self.0 {
             Subject::Keys(keys) => keys.memory(),
             Subject::Fields(fields) => fields.memory(),
+            Subject::Locks(locks) => locks.memory(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
 use smallvec::SmallVec;
-use warlock_resp::mutant;
+use warlock_resp::{ReplyWriter, mutant};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
@@ -9,12 +9,12 @@ use super::{
     CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, refuse, reply_bytes, reply_number,
 };
 use crate::base::limits::{
-    LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
+    LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
 };
 use crate::base::pattern::Pattern;
 use crate::commands::table::{Class, CommandSpec, read, write};
 use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
-use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, SHARED, Word};
+use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
 use crate::keyspace::clients::Client;
 use crate::keyspace::events::Event;
 
@@ -47,6 +47,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("name owner"),
     write("lock.force", 3, force, "admin", "lock")
         .categories("admin dangerous")
+        .sweeps()
         .docs(SINCE, CLAIMS, "Take a lock from all who hold it, and log why")
         .usage("name reason"),
     write("lock.guard", -4, guard, "noscript", "lock")
@@ -112,11 +113,12 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
         && !locks.scope.lacks_room()
     {
         // Most locks are free, and then there is no earlier claim to look at.
+        locks.refuse_if_late(&claim)?;
         return locks.grant(None, claim).map(Acquired::Token);
     }
     for name in &claim.names {
         let Some((number, old)) = locks.claim_of(name, &claim.owner)? else { continue };
-        if locks.lasts(&old)? {
+        if locks.lasts(number, &old)? {
             return repeat(locks, (number, old), claim, may_wait);
         }
         locks.end(number, &old, EXPIRED)?;
@@ -126,11 +128,15 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
         return refuse(NO_ROOM);
     }
     locks.has_room(&claim)?;
-    Ok(match locks.take(&claim)? {
-        Some(token) => Acquired::Token(token),
-        None if may_wait => Acquired::Waits(locks.enqueue(claim)?),
-        None => Acquired::Nothing,
-    })
+    let is_free = locks.is_free_for(&claim)?;
+    if !is_free && !may_wait {
+        return locks.note_ending(&claim.names[0], &claim.owner).map(|()| Acquired::Nothing);
+    }
+    locks.refuse_if_late(&claim)?;
+    match is_free {
+        true => locks.grant(None, claim).map(Acquired::Token),
+        false => locks.enqueue(claim).map(Acquired::Waits),
+    }
 }
 
 /// An owner that does not know what became of its claim asks again: it keeps its grant, or its
@@ -147,6 +153,7 @@ fn repeat(
             "ERR this owner holds the lock, or waits for it, on other terms: end that first",
         );
     }
+    locks.refuse_if_late(&new)?;
     let (client, missing, since_ms) = (old.client, old.missing, old.since_ms);
     if missing.is_none() {
         locks.extend(number, Claim { channel: new.channel, ..old }, new.ttl_ms.unwrap_or(0))?;
@@ -242,16 +249,25 @@ fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (token, claim) = held(step)?;
-    Locks::with(step.scope, |locks| locks.end(token, &claim, "released"))?;
+    Locks::with(step.scope, |locks| {
+        locks.note_ending(&claim.names[0], &claim.owner)?;
+        locks.end(token, &claim, RELEASED)
+    })?;
     step.ok()
 }
 
 fn cancel(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (name, owner) = (step.arg(1), step.arg(2));
-    let token = Locks::with(step.scope, |locks| match locks.claim_of(name, owner)? {
-        Some((token, claim)) if claim.missing.is_none() && locks.lasts(&claim)? => Ok(Some(token)),
-        Some((number, claim)) => locks.end(number, &claim, EXPIRED).map(|()| None),
-        None => Ok(None),
+    let token = Locks::with(step.scope, |locks| -> Outcome<Option<u64>> {
+        if let Some((number, claim)) = locks.claim_of(name, owner)? {
+            if claim.missing.is_none() && locks.lasts(number, &claim)? {
+                return Ok(Some(number));
+            }
+            locks.end(number, &claim, EXPIRED)?;
+        }
+        // Also if there is no claim: the request may not have come yet.
+        locks.note_ending(name, owner)?;
+        Ok(None)
     })?;
     reply_number(token, step.reply);
     Ok(())
@@ -263,9 +279,7 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         return refuse(format!("ERR say why, in 1 to {LOGGED_LENGTH} bytes: the log will have it"));
     }
     let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
-    Locks::with(step.scope, |locks| {
-        holders.iter().try_for_each(|(token, claim)| locks.end(*token, claim, "forced"))
-    })?;
+    let sweep = sweeping(step, |locks| locks.force(name, &holders))?;
     if let Some((token, claim)) = holders.first() {
         let [name, owner, reason] = [name, &claim.owner, reason].map(<[u8]>::escape_ascii);
         let others = match holders.len() - 1 {
@@ -276,7 +290,33 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
             format!("lock \"{name}\" was taken from {owner} (token {token}){others}: {reason}");
         step.scope.state_mut().events.push(Event::Logged(line));
     }
-    step.count(holders.len())
+    count_after(step, sweep, holders.len())
+}
+
+/// Does the first step of work on many claims.
+pub(super) fn sweeping<T>(
+    step: &mut Step<'_, '_, '_>,
+    act: impl FnOnce(&mut Locks<'_, '_>) -> T,
+) -> T {
+    let may_wait = step.caller().is_some();
+    Locks::with(step.scope, |locks| {
+        if !may_wait {
+            locks.allow(LOCK_WORK_UNBLOCKED);
+        }
+        act(locks)
+    })
+}
+
+/// Replies a count: at the end of the sweep with this number, if the client can wait for that.
+pub(super) fn count_after(
+    step: &mut Step<'_, '_, '_>,
+    sweep: Option<u64>,
+    count: usize,
+) -> Outcome {
+    let Some((number, caller)) = sweep.zip(step.caller()) else { return step.count(count) };
+    let client = make_ready(step.scope, caller);
+    Locks::with(step.scope, |locks| locks.await_sweep(number, client))?;
+    step.block(Wait::for_sweep(number, i64::try_from(count).unwrap_or(i64::MAX)))
 }
 
 fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -331,7 +371,7 @@ fn held(step: &mut Step<'_, '_, '_>) -> Outcome<(u64, Claim)> {
             let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
             let claim = claim.filter(|it| it.names.iter().any(|it| **it == *name));
             let Some(claim) = claim else { return Ok(None) };
-            Ok(locks.lasts(&claim)?.then_some(claim))
+            Ok(locks.lasts(token, &claim)?.then_some(claim))
         };
         if let Some(claim) = holding(locks, token)? {
             return Ok((token, claim));
@@ -365,7 +405,7 @@ pub(super) fn lasting(locks: &mut Locks<'_, '_>, numbers: Vec<u64>) -> Outcome<V
     let mut claims = Vec::new();
     for number in numbers {
         let Some(claim) = locks.claim(number)? else { continue };
-        if locks.lasts(&claim)? {
+        if locks.lasts(number, &claim)? {
             claims.push((number, claim));
         }
     }
@@ -377,32 +417,38 @@ pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> 
     for (number, claim) in claims {
         step.scope.work_on(claim.names.iter().map(Word::as_slice), 4)?;
         let left_ms = Locks::with(step.scope, |locks| left_ms(locks, claim))?;
-        let numbers = [
-            ("token", Some(*number).filter(|_| claim.missing.is_none())),
-            ("permits", Some(claim.permits.into()).filter(|_| claim.permits != SHARED)),
-            ("session", claim.session),
-            ("age", Some(age_ms(step, claim.since_ms))),
-            ("ttl", left_ms),
-        ];
-        step.reply.map(2 + numbers.len());
-        step.reply.bulk(b"owner");
-        reply_bytes(Some(&claim.owner), step.reply);
-        for (name, number) in numbers {
-            step.reply.bulk(name.as_bytes());
-            reply_number(number, step.reply);
-        }
-        step.reply.bulk(b"names");
+        begin_claim((*number, claim), left_ms, step.scope.moment.now_ms(), step.reply);
         step.reply_array(&claim.names)?;
     }
     Ok(())
 }
 
-fn left_ms(locks: &mut Locks<'_, '_>, claim: &Claim) -> Outcome<Option<u64>> {
-    Ok(locks.end_ms(claim)?.map(|end_ms| end_ms.saturating_sub(locks.scope.moment.now_ms())))
+/// Writes the description of a claim, up to the array of its names.
+pub(super) fn begin_claim(
+    (number, claim): (u64, &Claim),
+    left_ms: Option<u64>,
+    now_ms: u64,
+    reply: &mut ReplyWriter<'_>,
+) {
+    let numbers = [
+        ("token", Some(number).filter(|_| claim.missing.is_none())),
+        ("permits", Some(claim.permits.into()).filter(|_| claim.permits != SHARED)),
+        ("session", claim.session),
+        ("age", Some(now_ms.saturating_sub(claim.since_ms))),
+        ("ttl", left_ms),
+    ];
+    reply.map(2 + numbers.len());
+    reply.bulk(b"owner");
+    reply_bytes(Some(&claim.owner), reply);
+    for (name, number) in numbers {
+        reply.bulk(name.as_bytes());
+        reply_number(number, reply);
+    }
+    reply.bulk(b"names");
 }
 
-pub(super) fn age_ms(step: &Step<'_, '_, '_>, since_ms: u64) -> u64 {
-    step.scope.moment.now_ms().saturating_sub(since_ms)
+pub(super) fn left_ms(locks: &mut Locks<'_, '_>, claim: &Claim) -> Outcome<Option<u64>> {
+    Ok(locks.end_ms(claim)?.map(|end_ms| end_ms.saturating_sub(locks.scope.moment.now_ms())))
 }
 
 /// A token, or the number of a session.

@@ -1,10 +1,14 @@
 //! Commands on sessions.
 
-use super::locks::{LOGARITHMIC, SINCE, age_ms, describe, lasting, parse_number, parse_ttl};
+use warlock_resp::ReplyWriter;
+
+use super::locks::{
+    LOGARITHMIC, SINCE, count_after, describe, lasting, parse_number, parse_ttl, sweeping,
+};
 use super::{Outcome, Step, refuse, reply_entry_number};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::locks::{Locks, NO_SESSION, Session};
+use crate::features::locks::{Locks, NO_SESSION, RELEASED, Session};
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 
@@ -17,6 +21,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs(SINCE, LOGARITHMIC, "Have a session last for its whole time to live from now")
         .usage("session-id"),
     write("session.close", 2, close, "", "lock")
+        .sweeps()
         .docs(SINCE, BELONGINGS, "End a session: free its locks and delete its keys")
         .usage("session-id"),
     read("session.info", 2, info, "", "lock")
@@ -46,14 +51,15 @@ fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.ok()
 }
 
-/// What is left of a very large session goes with the next batches.
+/// What is left of a large session goes with the next batches.
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
-    let was_open = Locks::with(step.scope, |locks| match locks.session(id)? {
-        Some(_) => locks.dissolve(id, "released", &mut { DISSOLVED_AT_ONCE }).map(|()| true),
-        None => Ok(false),
+    let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
+        let was_open = locks.session(id)?.is_some();
+        let is_done = !was_open || locks.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })?;
+        Ok((was_open, is_done || locks.is_first_version()))
     })?;
-    step.count(was_open.into())
+    count_after(step, (!is_done).then_some(id), was_open.into())
 }
 
 fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -61,15 +67,19 @@ fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     let claims = Locks::with(step.scope, |locks| {
         locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it))
     })?;
-    let left_ms = session.deadline_ms.saturating_sub(step.scope.moment.now_ms());
-    step.reply.map(5);
-    step.reply.bulk(b"name");
-    step.reply.bulk(&session.name);
-    reply_entry_number("timeout", session.ttl_ms, step.reply);
-    reply_entry_number("age", age_ms(step, session.since_ms), step.reply);
-    reply_entry_number("ttl", left_ms, step.reply);
-    step.reply.bulk(b"locks");
+    begin_info(&session, step.scope.moment.now_ms(), step.reply);
     describe(step, &claims)
+}
+
+/// Writes the description of a session, up to the array of its claims.
+pub(super) fn begin_info(session: &Session, now_ms: u64, reply: &mut ReplyWriter<'_>) {
+    reply.map(5);
+    reply.bulk(b"name");
+    reply.bulk(&session.name);
+    reply_entry_number("timeout", session.ttl_ms, reply);
+    reply_entry_number("age", now_ms.saturating_sub(session.since_ms), reply);
+    reply_entry_number("ttl", session.deadline_ms.saturating_sub(now_ms), reply);
+    reply.bulk(b"locks");
 }
 
 fn list(step: &mut Step<'_, '_, '_>) -> Outcome {

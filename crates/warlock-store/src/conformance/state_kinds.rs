@@ -36,6 +36,7 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     let grant = Wanted::Grant { number: 0, session: None };
     let wanted = [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery, grant];
     kinds.extend(wanted.map(waiter));
+    kinds.insert(waiter(Wanted::Sweep { number: 0, reply: 0 }));
     for encoding in Encoding::ALL.into_iter().filter(|_| !has_redis) {
         kinds.extend((encoding.kind() != Kind::Stream).then(|| packed(encoding)));
         kinds.extend((0..encoding.kind().trees()).map(|number| tree(encoding, number)));
@@ -122,6 +123,7 @@ fn waiter(wanted: Wanted) -> String {
         Wanted::Entry => "stream",
         Wanted::Delivery => "consumer group",
         Wanted::Grant { .. } => "lock",
+        Wanted::Sweep { .. } => "sweep",
     };
     format!("{WAITER} on a {what}")
 }

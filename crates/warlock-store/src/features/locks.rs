@@ -3,7 +3,7 @@
 //! A *claim* is one owner's request for one or more names. It queues at each name in log order, and
 //! is *admitted* there once it is compatible with the claims admitted before it. It is *granted*
 //! when it is admitted at all its names. All queues have the same order, so claims cannot deadlock.
-//! A step admits a limited number of claims; later batches continue with the remaining queues.
+//! A batch admits and [removes](sweeps) a limited number of claims; later batches do the rest.
 //!
 //! One counter numbers claims and [sessions]. A claim gets a new number when it is granted, which
 //! is its fencing token.
@@ -14,15 +14,21 @@
 //! ```text
 //! 'C'          the `Counters`
 //! 'D'          sorted set: keys of claims and sessions, by the log time at which they end
+//! 'F'          sorted set: forced names, by the number below which their holders are over
 //! 'L' name     sorted set: owners, by the number of their claim; negative once it is admitted
 //! 'N'          sorted set: names at which somebody may be next, by the log time since when
 //! 'R' number   a `Claim`
 //! 'S' number   a `Session`
 //! 'B' number   sorted set: the claims of that session
+//! 'T'          the `Reprieve`
+//! 'W' number   sorted set: the clients that wait for the end of that sweep
 //! ```
 
+mod endings;
 mod records;
+mod reprieve;
 mod sessions;
+mod sweeps;
 
 use std::collections::BTreeSet;
 
@@ -31,13 +37,20 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use self::records::{line_of, number_of, numbered};
-pub(crate) use self::sessions::{NO_SESSION, Session};
+use self::reprieve::Reprieve;
+pub(crate) use self::reprieve::{Delay, weigh_delay};
+pub(crate) use self::sessions::{NO_SESSION, SESSION, Session};
+use self::sweeps::FORCED;
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
-use crate::base::limits::{ADMISSION_WORK_MAX, CLAIMS_PER_NAME, LOCKS};
+use crate::base::limits::{
+    ADMISSION_WORK_MAX, CLAIMS_PER_NAME, DISSOLVED_AT_ONCE, LOCK_WORK_ALWAYS, LOCK_WORK_PER_BATCH,
+    LOCKS,
+};
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
 use crate::keyspace::scope::Scope;
+use crate::keyspace::shared::FIRST_VERSION;
 use crate::value::sorted::SortedSet;
 
 /// An owner's request for some locks.
@@ -86,6 +99,11 @@ pub(crate) struct LockSummary {
     pub(crate) first_due_us: Option<u64>,
     /// How many places in lines one step may have to look at.
     pub(crate) waiting: u64,
+    /// The last batch has left work for the next one.
+    pub(crate) is_behind: bool,
+    /// The earliest deadline of a claim or a session, in microseconds of log time.
+    first_end_us: Option<u64>,
+    reprieve: Option<Reprieve>,
 }
 
 impl LockSummary {
@@ -97,10 +115,19 @@ impl LockSummary {
     }
 }
 
-/// Ends about `most` claims and sessions whose time is up, and continues to admit waiters.
+/// Ends about `most` claims and sessions whose time is up, and continues to remove forced holders
+/// and to admit waiters. None of the three has to wait for the others.
 pub(crate) fn expire(keyspace: &mut Keyspace, most: usize) {
-    Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.expire(most)).expect(WHOLE);
-    Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.serve_postponed()).expect(WHOLE);
+    let mut run = |act: &dyn Fn(&mut Locks<'_, '_>) -> Outcome| {
+        let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| {
+            locks.allow(LOCK_WORK_PER_BATCH);
+            act(locks)
+        });
+        done.expect(WHOLE);
+    };
+    run(&|locks| locks.expire(most));
+    run(&|locks| locks.sweep_forced());
+    run(&|locks| locks.serve_postponed());
 }
 
 /// One step's access to locks and sessions.
@@ -110,26 +137,43 @@ pub(crate) struct Locks<'s, 'a> {
     pending: BTreeSet<Word>,
     /// What the items that it has looked at have cost, in elements; the same on all replicas.
     work: u64,
+    /// The work up to which it [has time](Self::has_time) in any case.
+    allowance: u64,
+    /// It has asked for time, so its work counts for the batch.
+    is_paced: bool,
 }
 
 impl<'a> Locks<'_, 'a> {
     /// Runs `act` in the database of locks.
     pub(crate) fn with<T>(scope: &mut Scope<'a>, act: impl FnOnce(&mut Locks<'_, 'a>) -> T) -> T {
-        scope.within(LOCKS, |scope| act(&mut Locks { scope, pending: BTreeSet::new(), work: 0 }))
+        scope.within(LOCKS, |scope| {
+            let (pending, allowance) = (BTreeSet::new(), LOCK_WORK_ALWAYS);
+            let mut locks = Locks { scope, pending, work: 0, allowance, is_paced: false };
+            let result = act(&mut locks);
+            if locks.is_paced {
+                locks.scope.state_mut().locking.work += locks.work;
+            }
+            result
+        })
     }
 
-    /// Grants a claim that has to wait for nobody; returns its token.
-    pub(crate) fn take(&mut self, claim: &Claim) -> Outcome<Option<u64>> {
+    /// Whether feature version 1 is in force, which has no endings, reprieves or sweeps.
+    pub(crate) fn is_first_version(&self) -> bool {
+        self.scope.shared.version() <= FIRST_VERSION
+    }
+
+    /// Whether a new claim has to wait for nobody.
+    pub(crate) fn is_free_for(&mut self, claim: &Claim) -> Outcome<bool> {
         for name in &claim.names {
             let is_queued = self.first_waiting(name)?.is_some() && !mutant!(LineJumped);
             if is_queued || !self.is_compatible(name, claim.permits)? {
-                return Ok(None);
+                return Ok(false);
             }
         }
-        self.grant(None, claim.clone()).map(Some)
+        Ok(true)
     }
 
-    /// Puts a claim that could not be [taken](Self::take) in line; returns its number.
+    /// Puts a claim whose names are not [free](Self::is_free_for) in line; returns its number.
     pub(crate) fn enqueue(&mut self, mut claim: Claim) -> Outcome<u64> {
         let (number, mut missing) = (self.next_number()?, 0);
         for name in &claim.names {
@@ -227,10 +271,12 @@ impl<'a> Locks<'_, 'a> {
         Ok(Some(session_ms.min(claim.deadline_ms.unwrap_or(u64::MAX))))
     }
 
-    /// Whether the time of a claim is not up. Many may end at once, and not all are removed then.
-    pub(crate) fn lasts(&mut self, claim: &Claim) -> Outcome<bool> {
-        let end_ms = self.end_ms(claim)?;
-        self.scope.sees(end_ms.map(|ms| Deadline::new(ms, false)))
+    /// Whether a claim is not over. Many may end at once, and not all are removed then.
+    pub(crate) fn lasts(&mut self, number: u64, claim: &Claim) -> Outcome<bool> {
+        if self.is_forced(number, claim)? && !mutant!(ForcedHolderLasts) {
+            return Ok(false);
+        }
+        self.end_ms(claim)?.map_or(Ok(true), |ms| self.lasts_until(ms))
     }
 
     /// The names that have claims.
@@ -248,10 +294,10 @@ impl<'a> Locks<'_, 'a> {
             if self.ranking(&[POSTPONED], |names| names.score(&name))?.is_some() {
                 continue;
             }
-            while (self.work < ADMISSION_WORK_MAX || mutant!(CrowdAtOnce))
+            while (self.has_time(ADMISSION_WORK_MAX) || mutant!(CrowdAtOnce))
                 && self.admit_next(&name)?
             {}
-            if self.work >= ADMISSION_WORK_MAX {
+            if !self.has_time(ADMISSION_WORK_MAX) {
                 self.rank(&[POSTPONED], &name, Some(self.scope.now_ms() as f64))?;
             }
         }
@@ -260,7 +306,7 @@ impl<'a> Locks<'_, 'a> {
 
     /// Goes on with that, at the names that have waited longest.
     fn serve_postponed(&mut self) -> Outcome {
-        while self.work < ADMISSION_WORK_MAX
+        while self.has_time(ADMISSION_WORK_MAX)
             && let Some((name, _)) = self.first_of(POSTPONED)?
         {
             self.rank(&[POSTPONED], &name, None)?;
@@ -280,13 +326,17 @@ impl<'a> Locks<'_, 'a> {
         self.stand(name, &claim.owner, Some((number, true)))?;
         claim.missing = claim.missing.map(|missing| missing.saturating_sub(1));
         match (claim.missing, claim.client) {
-            (Some(0), _) if !self.lasts(&claim)? && !mutant!(DeadWaiterGranted) => {
+            (Some(0), _) if !self.lasts(number, &claim)? && !mutant!(DeadWaiterGranted) => {
                 self.leave(number, &claim, EXPIRED)?;
             }
             (Some(0), None) => _ = self.grant(Some(number), claim)?,
             (missing, client) => {
                 // It is granted behind this step, if that is not taken back.
-                self.call(client.filter(|_| missing == Some(0)));
+                let client = client.filter(|_| missing == Some(0));
+                if client.is_some() && !self.is_first_version() {
+                    self.work += GRANT_WORK * (1 + claim.names.len() as u64);
+                }
+                self.call(client);
                 self.put_claim(number, &claim)?;
             }
         }
@@ -313,6 +363,14 @@ impl<'a> Locks<'_, 'a> {
 
     /// Takes a claim out of its lines.
     fn leave(&mut self, number: u64, claim: &Claim, word: &str) -> Outcome {
+        let is_forced = self.is_forced(number, claim)?;
+        let word = if is_forced { FORCED_WORD } else { word };
+        // The time is one after which its owner may have asked again on purpose.
+        let (now_ms, is_waiting) = (self.scope.now_ms(), claim.missing.is_some());
+        let ran_out_ms = claim.deadline_ms.filter(|ms| is_waiting && (1..=now_ms).contains(ms));
+        if let Some(ms) = ran_out_ms.or(is_forced.then_some(claim.since_ms)) {
+            self.note_ending_at(&claim.names[0], &claim.owner, ms * MICROSECONDS, None)?;
+        }
         self.forget(number, claim)?;
         for name in &claim.names {
             self.stand(name, &claim.owner, None)?;
@@ -400,14 +458,17 @@ impl<'a> Locks<'_, 'a> {
 
     fn expire(&mut self, mut most: usize) -> Outcome {
         while most > 0
+            && self.has_time(u64::MAX)
             && let Some((key, ms)) = self.first_of(DEADLINES)?
-            && self.scope.moment.log.is_due(Deadline::new(ms, false))
+            && !self.lasts_until(ms)?
         {
             let number = key.last_chunk().copied().map_or(0, u64::from_be_bytes);
             match self.claim(number)? {
                 Some(claim) => self.end(number, &claim, EXPIRED)?,
-                None if key == numbered(sessions::SESSION, number) => {
-                    self.dissolve(number, EXPIRED, &mut most)?;
+                None if key == numbered(SESSION, number) => {
+                    let mut own = DISSOLVED_AT_ONCE;
+                    let most = if self.is_first_version() { &mut most } else { &mut own };
+                    self.dissolve(number, EXPIRED, most)?;
                 }
                 None => self.schedule(&key, None)?,
             }
@@ -417,16 +478,26 @@ impl<'a> Locks<'_, 'a> {
     }
 
     fn summary(&mut self) -> Outcome<LockSummary> {
-        let firsts = [self.first_of(DEADLINES)?, self.first_of(POSTPONED)?].into_iter().flatten();
-        let first_due_us = firsts.map(|(_, ms)| ms.saturating_mul(MICROSECONDS)).min();
-        Ok(LockSummary { first_due_us, waiting: self.counters()?.waiting })
+        let (reprieve, now_us) = (self.reprieve()?, self.scope.moment.log.log_time_us);
+        let in_us = |ms: u64| ms.saturating_mul(MICROSECONDS);
+        let end_ms = self.first_of(DEADLINES)?.map(|(_, ms)| ms);
+        let expiry_us = end_ms.map(|ms| match reprieve.filter(|it| it.keeps(ms)) {
+            Some(reprieve) => reprieve.until_us.max(in_us(ms)),
+            None => in_us(ms),
+        });
+        let postponed_us = self.first_of(POSTPONED)?.map(|(_, ms)| in_us(ms));
+        let forced_us = self.first_of(FORCED)?.map(|_| now_us);
+        let first_due_us = [expiry_us, postponed_us, forced_us].into_iter().flatten().min();
+        let is_behind = postponed_us.is_some() || first_due_us.is_some_and(|us| us <= now_us);
+        let (waiting, first_end_us) = (self.counters()?.waiting, end_ms.map(in_us));
+        Ok(LockSummary { first_due_us, waiting, is_behind, first_end_us, reprieve })
     }
 }
 
 /// Kinds of items.
 const COUNTERS: u8 = b'C';
 const DEADLINES: u8 = b'D';
-const LINE: u8 = b'L';
+pub(crate) const LINE: u8 = b'L';
 const POSTPONED: u8 = b'N';
 const CLAIM: u8 = b'R';
 
@@ -434,5 +505,10 @@ const CLAIM: u8 = b'R';
 const WATCHED: &[u8] = b"__lock__:";
 
 pub(crate) const EXPIRED: &str = "expired";
+pub(crate) const RELEASED: &str = "released";
+const FORCED_WORD: &str = "forced";
+
+/// What the grant to a blocked client costs behind the step, for the claim and for each name.
+const GRANT_WORK: u64 = 25;
 
 pub(crate) const WHOLE: &str = "the applier finds in the database of locks what it has put there";

@@ -27,6 +27,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("LIBRARIES"), "function libraries"),
     (PARTS, Keys::Named("FUNCTIONS"), "functions"),
     (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
+    (PARTS, Keys::Tagged(b'e'), "ended lock requests"),
     (PARTS, Keys::Temporary, "command part"),
     (CLIENTS, Keys::Tagged(b'N'), "client: node"),
     (CLIENTS, Keys::Tagged(b'O'), "client: offer"),
@@ -40,6 +41,9 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (LOCKS, Keys::Tagged(b'R'), "lock claim"),
     (LOCKS, Keys::Tagged(b'S'), "session"),
     (LOCKS, Keys::Tagged(b'B'), "session claims"),
+    (LOCKS, Keys::Tagged(b'F'), "forced locks"),
+    (LOCKS, Keys::Tagged(b'T'), "reprieve of leases"),
+    (LOCKS, Keys::Tagged(b'W'), "clients of a sweep"),
 ];
 
 pub(crate) const WAITER: &str = "client: blocked";

@@ -13,7 +13,7 @@ use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
 use crate::base::deadline::Clock;
 use crate::base::placement::{Key, Order};
-use crate::log::entry::{Caller, ConnectionId};
+use crate::log::entry::{Arrival, Caller, ConnectionId};
 use crate::storage::Holder;
 use crate::value::item::Item;
 
@@ -37,6 +37,7 @@ pub(crate) struct State {
     pub(crate) caller: Option<Caller>,
     /// The connection of this node whose command is executed, if its entry names it.
     pub(crate) author: Option<ConnectionId>,
+    pub(crate) locking: Locking,
     pub(crate) events: Events,
     /// The snapshot under way.
     pub(crate) image: Option<Arc<Image>>,
@@ -50,6 +51,14 @@ pub(crate) struct State {
     pub(crate) spare: Past,
     /// What `FLUSHALL` and `FLUSHDB` took out of the state.
     pub(crate) replaced: Option<Replaced>,
+}
+
+/// What commands on locks know of the current entry and its batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Locking {
+    pub(crate) arrival: Option<Arrival>,
+    /// The work that the batch has done although a later one could have.
+    pub(crate) work: u64,
 }
 
 /// The undo log of a transaction or script.

@@ -1,9 +1,10 @@
 //! Commands inside a batch of the log.
 //!
 //! ```text
-//! | kind and flags (1) | user | client (8) | number of arguments | (length, argument)* |
+//! | arrival | kind and flags (1) | user | client (8) | number of arguments | (length, argument)* |
 //! first byte: bits 0..5 the database of a command, 30 a transaction, 31 a directive;
 //!             5 the client speaks RESP3, 6 there is a user, 7 there is a client
+//! arrival, if any: | 29, or 61 for a guess (1) | log time (8) | connection (8) |
 //! ```
 //!
 //! Numbers take 7 bits a byte, the lowest first; all bytes but the last have the highest bit set.
@@ -26,12 +27,35 @@ pub struct Head {
     pub user: User,
     /// Who sent them, if the state may have to know that: the command may wait, or subscribes.
     pub caller: Option<Caller>,
+    /// How they reached their node, if that matters for locks. Feature version 1 has none.
+    pub arrival: Option<Arrival>,
+}
+
+/// When a command has reached its node, and on which connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Arrival {
+    /// The log time in microseconds. If the node is in doubt, it names the earliest.
+    pub log_time_us: u64,
+    /// The node had no log clock, so the time may be far too early.
+    pub is_guess: bool,
+    /// The connection that sent the command.
+    pub connection: ConnectionId,
+}
+
+impl Arrival {
+    /// The first feature version whose entries may have one.
+    pub const FEATURE_VERSION: u32 = 2;
+
+    /// The log time, if the node knew it.
+    pub(crate) fn known_us(self) -> Option<u64> {
+        Some(self.log_time_us).filter(|_| !self.is_guess)
+    }
 }
 
 /// What the words of an entry are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// A command in this database, which is below 30.
+    /// A command in this database, which is below 29.
     Command(u8),
     /// Those of a [`Transaction`](crate::Transaction).
     Transaction,
@@ -65,7 +89,7 @@ impl Head {
     /// That of an entry of the default user, of whose client nothing needs to be known.
     #[must_use]
     pub const fn of(kind: Kind) -> Self {
-        Self { kind, user: User::DEFAULT, caller: None }
+        Self { kind, user: User::DEFAULT, caller: None, arrival: None }
     }
 
     /// The same for a command in database `db`.
@@ -75,9 +99,13 @@ impl Head {
     }
 
     fn encode(self, out: &mut Vec<u8>) {
+        if let Some(Arrival { log_time_us, is_guess, connection }) = self.arrival {
+            out.push(if is_guess { GUESSED_ARRIVAL } else { ARRIVAL });
+            out.extend_from_slice([log_time_us, connection.0].map(u64::to_le_bytes).as_flattened());
+        }
         let first = out.len();
         out.push(match self.kind {
-            Kind::Command(db) => db.min(TRANSACTION - 1),
+            Kind::Command(db) => db.min(ARRIVAL - 1),
             Kind::Transaction => TRANSACTION,
             Kind::Directive => DIRECTIVE,
         });
@@ -94,12 +122,22 @@ impl Head {
     /// The head at the start of `entry`, and what follows it.
     #[inline]
     fn decode(entry: &[u8]) -> Option<(Self, &[u8])> {
-        let (&first, mut rest) = entry.split_first()?;
+        let (mut first, mut rest) = entry.split_first().map(|(first, rest)| (*first, rest))?;
+        let mut arrival = None;
+        if matches!(first, ARRIVAL | GUESSED_ARRIVAL) {
+            let (time, behind) = rest.split_first_chunk()?;
+            let (id, behind) = behind.split_first_chunk()?;
+            let connection = ConnectionId(u64::from_le_bytes(*id));
+            let (log_time_us, is_guess) = (u64::from_le_bytes(*time), first == GUESSED_ARRIVAL);
+            arrival = Some(Arrival { log_time_us, is_guess, connection });
+            (first, rest) = (*behind.first()?, &behind[1..]);
+        }
         let mut head = Self::of(match first & KIND {
             TRANSACTION => Kind::Transaction,
             DIRECTIVE => Kind::Directive,
             db => Kind::Command(db),
         });
+        head.arrival = arrival;
         if first & HAS_USER != 0 {
             (head.user.0, rest) = number(rest).filter(|(user, _)| *user != User::DEFAULT.0)?;
         }
@@ -116,6 +154,8 @@ impl Head {
 }
 
 const KIND: u8 = 0x1f;
+const ARRIVAL: u8 = 29;
+const GUESSED_ARRIVAL: u8 = ARRIVAL | (1 << 5);
 const TRANSACTION: u8 = 30;
 const DIRECTIVE: u8 = 31;
 const RESP3: u8 = 1 << 5;
@@ -157,6 +197,13 @@ impl<'a> Entries<'a> {
 
     pub(crate) const fn rest(&self) -> &'a [u8] {
         self.rest
+    }
+
+    /// The earliest log time, in microseconds, at which an entry says that it has arrived.
+    #[must_use]
+    pub fn oldest_arrival_us(mut self, spans: &mut RequestSpans) -> Option<u64> {
+        let heads = std::iter::from_fn(|| self.next(spans)?.ok().map(|(head, _)| head));
+        heads.filter_map(|head| head.arrival?.known_us()).min()
     }
 
     /// The database and the first four words of each entry, or empty ones.
@@ -248,7 +295,10 @@ mod tests {
         for kind in [Kind::Command(0), Kind::Command(15), Kind::Transaction, Kind::Directive] {
             for user in [User::DEFAULT, User(1), User(70_000)] {
                 for caller in [None, caller(Protocol::Resp2), caller(Protocol::Resp3)] {
-                    let (head, mut batch) = (Head { kind, user, caller }, Vec::new());
+                    let (is_guess, connection) = (caller.is_some(), ConnectionId(7));
+                    let arrival = Some(Arrival { log_time_us: 29, is_guess, connection });
+                    let arrival = arrival.filter(|_| user != User(1));
+                    let (head, mut batch) = (Head { kind, user, caller, arrival }, Vec::new());
                     encode(head, [&b"word"[..]].into_iter(), &mut batch);
                     let mut spans = RequestSpans::default();
                     let (read, request) = Entries::new(&batch).next(&mut spans).unwrap().unwrap();

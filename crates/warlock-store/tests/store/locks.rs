@@ -1,5 +1,8 @@
 //! Native locks and sessions: against a model that knows one rule, and at their edges.
 
+mod delays;
+mod sweeps;
+
 use warlock_store::Directive;
 use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH, NAMES_PER_CLAIM};
 

@@ -2,7 +2,7 @@
 
 use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Replica, with_request};
-use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
+use warlock_store::entry::{Arrival, Caller, ConnectionId, Head, Kind};
 use warlock_store::{Directive, Event, Process, Transaction};
 
 use crate::oracle::parsed;
@@ -16,18 +16,36 @@ pub(crate) struct Trio {
     pub(crate) starts: [u64; 3],
     /// Nodes that give no sign of life when they are asked for one. The others do so at once.
     pub(crate) silent: Vec<u16>,
+    /// The log time at which the next entry has reached its node, if that is not just now.
+    arrived_us: Option<u64>,
 }
 
 impl Trio {
     pub(crate) fn new() -> Self {
         let replicas = std::array::from_fn(|turn| Replica::new(crate::small_on(turn)));
-        Self { replicas, starts: [1; 3], silent: Vec::new() }
+        Self { replicas, starts: [1; 3], silent: Vec::new(), arrived_us: None }
     }
 
     /// Has a client send a command. Gives the reply, which is empty if it is parked.
     pub(crate) fn ask(&mut self, who: Who, line: &str) -> String {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         self.apply(who, Kind::Command(0), &words)
+    }
+
+    /// The same for a command that has reached its node at this log time.
+    pub(crate) fn ask_since(&mut self, arrived_us: u64, who: Who, line: &str) -> String {
+        self.arrived_us = Some(arrived_us);
+        self.replicas.iter_mut().for_each(|it| it.applier.note_waiting(Some(arrived_us), false));
+        self.ask(who, line)
+    }
+
+    pub(crate) const fn now_us(&self) -> u64 {
+        self.replicas[0].log_time_us
+    }
+
+    /// Lets time pass without a batch.
+    pub(crate) fn hold_up(&mut self, milliseconds: u64) {
+        self.replicas.iter_mut().for_each(|replica| replica.log_time_us += milliseconds * 1000);
     }
 
     pub(crate) fn transact(&mut self, who: Who, lines: &[&str]) -> String {
@@ -105,7 +123,9 @@ impl Trio {
         let node = who / 10;
         let origin = Process { node, start: self.starts[usize::from(node) - 1] };
         let caller = Caller { connection: ConnectionId(who.into()), protocol: Protocol::Resp2 };
-        let head = Head { caller: Some(caller), ..Head::of(kind) };
+        let log_time_us = self.arrived_us.take().unwrap_or(self.now_us());
+        let arrival = Some(Arrival { log_time_us, is_guess: false, connection: caller.connection });
+        let head = Head { caller: Some(caller), arrival, ..Head::of(kind) };
         let mut shown = String::new();
         for (number, replica) in (1..).zip(&mut self.replicas) {
             let mut out = Vec::new();

@@ -3,7 +3,7 @@
 //! Every replica has to do exactly the same here, so this module sees only the state and the log.
 //! It writes replies, and does not know who gets them or whether there is room for them.
 
-use warlock_paxos::{LogTime, NodeId, Origin, Slot, Stamp};
+use warlock_paxos::{Batch, LogTime, NodeId, Origin, Slot};
 use warlock_resp::{ReplyWriter, Request, RequestSpans};
 use warlock_store::entry::{Entries, Head, Kind};
 use warlock_store::{Applier, Directive};
@@ -16,6 +16,10 @@ pub(super) const MALFORMED: &str =
 
 /// The reply to a command whose first parts had been forgotten when the last one came.
 const PARTS_LOST: &str = "ERR the command took too long to arrive; it was not executed";
+
+/// A batch with so many bytes of commands may have had no room for the next proposal. This is part
+/// of the feature version, and therefore not derived from the master's limit.
+const FULL_BYTES: usize = 120 * 1024;
 
 /// A script needs more fuel than the attempt had. Nothing has changed; the entry must be rerun.
 #[derive(Debug)]
@@ -38,12 +42,20 @@ impl Executor {
         Self { applier, log_time, reset: None, relayed: Vec::new() }
     }
 
-    pub(super) fn begin_batch(&mut self, slot: Slot, stamp: Stamp) {
+    pub(super) fn begin_batch(&mut self, slot: Slot, batch: &Batch) {
+        let stamp = batch.stamp();
         // A gap filled later may carry a later stamp than the recovered slots behind it.
         let master = self.log_time.run().master;
         self.log_time = self.log_time.then(stamp.log_time);
         if self.log_time.run().master != master {
             self.applier.note_new_master();
+        }
+        if self.applier.may_end_lease(self.log_time.micros()) {
+            let (proposals, mut spans) = (batch.proposals(), RequestSpans::default());
+            let bytes: usize = proposals.iter().map(|it| it.commands.len()).sum();
+            let entries = proposals.iter().map(|it| Entries::new(&it.commands));
+            let oldest_us = entries.filter_map(|it| it.oldest_arrival_us(&mut spans)).min();
+            self.applier.note_waiting(oldest_us, bytes >= FULL_BYTES);
         }
         self.applier.request_feature_version(stamp.feature_version.number());
         self.applier.set_date_ahead(self.log_time.date_ahead());

@@ -123,6 +123,7 @@ impl Pipeline {
     /// Answers the first deferred request, which has waited for the host.
     fn end_host_wait(&mut self, turn: &mut Turn, answer: impl FnOnce(&mut ReplyWriter<'_>)) {
         self.wait.end(&turn.front);
+        self.arrivals.note_wait_ended(turn.now);
         self.state.replies.begin();
         let start = self.output.buffer().len();
         answer(&mut self.reply());

@@ -2,6 +2,7 @@
 
 mod admit;
 mod answers;
+mod arrivals;
 mod closing;
 mod deferred;
 mod in_flight;
@@ -108,6 +109,7 @@ impl Connection {
     /// Takes bytes from the client, cut at any point.
     pub fn receive(&mut self, bytes: &[u8], spans: &mut RequestSpans, turn: &mut Turn) {
         self.client().touch(turn.now);
+        self.pipeline.arrivals.note_read(turn.now);
         turn.stats.count_input(bytes.len());
         if self.input.is_empty() {
             // The common case: whole requests, parsed in the buffer that they were read into.
@@ -117,6 +119,11 @@ impl Connection {
             self.input.extend_from_slice(bytes);
             self.parse_kept(spans, turn);
         }
+    }
+
+    /// Records that the client has closed its side, possibly behind bytes that are still unread.
+    pub const fn note_hang_up(&mut self) {
+        self.pipeline.arrivals.note_hang_up();
     }
 
     /// Handles the end of the client's stream. Its requests are still answered, except those that

@@ -13,6 +13,7 @@ use warlock_store::entry::Caller;
 use warlock_store::{Class, CommandSpec};
 
 use super::admit::Admitted;
+use super::arrivals::Arrivals;
 use super::closing::{Closing, Fault};
 use super::deferred::{Deferred, DeferredKind};
 use super::in_flight::InFlight;
@@ -37,6 +38,7 @@ pub(crate) struct Pipeline {
     pub(super) id: ConnectionId,
     pub(in crate::client) state: ConnectionState,
     pub(super) output: Output,
+    pub(super) arrivals: Arrivals,
     pub(super) in_flight: InFlight,
     /// Allocated on first use, and taken out while its requests run.
     pub(super) deferred: Option<Box<Deferred>>,
@@ -56,6 +58,7 @@ impl Pipeline {
             id,
             state: ConnectionState::new(client),
             output: Output::new(now),
+            arrivals: Arrivals::new(now),
             in_flight: InFlight::new(now),
             deferred: None,
             read_grant: ReadGrant::default(),

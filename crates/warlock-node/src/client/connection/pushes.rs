@@ -86,6 +86,7 @@ impl Pipeline {
     pub(super) fn on_woken(&mut self, reply: &[u8], turn: &mut Turn) {
         let Some(Awaiting::Data(spec)) = self.wait.awaiting() else { return };
         self.wait.end(&turn.front);
+        self.arrivals.note_wait_ended(turn.now);
         self.deliver(spec, reply, turn);
     }
 

@@ -3,7 +3,7 @@
 use std::mem;
 
 use warlock_resp::Request;
-use warlock_store::entry::{Head, Kind};
+use warlock_store::entry::{Arrival, Head, Kind};
 use warlock_store::{Bond, Class, CommandSpec, Directive, Transaction};
 
 use super::pipeline::Pipeline;
@@ -83,7 +83,10 @@ impl Pipeline {
         turn: &mut Turn,
     ) {
         let bond = spec.bond(&request);
-        let head = self.head(Kind::Command(self.state.database), bond.is_some(), turn);
+        let mut head = self.head(Kind::Command(self.state.database), bond.is_some(), turn);
+        if spec.concerns_locks() || turn.batcher.opens_chunk_behind_backlog() {
+            head.arrival = self.arrival(turn);
+        }
         match bond {
             Some(Bond::Waits) => self.bind(Pending::Block, turn),
             Some(Bond::Listens) => self.bind(Pending::Subscription, turn),
@@ -107,6 +110,7 @@ impl Pipeline {
         let weight = weight(transaction.length(), value_bytes, turn);
         self.in_flight.note_weight(weight);
         let (caller, head) = (self.caller(), self.head(Kind::Transaction, false, turn));
+        let head = Head { arrival: self.arrival(turn), ..head };
         let length = turn.batcher.submit(caller, head, transaction.words(), weight, turn.now);
         self.note_submitted(spec, length, false, turn);
     }
@@ -220,7 +224,13 @@ impl Pipeline {
         let skips_own = self.state.tracking.as_ref().is_some_and(|it| it.skips_own);
         // Every backing Redis must answer in the client's protocol.
         let is_named = needs_caller || skips_own || turn.shared.store.has_redis();
-        Head { kind, user: self.state.user, caller: is_named.then(|| self.caller()) }
+        Head { kind, user: self.state.user, caller: is_named.then(|| self.caller()), arrival: None }
+    }
+
+    /// How the request that is being submitted has reached the node.
+    fn arrival(&self, turn: &Turn) -> Option<Arrival> {
+        let since = self.arrivals.earliest([turn.stall, turn.shared.stalls.pause(turn.now)]);
+        turn.shared.arrival(turn.now, since, self.id)
     }
 
     fn weight(&self, spec: &CommandSpec, request: Request<'_>, turn: &Turn) -> usize {

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::mem;
 
 use warlock_paxos::Instant;
+use warlock_paxos::limits::BATCH_BYTES;
 use warlock_store::entry::{self, Head};
 
 use super::polling::Awaited;
@@ -190,6 +191,12 @@ impl Batcher {
 
     pub(super) const fn bytes_in_flight(&self) -> usize {
         self.bytes_in_flight
+    }
+
+    /// Whether the next command is the first of its chunk, and has much ahead of it. Its arrival
+    /// then shows the log how long the renewals behind it have to wait.
+    pub(crate) const fn opens_chunk_behind_backlog(&self) -> bool {
+        self.calls.is_empty() && self.bytes_in_flight >= BATCH_BYTES
     }
 
     pub(super) const fn gathered(&self) -> usize {

@@ -29,6 +29,7 @@ use super::front::Front;
 use super::front::orders::WorkerOrders;
 use super::front::stats::Stats;
 use crate::api::shared::Shared;
+use crate::api::stalls::{LastStall, TurnCell};
 use crate::api::worker::{ConnectionId, WorkerRequest};
 use crate::util::throttle::LogThrottle;
 
@@ -57,6 +58,9 @@ pub struct Turn {
     pub(super) deferred_spans: RequestSpans,
     /// Limits the warnings about oversized requests.
     pub(super) oversized: LogThrottle,
+    /// The last turn that took so long that requests waited in their sockets.
+    pub(super) stall: LastStall,
+    cell: Arc<TurnCell>,
     /// The cache of [`Self::log_time_us`].
     log_time_us: Option<u64>,
 }
@@ -79,6 +83,8 @@ impl Turn {
             stats: Stats::default(),
             deferred_spans: RequestSpans::default(),
             oversized: LogThrottle::default(),
+            stall: LastStall::default(),
+            cell: shared.stalls.add_worker(),
             log_time_us: None,
             front,
             shared,
@@ -88,6 +94,7 @@ impl Turn {
     /// Starts a turn.
     pub fn begin(&mut self) {
         self.now = self.front.now();
+        self.cell.publish(Some(self.now));
         self.log_time_us = None;
         self.time_slice = TimeSlice::new(self.front.slow_log.wants_all());
         self.conditions = Conditions::read(&self.shared);
@@ -104,6 +111,8 @@ impl Turn {
             self.batcher.ask(|worker| WorkerRequest::Index { worker, ticket });
         }
         self.front.totals.add(&mut self.stats, &self.shared.commands_total, self.now);
+        self.stall.note_gap(self.now, self.front.now());
+        self.cell.publish(None);
     }
 
     /// The requests for the host, in order. Take them after [`Self::finish`] and after closing a

@@ -38,6 +38,7 @@ fn grants(journal: &Journal) -> Vec<Grant<'_>> {
             | Move::Close(_)
             | Move::Extend(..)
             | Move::Release(_)
+            | Move::Recheck(_)
             | Move::Run(_) => continue,
         };
         let (claim, known_ns) = (journal.claim(take), deed.ended_ns);

@@ -35,7 +35,7 @@ pub(super) fn as_long_as_asked(journal: &Journal, bound: &TtlBound) -> Result<()
                 Some(session) => (session, None, false),
                 None => continue,
             },
-            Move::Run(_) => continue,
+            Move::Recheck(_) | Move::Run(_) => continue,
         };
         let claim = journal.claim_of(subject);
         let session = claim.and_then(|claim| claim.session);

@@ -78,7 +78,19 @@ impl Applier {
     /// Whether so many clients are blocked or subscribed that any batch may take long.
     #[must_use]
     pub fn is_crowded(&self) -> bool {
-        self.keyspace.state.clients.is_crowded(self.locks.waiting)
+        self.keyspace.state.clients.is_crowded(self.locks.waiting) || self.locks.is_behind
+    }
+
+    /// Whether the last batch has left work on locks and sessions for the next one.
+    #[must_use]
+    pub const fn has_lock_work(&self) -> bool {
+        self.locks.is_behind
+    }
+
+    /// Whether a lock or a session may end at about this log time, in microseconds.
+    #[must_use]
+    pub fn may_end_lease(&self, log_time_us: u64) -> bool {
+        self.locks.may_reprieve(log_time_us)
     }
 
     /// Whether any client is blocked.

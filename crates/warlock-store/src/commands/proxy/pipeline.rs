@@ -276,8 +276,10 @@ impl Executor {
         let (mut run, mut spans, mut bytes) = (Run::default(), RequestSpans::default(), 0);
         'run: for (mut entries, is_heard) in parts {
             while let Some(entry) = entries.next(&mut spans) {
-                let Ok((Head { kind: Kind::Command(db), user: User::DEFAULT, caller }, request)) =
-                    entry
+                let Ok((
+                    Head { kind: Kind::Command(db), user: User::DEFAULT, caller, .. },
+                    request,
+                )) = entry
                 else {
                     break 'run;
                 };

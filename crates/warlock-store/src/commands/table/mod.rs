@@ -331,6 +331,20 @@ impl CommandSpec {
         self.categories("blocking")
     }
 
+    /// Its client waits while later batches finish its work.
+    pub(crate) const fn sweeps(mut self) -> Self {
+        self.bond = Some((Bond::Waits, ""));
+        self
+    }
+
+    /// Whether it may ask for, renew or end a lock, so that its entry needs an
+    /// [`Arrival`](crate::entry::Arrival).
+    #[must_use]
+    #[inline]
+    pub fn concerns_locks(&self) -> bool {
+        matches!(self.group, "lock" | "scripting")
+    }
+
     /// It changes what its client listens to.
     pub(crate) const fn subscribes(mut self) -> Self {
         self.bond = Some((Bond::Listens, ""));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans, mutant};
 
-use super::grants::withdraw;
+use super::grants::{note_timeout, withdraw};
 use super::offers::put_offers;
 use super::{enter, put_record, tell};
 use crate::base::deadline::MICROSECONDS;
@@ -93,7 +93,11 @@ pub(crate) fn block(
 
 /// Answers a blocked client with an error, or as if its time were up. Returns whether it waited.
 pub(super) fn end_wait(scope: &mut Scope<'_>, client: Client, error: Option<&str>) -> bool {
+    if error.is_none() {
+        note_timeout(scope, client);
+    }
     wake(scope, client, |reply, wanted| match (error, wanted) {
+        (_, Wanted::Sweep { reply: count, .. }) => reply.integer(count),
         (Some(text), _) => reply.error(text),
         (None, Wanted::Grant { .. }) => reply.null(),
         (None, _) => reply.null_array(),

@@ -99,7 +99,11 @@ impl<D: Dispatcher> Queues<'_, D> {
             match wanted {
                 Wanted::Element | Wanted::Member if is_held => break,
                 Wanted::Delivery => drop(groups_served.insert(waiter.group.clone())),
-                Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Grant { .. } => {}
+                Wanted::Element
+                | Wanted::Member
+                | Wanted::Entry
+                | Wanted::Grant { .. }
+                | Wanted::Sweep { .. } => {}
             }
         }
         if had_offers || !open.is_empty() {
@@ -140,7 +144,7 @@ impl<D: Dispatcher> Queues<'_, D> {
                 Wanted::Element => b"LLEN",
                 Wanted::Member => b"ZCARD",
                 Wanted::Delivery => return Some(1),
-                Wanted::Entry | Wanted::Grant { .. } => return None,
+                Wanted::Entry | Wanted::Grant { .. } | Wanted::Sweep { .. } => return None,
             };
             return integer(&self.dispatcher.ask_redis(&scope, &[name, key.bytes]))?
                 .try_into()
@@ -153,7 +157,7 @@ impl<D: Dispatcher> Queues<'_, D> {
                 let stream = scope.view::<Stream<'_>>(key).ok()??;
                 Some(stream.len() - stream.behind(stream.group(&waiter.group)?.delivered))
             }
-            Wanted::Entry | Wanted::Grant { .. } => None,
+            Wanted::Entry | Wanted::Grant { .. } | Wanted::Sweep { .. } => None,
         }
     }
 
@@ -213,7 +217,7 @@ impl<D: Dispatcher> Queues<'_, D> {
             Wanted::Element => kind == Some(Kind::List),
             Wanted::Member => kind == Some(Kind::SortedSet),
             Wanted::Entry => kind == Some(Kind::Stream),
-            Wanted::Delivery | Wanted::Grant { .. } => true,
+            Wanted::Delivery | Wanted::Grant { .. } | Wanted::Sweep { .. } => true,
         }
     }
 

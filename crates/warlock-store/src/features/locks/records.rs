@@ -84,7 +84,7 @@ impl Locks<'_, '_> {
     }
 
     /// Counts the work on an item of so many bytes.
-    fn note_item(&mut self, bytes: usize) {
+    pub(super) fn note_item(&mut self, bytes: usize) {
         let work = 3 + bytes as u64 / 16;
         self.work += work;
         self.scope.note_work(work);

@@ -8,10 +8,10 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::records::{number_of, numbered};
-use super::{Claim, Locks};
-use crate::base::deadline::Deadline;
+use super::{Claim, Locks, RELEASED};
+use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
-use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, LOCKS};
+use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOCKS};
 use crate::features::shadows;
 use crate::keyspace::events::Notification;
 use crate::keyspace::stats::Deadlines;
@@ -20,6 +20,7 @@ use crate::keyspace::stats::Deadlines;
 pub(crate) struct Session {
     /// For people.
     pub(crate) name: Vec<u8>,
+    /// 0 once it is closed.
     pub(crate) ttl_ms: u64,
     /// The log times at which it began, and at which it ends unless it is renewed.
     pub(crate) since_ms: u64,
@@ -53,24 +54,36 @@ impl Locks<'_, '_> {
         self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
     }
 
-    /// Takes a session apart, as far as `most` keys and claims go. Its keys go first: who gets one
-    /// of its locks finds none of them.
-    pub(crate) fn dissolve(&mut self, id: u64, word: &str, most: &mut usize) -> Outcome {
-        let key = numbered(SESSION, id);
-        if let Some(session) = self.session_record(id)? {
+    /// Takes a session apart, as far as `most` keys and claims and the time go. Its keys go first:
+    /// who gets one of its locks finds none of them. Returns whether nothing is left.
+    pub(crate) fn dissolve(&mut self, id: u64, mut word: &str, most: &mut usize) -> Outcome<bool> {
+        let (key, is_first) = (numbered(SESSION, id), self.is_first_version());
+        if let Some(mut session) = self.session_record(id)? {
+            if session.ttl_ms == 0 || (word == RELEASED && !is_first) {
+                (session.ttl_ms, word) = (0, RELEASED);
+            }
             // None of its claims is granted from here on.
             self.put(&key, &Session { deadline_ms: 0, ..session });
         }
+        let key_work = if is_first { 0 } else { KEY_WORK };
         if self.scope.shared.redis.is_some() {
             let mark = Session::mark(id);
             let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
-            *most -= shadows::expire(self.scope, *most, next, |deadline| deadline == mark);
+            if !is_first {
+                *most = EXPIRED_PER_BATCH.min(*most);
+            }
+            let removed = shadows::expire(self.scope, *most, next, |deadline| deadline == mark);
+            *most -= removed;
+            self.work += key_work * removed as u64;
         }
-        while *most > 0 && self.work < DISSOLVING_WORK_MAX {
-            if !self.remove_key(id) {
+        while *most > 0 && self.has_time(DISSOLVING_WORK_MAX) {
+            if self.remove_key(id) {
+                self.work += key_work;
+            } else {
                 let Some(&number) = self.claims_of(id, 1)?.first() else {
                     self.scope.remove(self.scope.key(&key));
-                    return self.schedule(&key, None);
+                    self.finish_sweep(id)?;
+                    return self.schedule(&key, None).map(|()| true);
                 };
                 match self.claim(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
                     Some(claim) => self.end(number, &claim, word)?,
@@ -82,13 +95,14 @@ impl Locks<'_, '_> {
         }
         // It stays due, but behind all else that is: one large session is to hold up no other.
         let now_ms = if mutant!(LargeSessionFirst) { 0 } else { self.scope.now_ms() };
-        self.schedule(&key, Some(now_ms.saturating_sub(1)))
+        let over_ms = self.reprieve()?.map_or(u64::MAX, |it| it.at_us / MICROSECONDS);
+        self.schedule(&key, Some(now_ms.saturating_sub(1).min(over_ms))).map(|()| false)
     }
 
     /// The session with this number, unless it is over.
     pub(crate) fn session(&mut self, id: u64) -> Outcome<Option<Session>> {
         let Some(session) = self.session_record(id)? else { return Ok(None) };
-        Ok(self.scope.sees(Some(Deadline::new(session.deadline_ms, false)))?.then_some(session))
+        Ok(self.lasts_until(session.deadline_ms)?.then_some(session))
     }
 
     /// The numbers of all sessions, also of those that are over and not removed yet.
@@ -130,8 +144,11 @@ impl Locks<'_, '_> {
 }
 
 /// Kinds of items.
-pub(super) const SESSION: u8 = b'S';
+pub(crate) const SESSION: u8 = b'S';
 const BELONGINGS: u8 = b'B';
+
+/// What it costs to remove a key.
+const KEY_WORK: u64 = 6;
 
 /// From here on deadlines stand for sessions: 146 million years from now, in milliseconds.
 const MARKS: u64 = 1 << 62;

@@ -23,6 +23,8 @@ pub(crate) enum Wanted {
     Delivery,
     /// Nothing: the claim with this number has to be granted, before its session ends.
     Grant { number: u64, session: Option<u64> },
+    /// Nothing: its command has had its effect, and gets this reply when this sweep has ended.
+    Sweep { number: u64, reply: i64 },
 }
 
 /// A blocked client.
