@@ -27,7 +27,10 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 pub(super) struct Order {
     /// Not on the watchdog's command line, where `pkill -f` would find it.
     pub(super) command: Vec<OsString>,
-    pub(super) variables: Vec<(String, OsString)>,
+    pub(super) lock: String,
+    pub(super) token: u64,
+    /// The holder's `WARLOCK_ADDR`, which the watchdog is started without.
+    pub(super) address: Option<OsString>,
     /// When everything must be killed, by [`now`].
     pub(super) deadline: Duration,
 }

@@ -49,14 +49,14 @@ impl Program {
 
     /// Has the watchdog start the program, and kill it `margin` before the guard expires.
     pub(super) async fn start(&mut self, request: &LockRequest, guard: &Guard, margin: Duration) {
-        let variables = [
-            ("WARLOCK_LOCK", Some(request.name.clone().into())),
-            ("WARLOCK_TOKEN", Some(guard.token().to_string().into())),
-            ("WARLOCK_ADDR", std::env::var_os("WARLOCK_ADDR")),
-        ];
-        let set = variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        let (command, deadline) = (request.command.clone(), deadline(guard, margin));
-        self.channel.send(&Order { command, variables: set.collect(), deadline }).await;
+        let order = Order {
+            command: request.command.clone(),
+            lock: request.name.clone(),
+            token: guard.token().0,
+            address: std::env::var_os("WARLOCK_ADDR"),
+            deadline: deadline(guard, margin),
+        };
+        self.channel.send(&order).await;
     }
 
     /// Renews the deadline until the watchdog reports something. `None` if it is gone. Safe to

@@ -86,8 +86,13 @@ pub(super) async fn serve() -> io::Result<ExitCode> {
 impl Job {
     fn start(order: &Order, input: OwnedFd) -> Result<Self, String> {
         let (program, arguments) = order.command.split_first().ok_or("there is no command")?;
-        let variables = order.variables.iter().cloned();
-        let child = Command::new(program).args(arguments).envs(variables).stdin(input).spawn();
+        let child = Command::new(program)
+            .args(arguments)
+            .env("WARLOCK_LOCK", &order.lock)
+            .env("WARLOCK_TOKEN", order.token.to_string())
+            .envs(order.address.iter().map(|address| ("WARLOCK_ADDR", address)))
+            .stdin(input)
+            .spawn();
         let child = child.map_err(|error| format!("{}: {error}", program.display()))?;
         Ok(Self { program: child.id().cast_signed(), status: None, asked: None })
     }
