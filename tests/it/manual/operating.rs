@@ -77,6 +77,7 @@ fn a_backup_is_restored() {
     let mut machines = three_machines();
     let page = Page::read("docs/operating/backup.md");
     let [backup] = page.take("Create a backup");
+    let [piped_backup, piped_restore] = page.take("Back up through a pipe");
     let [verify] = page.take("Verify a backup");
     let [stop, restore, join, start] = page.take("Restore from a backup");
     let [copy] = page.take("Restore a copy for testing");
@@ -84,10 +85,14 @@ fn a_backup_is_restored() {
 
     machines.run(1, backup);
     machines.run(1, verify);
+    // Each line has a shell of its own, which need not be bash.
+    machines.run(1, &piped_backup.replace("set -o pipefail", ""));
     machines.connect(1).ok(&["SET", "day", "tuesday"]);
     for number in 1..=3 {
         machines.run(number, stop);
     }
+    machines.run(1, &piped_restore.replace("sudo ", ""));
+    machines.run(1, "rm -r /var/lib/warlock");
     machines.run(1, restore);
     for number in 2..=3 {
         machines.delete_initial_members(number);

@@ -7,15 +7,18 @@ use warlock_tests::{Cluster, admin, done, operate};
 
 #[test]
 fn an_advertised_address_does_not_lead_into_another_cluster_of_the_same_name() {
-    let other = Cluster::builder().name("same").nodes(1).start();
-    let advertised = format!("\"{}\"", other.node(1).client);
-    let mut cluster = Cluster::builder().name("same").set("client.advertise", &advertised).start();
+    let mut cluster = Cluster::builder().nodes(4).founders(3).prepare();
+    let stranger = cluster.node(4).client.to_string();
+    for id in 1..=3 {
+        cluster.node_mut(id).start_with(&["--client.advertise", &stranger]);
+    }
+    cluster.await_ready();
     let follower = cluster.follower();
+    cluster.node_mut(4).start_with(&["--cluster.start", "bootstrap", "--cluster.join", ""]);
+    done(cluster.node(4), &["wait-ready"]);
     let (node, file) = (cluster.node(follower), cluster.directory().join("backup"));
-    let id =
-        |cluster: &Cluster, node| cluster.node(node).membership().unwrap()["cluster_id"].take();
-    assert!(id(&cluster, 1).is_string() && id(&cluster, 1) == id(&cluster, 2));
-    assert_ne!(id(&cluster, 1), id(&other, 1));
+    let id = |node| cluster.node(node).membership().unwrap()["cluster_id"].take();
+    assert!(id(1).is_string() && id(1) == id(2) && id(1) != id(4));
 
     node.connect().ok(&["MSET", "a", "1", "b", "2"]);
     let facts = done(node, &["--json", "backup", file.to_str().unwrap()]);

@@ -316,7 +316,7 @@ fn a_backup_moves_on_from_a_silent_node_and_passes_on_nothing_invalid() {
     let output =
         run(&format!("--addr {},{} backup {}", silent.address, next.address, file.display()));
     let text = stderr(&output);
-    assert!(text.contains("makes no progress") && text.contains("[backup-damaged]"), "{text}");
+    assert!(text.contains("makes no progress") && text.contains("[not-a-backup]"), "{text}");
     assert_eq!(directory.path().read_dir().unwrap().count(), 0);
     assert!(stderr(&run(&format!("--addr {} backup -", next.address))).contains("damaged"));
 }

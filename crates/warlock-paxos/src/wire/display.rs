@@ -2,7 +2,9 @@
 
 use core::fmt;
 
-use crate::wire::{Heartbeat, Memory, Message, P1a, P1b, PValue, Reconfiguration, Reminded, Standing};
+use crate::wire::{
+    Heartbeat, Memory, Message, P1a, P1b, PValue, Reconfiguration, Reminded, Standing,
+};
 
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
