@@ -183,6 +183,7 @@ fn a_module_is_replicated_and_comes_to_a_node_that_was_down() {
     }
     assert!(rig.cluster.node(away).metric("warlock_snapshot_received_bytes_total").unwrap() > 0.0);
     // One without the module must not take part, with its data or without.
+    rig.cluster.node(away).connect().ok(&["SAVE"]);
     rig.cluster.node_mut(away).kill();
     let unfit = rig.cluster.node_mut(away).start_and_fail();
     for said in ["cannot load a snapshot that Redis ", "Give it the version and the modules"] {

@@ -71,13 +71,15 @@ fn servers_that_all_differ_are_reported_and_wait_for_a_reset() {
     let mut cluster = popping_with(["LPOP", "RPOP", "LLEN"]);
     cluster.make_master(1);
     cluster.node(1).connect().ok(&["LPOP", "list"]);
+    // The nodes have not compared their digests yet.
+    let file = cluster.directory().join("backup");
+    let backup = operate(cluster.node(1), &["backup", file.to_str().unwrap()]);
+    let said = String::from_utf8_lossy(&backup.stderr);
+    assert!(said.contains("differs") && !file.exists(), "{said}");
     for node in &cluster.nodes {
         node.await_log("run `warlock-admin reset` on one follower");
         await_reports(node, node.id);
     }
-    let file = cluster.directory().join("backup");
-    let backup = operate(cluster.node(1), &["backup", file.to_str().unwrap()]);
-    assert!(String::from_utf8_lossy(&backup.stderr).contains("differs") && !file.exists());
     assert_eq!([1, 2, 3].map(|id| starts(cluster.node(id))), [1, 1, 1]);
     done(cluster.node(3), &["reset"]);
     let [first, second, third] = [1, 2, 3].map(|id| list(cluster.node(id)));

@@ -58,6 +58,9 @@ pub const SNAPSHOT_STREAM_PAUSE: Span = Span::from_millis(1_000);
 /// Clients that copy a backup at a time. Each pins the file of a snapshot that may be obsolete.
 pub const BACKUPS_MAX: usize = 2;
 
+/// How long a backup of a backing Redis waits for the digests of the peers. They come every second.
+pub const BACKUP_HELD_MAX: Span = Span::from_millis(5_000);
+
 /// How long a client may take for a backup: after that its file is closed, however busy it is.
 pub const BACKUP_TIME_MAX: Span = Span::from_millis(3_600_000);
 

@@ -34,6 +34,8 @@ pub enum ToLeader {
     Listeners(Vec<NodeId>),
     /// The digest of the state before the slot.
     Digest(Slot, u64),
+    /// Report up to which slot a majority has confirmed the state.
+    ReportConfirmed,
     /// The resource that this node is short of, if any.
     Shortage(Option<Shortage>),
     /// Whether a long batch is being applied in the background.
@@ -81,6 +83,7 @@ impl ToLeader {
             Self::Expiry(deadline) => leader.note_deadline(deadline),
             Self::Listeners(nodes) => leader.note_listeners(nodes),
             Self::Digest(slot, digest) => leader.note_digest(slot, digest),
+            Self::ReportConfirmed => leader.report_confirmed(out),
             Self::Shortage(shortage) => leader.note_shortage(shortage),
             Self::Applying(is_applying) => leader.note_applying(now, is_applying),
             Self::ClocksNoted(are_noted) => leader.note_clocks_noted(are_noted),

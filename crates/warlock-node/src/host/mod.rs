@@ -238,6 +238,7 @@ impl Host {
                 out.push(Effect::Snapshot(SnapshotJob::Install));
             }
             Notice::Diverged { fault, right } => self.handle_diverged(now, fault, right, out),
+            Notice::Confirmed(slot) => self.release_backups(now, Some(slot), out),
             Notice::Fault { node, fault } => self.handle_fault(now, node, fault),
             Notice::HandedOver => out.push(Effect::Control(Control::HandedOver)),
             Notice::ChangeAnswered { ticket, verdict } => {

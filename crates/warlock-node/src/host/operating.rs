@@ -192,7 +192,7 @@ impl Host {
         self.check_state()
     }
 
-    fn check_state(&self) -> Result<(), OperatorError> {
+    pub(super) fn check_state(&self) -> Result<(), OperatorError> {
         if self.divergence.is_fenced() {
             let message = "the data of this node differs from that of other nodes";
             return Err(OperatorError::refused(ErrorCode::StateDiverged, message));

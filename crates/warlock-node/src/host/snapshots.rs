@@ -9,7 +9,7 @@ use warlock_wal::SnapshotMeta;
 
 use super::operating::answer;
 use super::{Effect, Host, count};
-use crate::api::roles::ToReplica;
+use crate::api::roles::{ToLeader, ToReplica};
 use crate::snapshot::job::{Downloader, SnapshotEvent, SnapshotJob, no_snapshot};
 use crate::snapshot::policy::LogUse;
 
@@ -135,11 +135,32 @@ impl Host {
         let peers = self.transfers.expire(now).into_iter().map(Downloader::Peer);
         let clients = self.backups.expire(now, self.capacity.is_disk_short());
         out.extend(peers.map(SnapshotJob::Close).chain(clients).map(Effect::Snapshot));
+        self.release_backups(now, None, out);
+        if self.backups.are_held() {
+            out.push(Effect::Leader(ToLeader::ReportConfirmed));
+        }
         if self.transfers.give_up(now) {
             out.push(Effect::Snapshot(SnapshotJob::GiveUp));
         }
         let streams = self.transfers.streams() as u64;
         self.shared.counters.snapshot_streams.store(streams, Ordering::Relaxed);
+    }
+
+    /// Offers the backups that waited for a verdict on the state, which is `confirmed` before that
+    /// slot. Without a master or a peer, none will come.
+    pub(super) fn release_backups(
+        &mut self,
+        now: Instant,
+        confirmed: Option<Slot>,
+        out: &mut Vec<Effect>,
+    ) {
+        let is_alone = self.overview.membership().everyone().len() < 2;
+        let is_settled =
+            self.divergence.is_fenced() || is_alone || self.overview.master().is_none();
+        let is_judged = |slot| is_settled || confirmed >= Some(slot);
+        for (client, offer) in Vec::from_iter(self.backups.release(now, is_judged)) {
+            answer(client, self.check_state().map(|()| offer), out);
+        }
     }
 
     /// Starts the write-back, truncation and snapshot that are due at a tick.
@@ -248,7 +269,10 @@ impl Host {
             }
             Downloader::Client(worker, connection) => {
                 let client = (worker, connection);
-                if let Some((outcome, close)) = self.backups.reply(client, self.node, chunk) {
+                // Its last write may have gone wrong on this server, and nobody knows that yet.
+                let holds = self.shared.store.has_redis();
+                if let Some((outcome, close)) = self.backups.reply(client, self.node, chunk, holds)
+                {
                     answer(client, outcome, out);
                     out.extend(close.map(Effect::Snapshot));
                 }

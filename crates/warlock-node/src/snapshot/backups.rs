@@ -12,7 +12,7 @@ use warlock_errors::ErrorCode;
 use warlock_paxos::limits::SNAPSHOT_CHUNK_BYTES;
 use warlock_paxos::{Instant, NodeId, Slot, SnapshotChunk};
 
-use crate::api::limits::{BACKUP_TIME_MAX, BACKUPS_MAX, SNAPSHOT_STREAM_IDLE};
+use crate::api::limits::{BACKUP_HELD_MAX, BACKUP_TIME_MAX, BACKUPS_MAX, SNAPSHOT_STREAM_IDLE};
 use crate::api::operations::{Client, OperatorError};
 use crate::snapshot::job::{Downloader, SnapshotJob};
 
@@ -32,6 +32,8 @@ struct Download {
     asked_at: Instant,
     /// The request that is being read from the disk.
     pending: Option<Pending>,
+    /// The slot and description of a snapshot whose state is not confirmed yet.
+    held: Option<(Slot, Bytes)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +90,7 @@ impl Backups {
         self.waiting.extract_if(.., move |(_, from)| *from <= slot).map(move |(client, _)| {
             // Reading the first part opens the file and gives its length.
             let pending = Some(Pending::Description);
-            downloads.insert(client, Download { began: now, asked_at: now, pending });
+            downloads.insert(client, Download { began: now, asked_at: now, pending, held: None });
             read(client, slot, 0)
         })
     }
@@ -106,14 +108,17 @@ impl Backups {
     }
 
     /// Turns a part that was read into the reply for `client`, unless that has gone. After the last
-    /// part, also returns the job that closes the file.
+    /// part, also returns the job that closes the file. If the node `holds` its backups, the
+    /// description waits for [`Self::release`].
     pub(crate) fn reply(
         &mut self,
         client: Client,
         node: NodeId,
         chunk: SnapshotChunk,
+        holds: bool,
     ) -> Option<(Result<Bytes, OperatorError>, Option<SnapshotJob>)> {
-        let pending = self.downloads.get_mut(&client)?.pending.take();
+        let download = self.downloads.get_mut(&client)?;
+        let pending = download.pending.take();
         let SnapshotChunk { slot, offset, total, bytes } = chunk;
         let is_done = pending == Some(Pending::Part) && offset + bytes.len() as u64 >= total;
         let outcome = match pending {
@@ -128,11 +133,29 @@ impl Backups {
                     "bytes": total,
                     "part_bytes": SNAPSHOT_CHUNK_BYTES,
                 });
+                if holds {
+                    download.held = Some((slot, description.to_string().into()));
+                    return None;
+                }
                 Ok(description.to_string().into())
             }
             Some(Pending::Part) | None => Ok(bytes),
         };
         Some((outcome, if is_done { self.forget(client) } else { None }))
+    }
+
+    /// Takes the descriptions of the snapshots whose slot `is_judged`, or that have waited enough.
+    pub(crate) fn release(
+        &mut self,
+        now: Instant,
+        is_judged: impl Fn(Slot) -> bool,
+    ) -> impl Iterator<Item = (Client, Bytes)> {
+        self.downloads.iter_mut().filter_map(move |(client, download)| {
+            let is_late = now.since(download.began) > BACKUP_HELD_MAX;
+            let (_, description) =
+                download.held.take_if(|(slot, _)| is_late || is_judged(*slot))?;
+            Some((*client, description))
+        })
     }
 
     /// Forgets a client, and returns the job that closes its file.
@@ -152,7 +175,7 @@ impl Backups {
         let is_over = move |_: &Client, download: &mut Download| {
             let is_idle = now.since(download.asked_at) > SNAPSHOT_STREAM_IDLE;
             let is_late = now.since(download.began) > BACKUP_TIME_MAX;
-            download.pending.is_none() && (is_idle || is_late || is_full)
+            download.pending.is_none() && download.held.is_none() && (is_idle || is_late || is_full)
         };
         self.downloads.extract_if(.., is_over).map(|(client, _)| close(client))
     }
@@ -160,6 +183,11 @@ impl Backups {
     /// Whether any client waits for a snapshot.
     pub(crate) const fn are_waiting(&self) -> bool {
         !self.waiting.is_empty() || !self.saving.is_empty()
+    }
+
+    /// Whether any client waits for a verdict on the state.
+    pub(crate) fn are_held(&self) -> bool {
+        self.downloads.values().any(|download| download.held.is_some())
     }
 
     fn check_limit(&self) -> Result<(), OperatorError> {
@@ -172,7 +200,7 @@ impl Backups {
 
     fn note_request(&mut self, now: Instant, client: Client, pending: Option<Pending>) {
         let began = self.downloads.get(&client).map_or(now, |download| download.began);
-        self.downloads.insert(client, Download { began, asked_at: now, pending });
+        self.downloads.insert(client, Download { began, asked_at: now, pending, held: None });
     }
 }
 
@@ -215,6 +243,21 @@ mod tests {
         }
         assert_eq!(backups.expire(now.after(Span::from_millis(1)), false).count(), 1);
         assert!(backups.downloads.is_empty());
+    }
+
+    #[test]
+    fn a_held_backup_is_offered_when_it_is_judged_or_late() {
+        let (mut backups, slot) = (Backups::default(), Slot::new(7));
+        let last = START.after(BACKUP_HELD_MAX);
+        for (now, is_judged) in [(START, true), (last.after(Span::from_millis(1)), false)] {
+            backups.note_request(START, client(1), Some(Pending::Description));
+            let chunk = SnapshotChunk { slot, offset: 0, total: 9, bytes: Bytes::new() };
+            assert!(backups.reply(client(1), NodeId::new(1), chunk, true).is_none());
+            assert_eq!(backups.release(last, |held| held != slot).count(), 0);
+            assert_eq!(backups.expire(last, true).count(), 0);
+            assert_eq!(backups.release(now, |_| is_judged).count(), 1);
+            assert!(!backups.are_held());
+        }
     }
 
     #[test]

@@ -168,6 +168,13 @@ impl Health {
         }
     }
 
+    /// Reports the newest slot before which a majority had the state of this node.
+    pub(super) fn report_confirmed(&self, out: &mut Outputs) {
+        if let Some(slot) = self.digests.right(self.node) {
+            out.notify(Notice::Confirmed(slot));
+        }
+    }
+
     /// The newest digest of this node's state.
     pub(super) fn digest(&self) -> Option<(Slot, u64)> {
         self.digests.newest(self.node)

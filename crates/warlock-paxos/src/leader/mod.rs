@@ -249,6 +249,11 @@ impl Leader {
         self.context.health.note_digest(slot, digest);
     }
 
+    /// Outputs [`Notice::Confirmed`](crate::Notice::Confirmed), if the state ever was.
+    pub fn report_confirmed(&self, out: &mut Outputs) {
+        self.context.health.report_confirmed(out);
+    }
+
     /// Records which resource this node is short of, which heartbeats report.
     pub const fn note_shortage(&mut self, shortage: Option<Shortage>) {
         self.context.heartbeats.note_shortage(shortage);

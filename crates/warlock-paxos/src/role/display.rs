@@ -92,6 +92,7 @@ impl fmt::Display for Notice {
             }
             Self::InstallSnapshot { slot } => write!(f, "installs snapshot {slot}"),
             Self::Diverged { fault, .. } => write!(f, "finds of itself that {fault}"),
+            Self::Confirmed(slot) => write!(f, "finds its state confirmed before {slot}"),
             Self::Fault { node, fault: Some((fault, _)) } => {
                 write!(f, "finds {node} faulty: {fault}")
             }

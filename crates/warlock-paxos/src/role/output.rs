@@ -337,6 +337,8 @@ pub enum Notice {
         /// state from which the node started is correct.
         right: Option<Slot>,
     },
+    /// A majority had the same state as this node before this slot. Sent only on request.
+    Confirmed(Slot),
     /// The fault of a responding node, possibly this one, has changed.
     Fault {
         /// The node.

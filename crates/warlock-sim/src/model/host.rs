@@ -242,6 +242,7 @@ impl Host {
             | Notice::ReadSnapshot { .. }
             | Notice::WriteSnapshot { .. }
             | Notice::InstallSnapshot { .. }
+            | Notice::Confirmed(_)
             | Notice::Fault { .. }
             | Notice::HandedOver
             | Notice::ChangeAnswered { .. }

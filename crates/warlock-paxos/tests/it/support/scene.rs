@@ -480,6 +480,7 @@ impl Scene {
             Notice::ChangeAnswered { verdict, .. } => self.say(&format!("{id} answers: {verdict}")),
             Notice::Master(_)
             | Notice::Diverged { .. }
+            | Notice::Confirmed(_)
             | Notice::Fault { .. }
             | Notice::HandedOver
             | Notice::InForce(_)

@@ -83,7 +83,11 @@ impl Cluster {
             }
             Notice::Retired => self.hosts[index].retired = true,
             Notice::Log(warlock_paxos::Event::Changing(next)) => self.check_newcomers(index, &next),
-            Notice::Master(_) | Notice::Fault { .. } | Notice::Clocks { .. } | Notice::Log(_) => {}
+            Notice::Master(_)
+            | Notice::Confirmed(_)
+            | Notice::Fault { .. }
+            | Notice::Clocks { .. }
+            | Notice::Log(_) => {}
         }
     }
 
