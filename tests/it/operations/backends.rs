@@ -1,8 +1,9 @@
 //! Nodes with each back end, and clusters that move from one to another.
 
+use std::io::Write as _;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{env, fs, thread};
 
 use warlock_tests::{Client, Cluster, HeldThread, Node, Traffic, eventually, text};
@@ -140,7 +141,7 @@ fn an_engine_gives_the_space_of_what_is_removed_back() {
     await_size("the engine is small", |bytes| bytes < MIB);
 }
 
-/// Stops a node once its engine has the first key, and changes that value in the files.
+/// Stops a node once its engine has the first key, and changes that value as a decaying disk does.
 fn damage_first_key(node: &mut Node) {
     let (value, blobs) = ("0".repeat(1000), node.data.join("engine/blobs"));
     let holders = || {
@@ -156,7 +157,15 @@ fn damage_first_key(node: &mut Node) {
     node.terminate();
     for (path, mut bytes, place) in holders() {
         bytes[place] ^= 1;
-        fs::write(path, bytes).expect("a writable file");
+        let mut file = fs::File::create(path).expect("a writable file");
+        file.write_all(&bytes)
+            .and_then(|()| file.set_modified(SystemTime::UNIX_EPOCH))
+            .expect("room");
+    }
+    // The times at which the status of the files changed say nothing once those of the lists have.
+    for entry in fs::read_dir(node.data.join("engine")).into_iter().flatten().flatten() {
+        let later = SystemTime::now() + Duration::from_secs(1);
+        fs::File::open(entry.path()).and_then(|file| file.set_modified(later)).expect("its owner");
     }
 }
 
@@ -183,7 +192,7 @@ fn a_node_sets_a_damaged_engine_aside_and_fetches_the_data() {
     client.ok(&["READONLY"]);
     assert_eq!(client.text(&["GET", "k0"]), format!("{:01000}!", 0));
     let reason = fs::read_to_string(cluster.node(victim).data.join("engine/damaged/reason"));
-    assert!(reason.unwrap().contains("a file is missing"), "the last damaged engine is kept");
+    assert!(reason.unwrap().contains("is missing"), "the last damaged engine is kept");
 }
 
 #[test]

@@ -6,6 +6,7 @@
 mod blobs;
 pub(crate) mod damage;
 mod files;
+mod list;
 mod merger;
 
 use std::fs::File;
@@ -76,7 +77,7 @@ fn remedy(error: &io::Error) -> String {
     }
     format!(
         "A node with peers fetches the data from them when it starts. Without peers: \
-             {LAST_COPY_REMEDY}"
+         {LAST_COPY_REMEDY}"
     )
 }
 
@@ -88,7 +89,7 @@ pub(crate) fn path(data_dir: &Path) -> PathBuf {
 /// Whether the data directory has an engine with any data.
 pub(crate) fn exists(disk: &FsDisk) -> Result<bool, EngineError> {
     let path = path(disk.path());
-    files::check(&path).map_err(|error| EngineError::Read(path, error))
+    files::list(&path).map(|list| list.is_some()).map_err(|error| EngineError::Read(path, error))
 }
 
 /// Removes an engine whose state is no longer needed.
@@ -113,18 +114,6 @@ pub(crate) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, EngineErro
     let thread = thread::Builder::new().name("merger".to_owned()).spawn(move || merger::run(&weak));
     thread.map_err(EngineError::Thread)?;
     Ok(options(&lsm))
-}
-
-/// Compares every file of the engine with its checksum, if there is an engine.
-fn verify(disk: &FsDisk, memory: u64) -> io::Result<()> {
-    let path = path(disk.path());
-    if !files::check(&path)? {
-        return Ok(());
-    }
-    let lsm = Lsm::open(disk, &path, memory)?;
-    let version = lsm.tree.current_version();
-    version.iter_tables().try_for_each(|it| files::verify(&it.path, it.checksum().into_u128()))?;
-    version.blob_files.iter().try_for_each(|it| files::verify(it.path(), it.checksum().into_u128()))
 }
 
 struct Lsm {
@@ -154,7 +143,7 @@ struct Moment {
 
 impl Lsm {
     fn open(disk: &FsDisk, path: &Path, memory: u64) -> io::Result<Arc<Self>> {
-        files::check(path)?;
+        files::list(path)?.iter().try_for_each(list::List::verify_doubtful)?;
         // To read what is there it needs none.
         let _ = make_room(disk, 1024 * 1024);
         let [sequence, visible] = [(); 2].map(|()| SequenceNumberCounter::default());
@@ -309,7 +298,7 @@ fn plain(error: lsm_tree::Error) -> io::Error {
     match error {
         lsm_tree::Error::Io(error) => error,
         lsm_tree::Error::ChecksumMismatch { .. } => files::damaged("a checksum is wrong"),
-        lsm_tree::Error::Unrecoverable => files::damaged("a file is missing"),
+        lsm_tree::Error::Unrecoverable => files::damaged("a file is missing or foreign"),
         other => files::damaged(&format!("{other:?}")),
     }
 }

@@ -143,7 +143,7 @@ fn with_sound_backend<'a>(
     settings: &'a Settings,
     disk: &FsDisk,
 ) -> Result<RecoveryOptions<'a>, DirectoryError> {
-    let error = match damage::confirmed(disk, settings.backend.cache_max)? {
+    let error = match damage::confirmed(disk)? {
         Some(error) => error,
         None => match with_backend(settings, disk) {
             Err(DirectoryError::Engine(EngineError::Read(_, it))) if damage::is_damage(&it) => it,
@@ -154,8 +154,8 @@ fn with_sound_backend<'a>(
     let failed = format!("cannot read {}: {error}", path.display());
     if Recovery::needs_engine(disk, &recovery_options(settings)?)? {
         tracing::error!(
-            "{failed}. This node has no peer to fetch the data from, and stops when it reads the \
-             damage. {} [{code}]",
+            "{failed}. This node has no peer to fetch the data from, so it leaves the files in \
+             place, and stops if it cannot do without the damaged part. {} [{code}]",
             lsm::LAST_COPY_REMEDY
         );
         damage::keep(disk)?;

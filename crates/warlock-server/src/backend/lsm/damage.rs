@@ -6,7 +6,7 @@
 //! set aside: a passing error, or a bug that hits all nodes at once, costs no data.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Sender, channel};
@@ -18,10 +18,10 @@ use rustix::io::Errno;
 use warlock_errors::{DaemonExit, ErrorCode};
 use warlock_wal::FsDisk;
 
-use super::{EngineError, files};
+use super::{EngineError, files, list};
 use crate::process::log;
 
-/// In the data directory: a line for each failure since the engine was last verified.
+/// In the data directory: the engine has failed since it was last verified.
 const SUSPECT: &str = "engine-suspect";
 
 /// A node restarts itself so many times in a row for its engine. Then it exits.
@@ -78,32 +78,30 @@ pub(crate) fn watch(
 
 /// Has the next start verify the engine.
 pub(crate) fn suspect(data_dir: &Path) -> io::Result<()> {
-    let mut file = File::options().create(true).append(true).open(data_dir.join(SUSPECT))?;
-    // On a full disk the empty file is enough. If the power takes it, the damage is found again.
-    let _ = file.write_all(b"failed\n");
-    Ok(())
+    // If the power takes it, the damage is found again.
+    File::create(data_dir.join(SUSPECT)).map(drop)
 }
 
 /// Verifies the engine if it is suspect, and returns the damage that it has.
-pub(crate) fn confirmed(disk: &FsDisk, memory: u64) -> Result<Option<io::Error>, EngineError> {
-    let Ok(failures) = fs::read(disk.path().join(SUSPECT)) else { return Ok(None) };
-    if failures.split(|byte| *byte == b'\n').count() > 2 && super::exists(disk).unwrap_or(true) {
-        return Ok(Some(files::damaged("it cannot be opened to verify it")));
+pub(crate) fn confirmed(disk: &FsDisk) -> Result<Option<io::Error>, EngineError> {
+    if !disk.path().join(SUSPECT).exists() {
+        return Ok(None);
     }
     tracing::info!("verifying the files of the engine");
-    match super::verify(disk, memory) {
+    let path = super::path(disk.path());
+    match files::list(&path).and_then(|found| found.iter().try_for_each(list::List::verify)) {
         Ok(()) => {
             tracing::info!("no file of the engine has a wrong checksum");
             acquit(disk).map(|()| None)
         }
         Err(error) if is_damage(&error) => Ok(Some(error)),
-        Err(error) => Err(EngineError::Read(super::path(disk.path()), error)),
+        Err(error) => Err(EngineError::Read(path, error)),
     }
 }
 
 /// Bytes that this process has read to verify the engine.
 pub(crate) fn verified_bytes() -> u64 {
-    files::VERIFIED_BYTES.load(Ordering::Relaxed)
+    list::VERIFIED_BYTES.load(Ordering::Relaxed)
 }
 
 /// Leaves an empty engine in the place of a damaged one. Returns where the files are now.
@@ -162,7 +160,7 @@ mod tests {
 
     fn is_confirmed(disk: &FsDisk) -> bool {
         suspect(disk.path()).unwrap();
-        let damage = confirmed(disk, 1 << 20).unwrap();
+        let damage = confirmed(disk).unwrap();
         acquit(disk).unwrap();
         damage.is_some()
     }

@@ -1,17 +1,10 @@
-//! What lsm-tree does not check of its directory, and how that is removed or set aside.
-//!
-//! It starts empty where `current` is missing, and takes its list of files on trust, though a bit
-//! in that decides which of two values is the newer.
+//! Whether the engine's directory has data, and how that is removed or set aside.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
-
-/// Has the number of the list of files (8 bytes), its XXH3 (16), and a zero.
-const CURRENT: &str = "current";
+use super::list::{CURRENT, List};
 
 /// Says that all other files may go, in any order.
 pub(super) const OBSOLETE: &str = "obsolete";
@@ -23,42 +16,15 @@ const DAMAGED: &str = "damaged";
 /// In that: why they are there. It is written when all of them are.
 const REASON: &str = "reason";
 
-/// Bytes that this process has verified.
-pub(super) static VERIFIED_BYTES: AtomicU64 = AtomicU64::new(0);
-
-/// Whether there is any data at `path`; an error if what names it is damaged.
-pub(super) fn check(path: &Path) -> io::Result<bool> {
+/// The list of the files at `path`, if there is an engine; an error if that list is damaged.
+pub(super) fn list(path: &Path) -> io::Result<Option<List>> {
     if path.join(OBSOLETE).exists() {
         remove(path)?;
     }
+    // lsm-tree starts empty where `current` is missing.
     let has_files = |name| fs::read_dir(path.join(name)).is_ok_and(|mut all| all.next().is_some());
-    let has_data = has_files("tables") || has_files("blobs");
-    if has_data && !path.join("blobs").try_exists()? {
-        return Err(damaged("the directory blobs is gone"));
-    }
-    let current = match fs::read(path.join(CURRENT)) {
-        Err(error) if error.kind() == ErrorKind::NotFound && !has_data => return Ok(false),
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        read => read?,
-    };
-    let (number, rest) =
-        current.split_first_chunk().ok_or_else(|| damaged("the file current is gone or cut"))?;
-    let name = format!("v{}", u64::from_le_bytes(*number));
-    let expected = [&xxh3_128(&fs::read(path.join(&name))?).to_le_bytes()[..], &[0]].concat();
-    if rest == expected { Ok(true) } else { Err(damaged(&format!("{name} has another checksum"))) }
-}
-
-/// Compares a whole file with the XXH3 that the list of files has for it.
-pub(super) fn verify(path: &Path, checksum: u128) -> io::Result<()> {
-    let (mut file, mut hasher, mut buffer) = (File::open(path)?, Xxh3::new(), vec![0; 1 << 18]);
-    while let length @ 1.. = file.read(&mut buffer)? {
-        hasher.update(&buffer[..length]);
-        VERIFIED_BYTES.fetch_add(length as u64, Ordering::Relaxed);
-    }
-    match hasher.digest128() == checksum {
-        true => Ok(()),
-        false => Err(damaged(&format!("{} has another checksum", path.display()))),
-    }
+    let exists = has_files("tables") || has_files("blobs") || path.join(CURRENT).try_exists()?;
+    exists.then(|| List::read(path)).transpose()
 }
 
 /// Moves the files into a directory, which it returns, in the place of those that were set aside
@@ -83,7 +49,7 @@ pub(super) fn set_aside(path: &Path, reason: &io::Error) -> io::Result<PathBuf> 
 }
 
 /// Empties the directory but for what was set aside, and removes it unless it is a mount point or a
-/// link. Whenever the process ends, the engine is whole or [`check`] goes on with this.
+/// link. Whenever the process ends, the engine is whole or [`list`] goes on with this.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     File::create(path.join(OBSOLETE))?;
     File::open(path)?.sync_all()?;

@@ -2,12 +2,13 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use lsm_tree::AbstractTree;
 use lsm_tree::compaction::Leveled;
 
+use super::list::Sentry;
 use super::{LOOK, Lsm, damage, plain};
 
 /// Bytes of one file of keys. The newest level has four: a few runs are merged with that, and not
@@ -22,6 +23,9 @@ const WORTHWHILE_BYTES: u64 = 1024 * 1024;
 
 /// How long the thread rests after a failure.
 const REST: Duration = Duration::from_secs(10);
+
+/// How often it looks for files that something else has changed.
+const PATROL: Duration = Duration::from_secs(1);
 
 /// What the thread remembers of its earlier merges.
 #[derive(Debug, Default)]
@@ -39,19 +43,35 @@ struct Merger {
 /// Merges for as long as there is an engine.
 pub(super) fn run(lsm: &Weak<Lsm>) {
     crate::process::priority::lower();
-    let mut merger = Merger::default();
-    while let Some(merged) = lsm.upgrade().map(|lsm| merger.merge_some(&lsm)) {
-        match merged {
-            Ok(true) => {}
-            Ok(false) => thread::sleep(LOOK),
+    let (mut merger, mut sentry, mut due) = (Merger::default(), Sentry::default(), Instant::now());
+    while let Some(lsm) = lsm.upgrade() {
+        let mut patrolled = Ok(());
+        if Instant::now() >= due {
+            (patrolled, due) = (patrol(&lsm, &mut sentry), Instant::now() + PATROL);
+        }
+        let rest = match patrolled.and_then(|()| merger.merge_some(&lsm)) {
+            Ok(true) => continue,
+            Ok(false) => LOOK,
+            // Its last user is gone, and may have removed the files.
+            Err(_) if Arc::strong_count(&lsm) == 1 => return,
             Err(error) => {
                 if !damage::report(&error) {
                     tracing::warn!(%error, "the engine cannot tidy up");
                 }
-                thread::sleep(REST);
+                REST
             }
-        }
+        };
+        drop(lsm);
+        thread::sleep(rest);
     }
+}
+
+fn patrol(lsm: &Lsm, sentry: &mut Sentry) -> io::Result<()> {
+    // It keeps its files from being removed.
+    let version = lsm.tree.current_version();
+    let tables = version.iter_tables().map(|it| (it.path.as_path(), it.checksum()));
+    let blobs = version.blob_files.iter().map(|it| (it.path(), it.checksum()));
+    sentry.look(tables.chain(blobs).map(|(path, checksum)| (path, checksum.into_u128())))
 }
 
 impl Merger {
