@@ -18,18 +18,11 @@ mod output;
 
 use std::process::ExitCode;
 
-use crate::cli::Request;
 use crate::output::Output;
 
 fn main() -> ExitCode {
-    let arguments = match Request::parse(&Vec::from_iter(std::env::args_os())) {
-        Ok(Request::Run(arguments)) => arguments,
-        Ok(Request::Help(mut command)) => {
-            let _closed = command.print_help();
-            return ExitCode::SUCCESS;
-        }
-        Err(error) => error.exit(),
-    };
+    let words = Vec::from_iter(std::env::args_os());
+    let arguments = cli::parse(&words).unwrap_or_else(|error| error.exit());
     let output = Output::of_this_process(arguments.json);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

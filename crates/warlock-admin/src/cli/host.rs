@@ -1,60 +1,54 @@
-//! `-h HOST` and `-p PORT`, as `redis-cli` takes them. Alone, `-h` asks for help.
+//! `-h HOST` and `-p PORT`, as `redis-cli` takes them. Without a value, `-h` asks for help.
 
 use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Command, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
 
 use super::Arguments;
 
-/// What a command line asks for.
-#[derive(Debug)]
-pub(crate) enum Request {
-    Run(Box<Arguments>),
-    /// The summary of this command.
-    Help(Box<Command>),
-}
-
-impl Request {
-    /// Parses a command line, which starts with the name of the program.
-    pub(crate) fn parse(words: &[OsString]) -> Result<Self, clap::Error> {
-        if let [_, path @ .., last] = words
-            && last == "-h"
-            && let Some(command) = subcommand(path)
-        {
-            return Ok(Self::Help(Box::new(command)));
+/// Parses a command line, which starts with the name of the program. As in clap, a request for help
+/// is an error with the exit status 0.
+pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
+    let mut command = Arguments::command();
+    let matches = command.try_get_matches_from_mut(words);
+    let matches = matches.map_err(|error| summary(words).unwrap_or(error))?;
+    let mut arguments = Arguments::from_arg_matches(&matches)?;
+    if arguments.host.is_some() || arguments.port.is_some() {
+        if matches.value_source("addr") == Some(ValueSource::CommandLine) {
+            let message = "name the node either with --addr, or with -h and -p";
+            return Err(command.error(ErrorKind::ArgumentConflict, message));
         }
-        let mut command = Arguments::command();
-        let matches = command.try_get_matches_from_mut(words)?;
-        let mut arguments = Arguments::from_arg_matches(&matches)?;
-        if arguments.host.is_some() || arguments.port.is_some() {
-            if matches.value_source("addr") == Some(ValueSource::CommandLine) {
-                let message = "name the node either with --addr, or with -h and -p";
-                return Err(command.error(ErrorKind::ArgumentConflict, message));
-            }
-            let host = arguments.host.as_deref().unwrap_or("127.0.0.1");
-            arguments.addr = vec![format!("{host}:{}", arguments.port.unwrap_or(6379))];
-        }
-        Ok(Self::Run(Box::new(arguments)))
+        let host = arguments.host.as_deref().unwrap_or("127.0.0.1");
+        arguments.addr = vec![format!("{host}:{}", arguments.port.unwrap_or(6379))];
     }
+    Ok(arguments)
 }
 
-/// The command that `path` names, if it consists only of subcommands. Beside any other word, a
-/// final `-h` is more likely to have lost its value, and help would exit with 0.
-fn subcommand(path: &[OsString]) -> Option<Command> {
-    let mut root = Arguments::command();
-    root.build();
-    path.iter().try_fold(&root, |command, name| command.find_subcommand(name)).cloned()
+/// The help that a final `-h` asks for. Beside a port, it is more likely to have lost its value,
+/// and help would exit with 0.
+fn summary(words: &[OsString]) -> Option<clap::Error> {
+    let (last, before) = words.split_last()?;
+    let is_port = |word: &OsString| {
+        ["-p", "--port"].iter().any(|flag| word.as_encoded_bytes().starts_with(flag.as_bytes()))
+    };
+    if last != "-h" || before.iter().any(is_port) {
+        return None;
+    }
+    let flag = Arg::new("summary").long("summary").global(true).hide(true);
+    let command = Arguments::command().arg(flag.action(ArgAction::HelpShort));
+    let result = command.try_get_matches_from(before.iter().cloned().chain(["--summary".into()]));
+    result.err().filter(|error| error.kind() == ErrorKind::DisplayHelp)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Result<Request, clap::Error> {
+    fn parse(line: &str) -> Result<Arguments, clap::Error> {
         let words = ["warlock-admin"].into_iter().chain(line.split(' '));
-        Request::parse(&Vec::from_iter(words.map(OsString::from)))
+        super::parse(&Vec::from_iter(words.map(OsString::from)))
     }
 
     #[test]
@@ -67,15 +61,20 @@ mod tests {
             ("exec -p 7001 GET -h", "127.0.0.1:7001"),
             ("lock job --host db -- df -h", "db:6379"),
         ] {
-            let Ok(Request::Run(arguments)) = parse(line) else { panic!("{line}") };
-            assert_eq!(arguments.addr, [address], "{line}");
+            assert_eq!(parse(line).unwrap().addr, [address], "{line}");
         }
     }
 
     #[test]
     fn only_h_alone_is_help() {
-        for (line, name) in [("-h", "warlock-admin"), ("upgrade finish -h", "finish")] {
-            assert!(matches!(parse(line), Ok(Request::Help(it)) if it.get_name() == name));
+        for (line, usage) in [
+            ("-h", "warlock-admin [OPTIONS]"),
+            ("upgrade finish -h", "warlock-admin upgrade finish"),
+            ("--addr a:1 remove n3 -h", "warlock-admin remove"),
+            ("exec -h", "warlock-admin exec"),
+        ] {
+            let help = parse(line).unwrap_err();
+            assert!(help.exit_code() == 0 && help.to_string().contains(usage), "{help}");
         }
         for line in [
             "-h check",

@@ -14,7 +14,7 @@ use clap::{Arg, ArgAction, Args, Parser, Subcommand};
 use clap_complete::Shell;
 
 use self::help::with_exits;
-pub(crate) use self::host::Request;
+pub(crate) use self::host::parse;
 
 /// Inspect and operate a Warlock cluster.
 #[derive(Debug, Parser)]
