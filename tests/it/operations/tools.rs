@@ -59,6 +59,8 @@ fn a_backup_goes_through_pipes_devices_and_links() {
         ("$A verify real && $A backup link", 1),
         ("$A backup - >/dev/full", 1),
         ("$A backup - >&-", 1),
+        ("$A backup - 2>&1 | cat", 2),
+        ("$A backup - >/dev/null 2>&1", 0),
         ("$A backup - | true", 1),
         ("head -c -1 out | $A verify -", 1),
         ("$A verify /dev/zero", 1),

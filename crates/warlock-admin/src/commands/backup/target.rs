@@ -49,6 +49,12 @@ impl Target {
                 Failure::new(ErrorCode::InvalidUsage, "a backup is not written to a terminal");
             return Err(failure.advise("Name a file, or redirect the output."));
         }
+        let stderr = File::from(io::stderr().as_fd().try_clone_to_owned().map_err(fail)?);
+        if is_same(file.metadata(), stderr.metadata()) && !is_null(&file) {
+            let message = "standard error goes to the same place, and would damage the backup";
+            let failure = Failure::new(ErrorCode::InvalidUsage, message);
+            return Err(failure.advise("Redirect standard error elsewhere: leave out 2>&1."));
+        }
         Ok(Self::Stream { file, is_stdout })
     }
 }
@@ -81,8 +87,11 @@ pub(super) fn is_same(one: io::Result<Metadata>, other: io::Result<Metadata>) ->
 /// Rust's runtime replaces a closed standard stream with `/dev/null`, which it opens for reading
 /// too. A shell's `>/dev/null` does not.
 fn is_closed(stream: &File) -> bool {
+    is_null(stream) && fcntl_getfl(stream).is_ok_and(|flags| flags.contains(OFlags::RDWR))
+}
+
+fn is_null(stream: &File) -> bool {
     is_same(stream.metadata(), fs::metadata("/dev/null"))
-        && fcntl_getfl(stream).is_ok_and(|flags| flags.contains(OFlags::RDWR))
 }
 
 pub(super) fn exists(file: &Path) -> Failure {
