@@ -1,10 +1,16 @@
 //! Single `WARLOCK` queries to one node.
 
+use std::time::Duration;
+
 use serde::de::DeserializeOwned;
 use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
 
+use super::status::Status;
 use crate::output::failure::Failure;
+
+/// How long a command that has failed may take to find out why.
+const EXPLANATION_MAX: Duration = Duration::from_millis(300);
 
 /// The command `WARLOCK subcommand`.
 pub(crate) fn warlock(subcommand: &str) -> Command {
@@ -27,6 +33,22 @@ pub(crate) async fn describe<T: DeserializeOwned>(
     subcommand: &str,
 ) -> Result<T, Failure> {
     parse(&ask(client, subcommand).await?, subcommand)
+}
+
+/// Adds to a timeout why the node does not serve, if it says so. A node without a majority holds
+/// requests back for a while, which looks like a node that is down.
+pub(crate) async fn explain(failure: Failure, client: &Client) -> Failure {
+    if !matches!(failure.code, ErrorCode::Unknown | ErrorCode::TimedOut) {
+        return failure;
+    }
+    let reply = client.call_within(&warlock("STATUS"), EXPLANATION_MAX).await.ok();
+    match reply.and_then(|reply| parse::<Status>(&reply, "STATUS").ok()?.unready) {
+        Some(reason) => Failure {
+            message: format!("{}; the node reports: {reason}", failure.message),
+            ..failure
+        },
+        None => failure,
+    }
 }
 
 /// Parses the JSON reply to `subcommand`.

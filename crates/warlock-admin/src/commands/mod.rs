@@ -23,6 +23,7 @@ use self::membership::Change;
 use crate::cli::manual::{completions, write_pages};
 use crate::cli::{Action, Arguments, Consent};
 use crate::cluster::operator::Operator;
+use crate::cluster::query::explain;
 use crate::import::import;
 use crate::output::Output;
 use crate::output::failure::Failure;
@@ -38,6 +39,19 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
     options.connect_timeout = arguments.timeout().min(CONNECT_TIMEOUT_MAX);
     // Every other client is made from this one, so that all belong to the same cluster.
     let client = Client::new(options);
+    match dispatch(arguments, client.clone(), output).await {
+        // These two give the reason themselves.
+        result if matches!(arguments.action, Action::WaitReady | Action::Import(_)) => result,
+        Err(failure) => Err(explain(failure, &client).await),
+        Ok(code) => Ok(code),
+    }
+}
+
+async fn dispatch(
+    arguments: &Arguments,
+    client: Client,
+    output: &Output,
+) -> Result<ExitCode, Failure> {
     let operator = Operator::new(&client, *output);
     let action = &arguments.action;
     if matches!(action, Action::Leave(_) | Action::Remove { .. } | Action::Replace { .. }) {

@@ -398,6 +398,15 @@ fn each_class_of_failure_has_its_exit_status() {
 }
 
 #[test]
+fn a_timeout_names_the_missing_majority() {
+    let reason = "no master: 2 of 3 voters are needed";
+    let status = bulk(&STATUS.replace("\"master\":2", &format!(r#""unready":"{reason}""#)));
+    let node = node(&[("GET k", ""), ("WARLOCK STATUS", &status)]);
+    let output = run(&format!("--addr {} --timeout 1s exec GET k", node.address));
+    assert!(code(&output) == 4 && stderr(&output).contains(reason), "{output:?}");
+}
+
+#[test]
 fn wrong_command_lines_are_usage_errors() {
     for arguments in
         ["frobnicate", "--addr nowhere status", "--timeout 1d status", "exec", "-h check"]
