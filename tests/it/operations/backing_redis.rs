@@ -211,7 +211,9 @@ fn clients_wait_watch_and_lock_as_with_any_back_end() {
     await_parked(2);
     let lines =
         ["RPUSH jobs a", "LLEN jobs", "XADD events 9000000000000-5 f v", "XADD events * f w"];
-    let replies = other.pipeline(&lines.map(|it| it.split(' ').map(str::to_owned).collect()));
+    // Only the node of the waiter hands the element over in the same step.
+    let mut pusher = cluster.node(1).connect();
+    let replies = pusher.pipeline(&lines.map(|it| it.split(' ').map(str::to_owned).collect()));
     let replies: Vec<String> = replies.unwrap().iter().map(text).collect();
     assert_eq!(replies, ["1", "0", "9000000000000-5", "9000000000000-6"]);
     assert_eq!(text(&first.receive().unwrap()), "[jobs a]");
