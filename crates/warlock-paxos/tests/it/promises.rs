@@ -31,7 +31,7 @@ fn acceptor(number: u16, slots: impl Iterator<Item = u64>) -> Acceptor {
         unknown: Vec::new(),
         known: Slot::FIRST,
         earlier_grant: None,
-        incarnation: Incarnation::new(1),
+        incarnation: Incarnation::new(number.into()),
         reconfiguration: None,
         state_lost: false,
     };
