@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use warlock_resp::Value;
-use warlock_store::conformance::{MapEngine, Replica};
+use warlock_resp::{Protocol, ReplyWriter};
+use warlock_store::conformance::{MapEngine, Replica, with_request};
+use warlock_store::entry::Head;
 use warlock_store::limits::SHARDS;
 use warlock_store::{Backend, Change, DiskOptions, Edition, Engine};
 
-use super::{page, parsed, set};
+use super::{page, set};
 
 /// An engine that counts the queries of its editions.
 #[derive(Debug)]
@@ -67,17 +68,29 @@ fn a_page_on_disk_needs_few_queries_however_many_keys_there_are() {
     }
 }
 
-/// Whether a script may run `command` so many times under a feature version.
-fn fits(version: u32, command: &str, times: u32) -> bool {
+/// Whether a script may scan an empty database so many times, with the small budget that is left
+/// after other scripts of its batch.
+fn may_scan(version: u32, times: u32) -> bool {
     let mut replica = Replica::new(warlock_store::new(SHARDS));
     replica.applier.request_feature_version(version);
-    let script = format!("for i = 1, {times} do redis.call({command}) end");
-    !matches!(parsed(&replica.apply(&[b"EVAL", script.as_bytes(), b"0"])), Value::Error(_))
+    let endless = "local a = ('x'):rep(1e5) while not a:find('y', 1, true) do end";
+    let scans = format!("for i = 1, {times} do redis.call('scan', 0) end return 1");
+    let mut out = Vec::new();
+    replica.batch(|applier| {
+        for script in [endless, endless, &scans] {
+            out.clear();
+            let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
+            with_request(&[b"EVAL", script.as_bytes(), b"0"], |request| {
+                applier.apply(Head::command(0), request, &mut reply);
+            });
+        }
+    });
+    out == b":1\r\n"
 }
 
 #[test]
 fn a_script_pays_for_the_empty_shards_that_it_scans() {
-    assert!(fits(2, "'scan', 0", 1000));
-    assert!(!fits(2, "'scan', 0", 25_000));
-    assert!(fits(1, "'scan', 0", 25_000));
+    assert!(may_scan(2, 5));
+    assert!(!may_scan(2, 50));
+    assert!(may_scan(1, 50));
 }
