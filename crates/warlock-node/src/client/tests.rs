@@ -667,9 +667,12 @@ fn a_watch_that_the_log_has_not_confirmed_misses_no_change() {
     let mut desk = Desk::new();
     desk.receive("WATCH k\r\n");
     desk.finish();
-    desk.clock.set(desk.turn.front.limits.answer.plus(LATE_ANSWER).nanos() + 1);
-    desk.turn.begin();
-    assert!(desk.connection.give_up(&mut desk.turn));
+    let most = desk.turn.front.limits.answer.plus(LATE_ANSWER);
+    for tenth in 1..=11 {
+        desk.clock.set(most.per_mille(100 * tenth).nanos());
+        desk.turn.begin();
+        assert_eq!(desk.connection.give_up(&mut desk.turn), tenth == 11);
+    }
     assert!(desk.replies().starts_with("-UNKNOWN "));
     // Another client writes the key before the registration arrives.
     let slot = desk.turn.shared.store.next_slot();

@@ -62,6 +62,7 @@ const LOCKS: &[&str] = &["--test", "store", "locks::"];
 const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
 const OFFERS: &[&str] = &["--test", "store", "offers::"];
+const WATCHES: &[&str] = &["--test", "store", "transactions::watches::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
 
 /// All mutants, by the part that they sit in. A site and its line here belong together: the tidy
@@ -128,7 +129,7 @@ pub const MUTANTS: &[Mutant] = &[
         "WatchedInGroups",
         "a transaction is aborted though no watched key changed",
     ),
-    simulated("replica", "WatchUnspoiled", "the record of a watched key outlives a change"),
+    stored("replica", "WatchUnspoiled", "the record of a watched key outlives a change", WATCHES),
     tested(
         "replica",
         "FlushStays",

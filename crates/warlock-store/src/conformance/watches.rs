@@ -67,6 +67,8 @@ const CASES: &[(&str, &str, bool)] = &[
     ("ZADD k 1 a", "ZADD k 1 a;ZINCRBY k 0 a;ZADD k XX 1 b", false),
     ("ZADD k 1 a", "ZADD k 2 a", true),
     ("RPUSH k a;RPUSH o a", "LMPOP 2 o k LEFT;LPOP k 0;LREM k 0 b", false),
+    ("GEOADD k 1 1 a", "GEORADIUS k 1 1 1 km STORE k STOREDIST o", false),
+    ("GEOADD o 1 1 a", "GEORADIUS o 1 1 1 km STOREDIST x STORE k", true),
     ("RPUSH k a", "LTRIM k 0 -1", true),
     ("XADD k 1 f v", "XGROUP CREATE k g 0;XREADGROUP GROUP g c STREAMS k >;XACK k g 1", false),
     ("DEL k", "XGROUP CREATE k g 0 MKSTREAM", true),

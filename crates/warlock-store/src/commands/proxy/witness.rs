@@ -6,6 +6,7 @@
 
 use warlock_resp::{Frames, Request};
 
+use super::rewrite::is_option;
 use super::{gist, keys_changed, string};
 use crate::commands::table::{Class, CommandSpec};
 use crate::keyspace::scope::Scope;
@@ -39,8 +40,16 @@ impl Witness {
         if spec.class != Class::Write || scope.state().clients.watches.is_empty() {
             return None;
         }
-        let mut keys = Vec::new();
-        for (db, name) in keys_changed(spec, request, scope.db) {
+        let (mut keys, mut named) = (Vec::new(), keys_changed(spec, request, scope.db));
+        // Of several targets, only the last one is written.
+        match spec.name {
+            "copy" => drop(named.drain(..named.len().saturating_sub(1))),
+            "georadius" | "georadiusbymember" => {
+                named = last_target(spec, request).map(|key| (scope.db, key)).into_iter().collect();
+            }
+            _ => {}
+        }
+        for (db, name) in named {
             if scope.watched_place(db, scope.key(name)).is_some() {
                 let exists = [exchange.push_plain(db, &[b"EXISTS", name]); 2];
                 keys.push(WatchedKey { db, name: name.to_vec(), exists });
@@ -94,6 +103,18 @@ impl Witness {
             }
         }
     }
+}
+
+/// The key behind the last `STORE` or `STOREDIST` of a search by radius.
+fn last_target<'r>(spec: &CommandSpec, request: &Request<'r>) -> Option<&'r [u8]> {
+    let first_option = if spec.name == "georadius" { 6 } else { 5 };
+    let (mut words, mut target) = (request.args().skip(first_option), None);
+    while let Some(word) = words.next() {
+        if is_option(word, "STORE") || is_option(word, "STOREDIST") {
+            target = words.next();
+        }
+    }
+    target
 }
 
 /// Whether a command may change keys that it does not name, as `TS.ADD` does through its rules.
