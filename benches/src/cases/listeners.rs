@@ -37,7 +37,7 @@ pub fn measure(warlock: &mut Warlock, redis: &Redis, plan: Plan) -> Result<Vec<B
     let mut bars = Vec::new();
     for (figure, floor, waiter) in [
         ("LPUSH to a client in BLPOP, p50, against a lone SET", Floor::AtMost(1.2), own),
-        ("the same with that client on a follower", Floor::None, follower),
+        ("the same with that client on a follower", Floor::AtMost(2.0), follower),
     ] {
         let pairs = (0..plan.pairs).map(|_| hand_over(own, waiter));
         bars.push(bar(figure, floor, alone, spreads(pairs)?, "us"));

@@ -56,7 +56,7 @@ pub(crate) struct Rig {
     pub(crate) snapshots: u64,
     /// Snapshots that were begun.
     pub(crate) snapshots_begun: u64,
-    /// How long a batch takes that is applied beside the roles.
+    /// How long a batch takes that is applied beside the roles, in whole ticks.
     pub(crate) work_takes: Span,
     /// Why the node has to end.
     pub(crate) fatal: Option<Fatal>,
@@ -311,7 +311,11 @@ impl Embedder for Rig {
 
     fn apply(&mut self, mut work: Box<Work>) {
         work.run();
-        self.clock.0.fetch_add(self.work_takes.nanos(), Ordering::Relaxed);
+        // The ticks go on meanwhile. Time without them would count as a pause.
+        for _ in 0..self.work_takes.nanos() / TICK.nanos() {
+            self.keep_house();
+            self.clock.0.fetch_add(TICK.nanos(), Ordering::Relaxed);
+        }
         self.keep_house();
         assembly::handle_applied(self, *work);
     }
