@@ -94,7 +94,7 @@ impl Job<'_> {
         if let Some(ahead_ms) = source.clock_ahead_ms()? {
             self.compare_clocks("the source", ahead_ms);
         }
-        if source.info("replication")?.contains(&("role".into(), "slave".into())) {
+        if !source.catch_up()? {
             self.warn("the source is a replica, and may lack the last writes of its master".into());
         }
         Ok(())

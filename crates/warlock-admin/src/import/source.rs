@@ -7,7 +7,8 @@ mod shards;
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use percent_encoding::percent_decode_str;
 use warlock_errors::ErrorCode;
@@ -16,7 +17,7 @@ use warlock_resp::Value;
 use self::sentinel::is_sentinel;
 use super::connection::{Connection, Requests, bytes};
 use super::endpoint::Endpoint;
-use super::limits::{READ_LENGTH, SOURCE_TIMEOUT};
+use super::limits::{PAUSE, READ_LENGTH, SOURCE_TIMEOUT};
 use crate::cli::values::host_and_port;
 use crate::output::failure::Failure;
 
@@ -31,6 +32,8 @@ pub(super) struct Source {
     may_be_open: bool,
     /// It is in a Redis Cluster, whose replicas redirect reads unless they get `READONLY`.
     reads_as_replica: bool,
+    /// Its master, if it is a replica in a Redis Cluster and that can be reached.
+    master: Option<Box<Self>>,
     timeout: Duration,
     connection: Option<Connection>,
 }
@@ -85,6 +88,7 @@ impl Source {
             master_password: password,
             may_be_open: false,
             reads_as_replica: false,
+            master: None,
             timeout,
             connection: None,
         })
@@ -97,6 +101,7 @@ impl Source {
             user: self.user.clone(),
             password: self.password.clone(),
             master_password: None,
+            master: None,
             connection: None,
             ..*self
         }
@@ -138,8 +143,31 @@ impl Source {
         })
     }
 
-    /// The replication offset of the source.
+    /// Waits until a replica has what its master has now. Says whether the source is known to.
+    pub(super) fn catch_up(&mut self) -> Result<bool, Failure> {
+        if self.master.is_none() {
+            return Ok(!self.info("replication")?.contains(&("role".into(), "slave".into())));
+        }
+        let (goal, began) = (self.offset()?, Instant::now());
+        while self.own_offset()? < goal {
+            if began.elapsed() >= SOURCE_TIMEOUT {
+                let message = format!("{} is a replica that lags behind its master", self.address);
+                return Err(super::unfit(message, "Name a master of the Redis Cluster."));
+            }
+            thread::sleep(PAUSE);
+        }
+        Ok(true)
+    }
+
+    /// The replication offset of the last write: that of its master, if it is known.
     pub(super) fn offset(&mut self) -> Result<u64, Failure> {
+        match &mut self.master {
+            Some(master) => master.own_offset(),
+            None => self.own_offset(),
+        }
+    }
+
+    fn own_offset(&mut self) -> Result<u64, Failure> {
         let info = self.info("replication")?;
         let field = info.iter().find(|(name, _)| name == "master_repl_offset");
         let offset = field.and_then(|(_, value)| value.parse().ok());

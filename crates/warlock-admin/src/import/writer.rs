@@ -163,8 +163,17 @@ impl Writer {
     pub(super) fn finish(&mut self) -> Result<(), Failure> {
         self.flush()?;
         self.claim()?;
-        if let Value::Bulk(marker) = &self.marker {
-            self.cluster.read(MARKER_DATABASE, &Requests::of(&[b"DELIFEQ", MARKER, marker]))?;
+        // The back end `redis` may lack `DELIFEQ`, and a repeated `DEL` could hit the next import.
+        let mut delete = Requests::of(&[b"MULTI"]);
+        delete.push(&[b"DEL", MARKER]);
+        delete.push(&[b"EXEC"]);
+        let began = Instant::now();
+        while self.watch_marker()? == self.marker {
+            match self.cluster.attempt(&delete) {
+                Ok(replies) if matches!(replies.last(), Some(Value::Array(_))) => break,
+                Ok(_) => self.cluster.pause(began, "it does not delete the marker")?,
+                Err(reason) => self.cluster.pause(began, &reason)?,
+            }
         }
         Ok(())
     }
@@ -260,20 +269,15 @@ impl Writer {
         let marker = format!("{} {}", self.name, self.transactions).into_bytes();
         let (transaction, positions) = self.transaction(entries, &marker);
         let marker = Value::Bulk(marker);
-        let mut watch = Requests::of(&[b"WATCH", MARKER]);
-        watch.push(&[b"GET", MARKER]);
         let began = Instant::now();
         loop {
-            let found = self.cluster.read(MARKER_DATABASE, &watch)?;
-            if found[1] == marker {
+            let found = self.watch_marker()?;
+            if found == marker {
                 self.marker = marker;
                 self.cluster.call(&[b"UNWATCH"])?;
                 return Ok(Outcome::Executed(Vec::new()));
             }
-            if let Value::Error(text) = &found[0] {
-                return Err(super::refusal("WATCH", text));
-            }
-            if found[1] != self.marker {
+            if found != self.marker {
                 return Err(displaced());
             }
             self.has_sent = true;
@@ -302,6 +306,17 @@ impl Writer {
                 _ => self.cluster.pause(began, "other clients write too much")?,
             }
         }
+    }
+
+    /// Selects the database of the marker, watches it, and returns what it holds.
+    fn watch_marker(&mut self) -> Result<Value, Failure> {
+        let mut watch = Requests::of(&[b"WATCH", MARKER]);
+        watch.push(&[b"GET", MARKER]);
+        let mut replies = self.cluster.read(MARKER_DATABASE, &watch)?;
+        if let Value::Error(text) = &replies[0] {
+            return Err(super::refusal("WATCH", text));
+        }
+        Ok(replies.remove(1))
     }
 
     /// The requests from `MULTI` to `EXEC`, and which of them each entry is.

@@ -66,6 +66,18 @@ fn an_aof_arrives_whole_and_is_not_added_to_what_the_cluster_holds() {
 }
 
 #[test]
+fn an_import_into_the_back_end_redis_leaves_no_marker() {
+    let cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
+    let path = cluster.directory().join("single.aof");
+    fs::write(&path, "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n").unwrap();
+    for _ in 0..2 {
+        let (code, summary) = import(&cluster, &[path.to_str().unwrap(), "--replace"]);
+        assert_eq!(code, 0, "{summary}");
+        assert_eq!(cluster.node(1).connect().text(&["GET", "n"]), "1");
+    }
+}
+
+#[test]
 fn a_sentinel_leads_to_its_master_and_a_scan_brings_libraries_and_dates() {
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
@@ -105,7 +117,6 @@ fn a_replica_of_a_redis_cluster_leads_to_all_shards() {
     for node in [&mut low, &mut high, &mut replica] {
         await_reply(node, "CLUSTER INFO", "cluster_state:ok");
     }
-    low.run("SET b 1");
     high.run("SET a 1");
     for shard in [&mut low, &mut high] {
         shard.client.ok(&["FUNCTION", "LOAD", LIBRARY]);
@@ -113,14 +124,17 @@ fn a_replica_of_a_redis_cluster_leads_to_all_shards() {
     let [low_id, high_id] = [&mut low, &mut high].map(|it| it.client.text(&["CLUSTER", "MYID"]));
     replica.run(&format!("CLUSTER REPLICATE {low_id}"));
     await_reply(&mut replica, "INFO replication", "master_link_status:up");
+    // The master sends nothing until the new replica's first acknowledgement, so this lags.
+    low.run("SET b 1");
     let mut client = cluster.node(1).connect();
     for (options, keys) in [(&[][..], 2), (&["--scan"], 2), (&["--scan", "--shard"], 1)] {
         let (code, summary) = import(&cluster, &[&[&replica.url, "--verify"], options].concat());
         assert!(code == 0 && summary["keys"] == keys, "{summary}");
         assert_eq!(summary["verified"]["keys"], keys);
         client.ok(&["FLUSHALL"]);
+        client.ok(&["FUNCTION", "FLUSH"]);
     }
-    let follower = level(&cluster, &low, &["--verify"]);
+    let follower = level(&cluster, &replica, &["--verify"]);
     low.run("INCR b; FUNCTION DELETE mine");
     high.run("INCR a; FUNCTION DELETE mine");
     follower.signal(Signal::INT);

@@ -65,7 +65,7 @@ impl Layout {
     }
 
     /// A server for each shard: `named` for its own, and the masters of the others.
-    pub(super) fn reach(&self, named: Source) -> Result<Vec<Source>, Failure> {
+    pub(super) fn reach(&self, mut named: Source) -> Result<Vec<Source>, Failure> {
         if self.shards.is_empty() {
             return Err(unfit(
                 format!("{} is in a Redis Cluster that has no slots assigned", named.address),
@@ -85,7 +85,12 @@ impl Layout {
             }
             sources.push(source);
         }
-        if sources.len() < self.shards.len() {
+        if let Some(own) = self.shards.iter().find(|shard| shard.id == self.master) {
+            if own.id != self.myself {
+                let mut master = named.peer_at(&own.address);
+                let answers = Self::ask(&mut master).is_ok_and(|view| view.myself == own.id);
+                named.master = answers.then(|| Box::new(master));
+            }
             sources.insert(0, named);
         }
         Ok(sources)
