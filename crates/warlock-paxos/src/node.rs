@@ -102,7 +102,7 @@ impl Node {
     }
 
     /// From now on the host calls [`applied`](Self::applied) after each [`Notice::Apply`]. The
-    /// replica's later outputs wait for that call, because they all assume that the batch is
+    /// replica's later outputs, except proposals, wait for that call: they assume that the batch is
     /// applied.
     pub fn wait_for_applying(&mut self) {
         self.applying = Some(Applying::default());
@@ -280,7 +280,10 @@ impl Node {
 
     fn carry_out(&mut self, now: Instant, source: RoleName, outputs: Vec<Output>) {
         for output in outputs {
-            if let Some(applying) = self.applying.as_mut().filter(|_| source == RoleName::Replica) {
+            if let Some(applying) = self.applying.as_mut()
+                && source == RoleName::Replica
+                && output.awaits_batch()
+            {
                 if applying.is_at_work && !mutant!(SpeaksBeforeApplied) {
                     applying.then.push(output);
                     continue;

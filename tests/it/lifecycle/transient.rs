@@ -56,6 +56,7 @@ fn transient_state_survives_a_restore_on_each_back_end() {
         assert!(KINDS.iter().all(|kind| kinds.contains(*kind)), "{kinds:?}");
         let mut copy = Replica::new(with_backend(SHARDS, backend));
         copy.restore(&chunks).expect("a complete snapshot");
+        copy.log_time_us = source.log_time_us;
         for replica in [&mut source, &mut copy] {
             assert_eq!(apply(replica, &renewal), b"+OK\r\n");
             (0..200).for_each(|_| replica.batch(|applier| assert!(!applier.allow_reset(b"2"))));

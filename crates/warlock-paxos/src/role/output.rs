@@ -82,6 +82,13 @@ impl Output {
         let Self::Notify(Notice::Apply { batch, .. }) = self else { return 0 };
         size_of::<Self>() + batch.as_bytes().len()
     }
+
+    /// Whether this output of the replica has to wait for a batch that is being applied. A proposal
+    /// says nothing of the state, and a renewal in it must reach the master before its lease ends.
+    #[must_use]
+    pub const fn awaits_batch(&self) -> bool {
+        !matches!(self, Self::Send { message: Message::Propose(_), .. })
+    }
 }
 
 /// The outputs of one call, in the order in which the host must carry them out.

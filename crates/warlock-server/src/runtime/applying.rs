@@ -11,8 +11,8 @@ use warlock_store::Reader;
 
 use crate::backend::fetchers;
 
-/// Sends batches to the thread, and holds back the replica's outputs while one is there: they all
-/// assume that the batch is applied. Dropping it ends the thread.
+/// Sends batches to the thread, and holds back the replica's outputs that assume that the
+/// batch is applied while one is there. Dropping it ends the thread.
 pub(crate) struct ApplyThread {
     works: Sender<Box<Work>>,
     is_busy: bool,
@@ -49,7 +49,7 @@ impl ApplyThread {
 
     /// Returns an output of the replica, unless it has to wait.
     pub(super) fn pass(&mut self, output: Output) -> Option<Output> {
-        if !self.is_busy {
+        if !self.is_busy || !output.awaits_batch() {
             return Some(output);
         }
         self.held_bytes += output.unapplied_bytes();
@@ -67,5 +67,24 @@ impl ApplyThread {
     /// Bytes of the decided batches that wait to be applied.
     pub(super) const fn unapplied_bytes(&self) -> usize {
         self.held_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use warlock_paxos::{Ballot, Incarnation, Message, NodeId, Notice, Origin, Propose};
+
+    use super::*;
+
+    #[test]
+    fn only_a_proposal_passes_a_long_batch() {
+        let (mut thread, _applied) = ApplyThread::start(warlock_store::new(4).1).unwrap();
+        thread.is_busy = true;
+        let to = NodeId::new(1);
+        let origin = Origin { node: to, incarnation: Incarnation::new(1), sequence: 1 };
+        let propose =
+            Propose { ballot: Ballot::ZERO, origin, previous: None, commands: vec![].into() };
+        assert!(thread.pass(Output::Notify(Notice::SnapshotWanted)).is_none());
+        assert!(thread.pass(Output::Send { to, message: Message::Propose(propose) }).is_some());
     }
 }

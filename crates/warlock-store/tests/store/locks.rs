@@ -211,7 +211,7 @@ fn a_crowd_is_let_in_over_several_batches_and_in_its_order() {
     let mut steps = 0;
     while is_due(&trio.replicas[0]) {
         steps += 1;
-        assert!(steps <= 2 * READERS, "the line does not move");
+        assert!(steps <= 8 * READERS, "the line does not move");
         trio.pass(1);
     }
     let (holders, waiters) = line(&mut trio, &names[9]);

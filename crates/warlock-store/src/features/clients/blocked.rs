@@ -63,7 +63,8 @@ pub(crate) fn block(
     reply: &mut ReplyWriter<'_>,
 ) {
     let Wait { wanted, keys, timeout_ms, group, seen, words } = wait;
-    let mut entry = Vec::new();
+    // Its arrival has had its effect, and must not count against its length.
+    let (head, mut entry) = (Head { arrival: None, ..head }, Vec::new());
     match &words {
         Some(words) => entry::encode(head, words.iter().map(Vec::as_slice), &mut entry),
         None => entry::encode(head, request.args(), &mut entry),
