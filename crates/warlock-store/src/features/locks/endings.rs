@@ -52,6 +52,10 @@ impl Bucket {
         self.endings.push(new);
     }
 
+    fn encoded(&self) -> Vec<u8> {
+        wincode::serialize(self).expect("a bucket is small")
+    }
+
     /// Whether another connection may have ended a request since it arrived.
     fn has_ended(&self, request: u64, arrived_us: u64, from: u64) -> bool {
         let is_later = |it: &Ending| it.request == request && it.time_us > arrived_us;
@@ -80,7 +84,7 @@ impl Locks<'_, '_> {
         let (key, request) = self.place_of_ending(name, owner);
         let (mut bucket, by) = (self.bucket(key)?, by.map_or(0, hash_of));
         bucket.insert(Ending { request, time_us, by }, self.scope.moment.log.log_time_us);
-        let record = wincode::serialize(&bucket).expect("a bucket is small");
+        let record = bucket.encoded();
         let deadline = Deadline::new(self.scope.now_ms() + ENDING_KEPT_MS + 1, false);
         self.note_item(record.len());
         self.scope

@@ -81,8 +81,7 @@ impl Locks<'_, '_> {
 
     /// Has a client called at the end of a sweep. That of a session has the session's number.
     pub(crate) fn await_sweep(&mut self, number: u64, client: Client) -> Outcome {
-        let member = wincode::serialize(&client).expect("it has a few bytes");
-        self.rank(&numbered(AWAITED, number), &member, Some(0.0))
+        self.rank(&numbered(AWAITED, number), &member_of(client), Some(0.0))
     }
 
     /// Whether a sweep that a client has waited for is still under way.
@@ -104,6 +103,10 @@ impl Locks<'_, '_> {
         }
         Ok(())
     }
+}
+
+fn member_of(client: Client) -> Vec<u8> {
+    wincode::serialize(&client).expect("it has a few bytes")
 }
 
 /// Kinds of items.
