@@ -182,7 +182,7 @@ impl<'a, 'v, E: From<Error>> Reader<'a, 'v, E> {
                 opcode::RESIZE => self.input.skip_numbers(2)?,
                 opcode::SLOT_INFO => self.input.skip_numbers(3)?,
                 opcode::IDLE | opcode::RAM_LRU | opcode::SLOT_NUMBER => {
-                    self.input.skip_numbers(1)?
+                    self.input.skip_numbers(1)?;
                 }
                 opcode::FREQUENCY => self.input.skip(1)?,
                 opcode::AUX => match (&self.input.string()?[..], parse(&self.input.string()?)) {

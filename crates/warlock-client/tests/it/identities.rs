@@ -42,10 +42,11 @@ async fn assert_refused(client: &Client, reason: &str) {
     let mut errors = Vec::new();
     for _ in 0..100 {
         let result = client.call_within(&Command::new("GET"), Duration::from_millis(100)).await;
-        match result.unwrap_err() {
-            error @ Error::Connect { .. } if error.to_string().contains(reason) => return,
-            error => errors.push(error),
+        let error = result.unwrap_err();
+        if matches!(error, Error::Connect { .. }) && error.to_string().contains(reason) {
+            return;
         }
+        errors.push(error);
     }
     panic!("{errors:?}");
 }

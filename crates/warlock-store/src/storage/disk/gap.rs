@@ -9,9 +9,12 @@ use super::{Kind, Space, number_of};
 use crate::base::placement::Hasher;
 use crate::storage::engine::Edition;
 
-/// The range of keys that was last found empty, and in which edition.
+/// A range of keys that is empty in an edition.
+type Empty = (Weak<dyn Edition>, Range<u128>);
+
+/// The range of keys that was last found empty.
 #[derive(Debug, Default)]
-pub(super) struct Gap(Mutex<Option<(Weak<dyn Edition>, Range<u128>)>>);
+pub(super) struct Gap(Mutex<Option<Empty>>);
 
 impl Gap {
     /// The first `most` hashes of items from `from` to the end of its shard.
@@ -26,7 +29,7 @@ impl Gap {
         let behind = |bits: u32| space.key(Kind::Items, from | (u64::MAX >> bits)) + 1;
         let (start, end) = (space.key(Kind::Items, from), behind(hasher.shard_bits));
         let far = behind(hasher.shard_bits.saturating_sub(AHEAD_BITS));
-        let covers = |(known, gap): &(Weak<dyn Edition>, Range<u128>)| {
+        let covers = |(known, gap): &Empty| {
             let is_same = std::ptr::addr_eq(known.as_ptr(), Arc::as_ptr(edition));
             is_same && gap.start <= start && end <= gap.end
         };

@@ -1,7 +1,6 @@
 //! Watches that are registered in the log. The conformance checks have more, for every backend.
 
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Draw, Replica, Words, with_request};
@@ -34,7 +33,7 @@ fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
     let (mut different, mut aborted) = (BTreeMap::new(), 0);
     for case in 0..100 {
         let mut replica = Replica::new(small_on(case));
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
         replica.log_time_us = u64::try_from(now.as_micros()).unwrap();
         writer.pipeline(&[words("FLUSHALL")]);
         // A few commands, often, so that they find what they have written.
