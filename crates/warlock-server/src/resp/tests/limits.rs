@@ -298,10 +298,9 @@ fn a_client_whose_commands_take_long_lets_others_have_their_turn() {
     let mut heavy = node.client();
     let keys = (0..10_000).map(|n| request(&["SET", &format!("{n}{}", "a".repeat(60)), ""]));
     heavy.send(keys.collect::<Vec<_>>().concat()).expect("+OK\r\n".repeat(10_000));
-    let before = node.shared.commands_total.load(Ordering::Relaxed);
     heavy.send(request(&["KEYS", &format!("{}*b", "*a".repeat(30))]).repeat(COMMANDS));
     heavy.expect("*0\r\n");
-    node.client().send("PING\r\n").expect("+PONG\r\n");
-    let since = node.shared.commands_total.load(Ordering::Relaxed) - before;
-    assert!(since < COMMANDS as u64, "the other client waited for all of them");
+    let stats = node.client().send("INFO commandstats\r\n").text();
+    let calls = stats.split("cmdstat_keys:calls=").nth(1).unwrap().split(',').next().unwrap();
+    assert!(calls.parse::<usize>().unwrap() < COMMANDS, "the other client waited for all of them");
 }
