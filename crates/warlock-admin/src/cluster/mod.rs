@@ -1,5 +1,6 @@
 //! Talks to the nodes of a cluster, and judges what they report.
 
+pub(crate) mod addresses;
 pub(crate) mod health;
 pub(crate) mod operator;
 pub(crate) mod query;

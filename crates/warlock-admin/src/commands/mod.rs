@@ -21,7 +21,8 @@ use warlock_errors::ErrorCode;
 
 use self::membership::Change;
 use crate::cli::manual::{completions, write_pages};
-use crate::cli::{Action, Arguments, Consent};
+use crate::cli::{Action, Arguments, Consent, LockAction};
+use crate::cluster::addresses::require_one_cluster;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::explain;
 use crate::import::import;
@@ -37,6 +38,9 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
     options.name = Some("warlock-admin".to_owned());
     options.call_timeout = arguments.timeout();
     options.connect_timeout = arguments.timeout().min(CONNECT_TIMEOUT_MAX);
+    if uses_cluster(&arguments.action) {
+        require_one_cluster(&options).await?;
+    }
     // Every other client is made from this one, so that all belong to the same cluster.
     let client = Client::new(options);
     match dispatch(arguments, client.clone(), output).await {
@@ -45,6 +49,16 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         Err(failure) => Err(explain(failure, &client).await),
         Ok(code) => Ok(code),
     }
+}
+
+const fn uses_cluster(action: &Action) -> bool {
+    !matches!(
+        action,
+        Action::Verify { .. }
+            | Action::Completions { .. }
+            | Action::Man { .. }
+            | Action::Locks(LockAction::LockWatch)
+    )
 }
 
 async fn dispatch(

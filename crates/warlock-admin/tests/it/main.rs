@@ -91,6 +91,28 @@ n3    follower  down   ?                 s7  114 slots  ?        ?
 }
 
 #[test]
+fn a_list_of_nodes_of_different_clusters_is_refused() {
+    let of = |cluster: &str| {
+        let text =
+            format!(r#"{{"node":1,"cluster_id":"{cluster}","members":[{{"incarnation":"1"}}]}}"#);
+        node(&[("WARLOCK MEMBERSHIP", &bulk(&text)), ("SET k v", "+OK\r\n")])
+    };
+    let (first, second, foreign) = (of("a"), of("a"), of("b"));
+    let (paused, new) = (node(&[("WARLOCK MEMBERSHIP", "")]), member(4, STATUS));
+    let list = [&first, &paused, &new, &second].map(|it| it.address.as_str()).join(",");
+    let mixed = format!("--addr {list},{}", foreign.address);
+    for command in ["exec SET k v", "lock job -- echo ran"] {
+        let output = run(&format!("{mixed} {command}"));
+        let expected = format!("{} and {} belong to different", first.address, foreign.address);
+        assert!(stderr(&output).contains(&expected), "{output:?}");
+        assert_eq!(code(&output), 2);
+    }
+    assert_eq!(first.requests("SET k v") + foreign.requests("SET k v"), 0);
+    assert_eq!(code(&run(&format!("{mixed} completions bash"))), 0);
+    assert_eq!(stdout(&run(&format!("--addr {list} exec SET k v"))), "OK\n");
+}
+
+#[test]
 fn status_json_is_one_object_whatever_newer_nodes_add() {
     let node = member(1, STATUS);
     let text = stdout(&run(&format!("--addr {} --json status", node.address)));
