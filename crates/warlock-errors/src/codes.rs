@@ -96,8 +96,10 @@ catalogue! {
         /// A member is down or does not support the new feature version.
         UpgradeBlocked = "upgrade-blocked" => "Upgrade, start or remove that member. See \
             `warlock-admin upgrade status`." see "operating/upgrading.md",
-        /// Nothing was ever written to the cluster.
-        NothingToBackUp = "nothing-to-back-up" => "None needed.",
+        /// The node has no data: the cluster is new, or the node has lost its data or not yet
+        /// received it.
+        NothingToBackUp = "nothing-to-back-up" => "Unless the cluster is new, run \
+            `warlock-admin status` to see which nodes have the data, or whether it is lost.",
         /// The node's data differs from that of other nodes, so it takes no snapshot.
         StateDiverged = "state-diverged" => "Use another node, or wait until this one has rebuilt \
             its state.",

@@ -186,7 +186,7 @@ impl Host {
     /// Checks that a snapshot can be taken for a client.
     fn check_saving(&self) -> Result<(), OperatorError> {
         if self.applied() == Slot::FIRST {
-            let message = "there is nothing to back up: nothing was ever written";
+            let message = "there is nothing to back up: this node has no data";
             return Err(OperatorError::refused(ErrorCode::NothingToBackUp, message));
         }
         self.check_state()
