@@ -380,7 +380,8 @@ impl Writer {
         let command = parsed.ok().flatten().map_or(Value::Null, |(command, _)| command);
         let word = |index| items(&command).get(index).map(bytes).unwrap_or_default();
         let name = word(0).escape_ascii().to_string().to_uppercase();
-        let key = word(if name == "XGROUP" { 2 } else { 1 }).to_vec();
+        let is_second = matches!(name.as_str(), "BITOP" | "MSETEX" | "XGROUP");
+        let key = word(if is_second { 2 } else { 1 }).to_vec();
         (name, key)
     }
 }
