@@ -64,8 +64,8 @@ fn cluster(out: &mut Output<'_>, status: &Status) -> fmt::Result {
     for node in &status.nodes {
         let Some(trouble) = &node.trouble else { continue };
         let lasts = trouble.lasts_ms.map_or(-1.0, |it| Duration::from_millis(it).as_secs_f64());
-        // The text after a colon varies, and may come from other hosts.
-        let reason = trouble.reason.split(':').next().unwrap_or_default().to_owned();
+        // The text after ": " varies, and may come from other hosts.
+        let reason = trouble.reason.split(": ").next().unwrap_or_default().to_owned();
         let labels = [("member", node.id.to_string()), ("reason", reason)];
         ConstGauge::new(lasts).encode(family.encode_family(&labels)?)?;
     }

@@ -75,7 +75,7 @@ impl Context {
     }
 
     /// Reports, for `status`, why a running member is not connected. The text before the first
-    /// colon is a label of `warlock_member_trouble_seconds`, so it must not change.
+    /// `": "` is a label of `warlock_member_trouble_seconds`, so it must not change.
     pub(super) fn report_problem(&self, node: NodeId, reason: &str) {
         // The text may come from an unauthenticated node, and terminals obey control characters.
         self.report(PeerEvent::Refused { node, reason: reason.replace(char::is_control, " ") });
