@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
+use warlock_paxos::limits::DATE_DRIFT_MICROS;
 use warlock_paxos::{Instant, LogTime, Membership, Run, Span, mutant};
 use warlock_store::Reader;
 use warlock_store::entry::{Arrival, ConnectionId};
@@ -213,6 +214,16 @@ impl Shared {
             counters: Counters::default(),
             snapshots: Mutex::default(),
         }
+    }
+
+    /// The log time in microseconds by which reads at `now` can tell that keys are due.
+    ///
+    /// The store derives the date from it, with the offset of its newest batch. So there is none
+    /// from a jump of the date, as after an outage, until the batch that the master makes for it.
+    pub(crate) fn log_time_for_reads(&self, now: Instant) -> Option<u64> {
+        let time = self.log_clock.at(now)?;
+        let jump = time.date_ahead().saturating_sub(self.store.date_ahead_us());
+        (jump < DATE_DRIFT_MICROS.cast_signed()).then_some(time.micros())
     }
 
     /// The arrival of a command that reached this node at `since`, if the log may carry one.

@@ -2,6 +2,7 @@
 
 mod arrivals;
 mod commands;
+mod dates;
 mod listening;
 mod listing;
 mod server;

@@ -267,6 +267,12 @@ impl Reader {
         self.shared.clock().log_time_us
     }
 
+    /// By how many microseconds the date of the newest batch was ahead of its log time.
+    #[must_use]
+    pub fn date_ahead_us(&self) -> i64 {
+        self.shared.clock().date_ahead_us
+    }
+
     /// The digest of the last [`checkpoint`](Self::checkpoint).
     #[must_use]
     pub fn digest(&self) -> u64 {

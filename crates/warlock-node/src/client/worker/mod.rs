@@ -13,7 +13,7 @@ pub(super) mod tracked_keys;
 
 use std::sync::Arc;
 
-use warlock_paxos::{Instant, LogTime};
+use warlock_paxos::Instant;
 use warlock_resp::RequestSpans;
 
 use self::batcher::Batcher;
@@ -187,9 +187,8 @@ impl Turn {
     /// It is read once per turn. It only makes expiry prompt: no read relies on it being current,
     /// because a TTL is a lower bound.
     pub(super) fn log_time_us(&mut self) -> u64 {
-        let shared = &self.shared;
         // Without an estimate, the log decides about every key that has a deadline.
-        let estimate = || shared.log_clock.at(self.front.now()).map_or(u64::MAX, LogTime::micros);
+        let estimate = || self.shared.log_time_for_reads(self.front.now()).unwrap_or(u64::MAX);
         *self.log_time_us.get_or_insert_with(estimate)
     }
 }
