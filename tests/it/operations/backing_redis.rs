@@ -1,5 +1,6 @@
 //! Nodes of the kind `redis`, and what the world does to their side servers.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
@@ -152,6 +153,52 @@ fn a_master_whose_side_server_is_paused_gives_way() {
     assert_ne!(text(&reader.receive().unwrap()), "old");
     rig.await_agreement();
     assert_eq!(rig.refills(master), 0);
+}
+
+#[test]
+fn an_idle_follower_whose_side_server_is_paused_is_not_ready() {
+    let mut rig = Rig::start(&[]);
+    let follower = rig.cluster.follower();
+    rig.server(follower).signal(Signal::STOP);
+    eventually("it tells", || match rig.cluster.node(follower).ask("READY") {
+        Err(reason) if reason.contains("its side server is stopped") => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+    rig.server(follower).signal(Signal::CONT);
+    rig.cluster.await_ready();
+}
+
+#[test]
+fn a_cursor_is_refused_by_every_side_server_but_its_own() {
+    let mut cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
+    let [mut own, mut other] = [1, 2].map(|id| cluster.node(id).connect());
+    let fill = "for i = 1, 600 do local m = 'm' .. i; redis.call('SET', m, 'v'); \
+                redis.call('HSET', 'H', m, 'v'); redis.call('SADD', 'S', m); \
+                redis.call('ZADD', 'Z', 1, m) end";
+    own.ok(&["EVAL", fill, "0"]);
+    let mut stale = Vec::new();
+    for scan in ["SCAN", "HSCAN H", "SSCAN S", "ZSCAN Z"] {
+        let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
+        loop {
+            let line = format!("{scan} {cursor} COUNT 100");
+            let page = own.text(&line.split(' ').collect::<Vec<_>>());
+            let mut words = page.split(['[', ']', ' ']).filter(|word| !word.is_empty());
+            cursor = words.next().unwrap().to_owned();
+            seen.extend(words.filter(|word| word.starts_with('m')).map(str::to_owned));
+            if cursor == "0" {
+                break;
+            }
+            stale.push(format!("{scan} {cursor}"));
+        }
+        assert_eq!(seen.len(), 600, "{scan}");
+    }
+    let refused: Vec<_> = stale.iter().map(|it| (it.as_str(), "-ERR invalid cursor")).collect();
+    assert!(refused.len() >= 4);
+    expect(&mut other, &refused);
+    cluster.node_mut(1).kill();
+    cluster.node_mut(1).start();
+    cluster.await_ready();
+    expect(&mut cluster.node(1).connect(), &refused);
 }
 
 #[test]

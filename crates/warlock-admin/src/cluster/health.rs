@@ -31,7 +31,12 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    pub(crate) const fn new(asked: u64, status: Status, others: Vec<(u64, Status)>) -> Self {
+    pub(crate) fn new(asked: u64, mut status: Status, others: Vec<(u64, Status)>) -> Self {
+        // Only a node itself knows that it waits for a command or for its backing Redis.
+        for node in status.nodes.iter_mut().filter(|node| node.is_healthy()) {
+            let own = others.iter().find(|(id, _)| *id == node.id);
+            node.trouble = own.and_then(|(id, report)| report.node(*id)?.trouble.clone());
+        }
         Self { asked, status, others }
     }
 
@@ -228,6 +233,15 @@ mod tests {
         assert_eq!(survey.verdict(), "degraded, survives no failure: n3 is faulty");
         survey.status.nodes[1].state = "down".to_owned();
         assert_eq!(survey.verdict(), "takes no writes: n3 is faulty");
+    }
+
+    #[test]
+    fn a_trouble_that_only_its_node_knows_is_in_the_verdict() {
+        let mut own = status(&[], &[]);
+        own.nodes[2].trouble = serde_json::from_value(json!({ "reason": "it waits" })).unwrap();
+        let survey = Survey::new(1, status(&[], &[]), vec![(3, own)]);
+        assert_eq!(survey.verdict(), "degraded, survives no failure: something is wrong with n3");
+        assert!(!survey.can_spare(2));
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub(crate) struct Node {
 }
 
 /// What is wrong with a node.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Trouble {
     pub(crate) reason: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -27,6 +27,8 @@ pub(crate) struct BatchRunner {
     machine: Option<Box<Machine>>,
     /// When the running batch was given to another thread.
     busy_since: Option<Instant>,
+    /// The pending inspection of the backing Redis, and when it was first seen.
+    inspection: Option<(u64, Instant)>,
     /// The first slot that is not applied.
     applied: Slot,
     /// The newest feature version of this program.
@@ -58,6 +60,7 @@ impl BatchRunner {
         Self {
             machine: Some(Box::new(machine)),
             busy_since: None,
+            inspection: None,
             applied,
             supported,
             is_outdated: false,
@@ -171,6 +174,15 @@ impl BatchRunner {
     /// Does not count a `pause` of this process as work on the current batch.
     pub(crate) fn note_pause(&mut self, now: Instant, pause: Span) {
         self.busy_since = self.busy_since.map(|since| since.after(pause).min(now));
+        self.inspection = self.inspection.map(|(it, since)| (it, since.after(pause).min(now)));
+    }
+
+    /// Since when commands would have to wait: for a batch, or for a backing Redis that has not
+    /// answered its inspection. An idle node has only the latter to go by.
+    pub(crate) fn watch_work(&mut self, now: Instant, store: &Reader) -> Option<Instant> {
+        let known = |pending: u64| self.inspection.filter(|(it, _)| *it == pending);
+        self.inspection = store.pending_inspection().map(|it| known(it).unwrap_or((it, now)));
+        self.busy_since.into_iter().chain(self.inspection.map(|(_, since)| since)).min()
     }
 
     /// Since when another thread has the state machine.

@@ -95,7 +95,7 @@ impl Host {
 
     /// Refreshes `status`, and runs the periodic checks of the state, the disk and memory.
     pub(super) fn check_health(&mut self, now: Instant, log: LogUse, out: &mut Vec<Effect>) {
-        self.overview.note_work(self.runner.busy_since());
+        self.overview.note_work(self.runner.watch_work(now, &self.shared.store));
         self.publish_status(now);
         self.overview.log_vacancy(now);
         // A batch that another thread is applying may be part of the digest already.

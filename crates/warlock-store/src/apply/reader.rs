@@ -237,6 +237,13 @@ impl Reader {
         self.shared.redis.is_some()
     }
 
+    /// A number that identifies the [inspection](crate::RedisBackend::inspect) that waits for the
+    /// backing Redis, if one does.
+    #[must_use]
+    pub fn pending_inspection(&self) -> Option<u64> {
+        self.shared.redis.as_ref()?.pending_inspection()
+    }
+
     /// Whether the data is in an [`Engine`](crate::Engine): any command may wait for a disk then.
     #[must_use]
     pub fn has_engine(&self) -> bool {

@@ -21,6 +21,7 @@ use self::rewrite::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::legacy::Version;
+use super::scan::parse_cursor;
 use super::streams::Reading;
 use super::{IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set};
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
@@ -132,6 +133,14 @@ pub(crate) fn show(
             let ms = if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
             let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
             reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
+        }
+        "scan" | "hscan" | "sscan" | "zscan" if answer.starts_with(b"*2\r\n") => {
+            let body = Frames::body(answer);
+            let first = Frames::split(body).next().unwrap_or_default();
+            let Ok(cursor) = parse_cursor(string(first)) else { return reply.encoded(answer) };
+            reply.array(2);
+            reply.bulk(scope.redis().cursor_tag.attach(cursor).to_string().as_bytes());
+            reply.encoded(&body[first.len()..]);
         }
         _ if !scope.is_scripted || gist(answer) != b"+" => reply.encoded(answer),
         "keys" | "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),

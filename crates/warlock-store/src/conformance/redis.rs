@@ -50,8 +50,9 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
             let is_nothing =
                 matches!(&expected[..], b"$-1\r\n" | b":0\r\n" | b":-1\r\n" | b"*0\r\n");
             let is_stricter = is_nothing && own.starts_with(b"-ERR ") && item.len() == 1;
+            let is_foreign = own.starts_with(b"-ERR invalid cursor: it is from another node");
             assert!(
-                gist(own) == gist(expected) || is_stricter,
+                gist(own) == gist(expected) || is_stricter || is_foreign,
                 "round {round}: {text}: {replies:?}"
             );
         }

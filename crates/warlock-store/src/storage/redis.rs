@@ -5,15 +5,18 @@
 //! [stops](RedisFault) and restarts. Locks, sessions, scripts, subscriptions and blocked clients
 //! stay in this store.
 
+pub(crate) mod cursors;
 pub(crate) mod exchange;
 
 use std::fmt::{self, Debug};
 use std::io::{self, Read};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::{ArcMutexGuard, Mutex, MutexGuard, RawMutex};
 use warlock_resp::{Frames, Protocol};
 
+use self::cursors::CursorTag;
 use self::exchange::{Answers, Exchange, Line, field};
 use crate::base::limits::DATABASES;
 
@@ -59,6 +62,9 @@ pub(crate) struct BackingRedis {
     /// To be done before the next exchange, in this order, because their callers must not wait.
     tasks: Mutex<Vec<Task>>,
     pub(crate) usage: Mutex<Usage>,
+    pub(crate) cursor_tag: CursorTag,
+    /// Counts the starts and the ends of inspections, so it is odd during one.
+    inspections: AtomicU64,
     give_up: fn(RedisFault) -> !,
 }
 
@@ -77,9 +83,19 @@ pub(crate) struct Usage {
 }
 
 impl BackingRedis {
-    pub(crate) fn new(server: Box<dyn RedisConnection>, give_up: fn(RedisFault) -> !) -> Self {
+    pub(crate) fn new(
+        server: Box<dyn RedisConnection>,
+        cursor_tag: CursorTag,
+        give_up: fn(RedisFault) -> !,
+    ) -> Self {
         let (line, gate) = (Mutex::new(Line::new(server)), Arc::default());
-        Self { gate, line, tasks: Mutex::default(), usage: Mutex::default(), give_up }
+        let (tasks, usage, inspections) = (Mutex::default(), Mutex::default(), AtomicU64::new(0));
+        Self { gate, line, tasks, usage, cursor_tag, inspections, give_up }
+    }
+
+    /// A number that identifies the [inspection](Self::inspect) under way, if there is one.
+    pub(crate) fn pending_inspection(&self) -> Option<u64> {
+        Some(self.inspections.load(Ordering::Relaxed)).filter(|count| count % 2 == 1)
     }
 
     /// Checks that the server is as it was left, and records its usage.
@@ -88,7 +104,9 @@ impl BackingRedis {
         for section in ["memory", "keyspace"] {
             exchange.push(0, Protocol::Resp2, [b"INFO", section.as_bytes()].into_iter());
         }
+        self.inspections.fetch_add(1, Ordering::Relaxed);
         let answers = self.read(exchange);
+        self.inspections.fetch_add(1, Ordering::Relaxed);
         let [memory, keyspace] = [0, 1].map(|index| Frames::body(answers.get(index)));
         if field(memory, "maxmemory:") != Some(0) {
             self.give_up(RedisFault::Lost("maxmemory was set on the backing Redis".to_owned()));

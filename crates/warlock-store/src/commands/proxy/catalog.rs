@@ -9,6 +9,7 @@ use warlock_resp::{Frames, Request};
 use super::known::is_random;
 use crate::commands::CommandError;
 use crate::commands::table::{COMMANDS, Class, CommandSpec, check, lookup, wrong_arity};
+use crate::storage::redis::cursors::CursorTag;
 use crate::storage::redis::exchange::{encode, integer, unexpected};
 use crate::storage::redis::{BackingRedis, RedisConnection, RedisFault};
 
@@ -29,7 +30,8 @@ impl RedisBackend {
         give_up: fn(RedisFault) -> !,
     ) -> io::Result<Self> {
         let catalog = Catalog::ask(&mut *server)?;
-        Ok(Self { catalog, redis: Arc::new(BackingRedis::new(server, give_up)) })
+        let cursor_tag = CursorTag::ask(&mut *server)?;
+        Ok(Self { catalog, redis: Arc::new(BackingRedis::new(server, cursor_tag, give_up)) })
     }
 
     /// `redis`, and `+` with the name of each module. It is the same on all nodes of a cluster.

@@ -15,6 +15,7 @@ use crate::commands::args::Args;
 use crate::commands::blocking::parse_seconds;
 use crate::commands::expiry::{self, Expiry, Unit};
 use crate::commands::legacy::Version;
+use crate::commands::scan::parse_cursor;
 use crate::commands::streams::Reading;
 use crate::commands::table::CommandSpec;
 use crate::commands::{CommandError, Outcome, TOO_MUCH, databases, parse_integer};
@@ -69,6 +70,8 @@ pub(crate) fn rewrite<'r>(
         // With one key it would write what it has counted into the value, on this node only.
         "pfcount" if request.len() == 2 => it.words.push(it.words[1].clone()),
         "hvals" if scope.is_scripted => it.put(0, "HGETALL"),
+        "scan" => it.detach_cursor(1, scope)?,
+        "hscan" | "sscan" | "zscan" => it.detach_cursor(2, scope)?,
         "xadd" | "xtrim" => it.trim_exactly(),
         "xread" | "xreadgroup" => it.never_block(spec, request)?,
         "blmove" | "blmpop" | "blpop" | "brpop" | "brpoplpush" | "bzmpop" | "bzpopmax"
@@ -115,6 +118,11 @@ fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Opti
     }
 }
 
+const FOREIGN_CURSOR: CommandError = CommandError::refused(
+    "ERR invalid cursor: it is from another node, or from before a restart; start again from 0 \
+     and stay on one node",
+);
+
 pub(super) const NO_ORDER: &str =
     "what weighs the same would come in another order on each side server";
 
@@ -144,6 +152,15 @@ impl Rewritten<'_> {
 
     pub(super) fn put(&mut self, place: usize, word: impl Into<Vec<u8>>) {
         self.words[place] = Cow::Owned(word.into());
+    }
+
+    /// Refuses a cursor of another process. To start again instead would never end for a client
+    /// that alternates between nodes.
+    fn detach_cursor(&mut self, place: usize, scope: &Scope<'_>) -> Outcome {
+        let Ok(cursor @ 1..) = parse_cursor(&self.words[place]) else { return Ok(()) };
+        let cursor = scope.redis().cursor_tag.detach(cursor).ok_or(FOREIGN_CURSOR)?;
+        self.put(place, cursor.to_string());
+        Ok(())
     }
 
     /// Replaces the words from `place` on by this one.
