@@ -159,13 +159,14 @@ fn a_master_whose_side_server_is_paused_gives_way() {
 fn an_idle_follower_whose_side_server_is_paused_is_not_ready() {
     let mut rig = Rig::start(&[]);
     let follower = rig.cluster.follower();
-    rig.server(follower).signal(Signal::STOP);
-    eventually("it tells", || match rig.cluster.node(follower).ask("READY") {
-        Err(reason) if reason.contains("its side server is stopped") => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
-    rig.server(follower).signal(Signal::CONT);
-    rig.cluster.await_ready();
+    for (signal, is_stopped) in [(Signal::STOP, true), (Signal::CONT, false)] {
+        rig.server(follower).signal(signal);
+        eventually("its status tells", || {
+            let unready = rig.cluster.node(follower).status()?["unready"].to_string();
+            let is_told = unready.contains("its side server is stopped");
+            (is_told == is_stopped).then_some(()).ok_or(unready)
+        });
+    }
 }
 
 #[test]
