@@ -385,7 +385,7 @@ pub const MUTANTS: &[Mutant] = &[
         "warlock-node",
         &["--lib", "liveness::"],
     ),
-    simulated("blocking", "DeadNodeServed", "a client takes an element without a sign of life"),
+    stored("blocking", "DeadNodeServed", "a client needs no sign of life of its node", OFFERS),
     stored("blocking", "OldAnswerCounts", "a sign of life counts for later elements", OFFERS),
     simulated("blocking", "ServedStaysParked", "a served client stays in the queue"),
     simulated("blocking", "LastComeFirstServed", "the newest blocked client is served first"),
