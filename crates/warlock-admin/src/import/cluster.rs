@@ -11,7 +11,7 @@ use warlock_resp::Value;
 
 use super::connection::{Connection, Requests, bytes, is_timeout};
 use super::endpoint::Endpoint;
-use super::limits::{PAUSE, REPLY_TIMEOUT};
+use super::limits::{DATABASES, PAUSE, REPLY_TIMEOUT};
 use crate::output::failure::Failure;
 
 /// A connection to one node, and the addresses of the others.
@@ -146,6 +146,21 @@ impl Endpoint for Cluster {
                 Err(reason) => self.pause(began, &reason)?,
             }
         }
+    }
+
+    /// Asks with `DBSIZE`, because the counts in `INFO` lag behind on the `redis` backend.
+    fn databases(&mut self) -> Result<Vec<(u64, u64)>, Failure> {
+        let mut databases = Vec::new();
+        for database in 0..u64::from(DATABASES) {
+            let reply = self.read(database, &Requests::of(&[b"DBSIZE"]))?.remove(0);
+            let Value::Integer(keys) = reply else {
+                return Err(super::refusal("DBSIZE", &String::from_utf8_lossy(bytes(&reply))));
+            };
+            if keys > 0 || database == 0 {
+                databases.push((database, keys.unsigned_abs()));
+            }
+        }
+        Ok(databases)
     }
 }
 
