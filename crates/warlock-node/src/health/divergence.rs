@@ -40,6 +40,8 @@ pub(crate) struct Divergence {
     seen: Option<Slot>,
     /// Since when the state is known or suspected to be wrong, and is not served.
     fenced: Option<Instant>,
+    /// The last decision about the fenced state.
+    repair: Option<Repair>,
     is_restarting: bool,
 }
 
@@ -84,17 +86,24 @@ impl Divergence {
         let recurs =
             self.follows_reset && self.began.is_none_or(|at| since.since(at) < RESETS_APART);
         // Only if a majority contradicts this node is it known whose state is right.
-        match (self.has_redis, fault == Fault::Contradicted) {
+        let repair = match (self.has_redis, fault == Fault::Contradicted) {
             (false, _) if may_help => Repair::Recompute,
             (false, false) => Repair::Wait(NO_MAJORITY),
             (true, false) => Repair::Wait(SERVERS_DIFFER),
             (true, true) if recurs => Repair::Wait(DIFFERS_AGAIN),
             (_, true) => Repair::Reset,
-        }
+        };
+        *self.repair.insert(repair)
+    }
+
+    /// Whether the state is about to be discarded. A reset needs the other voters to hold all that
+    /// the last snapshot covers, which they never do if snapshots follow each other closely.
+    pub(crate) fn awaits_reset(&self) -> bool {
+        self.repair == Some(Repair::Reset)
     }
 
     pub(crate) const fn unfence(&mut self) {
-        self.fenced = None;
+        (self.fenced, self.repair) = (None, None);
     }
 
     /// Records the decision to restart. Returns false if it was taken before.
@@ -137,6 +146,17 @@ mod tests {
             let repairs = repairs(Divergence::new(false, true), fault, Span::ZERO);
             assert_eq!(repairs, [Repair::Recompute; 2]);
         }
+    }
+
+    #[test]
+    fn only_a_contradicted_state_awaits_a_reset() {
+        let (mut divergence, now) = (Divergence::new(false, false), Instant::from_nanos(0));
+        for (fault, awaits) in [(Fault::InDoubt, false), (Fault::Contradicted, true)] {
+            divergence.fence(now, fault, None, Slot::FIRST);
+            assert_eq!(divergence.awaits_reset(), awaits);
+        }
+        divergence.unfence();
+        assert!(!divergence.awaits_reset());
     }
 
     #[test]

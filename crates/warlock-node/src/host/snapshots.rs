@@ -202,7 +202,8 @@ impl Host {
             return self.snapshots.postpone(log, ballot);
         }
         let has_state = self.applied() > Slot::FIRST && self.runner.replay_end().is_none();
-        if !has_state || self.reset.has_begun() || !self.snapshots.may_start(now) {
+        let is_discarded = self.reset.has_begun() || self.divergence.awaits_reset();
+        if !has_state || is_discarded || !self.snapshots.may_start(now) {
             return;
         }
         let has_engine = self.shared.store.has_engine();
