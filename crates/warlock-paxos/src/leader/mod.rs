@@ -249,7 +249,7 @@ impl Leader {
         self.context.health.note_digest(slot, digest);
     }
 
-    /// Outputs [`Notice::Confirmed`](crate::Notice::Confirmed), if the state ever was.
+    /// Outputs [`Notice::Confirmed`], if the state ever was.
     pub fn report_confirmed(&self, out: &mut Outputs) {
         self.context.health.report_confirmed(out);
     }

@@ -145,6 +145,8 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64)
     let mut deadline = step.scope.get(key)?.map(|item| item.deadline());
     if let Some(Some(own)) = &mut deadline {
         *own = of_session(*own, step.scope)?.unwrap_or(*own);
+        // Only the log can tell whether a session that may be due has ended.
+        step.scope.sees(Some(*own))?;
     }
     step.reply.integer(match deadline {
         None => NO_KEY,

@@ -135,6 +135,7 @@ impl Head {
         let mut head = Self::of(match first & KIND {
             TRANSACTION => Kind::Transaction,
             DIRECTIVE => Kind::Directive,
+            ARRIVAL => return None,
             db => Kind::Command(db),
         });
         head.arrival = arrival;

@@ -32,10 +32,16 @@ pub(super) fn serialize(message: &Message, out: &mut Vec<u8>) {
 }
 
 pub(super) fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
-    match missing_fields(body) {
-        [] => super::deserialize(body),
-        missing => super::deserialize(&[body, missing].concat()),
-    }
+    let message = match missing_fields(body) {
+        [] => super::deserialize(body)?,
+        missing => super::deserialize(&[body, missing].concat())?,
+    };
+    // Surplus bytes at the end of the body would be read as these fields.
+    let has_surplus = matches!(
+        message,
+        Message::P1a(P1a { rest: Some(_), .. }) | Message::P1b(P1b { rest: Some(_), .. })
+    );
+    if has_surplus { Err(DecodeError::Malformed) } else { Ok(message) }
 }
 
 /// The bytes that version 2 appends to the message in `body`.
