@@ -322,6 +322,12 @@ mod tests {
     }
 
     #[test]
+    fn the_tag_of_an_arrival_is_no_database() {
+        let batch = [ARRIVAL | HAS_USER, 1, 1, 1, b'k'];
+        assert!(Entries::new(&batch).next(&mut RequestSpans::default()).unwrap().is_err());
+    }
+
+    #[test]
     fn long_and_many_arguments_come_back() {
         for length in [127, 128, 16_383, 16_384, 1 << 21] {
             let long = "x".repeat(length);

@@ -18,3 +18,17 @@ fn after_an_outage_the_log_decides_about_dates_until_it_has_the_new_one() {
     assert_eq!(desk.replies(), "$-1\r\n");
     assert_eq!(desk.ask("HGET hash field\r\nPTTL future"), "$-1\r\n:6000\r\n");
 }
+
+#[test]
+fn without_a_log_clock_the_log_tells_the_ttl_of_a_key_in_a_session() {
+    let mut desk = Desk::with_lease_until(u64::MAX);
+    desk.ask("SESSION.OPEN 9000");
+    desk.execute();
+    let session = desk.replies();
+    desk.ask(&format!("SET key 1 SESSION {}", session.trim_start_matches(':').trim_end()));
+    desk.execute();
+    assert_eq!(desk.replies(), "+OK\r\n");
+    assert_eq!(desk.ask("TTL key"), "", "it waits for the log");
+    desk.execute();
+    assert_eq!(desk.replies(), ":9\r\n");
+}
