@@ -29,7 +29,7 @@ impl Home<'_> {
             let given = values.text(key);
             let expanded = match key {
                 "data_dir" => self.data_dir(given, warnings),
-                "backend.program" => self.command(given),
+                "backend.program" => Ok(self.command(given)),
                 _ => self.expand(given),
             };
             match expanded {
@@ -53,13 +53,13 @@ impl Home<'_> {
         Ok(format!("{}{}", home.trim_end_matches('/'), &given[first.len()..]))
     }
 
-    fn command(&self, given: &str) -> Result<String, String> {
+    fn command(&self, given: &str) -> String {
         if !given.contains(['~', '$']) {
-            return Ok(given.to_owned());
+            return given.to_owned();
         }
         // An argument that starts like a variable may be a password.
         let expanded = |word| self.expand(word).unwrap_or_else(|_| word.to_owned());
-        Ok(given.split_whitespace().map(expanded).collect::<Vec<_>>().join(" "))
+        given.split_whitespace().map(expanded).collect::<Vec<_>>().join(" ")
     }
 
     /// Release 0.1.0 took such a path literally, as relative to its working directory. A node must
@@ -117,7 +117,7 @@ mod tests {
         }
         assert_eq!(home.expand("./~/a").unwrap(), "./~/a");
         let command = home.command("~/bin/redis-server --loadmodule ~/m.so $key");
-        assert_eq!(command.unwrap(), "/users/me/bin/redis-server --loadmodule /users/me/m.so $key");
+        assert_eq!(command, "/users/me/bin/redis-server --loadmodule /users/me/m.so $key");
     }
 
     #[test]
