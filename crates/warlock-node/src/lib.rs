@@ -35,6 +35,7 @@ mod snapshot;
 mod util;
 
 pub use api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
+pub use api::secrets::Secrets;
 pub use api::shared::{
     Counters, Freshness, LeaseCell, LeaseHeld, LogClockCell, Shared, SnapshotHistory,
 };

@@ -24,10 +24,12 @@
 //! | `snapshot` | snapshots, restores and write-backs |
 //! | `keyspace` | the state, and the scope through which a step accesses it |
 //! | `storage` | tables in memory or on disk; the connection to a backing Redis |
+//! | `access` | users, security policy, certificate authorities, join tokens |
 //! | `log` | the encoding of log entries |
 //! | `value` | items, the values of each type, and their `DUMP` payloads |
 //! | `base` | limits, errors, deadlines, hashing, numbers, patterns |
 
+pub mod access;
 mod apply;
 mod base;
 mod commands;
@@ -53,8 +55,8 @@ pub use commands::legacy::FEATURE_VERSION;
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::table::{
-    Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, check, command_reply,
-    help_reply, is_heavy, key_slot, lookup, usage,
+    Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, authorize, authorize_name,
+    check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::events::{Event, LOST_REPLY};

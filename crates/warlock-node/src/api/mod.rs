@@ -4,6 +4,7 @@ pub mod limits;
 pub mod operations;
 pub(crate) mod replies;
 pub mod roles;
+pub(crate) mod secrets;
 pub mod shared;
 pub mod stalls;
 pub mod status;

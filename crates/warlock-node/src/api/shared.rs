@@ -7,9 +7,11 @@ use parking_lot::{Mutex, RwLock};
 use warlock_paxos::limits::DATE_DRIFT_MICROS;
 use warlock_paxos::{Instant, LogTime, Membership, Run, Span, mutant};
 use warlock_store::Reader;
+use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
 use warlock_wal::ClusterId;
 
+use crate::api::secrets::Secrets;
 use crate::api::stalls::Stalls;
 use crate::api::status::Status;
 
@@ -141,6 +143,10 @@ pub struct Shared {
     pub counters: Counters,
     /// The snapshots that this node took.
     pub snapshots: Mutex<SnapshotHistory>,
+    /// Set by a host that has a random source and private keys.
+    pub secrets: OnceLock<Box<dyn Secrets>>,
+    /// Acts of this node that the core has not proposed yet.
+    pub acts: Mutex<Vec<Act>>,
 }
 
 /// What the host of a node has counted since the start.
@@ -213,7 +219,23 @@ impl Shared {
             connections: AtomicU64::new(0),
             counters: Counters::default(),
             snapshots: Mutex::default(),
+            secrets: OnceLock::new(),
+            acts: Mutex::default(),
         }
+    }
+
+    /// Has the core propose an act of this node at its next tick, if the cluster has users. The act
+    /// may be lost or applied late: the caller watches the state, and proposes it again.
+    pub fn propose(&self, act: Act) {
+        let mut acts = self.acts.lock();
+        if !acts.contains(&act) {
+            acts.push(act);
+        }
+    }
+
+    /// The secrets of the node, or the error reply.
+    pub(crate) fn secrets(&self) -> Result<&dyn Secrets, &'static str> {
+        self.secrets.get().map(Box::as_ref).ok_or("ERR this node has no source of secrets")
     }
 
     /// The log time in microseconds by which reads at `now` can tell that keys are due.

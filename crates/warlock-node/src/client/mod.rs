@@ -30,6 +30,7 @@ pub use commands::command_table;
 pub use connection::{Connection, Connections};
 pub use front::registry::Client;
 pub use front::{Front, Identity, Pose, ProcessFacts, Surroundings};
+pub use state::origin::{CertificateNames, Origin};
 pub use worker::Turn;
 pub use worker::admission::Admission;
 pub use worker::polling::{Awaited, Polling};

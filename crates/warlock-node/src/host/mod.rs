@@ -266,6 +266,7 @@ impl Host {
         self.report_liveness(now, out);
         self.check_cut_off(now, out);
         self.name_module_commands(now, out);
+        self.propose_acts(now, out);
         self.give_up_reset(now, out);
         answer_all(self.replication.take_due(now, &self.overview), out);
         self.pace_uploads(now, out);

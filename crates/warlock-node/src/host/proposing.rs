@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Fate, Instant};
-use warlock_store::Directive;
+use warlock_store::{Directive, access};
 
 use super::{Effect, Host, TICK, answer_all, count};
 use crate::api::replies::{NO_TURN, NOT_EXECUTED, UNKNOWN};
@@ -51,6 +51,19 @@ impl Host {
         {
             let chunk = Chunk::of(Directive::Modules(names.as_bytes()));
             out.push(Effect::Replica(self.proposer.submit(chunk, now.after(TICK))));
+        }
+    }
+
+    /// Submits the administrative acts of this node itself.
+    pub(super) fn propose_acts(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        let acts = std::mem::take(&mut *self.shared.acts.lock());
+        let has_users = self.shared.store.feature_version() >= access::FEATURE_VERSION;
+        if has_users && self.overview.master().is_some() {
+            let deadline = now.after(self.proposer.timeout());
+            for act in acts {
+                let chunk = Chunk::of(Directive::Admin(&act.encode()));
+                out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request, mutant};
 
+use super::admin;
 use super::transaction::transact;
 use crate::base::deadline::Clock;
 use crate::base::limits::{
@@ -233,11 +234,13 @@ impl Applier {
         let batch = self.batch.as_mut().expect("P5: apply inside a batch");
         batch.commands += 1;
         self.executor.seed = batch.seed ^ batch.commands.wrapping_mul(ODD);
-        self.keyspace.state.caller = head.caller;
+        (self.keyspace.state.caller, self.keyspace.state.user) = (head.caller, head.user);
         self.keyspace.state.locking.arrival = head.arrival;
         self.keyspace.state.author = self.keyspace.state.clients.own_caller(head.caller);
         match head.kind {
-            _ if head.user != User::DEFAULT => reply.error("NOPERM there is no such user"),
+            _ if head.user != User::ANONYMOUS && self.keyspace.state.access.version == 0 => {
+                reply.error("NOPERM there is no such user");
+            }
             Kind::Command(db) => self.command(head, db, request, reply),
             Kind::Transaction => {
                 let mut scope = self.keyspace.scope(0);
@@ -247,7 +250,7 @@ impl Applier {
             Kind::Directive => self.direct(self.directive(request), reply),
         }
         (self.keyspace.state.caller, self.keyspace.state.author) = (None, None);
-        self.keyspace.state.locking.arrival = None;
+        (self.keyspace.state.locking.arrival, self.keyspace.state.user) = (None, User::ANONYMOUS);
     }
 
     fn command(&mut self, head: Head, db: u8, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
@@ -298,6 +301,7 @@ impl Applier {
         match (directive, keyspace.state.caller) {
             (Directive::Limit(bytes), _) => settings::limit_memory(keyspace, bytes, &exists),
             (Directive::Configure(new), _) => settings::configure(keyspace, new, &exists, reply),
+            (Directive::Admin(act), _) => admin::apply(keyspace, act, &exists, reply),
             (Directive::Modules(it), _) => settings::name_module_commands(keyspace, it, &exists),
             (Directive::Track, Some(caller)) => {
                 subscriptions::subscribe(&mut keyspace.scope(CLIENTS), caller, Topic::Keys, b"");

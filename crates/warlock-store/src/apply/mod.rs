@@ -1,5 +1,6 @@
 //! The entry points: the applier executes log entries, and readers answer reads concurrently.
 
+mod admin;
 pub(crate) mod applier;
 pub(crate) mod backend;
 pub(crate) mod fetch;

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::RwLockWriteGuard;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
+use crate::access::{Access, AuditRecord};
 use crate::base::limits::DATABASES;
 use crate::commands::executor::CommandSet;
 use crate::commands::legacy::Version;
@@ -319,6 +320,28 @@ impl Reader {
             settings.module_commands = ModuleCommands::Loaded;
         }
         settings
+    }
+
+    /// The users and the security policy.
+    #[must_use]
+    pub fn access(&self) -> Arc<Access> {
+        self.shared.security.access()
+    }
+
+    /// The [version](Access::version) of the users. A read was judged by the right ones if this is
+    /// their version after the read (A2). While a snapshot is installed it matches no users.
+    #[must_use]
+    #[inline]
+    pub fn access_version(&self) -> u64 {
+        self.shared.security.version()
+    }
+
+    /// The newest records of the audit trail whose number is above `after`, oldest first.
+    #[must_use]
+    pub fn audit(&self, after: u64, most: usize) -> Vec<AuditRecord> {
+        let trail = self.shared.security.audit.read();
+        let first = trail.partition_point(|it| it.number <= after);
+        trail.range(first.max(trail.len().saturating_sub(most))..).cloned().collect()
     }
 
     /// Whether the feature version in force has the setting with this name.

@@ -261,3 +261,9 @@ pub(crate) const HEAVY_EXCHANGE_WORK: u64 = 4 * EXCHANGE_WORK;
 
 const _: () = assert!(SHARDS.is_power_of_two());
 const _: () = assert!(DATABASES <= u8::MAX as usize);
+
+/// Records that the audit trail keeps.
+pub const AUDIT_RECORDS: u64 = 10_000;
+
+/// Bytes of a text in such a record. A longer one is cut.
+pub const AUDIT_TEXT_LENGTH: usize = 1024;

@@ -1,5 +1,6 @@
 //! Behaviour built on the keyspace. A feature takes a scope; a command or the applier calls it.
 
+pub(crate) mod audit;
 pub(crate) mod clients;
 pub(crate) mod eviction;
 pub(crate) mod locks;

@@ -9,7 +9,7 @@ use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Policy, Setting
 use crate::keyspace::shared::FIRST_VERSION;
 
 /// Tells whether the feature version in force has the setting with this name.
-type Exists<'a> = &'a dyn Fn(&str) -> bool;
+pub(crate) type Exists<'a> = &'a dyn Fn(&str) -> bool;
 
 pub(crate) fn limit_memory(keyspace: &mut Keyspace, bytes: &[u8], exists: Exists<'_>) {
     put(keyspace, LIMIT, bytes);
@@ -23,17 +23,30 @@ pub(crate) fn configure(
     exists: Exists<'_>,
     reply: &mut ReplyWriter<'_>,
 ) {
-    let Some(settings) = keyspace.state.settings.clone().changed(changes, exists) else {
-        return reply.error("ERR the settings were damaged on their way into the log");
-    };
+    match changed(keyspace, changes, exists) {
+        Ok(settings) => {
+            store(keyspace, &settings, exists);
+            reply.simple("OK");
+        }
+        Err(text) => reply.error(text),
+    }
+}
+
+/// The settings in force with these changes, or the error reply.
+pub(crate) fn changed(
+    keyspace: &Keyspace,
+    changes: &[u8],
+    exists: Exists<'_>,
+) -> Result<Settings, &'static str> {
+    let settings = keyspace.state.settings.clone().changed(changes, exists);
+    let settings = settings.ok_or("ERR the settings were damaged on their way into the log")?;
     if keyspace.shared.redis.is_some() && settings.eviction != Policy::None {
-        return reply.error("ERR the back end redis evicts nothing");
+        return Err("ERR the back end redis evicts nothing");
     }
     if keyspace.shared.redis.is_none() && settings.module_commands != ModuleCommands::default() {
-        return reply.error("ERR only the back end redis has modules");
+        return Err("ERR only the back end redis has modules");
     }
-    store(keyspace, &settings, exists);
-    reply.simple("OK");
+    Ok(settings)
 }
 
 /// Replaces `*` in `module-commands` by these names. What an operator has set since stays.
@@ -53,7 +66,7 @@ pub(crate) fn inherit_module_commands(keyspace: &mut Keyspace, exists: Exists<'_
     }
 }
 
-fn store(keyspace: &mut Keyspace, settings: &Settings, exists: Exists<'_>) {
+pub(crate) fn store(keyspace: &mut Keyspace, settings: &Settings, exists: Exists<'_>) {
     let names = Settings::NAMES.into_iter().filter(|name| exists(name));
     put(keyspace, SETTINGS, &settings.encode(names));
     load(keyspace, exists);
@@ -85,13 +98,13 @@ pub(crate) fn load_version(keyspace: &Keyspace) {
     keyspace.shared.publish_version(stored.map_or(FIRST_VERSION, u32::from_le_bytes));
 }
 
-fn get(keyspace: &Keyspace, name: &[u8]) -> Vec<u8> {
+pub(crate) fn get(keyspace: &Keyspace, name: &[u8]) -> Vec<u8> {
     let mut scope = keyspace.view(PARTS);
     let text = scope.string(scope.key(name)).expect(STRINGS);
     text.map(|text| text.bytes().into_owned()).unwrap_or_default()
 }
 
-fn put(keyspace: &mut Keyspace, name: &[u8], value: &[u8]) {
+pub(crate) fn put(keyspace: &mut Keyspace, name: &[u8], value: &[u8]) {
     let mut scope = keyspace.scope(PARTS);
     scope.put_string(scope.key(name), value, None);
 }

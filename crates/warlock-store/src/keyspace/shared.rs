@@ -1,12 +1,14 @@
 //! The part of the state that the applier shares with readers. A command publishes its counters
 //! before it releases its locks.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
 
+use crate::access::{Access, AuditRecord};
 use crate::base::deadline::Clock;
 use crate::base::limits::{
     MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
@@ -68,6 +70,7 @@ pub(crate) struct Shared {
     /// Which table each database has.
     order: AtomicU64,
     pub(crate) settings: RwLock<Settings>,
+    pub(crate) security: Security,
     client_counts: RwLock<ClientCounts>,
     /// Keys that were evicted since the start; no part of the state.
     pub(crate) evicted: AtomicU64,
@@ -79,6 +82,38 @@ pub(crate) struct Shared {
     pub(crate) long_reads: RwLock<()>,
     /// Those of the listings under way; no part of the state.
     pub(crate) read_views: ReadViews,
+}
+
+/// The users and the audit trail, as readers see them.
+#[derive(Debug, Default)]
+pub(crate) struct Security {
+    access: RwLock<Arc<Access>>,
+    /// That of `access`, or `u64::MAX` while a snapshot replaces the state.
+    version: AtomicU64,
+    /// The stored records, oldest first.
+    pub(crate) audit: RwLock<VecDeque<AuditRecord>>,
+}
+
+impl Security {
+    pub(crate) fn access(&self) -> Arc<Access> {
+        Arc::clone(&self.access.read())
+    }
+
+    #[inline]
+    pub(crate) fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn publish(&self, access: Arc<Access>) {
+        let version = access.version;
+        *self.access.write() = access;
+        self.version.store(version, Ordering::Release);
+    }
+
+    /// Tells readers that the data may be newer than the users, until the next publication.
+    pub(crate) fn withdraw(&self) {
+        self.version.store(u64::MAX, Ordering::Release);
+    }
 }
 
 /// A copy of a [`DatabaseStats`](crate::keyspace::stats::DatabaseStats) for readers.
@@ -117,6 +152,7 @@ impl Shared {
             work_max: AtomicU64::new(STEP_WORK_MAX),
             version: AtomicU32::new(FIRST_VERSION),
             settings: RwLock::default(),
+            security: Security::default(),
             client_counts: RwLock::default(),
             evicted: AtomicU64::new(0),
             draws: AtomicU64::new(0),

@@ -11,9 +11,10 @@ use super::settings::Settings;
 use super::shared::Checkpoint;
 use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
+use crate::access::Access;
 use crate::base::deadline::Clock;
 use crate::base::placement::{Key, Order};
-use crate::log::entry::{Arrival, Caller, ConnectionId};
+use crate::log::entry::{Arrival, Caller, ConnectionId, User};
 use crate::storage::Holder;
 use crate::value::item::Item;
 
@@ -32,7 +33,10 @@ pub(crate) struct State {
     /// Nodes reject commands that need space. They cannot see those in scripts, so the state must.
     pub(crate) lacks_room: bool,
     pub(crate) settings: Settings,
+    pub(crate) access: Arc<Access>,
     pub(crate) clients: Clients,
+    /// The user of the current step.
+    pub(crate) user: User,
     /// The client that sent the current entry, if the entry names it.
     pub(crate) caller: Option<Caller>,
     /// The connection of this node whose command is executed, if its entry names it.

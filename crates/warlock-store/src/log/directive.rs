@@ -20,6 +20,8 @@ pub enum Directive<'a> {
     Limit(&'a [u8]),
     /// Change [`Settings`](crate::Settings): names and values, each ended by a line feed.
     Configure(&'a [u8]),
+    /// Carry out this encoded [`Act`](crate::access::Act).
+    Admin(&'a [u8]),
     /// The `*` in the setting `module-commands` stands for these names.
     Modules(&'a [u8]),
     /// Tell the node of the caller which keys change.
@@ -56,6 +58,7 @@ impl<'a> Directive<'a> {
             b"RESET" => Self::Reset(content),
             b"LIMIT" => Self::Limit(content),
             b"CONFIGURE" => Self::Configure(content),
+            b"ADMIN" => Self::Admin(content),
             b"MODULES" => Self::Modules(content),
             b"TRACK" => Self::Track,
             b"WATCH" => Self::Watch(content),
@@ -80,6 +83,7 @@ impl<'a> Directive<'a> {
             Self::Reset(content) => [b"RESET", content],
             Self::Limit(content) => [b"LIMIT", content],
             Self::Configure(content) => [b"CONFIGURE", content],
+            Self::Admin(content) => [b"ADMIN", content],
             Self::Modules(content) => [b"MODULES", content],
             Self::Track => [b"TRACK", b""],
             Self::Watch(content) => [b"WATCH", content],
@@ -106,6 +110,7 @@ impl<'a> Directive<'a> {
             self,
             Self::Run(_)
                 | Self::Configure(_)
+                | Self::Admin(_)
                 | Self::Track
                 | Self::Watch(_)
                 | Self::TimeOut(_)
@@ -130,7 +135,7 @@ mod tests {
     #[test]
     fn every_directive_comes_back() {
         let with_content =
-            [Keep, Run, Drop, Reset, Limit, Configure, TimeOut, Unblock, Cancel, Watch];
+            [Keep, Run, Drop, Reset, Limit, Configure, Admin, TimeOut, Unblock, Cancel, Watch];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];
         for directive in with_content.map(|of| of(b"content")).into_iter().chain(others) {

@@ -64,12 +64,17 @@ pub enum Kind {
 }
 
 /// The number of a user.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, SchemaRead, SchemaWrite,
+)]
 pub struct User(pub usize);
 
 impl User {
-    /// The user `default`, who may do everything. It takes no room in an entry.
-    pub const DEFAULT: Self = Self(0);
+    /// A client that has not logged in, or a node. It takes no room in an entry.
+    pub const ANONYMOUS: Self = Self(0);
+
+    /// A client that has logged in as `default` with a password.
+    pub const DEFAULT: Self = Self(1);
 }
 
 /// Names a client connection; never reused while the process of its node runs.
@@ -86,10 +91,10 @@ pub struct Caller {
 }
 
 impl Head {
-    /// That of an entry of the default user, of whose client nothing needs to be known.
+    /// That of an entry without a login, of whose client nothing needs to be known.
     #[must_use]
     pub const fn of(kind: Kind) -> Self {
-        Self { kind, user: User::DEFAULT, caller: None, arrival: None }
+        Self { kind, user: User::ANONYMOUS, caller: None, arrival: None }
     }
 
     /// The same for a command in database `db`.
@@ -109,7 +114,7 @@ impl Head {
             Kind::Transaction => TRANSACTION,
             Kind::Directive => DIRECTIVE,
         });
-        if self.user != User::DEFAULT {
+        if self.user != User::ANONYMOUS {
             out[first] |= HAS_USER;
             append_number(self.user.0, out);
         }
@@ -140,7 +145,7 @@ impl Head {
         });
         head.arrival = arrival;
         if first & HAS_USER != 0 {
-            (head.user.0, rest) = number(rest).filter(|(user, _)| *user != User::DEFAULT.0)?;
+            (head.user.0, rest) = number(rest).filter(|(user, _)| *user != User::ANONYMOUS.0)?;
         }
         if first & HAS_CALLER != 0 {
             let (id, behind) = rest.split_first_chunk()?;
@@ -294,7 +299,7 @@ mod tests {
     fn kind_user_and_caller_come_back() {
         let caller = |protocol| Some(Caller { connection: ConnectionId(u64::MAX), protocol });
         for kind in [Kind::Command(0), Kind::Command(15), Kind::Transaction, Kind::Directive] {
-            for user in [User::DEFAULT, User(1), User(70_000)] {
+            for user in [User::ANONYMOUS, User(1), User(70_000)] {
                 for caller in [None, caller(Protocol::Resp2), caller(Protocol::Resp3)] {
                     let (is_guess, connection) = (caller.is_some(), ConnectionId(7));
                     let arrival = Some(Arrival { log_time_us: 29, is_guess, connection });

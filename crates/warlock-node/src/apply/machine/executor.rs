@@ -104,6 +104,7 @@ impl Executor {
             // A new directive is also listed in the store's `legacy.rs`.
             Directive::Limit(_)
             | Directive::Configure(_)
+            | Directive::Admin(_)
             | Directive::Modules(_)
             | Directive::Track
             | Directive::Watch(_)

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{ReplyWriter, Request, decimal};
+use warlock_store::access::{Act, Change};
 use warlock_store::{Args, CommandError, CommandSpec, Transaction};
 
 use crate::api::operations::Operation;
@@ -47,6 +48,13 @@ impl Call<'_> {
         DONE
     }
 
+    /// Has the log apply `changes` for this command's user, and record `text` in the audit trail.
+    pub(super) fn act(&self, text: String, changes: Vec<Change>) -> Outcome {
+        let command = Some(self.spec.specific(&self.request).unwrap_or(self.spec).name.to_owned());
+        let address = self.connection.client.peer().to_string();
+        Ok(Next::Act(Box::new(Act { command, address, text, changes })))
+    }
+
     /// Replies with a text for people.
     pub(super) fn text(&mut self, text: &str) -> Outcome {
         self.reply.verbatim("txt", text.as_bytes());
@@ -81,6 +89,8 @@ pub(crate) enum Next {
     Unblock { connection: ConnectionId, is_error: bool },
     /// Changes these encoded cluster settings. The log gives the reply.
     Configure(Vec<u8>),
+    /// Carries out an administrative act. The log gives the reply.
+    Act(Box<Act>),
     /// Registers these encoded keys of a `WATCH`. The log gives the reply.
     Watch(Vec<u8>),
     /// Executes a transaction that may visit `value_bytes`. The log gives the reply.

@@ -75,6 +75,7 @@ impl Pipeline {
                 self.submit_directive(spec, how, turn);
             }
             Next::Configure(new) => self.submit_directive(spec, Directive::Configure(&new), turn),
+            Next::Act(act) => self.submit_directive(spec, Directive::Admin(&act.encode()), turn),
             Next::Watch(keys) => self.submit_directive(spec, Directive::Watch(&keys), turn),
             Next::Execute { transaction, value_bytes } => {
                 self.submit_transaction(spec, &transaction, value_bytes, turn);

@@ -32,6 +32,7 @@ use self::closing::Fault;
 use self::pipeline::Pipeline;
 use super::front::registry::{Client, Usage};
 use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
+use super::state::origin::Origin;
 use super::worker::Turn;
 use crate::api::worker::ConnectionId;
 
@@ -75,6 +76,11 @@ impl Connection {
             began: turn.now,
             published: None,
         }
+    }
+
+    /// Records how the client has connected. Call it before the first bytes are received.
+    pub fn set_origin(&mut self, origin: Origin, _turn: &Turn) {
+        self.pipeline.state.origin = origin;
     }
 
     /// Marks the connection as over the connection limit: it may run only connection commands.

@@ -1,5 +1,6 @@
 //! The settings of one connection, which connection commands read and change.
 
+pub(super) mod origin;
 pub(super) mod tracking;
 pub(super) mod transaction;
 
@@ -9,6 +10,7 @@ use warlock_resp::{Protocol, Request};
 use warlock_store::CommandSpec;
 use warlock_store::entry::User;
 
+use self::origin::Origin;
 use self::tracking::Tracking;
 use self::transaction::TransactionState;
 use super::front::registry::{Client, Summary};
@@ -22,6 +24,7 @@ pub(super) const DATABASES: u8 = 16;
 pub(crate) struct ConnectionState {
     /// What other connections can see of this one.
     pub(super) client: Arc<Client>,
+    pub(super) origin: Origin,
     pub(super) protocol: Protocol,
     /// The selected database, below [`DATABASES`].
     pub(super) database: u8,
@@ -47,10 +50,11 @@ impl ConnectionState {
     pub(super) fn new(client: Arc<Client>) -> Self {
         Self {
             client,
+            origin: Origin::default(),
             protocol: Protocol::Resp2,
             database: 0,
             authenticated: true,
-            user: User::DEFAULT,
+            user: User::ANONYMOUS,
             command: "",
             reads: ReadLevel::Linearizable,
             replies: Replies::All,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use warlock_resp::mutant;
 
 use super::Applier;
+use crate::apply::admin;
 use crate::features::locks::LockSummary;
 use crate::features::settings;
 use crate::keyspace::clients::Clients;
@@ -75,10 +76,12 @@ impl Applier {
         if !mutant!(AppliedSlotApart) {
             self.next_slot = restored.checkpoint().next_slot;
         }
+        self.keyspace.shared.security.withdraw();
         let replaced = restored.install(&mut self.keyspace);
         settings::load_version(&self.keyspace);
         let exists = self.setting_exists();
         settings::load(&mut self.keyspace, &exists);
+        admin::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
         replaced

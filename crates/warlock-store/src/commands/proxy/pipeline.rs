@@ -277,7 +277,7 @@ impl Executor {
         'run: for (mut entries, is_heard) in parts {
             while let Some(entry) = entries.next(&mut spans) {
                 let Ok((
-                    Head { kind: Kind::Command(db), user: User::DEFAULT, caller, .. },
+                    Head { kind: Kind::Command(db), user: User::ANONYMOUS, caller, .. },
                     request,
                 )) = entry
                 else {

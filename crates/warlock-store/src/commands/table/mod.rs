@@ -4,6 +4,7 @@
 //! Redis 7.2 says, so that clients which read them behave alike. Connection commands are declared
 //! in `warlock-node`; the table has only their [`reserved`] names.
 
+mod authorize;
 mod check;
 mod key_slot;
 mod reply;
@@ -19,6 +20,7 @@ use crate::keyspace::events::Notification;
 use crate::log::directive::Directive;
 use crate::log::entry::{Entries, Kind};
 
+pub use authorize::{authorize, authorize_name};
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};
 pub use key_slot::key_slot;

@@ -1,0 +1,28 @@
+//! How a client has reached the node.
+
+/// What the owner of the socket knows of a client. The default is a plain connection on this
+/// machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// It comes from a loopback address or over a Unix socket.
+    pub is_local: bool,
+    /// The connection is encrypted.
+    pub is_tls: bool,
+    /// The names in its verified certificate, if it has shown one.
+    pub certificate: Option<CertificateNames>,
+}
+
+/// The fields of a client certificate that can name a user.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CertificateNames {
+    /// The common name of the subject.
+    pub common_name: Option<String>,
+    /// The URIs among the subject's alternative names.
+    pub uris: Vec<String>,
+}
+
+impl Default for Origin {
+    fn default() -> Self {
+        Self { is_local: true, is_tls: false, certificate: None }
+    }
+}

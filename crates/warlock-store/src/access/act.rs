@@ -1,0 +1,61 @@
+//! Administrative acts: the content of a [`Directive::Admin`](crate::Directive::Admin).
+
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::{TrustChange, UsersChange};
+
+/// Changes that are applied together or not at all, and their entry in the audit trail.
+#[derive(Clone, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
+pub struct Act {
+    /// The command that the entry's user must be allowed to run, such as `acl|setuser`. An act of
+    /// a node itself has none, and is not judged.
+    pub command: Option<String>,
+    /// The address of the client; empty for an act of a node.
+    pub address: String,
+    /// What the audit trail shows. It must not contain a secret. If it is empty, or if the changes
+    /// of a node change nothing, no record is made.
+    pub text: String,
+    /// Applied in this order.
+    pub changes: Vec<Change>,
+}
+
+/// One change of an [`Act`]. The order of the variants is part of the log format.
+#[derive(Clone, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
+pub enum Change {
+    /// Changes users.
+    Users(UsersChange),
+    /// Changes one setting of the [`Policy`](super::Policy).
+    Policy {
+        /// One of its [names](super::Policy::NAMES).
+        name: String,
+        /// The value as `CONFIG SET` takes it.
+        value: String,
+    },
+    /// Changes [encoded](crate::Settings::encode) cluster settings.
+    Settings(Vec<u8>),
+    /// Changes the certificate authorities or the cluster's secret.
+    Trust(TrustChange),
+}
+
+impl Act {
+    /// An act of a node itself.
+    #[must_use]
+    pub fn of_node(text: impl Into<String>, changes: Vec<Change>) -> Self {
+        Self { command: None, address: String::new(), text: text.into(), changes }
+    }
+
+    /// The content of its directive.
+    ///
+    /// # Panics
+    /// If it exceeds the limits that the front end enforces.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        wincode::serialize(self).expect("limits keep an act small")
+    }
+
+    /// The act that was [encoded](Self::encode) to these bytes.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        wincode::deserialize_exact(bytes).ok()
+    }
+}

@@ -1,0 +1,41 @@
+//! Who may use the cluster: users, policy, certificate authorities and join tokens (A1).
+//!
+//! [`Access`] is one immutable value. An administrative [`Act`] makes the next value from a copy,
+//! and readers get the new one whole. Nothing here is a secret: passwords and tokens are hashes,
+//! and private keys are only named by their fingerprints.
+
+mod act;
+mod audit;
+mod policy;
+mod tokens;
+mod trust;
+mod users;
+
+use wincode::{SchemaRead, SchemaWrite};
+
+pub use act::{Act, Change};
+pub use audit::AuditRecord;
+pub use policy::{CertificateField, Policy, Requirement};
+pub use tokens::Tokens;
+pub use trust::{Authority, Fingerprint, PendingKeys, Trust, TrustChange};
+pub use users::{Account, Denial, Users, UsersChange};
+
+/// The first feature version that has users.
+pub const FEATURE_VERSION: u32 = 2;
+
+/// The replicated state that decides who is let in.
+#[derive(Clone, PartialEq, Eq, Default, Debug, SchemaRead, SchemaWrite)]
+pub struct Access {
+    /// Rises with each change. At 0, everybody may do everything.
+    pub version: u64,
+    /// The users and their rights.
+    pub users: Users,
+    /// What the cluster requires of clients and peers.
+    pub policy: Policy,
+    /// The certificate authorities and the cluster's secret.
+    pub trust: Trust,
+    /// The join tokens.
+    pub tokens: Tokens,
+    /// The settings that count only when a cluster is founded have been applied.
+    pub is_founded: bool,
+}

@@ -1,0 +1,127 @@
+//! Applies administrative acts, and keeps the [`Access`] value in a hidden database.
+
+use std::sync::Arc;
+
+use warlock_resp::ReplyWriter;
+
+use crate::access::{Access, Account, Act, CertificateField, Change};
+use crate::commands::table::authorize_name;
+use crate::features::audit;
+use crate::features::settings::{self, Exists, get, put};
+use crate::keyspace::Keyspace;
+use crate::keyspace::settings::Settings;
+
+/// What an act would bring about.
+struct Draft {
+    access: Access,
+    settings: Option<Settings>,
+    /// The reply, if that is not `OK`.
+    count: Option<i64>,
+}
+
+/// Applies a [`Directive::Admin`](crate::Directive::Admin) whole, or replies with an error.
+pub(super) fn apply(
+    keyspace: &mut Keyspace,
+    encoded: &[u8],
+    exists: Exists<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
+    match try_apply(keyspace, encoded, exists) {
+        Ok(Some(count)) => reply.integer(count),
+        Ok(None) => reply.simple("OK"),
+        Err(text) => reply.error(&text),
+    }
+}
+
+/// Puts the stored value into force.
+pub(super) fn load(keyspace: &mut Keyspace) {
+    let stored = get(keyspace, ACCESS);
+    let access = match stored.is_empty() {
+        true => Access::default(),
+        // To fall back on the default would let everybody in.
+        false => wincode::deserialize_exact(&stored).expect("A1: the stored users can be read"),
+    };
+    publish(keyspace, access);
+    audit::load(keyspace);
+}
+
+fn try_apply(
+    keyspace: &mut Keyspace,
+    encoded: &[u8],
+    exists: Exists<'_>,
+) -> Result<Option<i64>, String> {
+    let Act { command, address, text, changes } = Act::decode(encoded).ok_or(DAMAGED)?;
+    let before = Arc::clone(&keyspace.state.access);
+    let mut user = "";
+    if let Some(command) = &command {
+        let account = before.users.acting(keyspace.state.user).map_err(|it| it.reply(""))?;
+        user = account.name();
+        authorize_name(account, command).map_err(|denial| denial.reply(user))?;
+    }
+    let is_only_a_record = changes.is_empty();
+    let mut draft = Draft { access: Access::clone(&before), settings: None, count: None };
+    for change in changes {
+        draft.add(change, keyspace, exists)?;
+    }
+    let Draft { mut access, settings, count } = draft;
+    let has_changed = access != *before;
+    if has_changed {
+        if has_admin(&before) && !has_admin(&access) {
+            return Err(LAST_ADMIN.to_owned());
+        }
+        access.version += 1;
+        put(keyspace, ACCESS, &wincode::serialize(&access).map_err(|_| TOO_LARGE)?);
+        publish(keyspace, access);
+    }
+    if let Some(settings) = settings {
+        settings::store(keyspace, &settings, exists);
+    }
+    if !text.is_empty() && (has_changed || is_only_a_record || command.is_some()) {
+        audit::append(keyspace, user, &address, &text);
+    }
+    Ok(count)
+}
+
+impl Draft {
+    fn add(
+        &mut self,
+        change: Change,
+        keyspace: &Keyspace,
+        exists: Exists<'_>,
+    ) -> Result<(), String> {
+        let access = &mut self.access;
+        match change {
+            Change::Users(change) => self.count = access.users.apply(change)?,
+            Change::Policy { name, value } => {
+                access.policy.set(&name, value.as_bytes()).map_err(|why| format!("ERR {why}"))?;
+            }
+            Change::Settings(new) => {
+                self.settings = Some(settings::changed(keyspace, &new, exists)?);
+            }
+            Change::Trust(change) => access.trust.apply(change)?,
+        }
+        Ok(())
+    }
+}
+
+/// Whether somebody can log in and change users (A9).
+fn has_admin(access: &Access) -> bool {
+    let takes_certificates = access.policy.certificate_user != CertificateField::Off;
+    let can_log_in =
+        |it: &Account| it.has_no_password() || it.has_passwords() || takes_certificates;
+    let is_admin = |it: &Account| authorize_name(it, "acl|setuser").is_ok();
+    access.users.iter().any(|it| it.is_enabled() && can_log_in(it) && is_admin(it))
+}
+
+fn publish(keyspace: &mut Keyspace, access: Access) {
+    keyspace.state.access = Arc::new(access);
+    keyspace.shared.security.publish(Arc::clone(&keyspace.state.access));
+}
+
+/// The key in the hidden database.
+const ACCESS: &[u8] = b"ACCESS";
+
+const DAMAGED: &str = "ERR the change was damaged on its way into the log";
+const TOO_LARGE: &str = "ERR the users would take too much space; nothing was changed";
+const LAST_ADMIN: &str = "ERR this would leave no user who can log in and run ACL SETUSER: create \
+                          another administrator first. Nothing was changed";
