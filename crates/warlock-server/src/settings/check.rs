@@ -6,7 +6,7 @@ use warlock_paxos::NodeId;
 
 use super::problem::Problem;
 use super::value::Values;
-use super::{BackendKind, ClusterStart, Durability, Settings};
+use super::{BackendKind, ClusterStart, Durability, Settings, security};
 
 /// Heartbeats that must fit into a lease, so that one lost message does not end it.
 const HEARTBEATS_PER_LEASE_MIN: u64 = 4;
@@ -19,6 +19,7 @@ pub(super) fn relations(values: &Values, is_member: bool) -> Vec<Problem> {
         membership(values, &mut problems);
     }
     listeners(values, &mut problems);
+    problems.extend(security::relations(values));
     let lease = values.number("consensus.lease_ms");
     let heartbeat = values.number("consensus.heartbeat_ms");
     if heartbeat * HEARTBEATS_PER_LEASE_MIN > lease {
@@ -157,6 +158,9 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
     let names_server = backend.address.is_some() || backend.program != "redis-server";
     if names_server && backend.kind != BackendKind::Redis {
         doubts.push("no backing Redis is used unless backend.kind = \"redis\"".to_owned());
+    }
+    if settings.tls.own.is_some() && !settings.tls.names.is_empty() {
+        doubts.push("tls.names has no effect: clients get the certificate of tls.cert_file".into());
     }
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         members.iter().partition(|(_, address)| is_loopback(address));

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::keys::{Kind, keys};
 use super::problem::Problem;
 use super::value::Values;
 
@@ -25,7 +26,8 @@ impl Home<'_> {
         warnings: &mut Vec<String>,
     ) -> Vec<Problem> {
         let mut problems = Vec::new();
-        for key in ["data_dir", "backend.password_file", "backend.program"] {
+        let files = keys().iter().filter(|key| matches!(key.kind, Kind::File));
+        for key in ["data_dir", "backend.program"].into_iter().chain(files.map(|key| key.path)) {
             let given = values.text(key);
             let expanded = match key {
                 "data_dir" => self.data_dir(given, warnings),

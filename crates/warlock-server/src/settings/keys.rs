@@ -24,6 +24,10 @@ pub(super) enum Kind {
     Name,
     /// A path.
     Path,
+    /// The path of a file, or nothing.
+    File,
+    /// Host names and IP addresses.
+    Hosts,
     /// Any text, or none.
     Text,
     /// An IP address and port to listen on.
@@ -90,6 +94,8 @@ impl Key {
             Kind::Ratio(_) => "FRACTION",
             Kind::Name => "NAME",
             Kind::Path => "DIR",
+            Kind::File => "FILE",
+            Kind::Hosts => "HOST,...",
             Kind::Text => "TEXT",
             Kind::Listen => "IP:PORT",
             Kind::Advertise => "HOST:PORT",
@@ -174,6 +180,12 @@ const DEFAULTS: &[Key] = &[
         comment: "When an upgrade becomes final: auto, or manual (`warlock-admin upgrade finish`).",
         kind: Kind::Choice(&["auto", "manual"]),
         standard: Standard::Default("\"auto\""),
+    },
+    Key {
+        path: "cluster.token_file",
+        comment: "File with a join token, or with 32 random bytes that all founders share.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
     },
     Key {
         path: "cluster.initial_members",
@@ -280,6 +292,58 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("\"127.0.0.1:9379\""),
     },
     Key {
+        path: "security.protected",
+        comment: "on: a new cluster serves other machines only after a login. Read only at \
+                  founding.",
+        kind: Kind::Choice(&["on", "off"]),
+        standard: Standard::Default("\"off\""),
+    },
+    Key {
+        path: "security.users_file",
+        comment: "Redis ACL file with users. Read when a cluster is founded, and by ACL LOAD.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "tls.cert_file",
+        comment: "PEM file with this node's certificate chain. Empty means one from the built-in \
+                  CA.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "tls.key_file",
+        comment: "PEM file with the private key of tls.cert_file, without a passphrase.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "tls.names",
+        comment: "Further host names and IP addresses for the built-in certificate, separated by \
+                  commas.",
+        kind: Kind::Hosts,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "tls.ca_file",
+        comment: "PEM file with the CAs that sign client certificates, besides the built-in CA.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "tls.peer_ca_file",
+        comment: "PEM file with the CAs that sign the nodes' certificates. If set, peers must \
+                  show one.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "audit.file",
+        comment: "File to which the node appends each administrative act as a line of JSON.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
         path: "consensus.lease_ms",
         comment: "Master lease in milliseconds, the same on all nodes. A failover can take about \
                   this long.",
@@ -340,7 +404,7 @@ const DEFAULTS: &[Key] = &[
     Key {
         path: "backend.password_file",
         comment: "File with the password of the Redis at backend.address.",
-        kind: Kind::Text,
+        kind: Kind::File,
         standard: Standard::Default("\"\""),
     },
     Key {

@@ -11,6 +11,7 @@ mod keys;
 mod layers;
 mod machine;
 mod problem;
+mod security;
 mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use warlock_paxos::{NodeId, Span};
 pub use keys::{Key, RETIRED, keys};
 pub use layers::Layers;
 pub use problem::{Place, Problem, Problems, counterpart};
+pub use security::{AuditSettings, CertificateFiles, SecuritySettings, TlsSettings};
 
 use keys::DATA_MAX;
 use value::Values;
@@ -47,6 +49,12 @@ pub struct Settings {
     pub peer: PeerSettings,
     /// Metrics, health and the status page.
     pub http: HttpSettings,
+    /// How a new cluster is protected.
+    pub security: SecuritySettings,
+    /// The certificates of this node, and whose it accepts.
+    pub tls: TlsSettings,
+    /// Where administrative acts are written.
+    pub audit: AuditSettings,
     /// Spans of the protocol.
     pub consensus: ConsensusSettings,
     /// What a node has written before it says so.
@@ -73,6 +81,8 @@ pub struct ClusterSettings {
     pub start: ClusterStart,
     /// The feature version rises only when an operator says so.
     pub is_upgrade_manual: bool,
+    /// The file with a join token, or with the random bytes that all founders share.
+    pub token_file: Option<PathBuf>,
 }
 
 /// Keys `cluster.start`, `cluster.join` and `cluster.join_as`: what a new data directory starts.
@@ -206,7 +216,7 @@ impl BackendSettings {
             cache_max: values.number("backend.cache_max"),
             program: values.text("backend.program").to_owned(),
             address: given("backend.address"),
-            password_file: given("backend.password_file").map(PathBuf::from),
+            password_file: values.file("backend.password_file"),
             name: kind.name(),
         }
     }
@@ -301,6 +311,7 @@ impl Settings {
                 initial_members: members,
                 start,
                 is_upgrade_manual: values.text("cluster.upgrade") == "manual",
+                token_file: values.file("cluster.token_file"),
             },
             client: client_settings(values),
             peer: PeerSettings {
@@ -311,6 +322,9 @@ impl Settings {
                 ),
             },
             http: HttpSettings { listen: values.socket("http.listen") },
+            security: SecuritySettings::of(values),
+            tls: TlsSettings::of(values),
+            audit: AuditSettings { file: values.file("audit.file") },
             consensus: ConsensusSettings {
                 lease: Span::from_millis(values.number("consensus.lease_ms")),
                 heartbeat: Span::from_millis(values.number("consensus.heartbeat_ms")),

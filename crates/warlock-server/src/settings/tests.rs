@@ -448,6 +448,53 @@ fn variables_of_kubernetes_services_are_not_typos() {
     }
 }
 
+#[test]
+fn a_certificate_and_its_key_come_together() {
+    assert_eq!(
+        complaint(&with("[tls]\ncert_file = \"a.pem\"")),
+        "w.toml:11: tls.cert_file = \"a.pem\": also set tls.key_file, the file with its private key"
+    );
+    for alone in ["key_file", "peer_ca_file"] {
+        let text = complaint(&with(&format!("[tls]\n{alone} = \"a.pem\"")));
+        assert!(text.contains("also set tls.cert_file"), "{text}");
+    }
+}
+
+#[test]
+fn every_file_may_be_in_the_home_directory() {
+    let mut layers = layers(GOOD);
+    layers.environment = pairs(&[("HOME", "/users/me")]);
+    let files = keys().iter().filter(|key| matches!(key.kind, Kind::File));
+    layers.flags = files.map(|key| (key.path.to_owned(), format!("~/{}", key.path))).collect();
+    let Settings { cluster, security, tls, audit, .. } = layers.settings().unwrap();
+    let own = tls.own.unwrap();
+    for (path, file) in [
+        ("cluster.token_file", cluster.token_file),
+        ("security.users_file", security.users_file),
+        ("tls.cert_file", Some(own.cert_file)),
+        ("tls.key_file", Some(own.key_file)),
+        ("tls.ca_file", tls.ca_file),
+        ("tls.peer_ca_file", tls.peer_ca_file),
+        ("audit.file", audit.file),
+    ] {
+        assert_eq!(file, Some(Path::new("/users/me").join(path)));
+    }
+}
+
+#[test]
+fn certificate_names_are_a_text_or_an_array() {
+    let file = |names: &str| with(&format!("[tls]\nnames = {names}"));
+    let names = |given: &str| layers(&file(given)).settings().unwrap().tls.names;
+    assert_eq!(names(r#""db.test, *.db.test,::1""#), ["db.test", "*.db.test", "::1"]);
+    assert_eq!(names(r#"["db.test", "192.0.2.1"]"#), ["db.test", "192.0.2.1"]);
+    assert!(names("[]").is_empty());
+    assert!(complaint(&file(r#""db.test:6379""#)).ends_with("without a port"));
+    assert!(complaint(&file("[1]")).ends_with("in quotes"));
+    let many = |count| format!("{:?}", vec!["db.test"; count]);
+    assert_eq!(names(&many(value::HOSTS_MAX)).len(), value::HOSTS_MAX);
+    assert!(complaint(&file(&many(value::HOSTS_MAX + 1))).ends_with("at most 64 names"));
+}
+
 const REFERENCE_HEAD: &str = "\
 # Settings
 
@@ -486,7 +533,8 @@ fn type_of(key: &Key) -> String {
         Kind::Number(min, max) => format!("integer, {min} to {max}"),
         Kind::Ratio(_) => "fraction".to_owned(),
         Kind::Name => "1 to 64 letters, digits, `.`, `_` or `-`".to_owned(),
-        Kind::Path => "path".to_owned(),
+        Kind::Path | Kind::File => "path".to_owned(),
+        Kind::Hosts => format!("up to {} names, as text or an array", value::HOSTS_MAX),
         Kind::Text => "text".to_owned(),
         Kind::Listen | Kind::Advertise => format!("`{}`", key.value_name()),
         Kind::Server => "`HOST:PORT` or absolute path".to_owned(),

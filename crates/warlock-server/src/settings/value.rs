@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
+use rustls::pki_types::ServerName;
 use toml::de::DeValue;
 use warlock_paxos::NodeId;
 
@@ -11,6 +13,9 @@ use super::problem::{Place, Problem, suggestion};
 
 /// The most members of a cluster.
 pub(super) const MEMBERS_MAX: usize = 7;
+
+/// The most entries of `tls.names`.
+pub(super) const HOSTS_MAX: usize = 64;
 
 /// A value as somebody wrote it.
 #[derive(Clone, Debug)]
@@ -25,6 +30,8 @@ pub(super) enum Given {
     Float(String),
     /// A TOML table.
     Table(Vec<(String, Self)>),
+    /// A TOML array.
+    List(Vec<Self>),
     /// Anything else of TOML, which no key takes.
     Other(&'static str),
 }
@@ -58,7 +65,9 @@ impl Given {
             ),
             DeValue::Boolean(_) => Self::Other("a boolean"),
             DeValue::Datetime(_) => Self::Other("a date"),
-            DeValue::Array(_) => Self::Other("an array"),
+            DeValue::Array(items) => {
+                Self::List(items.iter().map(|item| Self::from_toml(item.get_ref())).collect())
+            }
         }
     }
 
@@ -75,6 +84,7 @@ impl Given {
                     .collect();
                 format!("{{{}}}", shown.join(", "))
             }
+            Self::List(_) => "an array".to_owned(),
             Self::Other(what) => (*what).to_owned(),
         }
     }
@@ -82,7 +92,11 @@ impl Given {
     fn text(&self) -> Option<&str> {
         match self {
             Self::Word(text) | Self::Text(text) => Some(text),
-            Self::Integer(..) | Self::Float(_) | Self::Table(_) | Self::Other(_) => None,
+            Self::Integer(..)
+            | Self::Float(_)
+            | Self::Table(_)
+            | Self::List(_)
+            | Self::Other(_) => None,
         }
     }
 
@@ -103,7 +117,9 @@ impl Given {
         match self {
             Self::Word(text) => text.replace('_', "").parse().ok(),
             Self::Integer(_, number) => *number,
-            Self::Text(_) | Self::Float(_) | Self::Table(_) | Self::Other(_) => None,
+            Self::Text(_) | Self::Float(_) | Self::Table(_) | Self::List(_) | Self::Other(_) => {
+                None
+            }
         }
     }
 
@@ -111,7 +127,7 @@ impl Given {
     fn per_mille(&self) -> Option<u64> {
         let text = match self {
             Self::Word(text) | Self::Float(text) | Self::Integer(text, _) => text,
-            Self::Text(_) | Self::Table(_) | Self::Other(_) => return None,
+            Self::Text(_) | Self::Table(_) | Self::List(_) | Self::Other(_) => return None,
         };
         let fraction: f64 = text.parse().ok()?;
         (0..1000_u32)
@@ -147,11 +163,12 @@ impl Kind {
                 .filter(|path| !path.is_empty() && !path.contains('\0'))
                 .map(|path| Value::Text(path.to_owned()))
                 .ok_or_else(|| "must be a path in quotes".to_owned()),
-            Self::Text => given
+            Self::File | Self::Text => given
                 .text()
                 .filter(|text| !text.contains('\0'))
                 .map(|text| Value::Text(text.to_owned()))
                 .ok_or_else(|| "must be text in quotes".to_owned()),
+            Self::Hosts => hosts(given),
             Self::Listen => listen_address(given),
             Self::Advertise => advertised_address(given),
             Self::Server => match given.text().filter(|text| text.starts_with('/')) {
@@ -169,6 +186,24 @@ impl Kind {
 fn is_name(name: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     (1..=64).contains(&name.len()) && name.bytes().all(allowed)
+}
+
+/// Takes an array, or a text with commas. The value is always the text.
+fn hosts(given: &Given) -> Result<Value, String> {
+    let texts: Option<Vec<&str>> = match given {
+        Given::List(items) => items.iter().map(Given::text).collect(),
+        Given::Word(text) | Given::Text(text) => Some(text.split(',').collect()),
+        Given::Integer(..) | Given::Float(_) | Given::Table(_) | Given::Other(_) => None,
+    };
+    let texts = texts.ok_or("must be host names and IP addresses in quotes")?;
+    let hosts: Vec<&str> = texts.into_iter().map(str::trim).filter(|it| !it.is_empty()).collect();
+    let is_host =
+        |host: &str| ServerName::try_from(host.strip_prefix("*.").unwrap_or(host)).is_ok();
+    match hosts.iter().find(|host| !is_host(host)) {
+        Some(other) => Err(format!("{other:?} must be a host name or IP address, without a port")),
+        None if hosts.len() > HOSTS_MAX => Err(format!("must have at most {HOSTS_MAX} names")),
+        None => Ok(Value::Text(hosts.join(","))),
+    }
 }
 
 fn listen_address(given: &Given) -> Result<Value, String> {
@@ -225,7 +260,11 @@ fn members(given: &Given) -> Result<Value, String> {
             .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
             .map(|(id, address)| (id.trim().to_owned(), Given::Text(address.trim().to_owned())))
             .collect(),
-        Given::Text(_) | Given::Integer(..) | Given::Float(_) | Given::Other(_) => {
+        Given::Text(_)
+        | Given::Integer(..)
+        | Given::Float(_)
+        | Given::List(_)
+        | Given::Other(_) => {
             return Err("must be a table of node ids and addresses, like 1 = \"host:7379\"".into());
         }
     };
@@ -303,6 +342,10 @@ impl Values {
     pub(super) fn text(&self, path: &'static str) -> &str {
         let Value::Text(text) = self.value(path) else { unexpected(path) };
         text
+    }
+
+    pub(super) fn file(&self, path: &'static str) -> Option<PathBuf> {
+        Some(self.text(path)).filter(|text| !text.is_empty()).map(PathBuf::from)
     }
 
     pub(super) fn number(&self, path: &'static str) -> u64 {
