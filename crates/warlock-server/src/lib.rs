@@ -13,6 +13,7 @@
 //! | `http` | metrics, health checks and the status page |
 //! | `resp` | client connections and the I/O workers |
 //! | `peer` | connections with other nodes |
+//! | `keyring` | the private keys of the certificate authority, and the secrets of the cluster |
 //! | `backend` | the engine of the `disk` backend, and the backing Redis |
 //! | `metrics` | the counters of the log and the peer connections |
 //! | `process` | clocks, signals, limits, logging, systemd and the watcher |
@@ -24,6 +25,7 @@ mod cluster;
 mod daemon;
 mod first_release;
 mod http;
+mod keyring;
 mod metrics;
 mod peer;
 mod process;
