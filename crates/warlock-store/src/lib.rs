@@ -60,6 +60,7 @@ pub use commands::table::{
 };
 pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::events::{Event, LOST_REPLY};
+pub use keyspace::refusals::{Addressee, Context, Refusal};
 pub use keyspace::settings::Settings;
 pub use keyspace::shared::Checkpoint;
 pub use keyspace::state::Replaced;

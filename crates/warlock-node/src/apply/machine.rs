@@ -13,7 +13,9 @@ use warlock_paxos::{Batch, FeatureVersion, LogTime, NodeId, Origin, Proposal, Sl
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
-use warlock_store::{Applier, Directive, Event, Fetch, Pressure, Process, Reader, WriteBack};
+use warlock_store::{
+    Addressee, Applier, Directive, Event, Fetch, Pressure, Process, Reader, WriteBack,
+};
 
 use self::executor::{Executor, MALFORMED};
 pub use self::outboxes::ReplyLimits;
@@ -293,6 +295,9 @@ impl Machine {
         run: impl FnOnce(&mut Executor, &mut ReplyWriter<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let events = self.executor.applier.events();
+        let addressee =
+            recipient.map(|it| Addressee { worker: it.worker, connection: it.caller.connection });
+        self.executor.applier.begin_entry(addressee);
         self.outboxes.collect(recipient, events, |reply| run(&mut self.executor, reply))?;
         if recipient.is_some_and(|it| self.outboxes.is_full(it.worker)) {
             self.hand_over(out);

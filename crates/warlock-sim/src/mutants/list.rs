@@ -63,6 +63,7 @@ const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
 const OFFERS: &[&str] = &["--test", "store", "offers::"];
 const WATCHES: &[&str] = &["--test", "store", "transactions::watches::"];
+const RIGHTS: &[&str] = &["--test", "store", "rights::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
 
 /// All mutants, by the part that they sit in. A site and its line here belong together: the tidy
@@ -439,6 +440,9 @@ pub const MUTANTS: &[Mutant] = &[
         "warlock-node",
         &["--test", "it", "backends::"],
     ),
+    stored("A2", "WriteJudgedByFrontEnd", "the log does not judge commands", RIGHTS),
+    stored("A4", "WaitSurvivesRevocation", "a client waits without the right", RIGHTS),
+    stored("A4", "SubscriptionSurvivesRevocation", "a client listens without the right", RIGHTS),
     simulated("L6", "PausedIsDead", "the watcher reports a paused process as dead"),
     simulated("L6", "ClosedIsDead", "a closed connection ends the lease"),
     simulated("L6", "AnyStartDies", "a death notice ends the lease of the next boot"),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request, mutant};
 
-use super::admin;
 use super::transaction::transact;
+use super::{admin, rights};
 use crate::base::deadline::Clock;
 use crate::base::limits::{
     CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, TABLES,
@@ -24,6 +24,7 @@ use crate::features::{eviction, parts, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
+use crate::keyspace::refusals::{Addressee, Context};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::state::Replaced;
 use crate::keyspace::{Keyspace, prefetch};
@@ -172,6 +173,12 @@ impl Applier {
         self.keyspace.state.clients.begin_proposal(origin, is_own);
     }
 
+    /// Sets the client of this node that gets the reply to the next entry, if there is one. Only
+    /// its denials become an [`Event::Denied`].
+    pub const fn begin_entry(&mut self, addressee: Option<Addressee>) {
+        self.keyspace.state.events.begin_entry(addressee);
+    }
+
     /// Whether there is a backing Redis that has executed no entry ahead of its turn.
     #[must_use]
     pub fn may_send_ahead(&self) -> bool {
@@ -261,6 +268,10 @@ impl Applier {
             Ok(spec) => spec,
             Err(text) => return reply.error(&text),
         };
+        let state = &mut self.keyspace.state;
+        if let Err(denial) = self.executor.commands.judge(state, (spec, request), db.into()) {
+            return reply.error(&state.deny(&denial, Context::TopLevel));
+        }
         let is_bound = head.caller.is_some() && spec.bond(request).is_some();
         let block_mode = if is_bound { BlockMode::Allowed } else { BlockMode::Never };
         let keyspace = &mut self.keyspace;
@@ -298,10 +309,17 @@ impl Applier {
     /// Applies a directive about settings or clients. The host handles those about long commands.
     fn direct(&mut self, directive: Directive<'_>, reply: &mut ReplyWriter<'_>) {
         let (exists, keyspace) = (self.setting_exists(), &mut self.keyspace);
+        if let Err(denial) = rights::judge_directive(&keyspace.state, directive) {
+            return reply.error(&keyspace.state.deny(&denial, Context::TopLevel));
+        }
         match (directive, keyspace.state.caller) {
             (Directive::Limit(bytes), _) => settings::limit_memory(keyspace, bytes, &exists),
             (Directive::Configure(new), _) => settings::configure(keyspace, new, &exists, reply),
-            (Directive::Admin(act), _) => admin::apply(keyspace, act, &exists, reply),
+            (Directive::Admin(act), _) => {
+                let before = Arc::clone(&keyspace.state.access);
+                admin::apply(keyspace, act, &exists, reply);
+                rights::revoke(keyspace, &before);
+            }
             (Directive::Modules(it), _) => settings::name_module_commands(keyspace, it, &exists),
             (Directive::Track, Some(caller)) => {
                 subscriptions::subscribe(&mut keyspace.scope(CLIENTS), caller, Topic::Keys, b"");

@@ -5,4 +5,5 @@ pub(crate) mod applier;
 pub(crate) mod backend;
 pub(crate) mod fetch;
 pub(crate) mod reader;
+mod rights;
 pub(crate) mod transaction;

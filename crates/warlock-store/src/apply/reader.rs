@@ -18,7 +18,7 @@ use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
 use crate::keyspace::shared::{Checkpoint, Shared};
-use crate::log::entry::{Entries, Kind};
+use crate::log::entry::{Entries, Kind, User};
 use crate::storage::redis::exchange::Exchange;
 use crate::value::item::Item;
 
@@ -59,7 +59,7 @@ impl Reader {
 
     /// Executes a command of [`Class::Read`] in database `db`. `now_us` is what log time would be
     /// if a batch were made now; remaining times to live count from it. A command of another class
-    /// gets an error.
+    /// gets an error. It is executed for user 0.
     pub fn read(
         &self,
         db: u8,
@@ -68,17 +68,21 @@ impl Reader {
         reply: &mut ReplyWriter<'_>,
     ) -> ReadOutcome {
         match self.check(request) {
-            Ok(spec) => return self.read_checked(spec, db, request, now_us, reply),
+            Ok(spec) => {
+                return self.read_checked(spec, (User::ANONYMOUS, db), request, now_us, reply);
+            }
             Err(text) => reply.error(&text),
         }
         ReadOutcome::Done
     }
 
-    /// The same for a request that was [checked](Self::check), and is of this command.
+    /// The same for a request that was [checked](Self::check), and is of this command. Lists
+    /// of names have only those that `user` may read (A5). The caller decides whether the user may
+    /// run the command at all (A2).
     pub fn read_checked(
         &self,
         spec: &CommandSpec,
-        db: u8,
+        (user, db): (User, u8),
         request: &Request<'_>,
         now_us: u64,
         reply: &mut ReplyWriter<'_>,
@@ -100,6 +104,7 @@ impl Reader {
         for _ in 0..TRIES {
             let mut scope = Scope::of_reader(&self.shared, db, now_us, first);
             scope.may_take_long = long.is_some();
+            scope.read_as(user);
             match commands::look(spec, scope, request, reply) {
                 Ok(()) => return ReadOutcome::Done,
                 Err(Retry::From(shard)) => first = Some(shard),
@@ -117,7 +122,7 @@ impl Reader {
     pub fn listing(
         &self,
         spec: &CommandSpec,
-        db: u8,
+        (user, db): (User, u8),
         request: Request<'_>,
         now_us: u64,
         reply: (Protocol, usize),
@@ -125,7 +130,7 @@ impl Reader {
         let db = usize::from(db);
         let is_here = !self.has_redis() || spec.lists_locks();
         let has_keys = db < DATABASES && is_here && self.shared.hasher().is_seeded();
-        has_keys.then(|| Listing::of(&self.shared, (spec, db, request), now_us, reply))?
+        has_keys.then(|| Listing::of(&self.shared, (spec, db, request), user, now_us, reply))?
     }
 
     /// Whether a backing Redis can answer this read in database `db` [beside the log](Self::proxy).
@@ -137,13 +142,18 @@ impl Reader {
     }
 
     /// Has the backing Redis answer entries that [may pass](Self::proxies), and waits for it. Gives
-    /// each reply to `take`, in the protocol of its caller.
+    /// each reply to `take`, in the protocol of its caller and with the names that its user may
+    /// read.
     ///
     /// # Panics
     /// If one of them is no such read.
     pub fn proxy(&self, entries: &[u8], now_us: u64, mut take: impl FnMut(&[u8])) {
         let now_us = if now_us == u64::MAX { 0 } else { now_us };
-        let scope = || Scope::of_reader(&self.shared, 0, now_us, None);
+        let scope = |user, db: u8| {
+            let mut scope = Scope::of_reader(&self.shared, db.into(), now_us, None);
+            scope.read_as(user);
+            scope
+        };
         let (mut entries, mut spans) = (Entries::new(entries), RequestSpans::default());
         let (mut exchange, mut calls) = (Exchange::default(), Vec::new());
         while let Some(Ok((head, request))) = entries.next(&mut spans) {
@@ -152,17 +162,19 @@ impl Reader {
                 unreachable!("only reads pass the log by")
             };
             let protocol = head.caller.map_or(Protocol::Resp2, |caller| caller.protocol);
-            let rewritten = proxy::rewrite(spec, &request, &scope());
+            let rewritten = proxy::rewrite(spec, &request, &scope(head.user, db));
             let index = rewritten.map(|it| exchange.push(db.into(), protocol, it.words()));
-            calls.push((spec, protocol, index));
+            calls.push((spec, (head.user, db), protocol, index));
         }
-        let (answers, mut bytes) = (scope().redis().read(exchange), Vec::new());
-        for (spec, protocol, index) in calls {
+        let (answers, mut bytes) = (scope(User::ANONYMOUS, 0).redis().read(exchange), Vec::new());
+        for (spec, (user, db), protocol, index) in calls {
             bytes.clear();
             let mut reply = ReplyWriter::new(&mut bytes, protocol);
             reply.limit(self.shared.reply_max());
             match index {
-                Ok(index) => proxy::show(spec, answers.get(index), &mut scope(), &mut reply),
+                Ok(index) => {
+                    proxy::show(spec, answers.get(index), &mut scope(user, db), &mut reply)
+                }
                 Err(error) => reply.error(&error.text(spec.name)),
             }
             reply.refuse_if_cut(commands::REPLY_TOO_LONG);

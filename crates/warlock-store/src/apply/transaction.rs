@@ -2,6 +2,7 @@
 
 use warlock_resp::{ReplyWriter, Request, mutant};
 
+use super::rights::judge_transaction;
 use crate::base::error::OVERFULL;
 use crate::base::limits::TRANSACTION_WORK_MAX;
 use crate::base::placement::ODD;
@@ -25,6 +26,10 @@ pub(super) fn transact(
     let Some(commands) = transaction::commands(bytes) else {
         return reply.error("ERR the transaction was damaged on its way into the log");
     };
+    let requests = commands.iter().map(|(db, spans, bytes)| (*db, spans.request(bytes)));
+    if let Err(text) = judge_transaction(scope, &executor.commands, requests) {
+        return reply.error(&text);
+    }
     let seed = scope.seed;
     // The writes of a first try would count as changes, on this replica only.
     let has_passed = std::mem::take(&mut executor.is_resuming);

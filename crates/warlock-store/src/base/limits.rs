@@ -173,7 +173,10 @@ pub(crate) const COMPILED_BYTES: usize = 32 * 1024 * 1024;
 /// Lines that one script may write into the log of its node.
 pub(crate) const LOGGED_LINES: usize = 16;
 
-/// Bytes of such a line, and of the reason for which a lock is forced.
+/// Denials of one entry that its node is told of. A script may cause any number.
+pub(crate) const DENIALS_PER_ENTRY: usize = 16;
+
+/// Bytes of a line of a script, of the name in a denial, and of the reason for forcing a lock.
 pub const LOGGED_LENGTH: usize = 1024;
 
 /// Bytes of the name of a lock, and of the channel of its owner.

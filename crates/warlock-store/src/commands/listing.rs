@@ -18,6 +18,7 @@ use self::keys::KeyListing;
 use self::locks::LockListing;
 use super::table::CommandSpec;
 use crate::keyspace::shared::Shared;
+use crate::log::entry::User;
 
 /// A command that [lists](CommandSpec::is_listing) keys or fields, while it is under way.
 #[derive(Debug)]
@@ -70,16 +71,17 @@ impl Listing {
     pub(crate) fn of(
         shared: &Arc<Shared>,
         command @ (spec, ..): (&CommandSpec, usize, Request<'_>),
+        user: User,
         now_us: u64,
         (protocol, room): (Protocol, usize),
     ) -> Option<Self> {
         let reply = (protocol, room.min(shared.reply_max()));
         Some(Self(match spec.lists_fields() {
             _ if spec.lists_locks() => {
-                Subject::Locks(Box::new(LockListing::of(shared, command, now_us, reply)?))
+                Subject::Locks(Box::new(LockListing::of(shared, command, user, now_us, reply)?))
             }
             true => Subject::Fields(Box::new(FieldListing::of(shared, command, now_us, reply)?)),
-            false => Subject::Keys(Box::new(KeyListing::of(shared, command, now_us, reply)?)),
+            false => Subject::Keys(Box::new(KeyListing::of(shared, command, user, now_us, reply)?)),
         }))
     }
 

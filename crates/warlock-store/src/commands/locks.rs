@@ -17,6 +17,7 @@ use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
 use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
 use crate::keyspace::clients::Client;
 use crate::keyspace::events::Event;
+use crate::keyspace::sight::Sight;
 
 pub(super) const SINCE: &str = "0.1.0";
 pub(super) const LOGARITHMIC: &str = "O(log(N)) for N locks and sessions";
@@ -358,7 +359,8 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
     let pattern = Pattern::parse(args.next().unwrap_or(b"*")).ok_or(SYNTAX)?;
     args.end()?;
-    let names = Locks::with(step.scope, |locks| locks.names())?;
+    let (sight, mut names) = (step.scope.sight(), Locks::with(step.scope, |locks| locks.names())?);
+    names.retain(|name| sight.shows(name));
     step.reply_matching(names, &pattern)
 }
 
@@ -413,14 +415,24 @@ pub(super) fn lasting(locks: &mut Locks<'_, '_>, numbers: Vec<u64>) -> Outcome<V
 }
 
 pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> Outcome {
+    let sight = step.scope.sight();
+    let claims = claims.iter().filter_map(|(number, claim)| Some((number, shown(claim, &sight)?)));
+    let claims: Vec<_> = claims.collect();
     step.reply.array(claims.len());
-    for (number, claim) in claims {
+    for (number, claim) in &claims {
         step.scope.work_on(claim.names.iter().map(Word::as_slice), 4)?;
         let left_ms = Locks::with(step.scope, |locks| left_ms(locks, claim))?;
-        begin_claim((*number, claim), left_ms, step.scope.moment.now_ms(), step.reply);
+        begin_claim((**number, claim), left_ms, step.scope.moment.now_ms(), step.reply);
         step.reply_array(&claim.names)?;
     }
     Ok(())
+}
+
+/// A claim with only the names that are in sight, if any is (A5).
+pub(super) fn shown(claim: &Claim, sight: &Sight) -> Option<Claim> {
+    let mut claim = claim.clone();
+    claim.names.retain(|name| sight.shows(name));
+    (!claim.names.is_empty()).then_some(claim)
 }
 
 /// Writes the description of a claim, up to the array of its names.

@@ -15,6 +15,7 @@ pub(crate) mod geo;
 pub(crate) mod hash_expiry;
 pub(crate) mod hashes;
 pub(crate) mod hyperloglog;
+pub(crate) mod judge;
 pub(crate) mod keys;
 pub(crate) mod legacy;
 pub(crate) mod listing;

@@ -8,6 +8,7 @@ pub(crate) mod pipeline;
 mod rewrite;
 mod witness;
 
+use std::borrow::Cow;
 use std::mem;
 
 use smallvec::SmallVec;
@@ -23,7 +24,9 @@ use super::blocking::parse_seconds;
 use super::legacy::Version;
 use super::scan::parse_cursor;
 use super::streams::Reading;
-use super::{IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set};
+use super::{
+    IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set, to_usize,
+};
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
 use crate::base::number::parse_double;
 use crate::commands::table::{Class, CommandSpec};
@@ -32,6 +35,7 @@ use crate::features::locks::Session;
 use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::scope::Scope;
+use crate::keyspace::sight::Sight;
 use crate::storage::redis::exchange::{Exchange, integer};
 
 /// Whether a command is one request to the backing Redis, whatever that answers.
@@ -140,10 +144,27 @@ pub(crate) fn show(
             let Ok(cursor) = parse_cursor(string(first)) else { return reply.encoded(answer) };
             reply.array(2);
             reply.bulk(scope.redis().cursor_tag.attach(cursor).to_string().as_bytes());
-            reply.encoded(&body[first.len()..]);
+            let found = &body[first.len()..];
+            reply.encoded(&if spec.name == "scan" {
+                shown(found, &scope.sight())
+            } else {
+                found.into()
+            });
         }
+        "randomkey" if answer.starts_with(b"*") => {
+            let keys = shown(answer, &scope.sight());
+            let keys: Vec<&[u8]> = Frames::split(Frames::body(&keys)).collect();
+            match keys.len() as u64 {
+                0 => reply.null(),
+                count => reply.encoded(keys[to_usize(scope.draw(count))]),
+            }
+        }
+        "keys" if answer.starts_with(b"*") => match shown(answer, &scope.sight()) {
+            keys if scope.is_scripted => sorted(&keys, 1, reply),
+            keys => reply.encoded(&keys),
+        },
         _ if !scope.is_scripted || gist(answer) != b"+" => reply.encoded(answer),
-        "keys" | "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
+        "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
         "hgetall" => sorted(answer, 2, reply),
         "hvals" => {
             let pairs = groups(answer, 2);
@@ -152,6 +173,16 @@ pub(crate) fn show(
         }
         _ => reply.encoded(answer),
     }
+}
+
+/// An array of keys without those that are not in sight (A5).
+fn shown<'a>(keys: &'a [u8], sight: &Sight) -> Cow<'a, [u8]> {
+    if !sight.is_restricted() {
+        return keys.into();
+    }
+    let all = Frames::split(Frames::body(keys));
+    let kept: Vec<&[u8]> = all.filter(|key| sight.shows(string(key))).collect();
+    [format!("*{}\r\n", kept.len()).as_bytes(), &kept.concat()].concat().into()
 }
 
 /// Replies an aggregate whose order is another one on each backing Redis.

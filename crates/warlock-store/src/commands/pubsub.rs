@@ -5,6 +5,7 @@ use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::clients::subscriptions;
 use crate::keyspace::clients::topics::Topic;
+use crate::keyspace::sight::Named;
 use crate::log::entry::Caller;
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";
@@ -174,6 +175,10 @@ fn list(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
     let mut args = step.args(2);
     let pattern = Pattern::parse(args.next().unwrap_or(b"*")).ok_or(SYNTAX)?;
     args.end()?;
-    let names = step.scope.state().clients.topics.names(topic).cloned().collect();
+    let state = step.scope.state();
+    let is_shown = |named: Named<'_>| named.is_shown(&state.access, state.user);
+    let names = state.clients.topics.names(topic);
+    let names =
+        names.filter(|name| Named::by_channel(name).is_none_or(is_shown)).cloned().collect();
     step.reply_matching(names, &pattern)
 }

@@ -136,12 +136,12 @@ fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
 }
 
 /// For a backend that has no index, as much of one as leads to the first keys of a span, or the
-/// last. Keys that are due stay in it, so that the work is the same on all backends.
+/// last. Keys that are due or hidden stay in it, so that the work is the same on all backends.
 fn index_of(scope: &mut Scope<'_>, span: &Span, is_reversed: bool, most: usize) -> Outcome<Tree> {
     scope.lock_all()?;
-    let (mut keys, mut seen) = (BTreeMap::new(), 0);
+    let (sight, mut keys, mut seen) = (scope.sight(), BTreeMap::new(), 0);
     for item in scope.all_items().filter(|item| span.contains(item.key())) {
-        let is_seen = scope.sees(item.deadline())?;
+        let is_seen = sight.shows(item.key()) && scope.sees(item.deadline())?;
         keys.insert(item.key().to_vec(), is_seen);
         seen += usize::from(is_seen);
         while seen > most {
@@ -152,18 +152,19 @@ fn index_of(scope: &mut Scope<'_>, span: &Span, is_reversed: bool, most: usize) 
     Ok(Tree::sorted(keys.into_keys().collect()))
 }
 
-/// The first of these keys of an index that have not expired, so many at most.
+/// The first of these keys of an index that the user may read and that have not expired, so many at
+/// most.
 pub(super) fn present<'k>(
     scope: &mut Scope<'_>,
     mut keys: impl Iterator<Item = &'k [u8]>,
     most: usize,
 ) -> Outcome<Vec<&'k [u8]>> {
-    let (mut found, is_any_due) = (Vec::new(), scope.is_any_due());
+    let (mut found, is_any_due, sight) = (Vec::new(), scope.is_any_due(), scope.sight());
     while found.len() < most
         && let Some(key) = keys.next()
     {
         scope.work_on([key].into_iter(), 1)?;
-        if !is_any_due || scope.get(scope.key(key))?.is_some() {
+        if sight.shows(key) && (!is_any_due || scope.get(scope.key(key))?.is_some()) {
             found.push(key);
         }
     }

@@ -21,6 +21,7 @@ use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
+use crate::keyspace::sight::Sight;
 use crate::value::View;
 use crate::value::fields::Fields;
 use crate::value::item::Item;
@@ -59,13 +60,16 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
         return step.reply_array(&found);
     }
     step.scope.lock_all()?;
-    let (mut found, mut looked_at) = (Vec::new(), 0);
+    let (sight, mut found, mut looked_at) = (step.scope.sight(), Vec::new(), 0);
     for item in step.scope.all_items() {
         looked_at += 1 + wanted.cost(item.key());
         if step.scope.stops_script(looked_at) {
             break;
         }
-        if wanted.matches(item.key()) && step.scope.sees(item.deadline())? {
+        if wanted.matches(item.key())
+            && sight.shows(item.key())
+            && step.scope.sees(item.deadline())?
+        {
             found.push(match item {
                 Cow::Borrowed(item) => Cow::Borrowed(item.key()),
                 Cow::Owned(item) => Cow::Owned(item.key().to_vec()),
@@ -170,7 +174,8 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
         return candidates.scan(step, &options);
     }
     let from = options.cursor << CURSOR_SHIFT;
-    let mut page = Page { options, end: PageEnd::default(), keys: Vec::new() };
+    let mut page =
+        Page { options, sight: step.scope.sight(), end: PageEnd::default(), keys: Vec::new() };
     let mut shards = 0;
     for shard in step.scope.hasher.shard(from)..step.scope.shared.shards() {
         page.take(step.scope, shard, from)?;
@@ -218,7 +223,7 @@ fn key_behind(
     passed: &mut u64,
 ) -> Outcome<Result<Vec<u8>, u64>> {
     let start = scope.hasher.shard(place);
-    let mut keys = 0;
+    let (sight, mut keys) = (scope.sight(), 0);
     for (turn, shard) in (start..scope.shared.shards()).chain(0..=start).enumerate() {
         scope.lock(shard)?;
         *passed += 1;
@@ -226,7 +231,7 @@ fn key_behind(
         let is_new = |hash| turn == 0 || shard != start || hash < place;
         for (_, item) in scope.some_items(shard, from).take_while(|(hash, _)| is_new(*hash)) {
             *passed += SHARDS_PER_WORK * (1 + (item.key().len() / LONG_KEY) as u64);
-            if scope.sees(item.deadline())? {
+            if sight.shows(item.key()) && scope.sees(item.deadline())? {
                 if keys == index {
                     return Ok(Ok(item.key().to_vec()));
                 }
@@ -275,6 +280,7 @@ impl PageEnd {
 #[derive(Debug)]
 struct Page {
     options: ScanOptions,
+    sight: Sight,
     end: PageEnd,
     /// Those that are there and match.
     keys: Vec<Vec<u8>>,
@@ -288,7 +294,8 @@ impl Page {
             if !self.end.admits(hash, item.key(), self.options.count) {
                 break;
             }
-            if self.options.wants(&item) && scope.sees(item.deadline())? {
+            let is_wanted = self.options.wants(&item) && self.sight.shows(item.key());
+            if is_wanted && scope.sees(item.deadline())? {
                 self.keys.push(item.key().to_vec());
             }
         }

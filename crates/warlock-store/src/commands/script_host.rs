@@ -7,6 +7,7 @@
 //! [tries](crate::Applier::try_apply) them with little fuel, and runs them again on another thread
 //! if that is not enough. The first attempt leaves no trace.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
 use super::legacy::Version;
+use crate::access::{Account, Denial};
 use crate::base::limits::{
     BATCH_FUEL, COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
     MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
@@ -26,6 +28,7 @@ use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check, check
 use crate::commands::{CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step, refuse, to_usize};
 use crate::features::scripts::{Dispatcher, Failure, Flags, Interpreter, Invocation, Registered};
 use crate::keyspace::events::Event;
+use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::{Budget, Scope};
 
 /// The interpreter, compiled scripts and fuel counters of a replica.
@@ -288,8 +291,8 @@ struct Commands<'s, 'a> {
 }
 
 impl Commands<'_, '_> {
-    fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
-        use ConnectionCommand::{Echo, Ping, Select};
+    /// The command of a request that is valid.
+    fn find(&self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
         check_version(Version(self.scope.shared.version()), &request).map_err(|_| UNKNOWN)?;
         let spec = self.executor.commands.lookup(request.name()).ok_or(UNKNOWN)?;
         let specific = spec.specific(&request).unwrap_or(spec);
@@ -299,18 +302,39 @@ impl Commands<'_, '_> {
         if !spec.subcommands.is_empty() && check(&request).is_err() {
             return Err(UNKNOWN);
         }
+        Ok(spec)
+    }
+
+    /// Each call needs the rights of the script's caller (A3).
+    fn judge(&self, spec: &CommandSpec, request: Request<'_>) -> Result<(), Denial> {
+        self.executor.commands.judge(self.scope.state(), (spec, &request), self.scope.db)
+    }
+
+    fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, Cow<'static, str>> {
+        use ConnectionCommand::{Echo, Ping, Select};
+        let spec = self.find(request)?;
+        let class = spec.class_of(&request);
+        let is_allowed = match class {
+            Class::Connection(command) => matches!(command, Echo | Ping | Select),
+            Class::Read | Class::Write => !spec.specific(&request).unwrap_or(spec).is_unscriptable,
+        };
+        if !is_allowed {
+            return Err(NOT_ALLOWED.into());
+        }
+        if let Err(denial) = self.judge(spec, request) {
+            let text = self.scope.state_mut().deny(&denial, Context::Script);
+            let text = text.strip_prefix("NOPERM ").unwrap_or(&text);
+            return Err(format!("ERR ACL failure in script: {text}").into());
+        }
         let grows = || spec.has_flag("denyoom") && !spec.renews(&request);
-        match spec.class_of(&request) {
-            Class::Connection(Echo | Ping | Select) => {}
-            Class::Connection(_) => return Err(NOT_ALLOWED),
-            _ if specific.is_unscriptable => return Err(NOT_ALLOWED),
-            Class::Read => {}
+        match class {
+            Class::Connection(_) | Class::Read => {}
             Class::Write if self.only_reads => {
-                return Err("ERR Write commands are not allowed from read-only scripts.");
+                return Err("ERR Write commands are not allowed from read-only scripts.".into());
             }
-            Class::Write if self.scope.is_overfull() && grows() => return Err(OVERFULL),
+            Class::Write if self.scope.is_overfull() && grows() => return Err(OVERFULL.into()),
             Class::Write if !self.may_grow && self.scope.lacks_room() && grows() => {
-                return Err(NO_ROOM);
+                return Err(NO_ROOM.into());
             }
             Class::Write => self.may_grow = true,
         }
@@ -328,7 +352,7 @@ impl Dispatcher for Commands<'_, '_> {
         let spec = match self.admit(request) {
             Ok(spec) => spec,
             Err(text) => {
-                reply.error(text);
+                reply.error(&text);
                 return Ok(FUEL_PER_WORK);
             }
         };
@@ -358,6 +382,15 @@ impl Dispatcher for Commands<'_, '_> {
 
     fn has_command(&self, name: &[u8]) -> bool {
         super::table::lookup(name).is_some()
+    }
+
+    fn is_unrestricted(&self) -> bool {
+        let state = self.scope.state();
+        state.access.users.acting(state.user).is_ok_and(Account::is_unrestricted)
+    }
+
+    fn may_call(&self, request: Request<'_>) -> Option<bool> {
+        Some(self.judge(self.find(request).ok()?, request).is_ok())
     }
 
     fn log(&mut self, line: &[u8]) {

@@ -21,7 +21,6 @@ pub(crate) mod subscriptions;
 use warlock_resp::{ReplyWriter, mutant};
 
 use self::blocked::{end_wait, leave_queues};
-use self::subscriptions::unsubscribe_all;
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{CLIENTS, PRESENCE_PATIENCE_MS};
 use crate::keyspace::Keyspace;
@@ -128,9 +127,7 @@ fn forget(scope: &mut Scope<'_>, client: Client, reason: &'static str) {
     if leave_queues(scope, client).is_some() {
         tell(scope, client, Event::Forgotten { connection: client.connection, reason });
     }
-    if unsubscribe_all(scope, client) {
-        tell(scope, client, Event::Dismissed { connection: Some(client.connection), reason });
-    }
+    subscriptions::dismiss(scope, client, reason);
 }
 
 /// Has the node of `client` know of an event.

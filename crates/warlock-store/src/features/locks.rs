@@ -51,6 +51,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::FIRST_VERSION;
+use crate::keyspace::sight::{LOCK_CHANNEL, Named};
 use crate::value::sorted::SortedSet;
 
 /// An owner's request for some locks.
@@ -417,10 +418,12 @@ impl<'a> Locks<'_, 'a> {
         }
         let head = [format!("{word} {token} ").as_bytes(), &claim.owner, b" "].concat();
         for name in claim.names.iter().filter(|_| token > 0) {
-            state.announce(&[WATCHED, name].concat(), &[&head[..], name].concat());
+            let channel = [LOCK_CHANNEL, name].concat();
+            state.announce(Named::Lock(name), &channel, &[&head[..], name].concat());
         }
         if let Some(channel) = &claim.channel {
-            state.announce(channel, &[&head[..], &claim.names[0]].concat());
+            let name = &claim.names[0];
+            state.announce(Named::Lock(name), channel, &[&head[..], name].concat());
         }
     }
 
@@ -500,9 +503,6 @@ const DEADLINES: u8 = b'D';
 pub(crate) const LINE: u8 = b'L';
 const POSTPONED: u8 = b'N';
 const CLAIM: u8 = b'R';
-
-/// The channel of a lock is this and its name.
-const WATCHED: &[u8] = b"__lock__:";
 
 pub(crate) const EXPIRED: &str = "expired";
 pub(crate) const RELEASED: &str = "released";

@@ -7,7 +7,7 @@
 //! 'N' node (2)                                 a `Node`
 //! 'O' `Subject` group                          an `Offer`
 //! 'P' node (2) connection (8)                  a `Waiter`
-//! 'S' node (2) connection (8) topic (1) name   nothing
+//! 'S' node (2) connection (8) topic (1) name   its user (8), or nothing for user 0
 //! 'W' node (2) start (8) ticket db (1) hash    log time in milliseconds (8), key
 //! ```
 
@@ -23,7 +23,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use self::blocked::{BlockedClients, Waiter};
 use self::offers::Offers;
-use self::topics::{Topic, Topics};
+use self::topics::{Topic, Topics, decode_user};
 use self::watches::Watches;
 use super::Keyspace;
 use crate::base::limits::{CLIENTS, CROWD};
@@ -270,7 +270,7 @@ impl Clients {
             _ => {
                 let (topic, name) = rest.split_first()?;
                 let topic = *Topic::ALL.get(usize::from(*topic))?;
-                self.topics.insert(client, topic, name, self.is_own(client));
+                self.topics.insert((client, decode_user(value)?), topic, name, self.is_own(client));
             }
         }
         Some(())

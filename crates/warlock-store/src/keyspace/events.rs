@@ -7,7 +7,9 @@
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
-use crate::base::limits::WOKEN_ALWAYS;
+use super::refusals::{Addressee, Context, Refusal};
+use crate::access::Denial;
+use crate::base::limits::{DENIALS_PER_ENTRY, LOGGED_LENGTH, WOKEN_ALWAYS};
 use crate::log::entry::ConnectionId;
 
 /// A notification for clients of this node.
@@ -42,8 +44,10 @@ pub enum Event {
         /// How many: channels, patterns, shard channels.
         counts: [usize; 3],
     },
-    /// A key is not what it was, in whatever database.
+    /// A key is not what it was.
     Changed {
+        /// Its database.
+        db: u8,
         /// The key.
         key: Vec<u8>,
         /// The connection of this node that changed it, if its entry names it.
@@ -55,6 +59,8 @@ pub enum Event {
     PatternsUntried,
     /// A line for the log of this node; no client is told.
     Logged(String),
+    /// The user of a client lacks a right. The reply to its command says so.
+    Denied(Box<Refusal>),
     /// A client would miss messages or changes from here on.
     Dismissed {
         /// The client; without one all that listen.
@@ -74,6 +80,7 @@ impl Event {
                 | Self::Message { push: bytes, .. }
                 | Self::Changed { key: bytes, .. } => bytes.capacity(),
                 Self::Logged(line) => line.capacity(),
+                Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
                 Self::Forgotten { .. }
                 | Self::Subscribed { .. }
                 | Self::Flushed
@@ -89,11 +96,15 @@ pub(crate) struct Events {
     list: Vec<Event>,
     /// Bytes that further messages and changes may have; `None` once one did not fit.
     room: Option<usize>,
+    /// Who gets the reply to the current entry, if that is a client of this node.
+    addressee: Option<Addressee>,
+    /// How many denials that entry has had.
+    denials: usize,
 }
 
 impl Default for Events {
     fn default() -> Self {
-        Self { list: Vec::new(), room: Some(usize::MAX) }
+        Self { list: Vec::new(), room: Some(usize::MAX), addressee: None, denials: 0 }
     }
 }
 
@@ -111,6 +122,31 @@ impl Events {
             Some(_) => event(),
             None => Event::Dismissed { connection: None, reason: NO_ROOM },
         });
+    }
+
+    pub(crate) const fn begin_entry(&mut self, addressee: Option<Addressee>) {
+        (self.addressee, self.denials) = (addressee, 0);
+    }
+
+    /// Reports a denial to this node, if the entry is of its client.
+    pub(crate) fn deny(&mut self, user: &str, denial: &Denial, context: Context) {
+        let Some(addressee) = self.addressee.filter(|_| self.denials < DENIALS_PER_ENTRY) else {
+            return;
+        };
+        let cut = |name: &[u8]| name[..name.len().min(LOGGED_LENGTH)].to_vec();
+        let denial = match denial {
+            Denial::NoLogin => return,
+            Denial::Key(name) => Denial::Key(cut(name)),
+            Denial::Channel(name) => Denial::Channel(cut(name)),
+            Denial::Command(_) | Denial::Database(_) => denial.clone(),
+        };
+        self.denials += 1;
+        self.push(Event::Denied(Box::new(Refusal {
+            addressee,
+            user: user.into(),
+            denial,
+            context,
+        })));
     }
 
     /// Bytes that the reply to a blocked client may have.

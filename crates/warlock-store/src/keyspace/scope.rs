@@ -25,7 +25,9 @@ use crate::base::placement::{Hasher, Key, ODD, Order};
 use crate::keyspace::events::Notification;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
+use crate::keyspace::sight::Sight;
 use crate::keyspace::state::State;
+use crate::log::entry::User;
 use crate::storage::Holder;
 use crate::storage::redis::BackingRedis;
 use crate::value::item::Item;
@@ -86,8 +88,8 @@ pub(crate) struct Scope<'a> {
 
 #[derive(Debug)]
 enum Role<'a> {
-    /// A reader outside the log.
-    Reader,
+    /// A reader outside the log, for this user.
+    Reader(User),
     /// The applier, for a command that changes nothing.
     LogReader(&'a State),
     Writer(&'a mut State),
@@ -103,11 +105,18 @@ impl<'a> Scope<'a> {
     ) -> Self {
         let log = shared.clock();
         let now = Clock { log_time_us: now_us.max(log.log_time_us), ..log };
-        let mut scope = Self::new(shared, db, Moment { log, now }, now_us, Role::Reader);
+        let role = Role::Reader(User::ANONYMOUS);
+        let mut scope = Self::new(shared, db, Moment { log, now }, now_us, role);
         if let Some(shard) = first {
             scope.locks.push((shard, Guard::Read(shared.read(shard))));
         }
         scope
+    }
+
+    /// Has a reader list the names that `user` may read.
+    pub(crate) fn read_as(&mut self, user: User) {
+        debug_assert!(self.is_outside_log(), "the user of a step is that of its entry");
+        self.role = Role::Reader(user);
     }
 
     /// For the applier, and a command that only reads.
@@ -200,7 +209,17 @@ impl<'a> Scope<'a> {
         match &self.role {
             Role::LogReader(state) => state,
             Role::Writer(state) => state,
-            Role::Reader => unreachable!("only commands in the log see what readers cannot"),
+            Role::Reader(_) => unreachable!("only commands in the log see what readers cannot"),
+        }
+    }
+
+    /// The names that the user of the command may read in its database.
+    pub(crate) fn sight(&self) -> Sight {
+        match self.role {
+            Role::Reader(user) => Sight::of(&self.shared.security.access(), user, self.db),
+            Role::LogReader(_) | Role::Writer(_) => {
+                Sight::of(&self.state().access, self.state().user, self.db)
+            }
         }
     }
 
@@ -385,7 +404,7 @@ impl<'a> Scope<'a> {
 
     /// Whether replicas may answer this command differently: no other one executes it.
     pub(crate) const fn is_outside_log(&self) -> bool {
-        matches!(self.role, Role::Reader)
+        matches!(self.role, Role::Reader(_))
     }
 
     /// All items, there or due, in the order of their hashes. Every shard is locked.
@@ -461,7 +480,7 @@ impl<'a> Scope<'a> {
         };
         let guard = match &self.role {
             Role::Writer(_) => Guard::Write(self.shared.write(shard)),
-            Role::Reader => {
+            Role::Reader(_) => {
                 let free = self.shared.try_read(shard);
                 Guard::Read(free.ok_or(CommandError::Contended(shard))?)
             }

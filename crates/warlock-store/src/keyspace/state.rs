@@ -7,11 +7,12 @@ use warlock_resp::mutant;
 use super::clients::Clients;
 use super::events::Events;
 use super::image::{Image, Past};
+use super::refusals::Context;
 use super::settings::Settings;
 use super::shared::Checkpoint;
 use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
-use crate::access::Access;
+use crate::access::{Access, Account, Denial};
 use crate::base::deadline::Clock;
 use crate::base::placement::{Key, Order};
 use crate::log::entry::{Arrival, Caller, ConnectionId, User};
@@ -110,6 +111,14 @@ impl State {
         let parts = [next_slot, *log_time_us, date, order.0, touched.digest(), stats.digest()];
         let digest = xxhash_rust::xxh3::xxh3_64(parts.map(u64::to_le_bytes).as_flattened());
         Checkpoint { next_slot, log_time_us: *log_time_us, date_ahead_us: *date_ahead_us, digest }
+    }
+
+    /// Reports that the user of the step lacks a right, and returns the error reply.
+    #[cold]
+    pub(crate) fn deny(&mut self, denial: &Denial, context: Context) -> String {
+        let name = self.access.users.acting(self.user).map_or("", Account::name);
+        self.events.deny(name, denial, context);
+        denial.reply(name)
     }
 
     /// Whether the data takes as much memory as it may.

@@ -110,6 +110,9 @@ impl Trio {
             }
             Event::Subscribed { .. } | Event::Logged { .. } => Vec::new(),
             Event::Changed { key, .. } => vec![format!("changed {}", key.escape_ascii())],
+            Event::Denied(it) => {
+                vec![format!("{} denied {} {:?}", it.addressee.connection.0, it.user, it.context)]
+            }
             Event::PatternsUntried => vec!["patterns untried".to_owned()],
             Event::Flushed => vec!["flushed".to_owned()],
             Event::Dismissed { connection, .. } => {

@@ -54,6 +54,8 @@ fn tracking(call: &mut Call<'_>) -> Outcome {
     if wanted.mode == Mode::Broadcast {
         join_prefixes(&mut wanted.prefixes, present.map_or(&[], |present| &present.prefixes))?;
     }
+    let rights = (call.node.shared.store.access_version(), call.connection.user);
+    wanted.rights = present.map_or(rights, |present| present.rights);
     Ok(Next::Track(Box::new(wanted)))
 }
 

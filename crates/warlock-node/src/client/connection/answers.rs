@@ -6,6 +6,7 @@ use super::Connection;
 use super::pipeline::Pipeline;
 use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
 use crate::client::commands::{NodeView, maintenance_notice};
+use crate::client::state::tracking::Disclosure;
 use crate::client::worker::Turn;
 
 /// The connections of one worker, wherever their owner keeps them.
@@ -103,14 +104,18 @@ impl<C: Connections> Courier<'_, C> {
             Event::Subscribed { connection, counts } => {
                 self.push(*connection, |it, _| it.on_subscribed(*counts));
             }
-            Event::Changed { key, by } => {
+            Event::Changed { db, key, by } => {
                 let hash = self.turn.shared.store.hash(key);
                 for id in self.turn.tracked.take(key, hash) {
-                    self.invalidate(id, Some(key), *by == Some(id));
+                    match self.push(id, |it, turn| it.disclosure(*db, key, hash, turn)) {
+                        Some(Disclosure::Name) => self.invalidate(id, Some(key), *by == Some(id)),
+                        Some(Disclosure::Flush) => self.invalidate(id, None, false),
+                        Some(Disclosure::Nothing) | None => {}
+                    }
                 }
             }
             Event::Flushed => self.invalidate_all(),
-            Event::Logged(_) => {}
+            Event::Logged(_) | Event::Denied(_) => {}
             Event::PatternsUntried => {
                 for id in self.turn.subscribers.bound().clone() {
                     self.push(id, Pipeline::on_patterns_untried);

@@ -39,7 +39,8 @@ impl Pipeline {
         // A client that accepts any staleness does not wait for the log to expire keys.
         let now_us = if self.state.reads == ReadLevel::Any { store.log_time_us() } else { now_us };
         let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));
-        let listing = store.listing(spec, self.state.database, request, now_us, reply)?;
+        let asker = (self.state.user, self.state.database);
+        let listing = store.listing(spec, asker, request, now_us, reply)?;
         Some(Box::new(RunningListing { listing, took: Span::ZERO }))
     }
 

@@ -19,7 +19,7 @@ use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
 use crate::client::commands::monitor_line;
 use crate::client::limits::SUBSCRIBER_OUTPUT_MAX;
 use crate::client::state::Replies;
-use crate::client::state::tracking::Mode;
+use crate::client::state::tracking::{Disclosure, Mode};
 use crate::client::worker::Turn;
 
 impl Pipeline {
@@ -158,6 +158,30 @@ impl Pipeline {
         if self.has_room(line.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
             self.output.buffer().extend_from_slice(line);
         }
+    }
+
+    /// What the client may learn of a change of a tracked key, which has this hash (A5). The users
+    /// that decide are at least as new as the change.
+    pub(super) fn disclosure(
+        &mut self,
+        db: u8,
+        key: &[u8],
+        hash: u64,
+        turn: &mut Turn,
+    ) -> Disclosure {
+        let Some(tracking) = &mut self.state.tracking else { return Disclosure::Nothing };
+        if turn.shared.store.access_version() == 0 {
+            return Disclosure::Name;
+        }
+        let (access, user) = (turn.shared.store.access(), self.state.user);
+        if access.users.acting(user).is_ok_and(|account| account.may_read_key(db, key)) {
+            return Disclosure::Name;
+        }
+        // The client may have the key of another database in its cache.
+        if tracking.mode != Mode::Broadcast {
+            turn.tracked.remember([hash], self.id);
+        }
+        tracking.hide((access.version, user))
     }
 
     /// Handles a change of a tracked key, or of all keys. Returns the connection that gets the

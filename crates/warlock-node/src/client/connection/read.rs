@@ -44,10 +44,10 @@ impl Pipeline {
         }
         let store = &turn.shared.store;
         let mut read_at = |_: &Permit<'_>, now_us| {
-            let database = self.state.database;
+            let asker = (self.state.user, self.state.database);
             let mut reply = self.reply();
             reply.limit(turn.memory.reply_limit(turn.now));
-            let outcome = store.read_checked(spec, database, &request, now_us, &mut reply);
+            let outcome = store.read_checked(spec, asker, &request, now_us, &mut reply);
             if reply.is_cut() {
                 turn.memory.note_cut(&turn.front.limits, turn.now);
                 self.output.trim();
@@ -85,8 +85,8 @@ impl Pipeline {
         }
         self.state.note_command(spec, request);
         let (caller, now_us) = (self.caller(), turn.log_time_us());
-        let length =
-            turn.batcher.proxy(now_us, |it| it.push(caller, database, request, needs_lease));
+        let asker = (self.state.user, database);
+        let length = turn.batcher.proxy(now_us, |it| it.push(caller, asker, request, needs_lease));
         self.in_flight.note_proxied(batch);
         self.in_flight.push(spec, length, spec.is_heavy(&request), turn.now);
         turn.stats.ran(spec);

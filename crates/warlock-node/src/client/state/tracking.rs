@@ -1,7 +1,10 @@
 //! The `CLIENT TRACKING` options of one connection.
 
 use std::collections::VecDeque;
+use std::mem;
 use std::sync::Arc;
+
+use warlock_store::entry::User;
 
 use crate::client::front::registry::Client;
 
@@ -21,9 +24,26 @@ pub(crate) struct Tracking {
     pub(crate) queued: Vec<u64>,
     /// Hashes of the keys that commands in the log read, each with its command's sequence number.
     pub(crate) in_log: VecDeque<(u64, Vec<u64>)>,
+    /// The version of the users, and the user, under which all keys in its cache were read.
+    pub(crate) rights: (u64, User),
+}
+
+/// What a tracking client is told of a changed key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disclosure {
+    Name,
+    /// It has to empty its cache, which may hold the key from before a change of its rights.
+    Flush,
+    Nothing,
 }
 
 impl Tracking {
+    /// Takes a change of a key that the client may not read with its present `rights`.
+    pub(crate) fn hide(&mut self, rights: (u64, User)) -> Disclosure {
+        let before = mem::replace(&mut self.rights, rights);
+        if before == rights { Disclosure::Nothing } else { Disclosure::Flush }
+    }
+
     /// Whether the keys of the next read are tracked.
     pub(crate) const fn tracks_next(&self) -> bool {
         match self.mode {

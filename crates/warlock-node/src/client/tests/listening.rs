@@ -41,7 +41,7 @@ impl Desk {
 }
 
 fn changed(key: &str) -> Vec<Event> {
-    vec![Event::Changed { key: key.into(), by: None }]
+    vec![Event::Changed { db: 0, key: key.into(), by: None }]
 }
 
 const INVALIDATED: &str = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n";

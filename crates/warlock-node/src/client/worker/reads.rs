@@ -5,7 +5,7 @@
 
 use warlock_paxos::Instant;
 use warlock_resp::{Protocol, ReplyWriter, Request};
-use warlock_store::entry::{self, Head, Kind};
+use warlock_store::entry::{self, Head, Kind, User};
 
 use crate::api::replies::TOO_MANY_REPLIES;
 use crate::api::shared::Shared;
@@ -26,16 +26,16 @@ impl Reads {
         Self { chunk: Chunk { worker, ..Chunk::default() }, now_us, needs_lease: false }
     }
 
-    /// Adds a read in database `db`, and gives its length in bytes.
+    /// Adds a read of `user` in database `db`, and gives its length in bytes.
     pub(crate) fn push(
         &mut self,
         caller: Caller,
-        db: u8,
+        (user, db): (User, u8),
         request: Request<'_>,
         is_leased: bool,
     ) -> usize {
         let (head, before) = (Head::of(Kind::Command(db)), self.chunk.entries.len());
-        let head = Head { caller: Some(caller), ..head };
+        let head = Head { user, caller: Some(caller), ..head };
         entry::encode(head, request.args(), &mut self.chunk.entries);
         self.chunk.calls.push(caller);
         self.needs_lease |= is_leased;

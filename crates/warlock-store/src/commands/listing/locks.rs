@@ -12,17 +12,21 @@ use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{LISTED_PER_STEP, LOCK_RECORDS_AT_ONCE, LOCKS};
 use crate::base::pattern::Pattern;
 use crate::commands::REPLY_TOO_LONG;
-use crate::commands::locks::{begin_claim, left_ms, parse_number};
+use crate::commands::locks::{begin_claim, left_ms, parse_number, shown};
 use crate::commands::sessions::begin_info;
 use crate::commands::table::CommandSpec;
 use crate::features::locks::{LINE, Locks, SESSION, Session};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
+use crate::keyspace::sight::Sight;
+use crate::log::entry::User;
 
 /// A `LOCK.LIST`, `SESSION.LIST` or `SESSION.INFO` that is under way.
 #[derive(Debug)]
 pub(super) struct LockListing {
     shared: Arc<Shared>,
+    /// Who asks, and in which database.
+    asker: (User, usize),
     subject: Subject,
     /// The first shard that has not been searched.
     shard: usize,
@@ -53,7 +57,8 @@ impl LockListing {
     /// One for a request that is valid, and has many records to look at.
     pub(super) fn of(
         shared: &Arc<Shared>,
-        (spec, _, request): (&CommandSpec, usize, Request<'_>),
+        (spec, db, request): (&CommandSpec, usize, Request<'_>),
+        user: User,
         now_us: u64,
         (protocol, room): (Protocol, usize),
     ) -> Option<Self> {
@@ -69,8 +74,19 @@ impl LockListing {
             _ => return None,
         };
         let (shared, (found, encoded)) = (Arc::clone(shared), Default::default());
-        let (shard, found_bytes, count) = (0, 0, 0);
-        Some(Self { shared, subject, shard, found, found_bytes, protocol, room, encoded, count })
+        let (asker, shard, found_bytes, count) = ((user, db), 0, 0, 0);
+        Some(Self {
+            shared,
+            asker,
+            subject,
+            shard,
+            found,
+            found_bytes,
+            protocol,
+            room,
+            encoded,
+            count,
+        })
     }
 
     pub(super) fn step(&mut self, now_us: u64) -> ListingStep {
@@ -104,9 +120,14 @@ impl LockListing {
     fn search_shard(&mut self) -> Outcome {
         let mut scope = Scope::of_reader(&self.shared, LOCKS, 0, None);
         scope.lock(self.shard)?;
+        let sight = sight(&self.shared, self.asker);
         for (_, item) in scope.items(self.shard, 0) {
             let word = match (&self.subject, item.key().split_first()) {
-                (Subject::Names(pattern), Some((&LINE, name))) if pattern.matches(name) => name,
+                (Subject::Names(pattern), Some((&LINE, name)))
+                    if pattern.matches(name) && sight.shows(name) =>
+                {
+                    name
+                }
                 (Subject::Sessions, Some((&SESSION, number))) => number,
                 _ => continue,
             };
@@ -142,6 +163,8 @@ impl LockListing {
             Ok(unless_ended(lasts)?.then_some((claim, left_ms)))
         })?;
         numbers.pop();
+        let sight = sight(&self.shared, self.asker);
+        let found = found.and_then(|(claim, left_ms)| Some((shown(&claim, &sight)?, left_ms)));
         if let Some((claim, left_ms)) = found {
             let mut writer = ReplyWriter::new(&mut self.encoded, self.protocol);
             begin_claim((number, &claim), left_ms, scope.moment.now_ms(), &mut writer);
@@ -171,6 +194,11 @@ fn claims_of(shared: &Shared, id: u64, now_us: u64) -> Option<Subject> {
         unless_ended(locks.lasts_until(session.deadline_ms)).ok()?.then_some(session)
     })?;
     Some(Subject::Claims { session, now_ms: scope.moment.now_ms(), numbers })
+}
+
+/// Called after each look at the locks, so that the users are no older than what was seen.
+fn sight(shared: &Shared, (user, db): (User, usize)) -> Sight {
+    Sight::of(&shared.security.access(), user, db)
 }
 
 /// Without an estimate of log time, it reads at that of the last batch.

@@ -25,7 +25,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::events::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::stats::Deadlines;
-use crate::log::entry::{Entries, Head, Kind, User};
+use crate::log::entry::{Entries, Head, Kind};
 use crate::storage::redis::ClosedGate;
 use crate::storage::redis::exchange::{Answers, Exchange};
 
@@ -264,22 +264,21 @@ impl Pipeline {
 }
 
 impl Executor {
-    /// Sends a run of the first entries. Those that name no caller speak `protocol`, if it is
-    /// known.
+    /// Sends a run of the first entries. If they are the commands of a transaction, that has been
+    /// judged, and gives its protocol. Others are judged here: users change only by a directive,
+    /// which ends the run, so their steps come to the same verdict (A2).
     pub(crate) fn send_ahead<'e>(
         &mut self,
         scope: &mut Scope<'_>,
         parts: impl Iterator<Item = (Entries<'e>, bool)>,
-        protocol: Option<Protocol>,
+        transaction: Option<Protocol>,
     ) {
         assert!(self.pipeline.is_empty(), "one run at a time");
         let (mut run, mut spans, mut bytes) = (Run::default(), RequestSpans::default(), 0);
+        let user_of_step = scope.state().user;
         'run: for (mut entries, is_heard) in parts {
             while let Some(entry) = entries.next(&mut spans) {
-                let Ok((
-                    Head { kind: Kind::Command(db), user: User::ANONYMOUS, caller, .. },
-                    request,
-                )) = entry
+                let Ok((Head { kind: Kind::Command(db), user, caller, .. }, request)) = entry
                 else {
                     break 'run;
                 };
@@ -287,10 +286,16 @@ impl Executor {
                 let version = Version(scope.shared.version());
                 let spec = spec.filter(|spec| proxy::is_plain(spec, &request, version));
                 let db = Some(usize::from(db)).filter(|db| *db < DATABASES);
-                let protocol = caller.map(|caller| caller.protocol).or(protocol);
+                let protocol = caller.map(|caller| caller.protocol).or(transaction);
                 let (Some(spec), Some(db), Some(protocol)) = (spec, db, protocol) else {
                     break 'run;
                 };
+                if transaction.is_none() {
+                    scope.state_mut().user = user;
+                    if self.commands.judge(scope.state(), (spec, &request), db).is_err() {
+                        break 'run;
+                    }
+                }
                 scope.select(db);
                 match proxy::rewrite(spec, &request, scope) {
                     _ if spec.class == Class::Read && !is_heard => {
@@ -306,6 +311,7 @@ impl Executor {
                 }
             }
         }
+        scope.state_mut().user = user_of_step;
         self.pipeline.run = run.send(scope);
     }
 }

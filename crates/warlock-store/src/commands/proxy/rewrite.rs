@@ -70,6 +70,11 @@ pub(crate) fn rewrite<'r>(
         // With one key it would write what it has counted into the value, on this node only.
         "pfcount" if request.len() == 2 => it.words.push(it.words[1].clone()),
         "hvals" if scope.is_scripted => it.put(0, "HGETALL"),
+        // The backing Redis would choose among all keys, also those that the user must not see.
+        "randomkey" if scope.sight().is_restricted() => {
+            it.put(0, "KEYS");
+            it.end_with(1, "*");
+        }
         "scan" => it.detach_cursor(1, scope)?,
         "hscan" | "sscan" | "zscan" => it.detach_cursor(2, scope)?,
         "xadd" | "xtrim" => it.trim_exactly(),

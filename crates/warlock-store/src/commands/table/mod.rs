@@ -101,7 +101,7 @@ pub struct CommandSpec {
     /// It makes its client a part of the state, or does with this option.
     bond: Option<(Bond, &'static str)>,
     /// Another command follows its first words.
-    is_guard: bool,
+    pub(crate) is_guard: bool,
     /// Scripts may not call it. One that blocks they may: it finds something at once, or nothing.
     pub(crate) is_unscriptable: bool,
     /// It may wait a moment for others to share its slot.

@@ -93,7 +93,7 @@ pub(crate) fn block(
 }
 
 /// Answers a blocked client with an error, or as if its time were up. Returns whether it waited.
-pub(super) fn end_wait(scope: &mut Scope<'_>, client: Client, error: Option<&str>) -> bool {
+pub(crate) fn end_wait(scope: &mut Scope<'_>, client: Client, error: Option<&str>) -> bool {
     if error.is_none() {
         note_timeout(scope, client);
     }

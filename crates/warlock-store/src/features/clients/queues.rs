@@ -22,7 +22,7 @@ use crate::keyspace::clients::blocked::{QueueEntry, Waiter, Wanted};
 use crate::keyspace::clients::offers::{ByGroup, Offer, Subject};
 use crate::keyspace::events::{Event, LOST_REPLY};
 use crate::keyspace::scope::Scope;
-use crate::log::entry::Entries;
+use crate::log::entry::{Entries, User};
 use crate::storage::redis::exchange::integer;
 use crate::value::Kind;
 use crate::value::list::List;
@@ -235,10 +235,12 @@ impl<D: Dispatcher> Queues<'_, D> {
         if !is_own {
             reply.limit(0);
         }
-        self.keyspace.state.author = is_own.then_some(client.connection);
+        // Its wait would have ended if its user had lost a right (A4).
+        let state = &mut self.keyspace.state;
+        (state.author, state.user) = (is_own.then_some(client.connection), head.user);
         let has_replied =
             self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
-        self.keyspace.state.author = None;
+        (self.keyspace.state.author, self.keyspace.state.user) = (None, User::ANONYMOUS);
         if !has_replied {
             return false;
         }

@@ -9,7 +9,7 @@ use warlock_resp::mutant;
 
 use super::{enter, put_record, tell};
 use crate::base::error::Outcome;
-use crate::keyspace::clients::topics::Topic;
+use crate::keyspace::clients::topics::{Topic, encode_user};
 use crate::keyspace::clients::{Client, SUBSCRIPTION};
 use crate::keyspace::events::Event;
 use crate::keyspace::scope::Scope;
@@ -28,10 +28,11 @@ pub(crate) fn publish(
         scope.work(scope.state().clients.topics.cost(channel.len()))?;
     }
     let State { clients, events, .. } = scope.state_mut();
-    Ok(clients.topics.publish(topic, tries_patterns, [channel, message], events))
+    Ok(clients.topics.publish(topic, tries_patterns, [channel, message], None, events))
 }
 
-/// Has the caller listen; returns its numbers of channels, patterns and shard channels.
+/// Has the caller listen, as the user of the step. Returns its numbers of channels, patterns and
+/// shard channels.
 pub(crate) fn subscribe(
     scope: &mut Scope<'_>,
     caller: Caller,
@@ -39,9 +40,9 @@ pub(crate) fn subscribe(
     name: &[u8],
 ) -> [usize; 3] {
     let client = enter(scope, caller);
-    let is_own = scope.state().clients.is_own(client);
-    if scope.state_mut().clients.topics.insert(client, topic, name, is_own) {
-        put_record(scope, &key(client, topic, name), Some(b""));
+    let (is_own, user) = (scope.state().clients.is_own(client), scope.state().user);
+    if scope.state_mut().clients.topics.insert((client, user), topic, name, is_own) {
+        put_record(scope, &key(client, topic, name), Some(&encode_user(user)));
     }
     scope.state().clients.topics.counts(client)
 }
@@ -71,15 +72,17 @@ pub(crate) fn report_counts(scope: &mut Scope<'_>, caller: Caller) -> [usize; 3]
     counts
 }
 
-/// Returns whether the client had any.
-pub(super) fn unsubscribe_all(scope: &mut Scope<'_>, client: Client) -> bool {
+/// Ends all subscriptions of a client. If it had any, its node closes its connection.
+pub(crate) fn dismiss(scope: &mut Scope<'_>, client: Client, reason: &'static str) {
     let had_any = scope.state().clients.topics.has_any(client);
     for topic in Topic::ALL {
         for name in scope.state().clients.topics.of_client(client, topic) {
             end_subscription(scope, client, topic, &name);
         }
     }
-    had_any && !mutant!(ListenerForgottenSilently)
+    if had_any && !mutant!(ListenerForgottenSilently) {
+        tell(scope, client, Event::Dismissed { connection: Some(client.connection), reason });
+    }
 }
 
 fn end_subscription(scope: &mut Scope<'_>, client: Client, topic: Topic, name: &[u8]) {

@@ -35,6 +35,12 @@ pub(crate) trait Dispatcher {
 
     fn has_command(&self, name: &[u8]) -> bool;
 
+    /// Whether the script's caller may do everything.
+    fn is_unrestricted(&self) -> bool;
+
+    /// Whether the caller has the rights for a request; `None` if that is malformed.
+    fn may_call(&self, request: Request<'_>) -> Option<bool>;
+
     /// Writes a line to the node's log.
     fn log(&mut self, line: &[u8]);
 
@@ -150,6 +156,14 @@ mod tests {
 
         fn has_command(&self, _: &[u8]) -> bool {
             true
+        }
+
+        fn is_unrestricted(&self) -> bool {
+            true
+        }
+
+        fn may_call(&self, _: Request<'_>) -> Option<bool> {
+            Some(true)
         }
 
         fn log(&mut self, _: &[u8]) {}

@@ -236,8 +236,16 @@ fn execute(redis: &mut Redis<'_>, vm: &Vm<'_>, buffers: &mut Buffers) -> Result<
 
 fn may_call(redis: &mut Redis<'_>, vm: &mut Vm<'_>, arguments: Arguments) -> Result<(), Fault> {
     match vm.heap.coerced(arguments.get(vm, 0)).filter(|it| redis.dispatcher.has_command(it)) {
-        Some(_) => vm.give(Value::True),
-        None => Err(refuse(vm, "Invalid command passed to redis.acl_check_cmd()")),
+        Some(_) if redis.dispatcher.is_unrestricted() => return vm.give(Value::True),
+        Some(_) => {}
+        None => return Err(refuse(vm, "Invalid command passed to redis.acl_check_cmd()")),
+    }
+    let mut buffers = Buffers::default();
+    let request =
+        gather(vm, arguments, &mut buffers)?.map(|()| buffers.spans.request(&buffers.words));
+    match request.ok().and_then(|request| redis.dispatcher.may_call(request)) {
+        Some(may) => vm.give(if may { Value::True } else { Value::False }),
+        None => Err(refuse(vm, "Wrong number of args for redis.acl_check_cmd()")),
     }
 }
 

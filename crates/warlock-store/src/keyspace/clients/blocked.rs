@@ -176,6 +176,10 @@ impl BlockedClients {
         self.waiters.get(&client)
     }
 
+    pub(crate) fn all(&self) -> impl Iterator<Item = (Client, Arc<Waiter>)> {
+        self.waiters.iter().map(|(client, waiter)| (*client, Arc::clone(waiter)))
+    }
+
     /// Whether somebody waits at a key.
     pub(crate) fn has_queue(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
         self.behind(QueueEntry::front(db, key.hash, wanted)).is_some()

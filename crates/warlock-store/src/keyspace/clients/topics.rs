@@ -1,19 +1,21 @@
 //! The index of subscriptions to channels, patterns and key changes, and the delivery of messages.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use warlock_resp::{Protocol, ReplyWriter};
 
 use super::Client;
+use crate::access::Access;
 use crate::base::error::{CommandError, OVERFULL};
 use crate::base::limits::{
     CHANNEL_LENGTH_MAX, ELEMENT_BYTES, PATTERNS_LENGTH_MAX, SUBSCRIPTIONS_MAX, TRANSACTION_WORK_MAX,
 };
 use crate::base::pattern::Pattern;
 use crate::keyspace::events::{Classes, Event, Events, Notification};
+use crate::keyspace::sight::Named;
 use crate::keyspace::state::State;
-use crate::log::entry::ConnectionId;
+use crate::log::entry::{ConnectionId, User};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Topic {
@@ -34,7 +36,7 @@ impl Topic {
 #[derive(Debug, Default)]
 pub(crate) struct Topics {
     by_name: [BTreeMap<Arc<[u8]>, Subscribers>; 4],
-    by_client: BTreeMap<Client, [BTreeSet<Arc<[u8]>>; 4]>,
+    by_client: BTreeMap<Client, [Names; 4]>,
     count: u64,
     /// How many are of this process.
     own: u64,
@@ -44,6 +46,9 @@ pub(crate) struct Topics {
     tries: u64,
 }
 
+/// What one client listens to, each with the user as whom it has subscribed.
+type Names = BTreeMap<Arc<[u8]>, User>;
+
 /// The subscribers of one channel or pattern.
 #[derive(Debug)]
 struct Subscribers {
@@ -52,13 +57,24 @@ struct Subscribers {
     count: u64,
     /// Those of this process, in ascending order; events share the list.
     own: Arc<Vec<ConnectionId>>,
+    /// The user of each of those.
+    users: Vec<User>,
+}
+
+impl Subscribers {
+    /// Those of this process who get a message. If it is `about` a name, they may read that (A5).
+    fn audience(&self, about: Option<(Named<'_>, &Access)>) -> Arc<Vec<ConnectionId>> {
+        let Some((named, access)) = about else { return Arc::clone(&self.own) };
+        let all = self.own.iter().zip(&self.users);
+        Arc::new(all.filter(|(_, user)| named.is_shown(access, **user)).map(|it| *it.0).collect())
+    }
 }
 
 impl Topics {
-    /// Returns whether the subscription is new.
+    /// Returns whether the subscription is new, or was that of another user.
     pub(crate) fn insert(
         &mut self,
-        client: Client,
+        (client, user): (Client, User),
         topic: Topic,
         name: &[u8],
         is_own: bool,
@@ -71,20 +87,23 @@ impl Topics {
                 self.tries += pattern.tries();
             }
             let (name, pattern) = (Arc::from(name), pattern.map(Box::new));
-            let own = Arc::default();
-            by_name.insert(Arc::clone(&name), Subscribers { name, pattern, count: 0, own });
+            let (own, users) = Default::default();
+            by_name.insert(Arc::clone(&name), Subscribers { name, pattern, count: 0, own, users });
         }
         let subscribers = by_name.get_mut(name).expect("it was entered");
-        if !names.or_default()[topic as usize].insert(Arc::clone(&subscribers.name)) {
-            return false;
+        let before = names.or_default()[topic as usize].insert(Arc::clone(&subscribers.name), user);
+        subscribers.count += u64::from(before.is_none());
+        self.count += u64::from(before.is_none());
+        match is_own.then(|| subscribers.own.binary_search(&client.connection)) {
+            Some(Ok(place)) => subscribers.users[place] = user,
+            Some(Err(place)) => {
+                Arc::make_mut(&mut subscribers.own).insert(place, client.connection);
+                subscribers.users.insert(place, user);
+                self.own += 1;
+            }
+            None => {}
         }
-        subscribers.count += 1;
-        self.count += 1;
-        if is_own && let Err(place) = subscribers.own.binary_search(&client.connection) {
-            Arc::make_mut(&mut subscribers.own).insert(place, client.connection);
-            self.own += 1;
-        }
-        true
+        before != Some(user)
     }
 
     pub(crate) fn remove(
@@ -95,10 +114,10 @@ impl Topics {
         is_own: bool,
     ) -> bool {
         let Some(names) = self.by_client.get_mut(&client) else { return false };
-        if !names[topic as usize].remove(name) {
+        if names[topic as usize].remove(name).is_none() {
             return false;
         }
-        if names.iter().all(BTreeSet::is_empty) {
+        if names.iter().all(Names::is_empty) {
             self.by_client.remove(&client);
         }
         let by_name = &mut self.by_name[topic as usize];
@@ -107,6 +126,7 @@ impl Topics {
         self.count -= 1;
         if is_own && let Ok(place) = subscribers.own.binary_search(&client.connection) {
             Arc::make_mut(&mut subscribers.own).remove(place);
+            subscribers.users.remove(place);
             self.own -= 1;
         }
         if subscribers.count == 0
@@ -151,7 +171,16 @@ impl Topics {
 
     pub(crate) fn of_client(&self, client: Client, topic: Topic) -> Vec<Arc<[u8]>> {
         let names = self.by_client.get(&client).map(|names| &names[topic as usize]);
-        names.into_iter().flatten().cloned().collect()
+        names.into_iter().flat_map(Names::keys).cloned().collect()
+    }
+
+    /// All subscriptions with their users, client by client.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (Client, Topic, &[u8], User)> {
+        self.by_client.iter().flat_map(|(client, names)| {
+            Topic::ALL.into_iter().zip(names).flat_map(move |(topic, names)| {
+                names.iter().map(move |(name, user)| (*client, topic, &**name, *user))
+            })
+        })
     }
 
     pub(crate) fn counts(&self, client: Client) -> [usize; 3] {
@@ -199,6 +228,7 @@ impl Topics {
         topic: Topic,
         tries_patterns: bool,
         [channel, message]: [&[u8]; 2],
+        about: Option<(Named<'_>, &Access)>,
         events: &mut Events,
     ) -> u64 {
         let is_shard = topic == Topic::ShardChannel;
@@ -209,9 +239,8 @@ impl Topics {
         let mut count = 0;
         for subscribers in self.by_name[topic as usize].get(channel).into_iter().chain(patterns) {
             count += subscribers.count;
-            if subscribers.own.is_empty() {
-                continue;
-            }
+            let to = (!subscribers.own.is_empty()).then(|| subscribers.audience(about));
+            let Some(to) = to.filter(|to| !to.is_empty()) else { continue };
             let words: &[&[u8]] = match subscribers.pattern {
                 Some(_) => &[b"pmessage", &subscribers.name, channel, message],
                 None if is_shard => &[b"smessage", channel, message],
@@ -223,10 +252,22 @@ impl Topics {
                 let mut reply = ReplyWriter::new(&mut push, Protocol::Resp2);
                 reply.array(words.len());
                 words.iter().for_each(|word| reply.bulk(word));
-                Event::Message { to: Arc::clone(&subscribers.own), push }
+                Event::Message { to, push }
             });
         }
         count
+    }
+}
+
+/// The value of a subscription's record. Feature version 1 has only user 0.
+pub(crate) fn encode_user(user: User) -> Vec<u8> {
+    if user == User::ANONYMOUS { Vec::new() } else { (user.0 as u64).to_le_bytes().to_vec() }
+}
+
+pub(super) fn decode_user(value: &[u8]) -> Option<User> {
+    match value {
+        [] => Some(User::ANONYMOUS),
+        number => u64::from_le_bytes(number.try_into().ok()?).try_into().ok().map(User),
     }
 }
 
@@ -241,19 +282,22 @@ impl State {
             return;
         }
         let name = notification.name.as_bytes();
+        let named = Named::Key(u8::try_from(db).expect("there are few databases"), key);
         let ways =
             [(Classes::KEYSPACE, "space", key, name), (Classes::KEYEVENT, "event", name, key)];
         for (_, way, about, message) in ways.into_iter().filter(|(it, ..)| notified.has(*it)) {
             let channel = [format!("__key{way}@{db}__:").as_bytes(), about].concat();
-            self.announce(&channel, message);
+            self.announce(named, &channel, message);
         }
     }
 
-    /// Publishes a change to the subscribers of this process. This never fails the step.
-    pub(crate) fn announce(&mut self, channel: &[u8], message: &[u8]) {
+    /// Publishes a change of a key or lock to the subscribers of this process who may read it. This
+    /// never fails the step.
+    pub(crate) fn announce(&mut self, named: Named<'_>, channel: &[u8], message: &[u8]) {
         let topics = &self.clients.topics;
         let tries = topics.cost(channel.len()) <= TRANSACTION_WORK_MAX;
-        topics.publish(Topic::Channel, tries, [channel, message], &mut self.events);
+        let about = (self.access.version > 0).then_some((named, &*self.access));
+        topics.publish(Topic::Channel, tries, [channel, message], about, &mut self.events);
         if !tries {
             self.events.push(Event::PatternsUntried);
         }

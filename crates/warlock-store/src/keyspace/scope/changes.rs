@@ -365,8 +365,9 @@ impl Scope<'_> {
         }
         let is_expiry = notification == Notification::EXPIRED;
         if state.clients.topics.has_own_trackers() && !(is_expiry && mutant!(ExpiryUntracked)) {
-            let by = state.author;
-            state.events.offer(key.bytes.len(), || Event::Changed { key: key.bytes.to_vec(), by });
+            let (by, db) = (state.author, u8::try_from(db).expect("a database of clients"));
+            let changed = || Event::Changed { db, key: key.bytes.to_vec(), by };
+            state.events.offer(key.bytes.len(), changed);
         }
         if change.is_new && change.has_expired {
             state.notify(db, key.bytes, Notification::EXPIRED);

@@ -3,6 +3,7 @@
 use warlock_resp::{Protocol, ReplyWriter};
 use warlock_store::ListingStep;
 use warlock_store::conformance::{Replica, with_request};
+use warlock_store::entry::User;
 use warlock_store::limits::LOCK_RECORDS_AT_ONCE;
 
 use crate::trio::Trio;
@@ -79,7 +80,9 @@ fn long_lists_of_locks_and_sessions_are_made_in_steps() {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let spec = warlock_store::lookup(words[0]).unwrap();
         let reply = (Protocol::Resp2, usize::MAX);
-        let listing = with_request(&words, |it| replica.reader.listing(spec, 0, *it, 0, reply));
+        let listing = with_request(&words, |it| {
+            replica.reader.listing(spec, (User::ANONYMOUS, 0), *it, 0, reply)
+        });
         let mut listing = listing.unwrap();
         while listing.step(0) != ListingStep::Done {
             steps += 1;

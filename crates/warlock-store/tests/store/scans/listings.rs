@@ -2,6 +2,7 @@
 
 use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{MapEngine, Replica, with_request};
+use warlock_store::entry::User;
 use warlock_store::limits::LISTINGS_MAX;
 use warlock_store::{Backend, Listing, ListingStep};
 
@@ -37,7 +38,13 @@ fn filled() -> [Replica; 3] {
 fn start_with(replica: &Replica, line: &str, now_us: u64, room: usize) -> Option<Listing> {
     with_request(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), |request| {
         let spec = replica.reader.check(request).unwrap();
-        replica.reader.listing(spec, 0, *request, now_us, (Protocol::Resp2, room))
+        replica.reader.listing(
+            spec,
+            (User::ANONYMOUS, 0),
+            *request,
+            now_us,
+            (Protocol::Resp2, room),
+        )
     })
 }
 

@@ -1,0 +1,180 @@
+//! Judges what is not a plain command: directives of clients, transactions, and the waits and
+//! subscriptions that outlast a change of users (A2 to A4).
+//!
+//! Each stands for a command, and needs the rights of that command.
+
+use std::sync::Arc;
+
+use warlock_resp::{Request, RequestSpans, mutant};
+
+use crate::access::{Access, Account, Denial};
+use crate::base::limits::{CLIENTS, DATABASES};
+use crate::commands::executor::CommandSet;
+use crate::commands::judge::judge_words;
+use crate::features::clients::blocked::end_wait;
+use crate::features::clients::subscriptions;
+use crate::features::locks::{Claim, Locks, WHOLE};
+use crate::keyspace::Keyspace;
+use crate::keyspace::clients::Client;
+use crate::keyspace::clients::blocked::{Waiter, Wanted};
+use crate::keyspace::clients::topics::Topic;
+use crate::keyspace::refusals::Context;
+use crate::keyspace::scope::Scope;
+use crate::keyspace::state::State;
+use crate::log::directive::Directive;
+use crate::log::entry::{Entries, User};
+use crate::log::transaction::Registration;
+
+/// Checks a directive that stands for a command of a client. Those of nodes need no right, and an
+/// act names its own command.
+pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result<(), Denial> {
+    let judge = |db, words: &[&[u8]]| judge_words(&state.access, (state.user, db), words);
+    match directive {
+        Directive::Configure(_) => judge(0, &[b"config", b"set", b"", b""]),
+        Directive::Track => judge(0, TRACKING),
+        Directive::TimeOut(_) | Directive::Unblock(_) => judge(0, &[b"client", b"unblock", b""]),
+        Directive::Watch(content) if state.access.version > 0 => Registration::decode(content)
+            .map_or(Ok(()), |Registration { db, keys, .. }| {
+                judge(db, &[&[&b"watch"[..]], &keys[..]].concat())
+            }),
+        Directive::Watch(_)
+        | Directive::Admin(_)
+        | Directive::Keep(_)
+        | Directive::Run(_)
+        | Directive::Drop(_)
+        | Directive::Reset(_)
+        | Directive::Limit(_)
+        | Directive::Modules(_)
+        | Directive::Cancel(_)
+        | Directive::Present
+        | Directive::Relayed
+        | Directive::Alive(_)
+        | Directive::Absent(_)
+        | Directive::Nothing => Ok(()),
+    }
+}
+
+/// Checks `EXEC` and all commands of a transaction, each in its database, before any of them runs.
+///
+/// # Errors
+/// The error reply.
+pub(super) fn judge_transaction<'r>(
+    scope: &mut Scope<'_>,
+    known: &CommandSet,
+    mut commands: impl Iterator<Item = (u8, Request<'r>)>,
+) -> Result<(), String> {
+    let (shared, state) = (scope.shared, scope.state_mut());
+    if state.access.version == 0 {
+        return Ok(());
+    }
+    judge_words(&state.access, (state.user, 0), &[b"exec"])
+        .map_err(|denial| state.deny(&denial, Context::Transaction))?;
+    let verdict = commands.try_for_each(|(db, request)| match known.check(shared, &request) {
+        Ok(spec) => known.judge(state, (spec, &request), db.into()),
+        // It gets its own error, and does nothing.
+        Err(_) => Ok(()),
+    });
+    verdict.map_err(|denial| {
+        state.deny(&denial, Context::Transaction);
+        let reason = match denial {
+            Denial::NoLogin | Denial::Command(_) => "execute the command or subcommand",
+            Denial::Key(_) => "touch the specified keys",
+            Denial::Channel(_) => "access one of the channels used as arguments",
+            Denial::Database(_) => "access the database",
+        };
+        format!("{RULES_CHANGED} no permission to {reason}")
+    })
+}
+
+/// Ends the waits and subscriptions that the users `before` allowed and the present ones do not.
+/// Nobody is served in between, so nothing that one of them gives up goes to another of them.
+pub(super) fn revoke(keyspace: &mut Keyspace, before: &Access) {
+    let access = Arc::clone(&keyspace.state.access);
+    if access.users == before.users {
+        return;
+    }
+    if !mutant!(WaitSurvivesRevocation) {
+        end_waits(keyspace, &access);
+    }
+    if !mutant!(SubscriptionSurvivesRevocation) {
+        end_subscriptions(keyspace, &access);
+    }
+}
+
+fn end_waits(keyspace: &mut Keyspace, access: &Access) {
+    let waiters = keyspace.state.clients.blocked.all().collect::<Vec<_>>();
+    for (client, waiter) in waiters {
+        let mut scope = keyspace.scope(CLIENTS);
+        if let Err(text) = judge_wait(&mut scope, access, &waiter) {
+            end_wait(&mut scope, client, Some(&text));
+        }
+    }
+}
+
+/// # Errors
+/// The error reply.
+fn judge_wait(scope: &mut Scope<'_>, access: &Access, waiter: &Waiter) -> Result<(), String> {
+    let mut spans = RequestSpans::default();
+    let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
+        return Ok(());
+    };
+    let asker = (head.user, waiter.db);
+    let verdict = match waiter.wanted {
+        // Its command has had its effect.
+        Wanted::Sweep { .. } => Ok(()),
+        Wanted::Grant { number, .. } => {
+            let claim = Locks::with(scope, |locks| locks.claim(number)).expect(WHOLE);
+            claim.map_or(Ok(()), |claim| judge_claim(access, asker, &claim))
+        }
+        Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Delivery => {
+            judge_words(access, asker, &request.args().collect::<Vec<_>>())
+        }
+    };
+    verdict.map_err(|denial| match access.users.acting(head.user) {
+        Ok(account) => denial.reply(account.name()),
+        Err(_) => LOGGED_OUT.to_owned(),
+    })
+}
+
+fn judge_claim(access: &Access, asker: (User, u8), claim: &Claim) -> Result<(), Denial> {
+    let mut words: Vec<&[u8]> = vec![b"lock.acquire", &claim.names[0], &claim.owner, b"PX", b"1"];
+    words.extend(claim.channel.iter().flat_map(|channel| [&b"NOTIFY"[..], channel]));
+    words.extend((claim.names.len() > 1).then_some(&b"ALSO"[..]));
+    words.extend(claim.names[1..].iter().map(|name| &name[..]));
+    judge_words(access, asker, &words)
+}
+
+/// As in Redis, a client that loses one subscription loses its connection.
+fn end_subscriptions(keyspace: &mut Keyspace, access: &Access) {
+    let is_allowed = |user, topic, name: &[u8]| {
+        let words = match topic {
+            Topic::Channel => &[b"subscribe", name],
+            Topic::Pattern => &[b"psubscribe", name],
+            Topic::ShardChannel => &[b"ssubscribe", name],
+            Topic::Keys => TRACKING,
+        };
+        access.users.acting(user).is_ok_and(Account::is_unrestricted)
+            || in_any_database(|db| judge_words(access, (user, db), words))
+    };
+    let all = keyspace.state.clients.topics.all();
+    let lost = all.filter(|(_, topic, name, user)| !is_allowed(*user, *topic, name));
+    let mut clients: Vec<Client> = lost.map(|(client, ..)| client).collect();
+    clients.dedup();
+    for client in clients {
+        subscriptions::dismiss(&mut keyspace.scope(CLIENTS), client, REVOKED);
+    }
+}
+
+/// For what is the same in all databases, and does not remember in which it was asked for.
+fn in_any_database(judge: impl Fn(u8) -> Result<(), Denial>) -> bool {
+    (0..).take(DATABASES).any(|db| judge(db).is_ok())
+}
+
+const TRACKING: &[&[u8]] = &[b"client", b"tracking", b"on"];
+
+const RULES_CHANGED: &str = "NOPERM ACLs rules changed between the moment the transaction was \
+                             accumulated and the EXEC call. This command is no longer allowed for \
+                             the following reason:";
+const LOGGED_OUT: &str = "NOPERM the client is no longer logged in as a user who is on: the \
+                          command took nothing";
+const REVOKED: &str = "its user has lost a right that its subscriptions need";

@@ -1,0 +1,67 @@
+//! Judges a command in the log for the user of its step (A2, A3).
+//!
+//! The verdict depends only on the users and the request, and comes before anything is executed.
+//! A replica that skips reads therefore refuses the same commands as the others.
+
+use warlock_resp::{Request, RequestSpans, mutant};
+
+use super::executor::CommandSet;
+use super::table::{CommandSpec, authorize, lookup};
+use crate::access::{Access, Denial};
+use crate::keyspace::state::State;
+use crate::log::entry::User;
+
+impl CommandSet {
+    /// Checks a request of valid length in database `db`, and the command that it guards.
+    #[inline]
+    pub(crate) fn judge(
+        &self,
+        state: &State,
+        (spec, request): (&CommandSpec, &Request<'_>),
+        db: usize,
+    ) -> Result<(), Denial> {
+        match (state.access.version, state.user) {
+            (0, User::ANONYMOUS) => Ok(()),
+            (0, _) => Err(Denial::NoLogin),
+            _ if mutant!(WriteJudgedByFrontEnd) => Ok(()),
+            _ => self.judge_by_rules(state, spec, request, db),
+        }
+    }
+
+    fn judge_by_rules(
+        &self,
+        state: &State,
+        spec: &CommandSpec,
+        request: &Request<'_>,
+        db: usize,
+    ) -> Result<(), Denial> {
+        let db = u8::try_from(db).expect("commands run in the databases of clients");
+        let account = state.access.users.acting(state.user)?;
+        authorize(account, spec, request, db)?;
+        // It may be a command of a module, which the table does not have.
+        let guarded = spec.is_guard.then(|| request.skip(CommandSpec::GUARD_LENGTH));
+        let guarded = guarded.and_then(|it| Some((self.check_newest(&it).ok()?, it)));
+        guarded.map_or(Ok(()), |(spec, request)| authorize(account, spec, &request, db))
+    }
+}
+
+/// Checks the command that a directive, a wait or a subscription stands for.
+///
+/// # Panics
+/// If the table does not have that command.
+pub(crate) fn judge_words(
+    access: &Access,
+    (user, db): (User, u8),
+    words: &[&[u8]],
+) -> Result<(), Denial> {
+    if access.version == 0 {
+        return Ok(());
+    }
+    let (bytes, mut spans, mut end) = (words.concat(), RequestSpans::default(), 0);
+    for word in words {
+        spans.push(end..end + word.len());
+        end += word.len();
+    }
+    let spec = lookup(words[0]).expect("the state machine names commands of its table");
+    authorize(access.users.acting(user)?, spec, &spans.request(&bytes), db)
+}
