@@ -9,12 +9,15 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use warlock_resp::Value;
 
+use crate::address::Address;
 use crate::clock;
 use crate::command::Command;
 use crate::connection::{Connection, Expected};
-use crate::error::{ConnectFailure, Error};
+use crate::credentials::{Credentials, CredentialsError};
+use crate::error::{ConnectFailure, Error, is_denial};
 use crate::identity::{Admission, Identity};
 use crate::link::{Link, Listener};
+use crate::login::Login;
 use crate::options::Options;
 use crate::reply::FromValue;
 
@@ -48,12 +51,22 @@ pub struct Client {
 
 struct Shared {
     options: Options,
+    /// Or the mistake in the addresses.
+    route: Result<Route, &'static str>,
     expected: Expected,
     place: Mutex<Place>,
     /// How long [`Client::repeat`] waits for one node.
     patience: Duration,
     /// The channel that each connection subscribes to, and its listener.
     subscription: Option<(Vec<u8>, Arc<dyn Listener>)>,
+}
+
+/// Where and how connections are made.
+#[derive(Clone)]
+struct Route {
+    /// The `host:port` of each address.
+    nodes: Vec<String>,
+    login: Login,
 }
 
 /// What came of a command that was repeated until it had an answer.
@@ -77,25 +90,70 @@ struct Place {
     connections: u64,
 }
 
+impl Route {
+    fn new(options: &Options, login: Login) -> Result<Self, &'static str> {
+        let addresses = options.addresses.iter().map(|text| Address::parse(text));
+        let addresses = addresses.collect::<Result<Vec<_>, _>>()?;
+        let login = login.at(&addresses)?;
+        Ok(Self { nodes: addresses.into_iter().map(|it| it.node).collect(), login })
+    }
+}
+
 impl Client {
-    /// A client that has not connected yet.
+    /// A client that has not connected yet. If a URL has a mistake, every call fails with
+    /// [`Error::Usage`].
     ///
     /// # Panics
     /// If the options have no address.
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self::expecting(options, Expected::default())
+        Self::with_login(options, Login::default())
+    }
+
+    /// A client that logs in with `credentials` on every connection. A user or a password in an
+    /// address comes before theirs.
+    ///
+    /// ```no_run
+    /// use warlock_client::{Client, Credentials, Options};
+    ///
+    /// # fn example() -> Result<(), warlock_client::CredentialsError> {
+    /// let credentials = Credentials::new("billing", "PASSWORD").with_ca_file("ca.pem")?;
+    /// let client = Client::with_credentials(Options::new(["node1:6379"]), &credentials)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// If a certificate, the key or an address cannot be used.
+    ///
+    /// # Panics
+    /// If the options have no address.
+    pub fn with_credentials(
+        options: Options,
+        credentials: &Credentials,
+    ) -> Result<Self, CredentialsError> {
+        let route = Login::new(credentials).and_then(|login| Route::new(&options, login));
+        let route = route.map_err(|mistake| CredentialsError::Invalid(mistake.to_owned()))?;
+        Ok(Self::expecting(options, Ok(route), Expected::default()))
+    }
+
+    /// For Warlock's own programs; see `internal`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_login(options: Options, login: Login) -> Self {
+        let route = Route::new(&options, login);
+        Self::expecting(options, route, Expected::default())
     }
 
     /// A client with other options and a connection of its own, which belongs to the same cluster
-    /// as this one. Use it for addresses that a node has named.
+    /// as this one and has its login and TLS. Use it for addresses that a node has named.
     ///
     /// # Panics
     /// If the options have no address.
     #[must_use]
     pub fn with_options(&self, options: Options) -> Self {
         let home = Arc::clone(&self.shared.expected.home);
-        Self::expecting(options, Expected { home, node: None })
+        self.derive(options, Expected { home, node: None })
     }
 
     /// A client that uses only the node that answers this one now, also after that node restarts.
@@ -105,20 +163,30 @@ impl Client {
     /// As for [`call`](Self::call).
     pub async fn current_node(&self) -> Result<Self, Error> {
         loop {
-            self.call(&Identity::question()).await?;
+            let reply = self.call(&Identity::question()).await;
             let place = self.shared.place.lock().await;
+            // A node that denies this command has answered too.
+            reply.map(drop).or_else(|error| {
+                if error.is_denied() && place.link.is_some() { Ok(()) } else { Err(error) }
+            })?;
             // Another caller may have moved the client on since the reply.
             let Some((_, admission)) = place.link else { continue };
             let addresses = vec![self.options().addresses[place.next].clone()];
             let expected = Expected { node: admission.node(), ..self.shared.expected.clone() };
-            return Ok(Self::expecting(Options { addresses, ..self.options().clone() }, expected));
+            return Ok(self.derive(Options { addresses, ..self.options().clone() }, expected));
         }
     }
 
-    fn expecting(options: Options, expected: Expected) -> Self {
+    fn derive(&self, options: Options, expected: Expected) -> Self {
+        let route = self.shared.route.clone().and_then(|own| Route::new(&options, own.login));
+        Self::expecting(options, route, expected)
+    }
+
+    fn expecting(options: Options, route: Result<Route, &'static str>, expected: Expected) -> Self {
         assert!(!options.addresses.is_empty(), "a client needs the address of a node");
         let (place, patience) = (Mutex::default(), options.call_timeout / 2);
-        Self { shared: Arc::new(Shared { options, expected, place, patience, subscription: None }) }
+        let shared = Shared { options, route, expected, place, patience, subscription: None };
+        Self { shared: Arc::new(shared) }
     }
 
     /// A client of the same nodes with a connection of its own, which listens on `channel` and
@@ -136,8 +204,15 @@ impl Client {
         let next = self.shared.place.try_lock().map_or(0, |place| place.next);
         let place = Mutex::new(Place { next, ..Place::default() });
         let subscription = Some((channel.to_vec(), listener));
-        let expected = self.shared.expected.clone();
-        Self { shared: Arc::new(Shared { options, expected, place, patience, subscription }) }
+        let (route, expected) = (self.shared.route.clone(), self.shared.expected.clone());
+        let shared = Shared { options, route, expected, place, patience, subscription };
+        Self { shared: Arc::new(shared) }
+    }
+
+    /// The cluster that this client belongs to, once it has reached one.
+    #[must_use]
+    pub fn identity(&self) -> Option<Identity> {
+        self.shared.expected.home.identity()
     }
 
     /// The options this client was made with.
@@ -227,12 +302,20 @@ impl Client {
             let left = deadline.saturating_duration_since(Instant::now());
             let error = match self.call_within(command, left.min(*patience)).await {
                 Err(error) if error.is_passing() => error,
+                // The denial says nothing about the attempt before it.
+                Err(error) if was_unknown && error.is_denied() => {
+                    return Repeated {
+                        result: Err(Error::Unknown(error.to_string())),
+                        sent,
+                        was_unknown,
+                    };
+                }
                 result => return Repeated { result, sent, was_unknown },
             };
             let is_hidden = was_unknown && !error.is_unknown();
             was_unknown |= error.is_unknown();
             // An attempt with hardly any time would only give up a good connection.
-            if Instant::now() + options.backoff_min + *patience / 4 >= deadline {
+            if error.is_tls() || Instant::now() + options.backoff_min + *patience / 4 >= deadline {
                 let error = if is_hidden { Error::Unknown(error.to_string()) } else { error };
                 return Repeated { result: Err(error), sent, was_unknown };
             }
@@ -268,7 +351,8 @@ impl Client {
 
     /// The present connection, or a new one to the first node that answers.
     async fn link(&self) -> Result<(Link, Admission), Error> {
-        let Shared { options, expected, place, subscription, .. } = &*self.shared;
+        let Shared { options, route, expected, place, subscription, .. } = &*self.shared;
+        let Route { nodes, login } = route.as_ref().map_err(|mistake| Error::Usage(mistake))?;
         let channel = subscription.as_ref().map(|(channel, _)| channel.as_slice());
         let mut place = place.lock().await;
         if let Some((link, admission)) = place.link.take()
@@ -277,13 +361,12 @@ impl Client {
         {
             return Ok(place.link.insert((link, admission)).clone());
         }
-        let nodes = options.addresses.len();
-        let first = place.next;
-        for index in (first..first + nodes).map(|index| index % nodes) {
-            let address = &options.addresses[index];
+        let (first, count) = (place.next, nodes.len());
+        for index in (first..first + count).map(|index| index % count) {
+            let address = &nodes[index];
             // A caller whose deadline passes here leaves the next node to the next caller.
-            place.next = (index + 1) % nodes;
-            match Connection::open(address, options, expected, channel).await {
+            place.next = (index + 1) % count;
+            match Connection::open(address, (options, login), expected, channel).await {
                 Ok((connection, admission)) => {
                     place.next = index;
                     place.connections += 1;
@@ -298,7 +381,8 @@ impl Client {
                 }
             }
         }
-        Err(Error::Connect { failures: place.failures.values().cloned().collect() })
+        // A node that is cut off may not know a new password yet, so each was asked once.
+        Err(unusable(place.failures.values().cloned().collect()))
     }
 
     /// The error for a deadline that has passed in the middle of a round through the nodes.
@@ -309,8 +393,8 @@ impl Client {
             let reason = "no answer before the deadline".to_owned();
             known.unwrap_or_else(|| ConnectFailure { address: address.clone(), reason })
         };
-        let failures = self.options().addresses.iter().enumerate().map(failure).collect();
-        Error::Connect { failures }
+        let nodes = self.shared.route.iter().flat_map(|route| &route.nodes);
+        unusable(nodes.enumerate().map(failure).collect())
     }
 
     /// Sends later calls to the next node. Calls that are on their way get their replies.
@@ -326,6 +410,14 @@ impl Client {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").field("options", &self.shared.options).finish_non_exhaustive()
+    }
+}
+
+/// The error for nodes of which none can be used. A denial says more than a node that is down.
+fn unusable(failures: Vec<ConnectFailure>) -> Error {
+    match failures.iter().find(|failure| is_denial(&failure.reason)) {
+        Some(denial) => Error::Server(denial.reason.clone()),
+        None => Error::Connect { failures },
     }
 }
 

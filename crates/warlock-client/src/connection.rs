@@ -2,25 +2,42 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use warlock_resp::{ReplyParser, Value};
 
 use crate::command::Command;
-use crate::error::NO_MAJORITY;
+use crate::error::{NO_MAJORITY, is_denial};
 use crate::identity::{Admission, Home, Identity};
 use crate::limits::INPUT_BYTES_STEP;
+use crate::login::Login;
 use crate::options::Options;
+use crate::tls::Tls;
+
+/// The name by which nodes know this library.
+const LIBRARY: &str = "warlock-client";
+
+/// After many failed logins from an address, a node delays its verdicts by up to a second.
+const LOGIN_DELAY_MAX: Duration = Duration::from_millis(1500);
+
+/// A socket, with or without TLS.
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 /// A connection that was greeted and can take commands.
 pub(crate) struct Connection {
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: Box<dyn Transport>,
+    pub(crate) is_tls: bool,
     pub(crate) parser: ReplyParser,
     /// What arrived behind the answers to the greeting.
     pub(crate) input: BytesMut,
+    /// Whether the channel was asked for, and the user may listen to it.
+    pub(crate) is_subscribed: bool,
 }
 
 /// Who may answer at an address.
@@ -32,65 +49,129 @@ pub(crate) struct Expected {
 }
 
 impl Connection {
-    /// Connects to one node within the connect timeout. The error is a text for people.
-    /// With a `channel`, it is subscribed to that.
+    /// Connects to one node within the connect timeout, and logs in. The error is the reason of a
+    /// `ConnectFailure`. With a `channel`, it is subscribed to that if the user may.
     pub(crate) async fn open(
-        address: &str,
-        options: &Options,
+        node: &str,
+        (options, login): (&Options, &Login),
         expected: &Expected,
         channel: Option<&[u8]>,
     ) -> Result<(Self, Admission), String> {
         let patience = options.connect_timeout;
         let deadline = Instant::now() + patience;
-        let greeted = timeout_at(deadline, Self::greet(address, options, channel)).await;
-        let (mut connection, identity) =
-            greeted.map_err(|_| format!("no answer within {patience:?}"))??;
-        let admission = expected.home.admit(&identity, expected.node)?;
-        if channel.is_some() {
-            // A subscription is an entry of the log, so it needs a majority.
-            match timeout_at(deadline, connection.reply()).await {
-                Ok(Ok(Value::Error(text))) if text.starts_with("UNKNOWN") => {
-                    return Err(format!("{NO_MAJORITY} it runs, but has lost the master"));
-                }
-                Ok(Ok(Value::Error(text)) | Err(text)) => return Err(text),
-                Ok(Ok(_)) => {}
-                Err(_) => {
-                    let reason = format!("it runs, but reaches no majority within {patience:?}");
-                    return Err(format!("{NO_MAJORITY} {reason}"));
-                }
+        let silence = |_| format!("no answer within {patience:?}");
+        let socket = timeout_at(deadline, dial(node)).await.map_err(silence)?;
+        let socket = socket.map_err(|error| error.to_string())?;
+        let stream: Box<dyn Transport> = match login.tls() {
+            Some(tls) => {
+                let stream =
+                    timeout_at(deadline, tls.connect(node, socket)).await.map_err(|_| {
+                        format!("no TLS handshake within {patience:?}: it hangs, or has no TLS")
+                    })?;
+                Box::new(stream.map_err(|error| Tls::reason(&error))?)
             }
+            None => Box::new(socket),
+        };
+        let (parser, input) = (ReplyParser::new(options.reply_limits), BytesMut::new());
+        let is_tls = login.tls().is_some();
+        let mut connection = Self { stream, is_tls, parser, input, is_subscribed: false };
+        let delay = if login.auth().is_some() { LOGIN_DELAY_MAX } else { Duration::ZERO };
+        let greeted = timeout_at(deadline + delay, connection.greet(options, login)).await;
+        let admission = expected.home.admit(&greeted.map_err(silence)??, expected.node)?;
+        if let Some(channel) = channel {
+            // A subscription is an entry of the log, so it needs a majority.
+            let subscribed = timeout_at(deadline + delay, connection.subscribe(channel)).await;
+            connection.is_subscribed = subscribed.map_err(|_| {
+                format!("{NO_MAJORITY} it runs, but reaches no majority within {patience:?}")
+            })??;
         }
         Ok((connection, admission))
     }
 
-    /// Sends the greeting and the subscription, and waits for the replies to the former. Returns
-    /// what the server says of its identity.
-    async fn greet(
-        address: &str,
-        options: &Options,
-        channel: Option<&[u8]>,
-    ) -> Result<(Self, Value), String> {
-        let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
-        stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        let mut connection =
-            Self { stream, parser: ReplyParser::new(options.reply_limits), input: BytesMut::new() };
-        let greeting = greeting(options);
-        let mut output = Vec::new();
-        greeting.iter().for_each(|command| command.encode(&mut output));
-        Identity::question().encode(&mut output);
-        if let Some(channel) = channel {
-            // A subscription is confirmed by a push. The reply behind it says that it is in force.
-            Command::new("SUBSCRIBE").arg(channel).encode(&mut output);
-            Command::new("PING").encode(&mut output);
+    /// Logs in, and returns what the server says of its identity. What the user is not allowed is
+    /// done without, except for `SELECT`.
+    async fn greet(&mut self, options: &Options, login: &Login) -> Result<Value, String> {
+        let mut hello = Command::new("HELLO").arg("3");
+        if let Some(auth) = login.auth() {
+            hello = hello.arg("AUTH").args(auth);
         }
-        connection.stream.write_all(&output).await.map_err(|error| error.to_string())?;
-        for _ in &greeting {
-            if let Value::Error(text) = connection.reply().await? {
-                return Err(text);
+        if let Some(name) = &options.name {
+            hello = hello.arg("SETNAME").arg(name);
+        }
+        let mut needed = vec![hello];
+        if options.database != 0 {
+            needed.push(Command::new("SELECT").arg(options.database.to_string()));
+        }
+        // A user needs no right for the first way. Nodes without users know only the second.
+        let own = [Identity::open_question(LIBRARY)];
+        let usual =
+            [Command::new("CLIENT").args(["SETINFO", "LIB-NAME", LIBRARY]), Identity::question()];
+        let ways: [&[Command]; 2] =
+            if login.names_user() { [&own, &usual] } else { [&usual, &own] };
+        self.send(&[&needed, ways[0]].concat()).await?;
+        for _ in &needed {
+            if let Value::Error(text) = self.reply().await? {
+                return Err(login.censor(&text));
             }
         }
-        let identity = connection.reply().await?;
-        Ok((connection, identity))
+        let mut identity = self.last_reply(ways[0].len()).await?;
+        if matches!(&identity, Value::Error(text) if login.names_user() || is_denial(text)) {
+            self.send(ways[1]).await?;
+            identity = self.last_reply(ways[1].len()).await?;
+        }
+        // Otherwise a certificate that logs nobody in would work as `default`, without a word.
+        if let (Some(user), None) = (login.user(), login.auth())
+            && Identity::user_of(&identity).is_some_and(|found| found != user)
+        {
+            return Err(format!(
+                "NOAUTH the client certificate does not log in {}: check that the user is on, \
+                 and that tls-auth-clients-user is CN",
+                user.escape_ascii()
+            ));
+        }
+        Ok(identity)
+    }
+
+    /// Returns whether the subscription is in force, or was denied.
+    async fn subscribe(&mut self, channel: &[u8]) -> Result<bool, String> {
+        // A subscription is confirmed by a push. The reply behind it says that it is in force.
+        self.send(&[Command::new("SUBSCRIBE").arg(channel), Command::new("HELLO").arg("3")])
+            .await?;
+        match self.reply().await? {
+            Value::Error(text) if text.starts_with("UNKNOWN") => {
+                Err(format!("{NO_MAJORITY} it runs, but has lost the master"))
+            }
+            Value::Error(text) if text.starts_with("NOPERM") => self.reply().await.map(|_| false),
+            reply => {
+                if let Value::Error(text) = reply {
+                    Err(text)
+                } else {
+                    Ok(true)
+                }
+            }
+        }
+    }
+
+    async fn send(&mut self, commands: &[Command]) -> Result<(), String> {
+        let mut output = Vec::new();
+        commands.iter().for_each(|command| command.encode(&mut output));
+        let sent = async { self.stream.write_all(&output).await.and(self.stream.flush().await) };
+        match sent.await {
+            Ok(()) => Ok(()),
+            // A server that has hung up may have said why.
+            Err(error) => Err(match self.reply().await {
+                Ok(Value::Error(reason)) | Err(reason) => reason,
+                Ok(_) => error.to_string(),
+            }),
+        }
+    }
+
+    /// The last of the next `count` replies.
+    async fn last_reply(&mut self, count: usize) -> Result<Value, String> {
+        for _ in 1..count {
+            self.reply().await?;
+        }
+        self.reply().await
     }
 
     async fn reply(&mut self) -> Result<Value, String> {
@@ -102,23 +183,14 @@ impl Connection {
                 continue;
             }
             let read = read_some(&mut self.stream, &mut self.input).await;
-            read.map_err(|error| error.to_string())?;
+            read.map_err(|error| Tls::reason(&error))?;
         }
     }
 }
 
-/// What every connection says first.
-fn greeting(options: &Options) -> Vec<Command> {
-    let mut hello = Command::new("HELLO").arg("3");
-    if let Some(name) = &options.name {
-        hello = hello.arg("SETNAME").arg(name);
-    }
-    let mut greeting =
-        vec![hello, Command::new("CLIENT").arg("SETINFO").arg("LIB-NAME").arg("warlock-client")];
-    if options.database != 0 {
-        greeting.push(Command::new("SELECT").arg(options.database.to_string()));
-    }
-    greeting
+async fn dial(node: &str) -> io::Result<TcpStream> {
+    let socket = TcpStream::connect(node).await?;
+    socket.set_nodelay(true).map(|()| socket)
 }
 
 /// Takes the next complete reply off the front of `input`.
@@ -139,8 +211,10 @@ pub(crate) async fn read_some(
     input: &mut BytesMut,
 ) -> io::Result<()> {
     input.reserve(INPUT_BYTES_STEP);
-    match stream.read_buf(input).await? {
-        0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the connection")),
-        _ => Ok(()),
+    match stream.read_buf(input).await {
+        Ok(1..) => Ok(()),
+        // TLS reports an end without its closing message as an error.
+        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
+        _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the connection")),
     }
 }

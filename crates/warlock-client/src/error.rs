@@ -5,12 +5,18 @@ use std::fmt;
 /// The code with which the reason of a [`ConnectFailure`] starts if the node lacks a majority.
 pub(crate) const NO_MAJORITY: &str = "CLUSTERDOWN";
 
+/// The same, if the node and the client cannot agree on TLS.
+pub(crate) const NO_TLS: &str = "NOTLS";
+
+/// The same, if one side refuses the certificate of the other.
+pub(crate) const BAD_CERTIFICATE: &str = "BADCERT";
+
 /// Why a call failed. See [`is_unknown`](Self::is_unknown) before repeating a command.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Error {
     /// No node could be used before the deadline: each is unreachable, belongs to another cluster,
-    /// or [lacks a majority](ConnectFailure::lacks_majority). The command was definitely not
-    /// executed.
+    /// [lacks a majority](ConnectFailure::lacks_majority), or [fails at
+    /// TLS](ConnectFailure::is_tls). The command was definitely not executed.
     #[error("{}{}", headline(.failures), list(.failures))]
     Connect {
         /// Each node that was tried in the last round, with its reason.
@@ -24,7 +30,7 @@ pub enum Error {
     #[error("outcome unknown: {0}")]
     Unknown(String),
     /// The server answered with this error, for example `WRONGTYPE ...`. The command had no
-    /// effect.
+    /// effect. This includes a login or a command that is [denied](Self::is_denied).
     #[error("{0}")]
     Server(String),
     /// The server answered with bytes that are not the protocol. Whether the command took
@@ -57,7 +63,7 @@ pub enum Loss {
 /// A node that could not be used.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectFailure {
-    /// The node as it is in the options.
+    /// The node as it is in the options; of a URL, only `host:port`.
     pub address: String,
     /// Why it could not be used.
     pub reason: String,
@@ -69,6 +75,19 @@ impl ConnectFailure {
     pub fn lacks_majority(&self) -> bool {
         self.reason.split(' ').next() == Some(NO_MAJORITY)
     }
+
+    /// Whether the node runs, but does not offer TLS or a certificate was refused. If that holds
+    /// for all nodes, a call fails without waiting for its deadline.
+    #[must_use]
+    pub fn is_tls(&self) -> bool {
+        self.is_certificate() || self.reason.split(' ').next() == Some(NO_TLS)
+    }
+
+    /// Whether the client refused the node's certificate, or the node the client's.
+    #[must_use]
+    pub fn is_certificate(&self) -> bool {
+        self.reason.split(' ').next() == Some(BAD_CERTIFICATE)
+    }
 }
 
 impl Error {
@@ -77,6 +96,13 @@ impl Error {
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
         matches!(self, Self::Unknown(_) | Self::Protocol(_) | Self::Mismatch(_))
+    }
+
+    /// Whether the cluster refused the login, or the user lacks a right: the reply is `NOAUTH`,
+    /// `WRONGPASS`, `NOPERM` or `DENIED`. Nothing was executed, and nothing is retried.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        matches!(self, Self::Server(text) if is_denial(text))
     }
 
     /// Whether it comes of a failure of nodes or of the network, and not of the command.
@@ -95,8 +121,13 @@ impl Error {
     }
 
     /// Whether sending the command again is safe, and may get another answer.
-    pub(crate) const fn is_worth_repeating(&self) -> bool {
-        matches!(self, Self::Connect { .. } | Self::Refused(_))
+    pub(crate) fn is_worth_repeating(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Refused(_)) && !self.is_tls()
+    }
+
+    /// Whether every node has failed at TLS.
+    pub(crate) fn is_tls(&self) -> bool {
+        matches!(self, Self::Connect { failures } if failures.iter().all(ConnectFailure::is_tls))
     }
 
     /// Sorts an error reply by its code.
@@ -107,6 +138,11 @@ impl Error {
             _ => Self::Server(text),
         }
     }
+}
+
+/// Whether an error reply refuses a login, or a command for want of a right.
+pub(crate) fn is_denial(reply: &str) -> bool {
+    matches!(reply.split(' ').next(), Some("NOAUTH" | "WRONGPASS" | "NOPERM" | "DENIED"))
 }
 
 fn headline(failures: &[ConnectFailure]) -> &'static str {

@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 use warlock_resp::Value;
 
 use crate::command::Command;
+use crate::reply::FromValue;
 
 /// Who a node is, according to its reply to `WARLOCK MEMBERSHIP`.
 ///
@@ -51,7 +52,7 @@ impl Identity {
     /// Reads a reply to `WARLOCK MEMBERSHIP`. `None` if it is not from a Warlock node.
     #[must_use]
     pub fn from_reply(reply: &Value) -> Option<Self> {
-        let Value::Bulk(text) = reply else { return None };
+        let Value::Bulk(text) = reply else { return Self::from_hello(reply) };
         let json: Json = serde_json::from_slice(text).ok()?;
         let text = |value: &Json| value.as_str().map(str::to_owned);
         let mark = |member: &Json| text(&member["incarnation"]).or_else(|| text(&member["peer"]));
@@ -81,9 +82,36 @@ impl Identity {
     pub(crate) fn question() -> Command {
         Command::new("WARLOCK").arg("MEMBERSHIP")
     }
+
+    /// The question that every user may ask. It also gives the name of the client's library.
+    pub(crate) fn open_question(library: &str) -> Command {
+        Command::new("HELLO").args(["3", "IDENTIFY", library])
+    }
+
+    /// The user of the connection, if `reply` is to the open question.
+    pub(crate) fn user_of(reply: &Value) -> Option<Vec<u8>> {
+        field(reply, "user")
+    }
+
+    /// The reply to the open question names no members: the cluster's id stands for them.
+    fn from_hello(reply: &Value) -> Option<Self> {
+        let cluster: Option<String> = field(reply, "cluster_id");
+        let members = Vec::from_iter(cluster.clone());
+        Some(Self { node: field(reply, "node")?, cluster, members })
+    }
+}
+
+fn field<T: FromValue>(reply: &Value, name: &str) -> Option<T> {
+    let Value::Map(pairs) = reply else { return None };
+    let (_, value) = pairs.iter().find(|(key, _)| *key == Value::Bulk(name.into()))?;
+    T::from_value(value.clone()).ok()
 }
 
 impl Home {
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Decides on the server that gave this `reply`, which must be `node` if that is given. The
     /// error is a text for people.
     pub(crate) fn admit(&self, reply: &Value, node: Option<u64>) -> Result<Admission, String> {

@@ -5,6 +5,7 @@
 //! so the greatest token that was granted and the greatest that has ended say it all.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ pub(crate) struct Ledger {
     requests: Mutex<BTreeMap<String, watch::Sender<Fate>>>,
     /// Told when the cluster may know better.
     pub(crate) doubt: Notify,
+    is_subscribed: AtomicBool,
 }
 
 /// What is known of one request.
@@ -45,7 +47,13 @@ impl Ledger {
     /// The ledger of a session that is not open yet.
     pub(crate) fn new() -> Self {
         let life = watch::Sender::new(Ok(Duration::ZERO));
-        Self { life, requests: Mutex::default(), doubt: Notify::new() }
+        let is_subscribed = AtomicBool::new(true);
+        Self { life, requests: Mutex::default(), doubt: Notify::new(), is_subscribed }
+    }
+
+    /// Whether news is pushed. A user without the right to the channel has to ask for it.
+    pub(crate) fn is_subscribed(&self) -> bool {
+        self.is_subscribed.load(Ordering::Relaxed)
     }
 
     pub(crate) fn begin(&self, end: Duration) {
@@ -157,6 +165,10 @@ impl Listener for Ledger {
 
     fn miss(&self) {
         self.doubt.notify_one();
+    }
+
+    fn set_subscribed(&self, is_subscribed: bool) {
+        self.is_subscribed.store(is_subscribed, Ordering::Relaxed);
     }
 }
 

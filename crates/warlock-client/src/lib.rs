@@ -33,6 +33,13 @@
 //! as `BLPOP`, delays the commands after it: give it a client of its own. Waiting for a lock blocks
 //! nothing.
 //!
+//! # Users and TLS
+//!
+//! An address such as `rediss://billing:PASSWORD@node1:6379` logs in over TLS, and trusts the
+//! system's certificate authorities. [`Client::with_credentials`] takes another authority, a client
+//! certificate, or a [credentials file](Credentials). The client verifies the name of each node,
+//! logs in on every connection, and never falls back to a connection without TLS.
+//!
 //! # One client, one cluster
 //!
 //! A client belongs to the first cluster that it reaches. It checks the cluster's id on every
@@ -68,10 +75,12 @@
 //! on the next node until its deadline. A command whose outcome is unknown is never retried: only
 //! the caller knows whether that is safe.
 
+mod address;
 mod client;
 mod clock;
 mod command;
 mod connection;
+mod credentials;
 mod election;
 mod error;
 mod identity;
@@ -81,12 +90,15 @@ mod ledger;
 pub mod limits;
 mod link;
 mod lock;
+mod login;
 mod options;
 mod reply;
 mod session;
+mod tls;
 
 pub use client::Client;
 pub use command::Command;
+pub use credentials::{Credentials, CredentialsError};
 pub use election::{Election, Leader, Observer};
 pub use error::{ConnectFailure, Error, Loss};
 pub use identity::Identity;
@@ -96,6 +108,14 @@ pub use options::Options;
 pub use reply::FromValue;
 pub use session::Session;
 pub use warlock_resp::{ReplyLimits, Value};
+
+/// For Warlock's own programs, which also make blocking connections. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::address::Address;
+    pub use crate::login::Login;
+    pub use crate::tls::Tls;
+}
 
 /// Compiles the example of the README.
 #[cfg(doctest)]

@@ -12,6 +12,9 @@ pub const OUTPUT_BYTES_SOFT_MAX: usize = 256 * 1024;
 /// Bytes by which the buffer of replies grows when it is full.
 pub const INPUT_BYTES_STEP: usize = 16 * 1024;
 
+/// Bytes of a credentials file, and of a file with certificates or a key.
+pub const CREDENTIALS_BYTES_MAX: usize = 1024 * 1024;
+
 /// Shortest TTL of a session. Surviving a change of master takes a TTL of several seconds.
 pub const SESSION_TTL_MIN: Duration = Duration::from_millis(100);
 

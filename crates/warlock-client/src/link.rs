@@ -6,18 +6,18 @@
 //! have read it whole) or of unknown outcome; there is nothing in between.
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, BytesMut};
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use warlock_resp::{ReplyParser, Value};
 
 use crate::command::Command;
-use crate::connection::{Connection, next_reply, read_some};
+use crate::connection::{Connection, Transport, next_reply, read_some};
 use crate::error::Error;
 use crate::limits::{OUTPUT_BYTES_SOFT_MAX, QUEUED_CALLS_MAX};
 
@@ -36,6 +36,8 @@ pub(crate) trait Listener: Send + Sync {
     fn hear(&self, message: &[u8]);
     /// A connection has begun or ended: messages may have been missed.
     fn miss(&self);
+    /// A new connection is subscribed, or its user is not allowed to.
+    fn set_subscribed(&self, _is_subscribed: bool) {}
 }
 
 /// Commands that are written together, and who waits for their replies.
@@ -66,7 +68,9 @@ impl Link {
         listener: Option<Arc<dyn Listener>>,
     ) -> Self {
         let (calls, queue) = mpsc::channel(QUEUED_CALLS_MAX);
+        listener.iter().for_each(|listener| listener.set_subscribed(connection.is_subscribed));
         let driver = Driver {
+            is_tls: connection.is_tls,
             output: BytesMut::new(),
             input: connection.input,
             parser: connection.parser,
@@ -139,6 +143,8 @@ fn refuse_all(commands: &[Command], claim: Claim, reason: &str) -> Vec<Result<Va
 
 /// What the task of a connection owns beside the socket.
 struct Driver {
+    /// TLS holds bytes back until it is flushed, and may send some of a write that then fails.
+    is_tls: bool,
     /// Encoded commands that the system has not taken yet.
     output: BytesMut,
     /// Bytes of replies that are not complete.
@@ -162,11 +168,10 @@ struct Waiting {
 }
 
 impl Driver {
-    async fn run(mut self, mut stream: TcpStream, mut queue: mpsc::Receiver<Call>) {
+    async fn run(mut self, stream: Box<dyn Transport>, mut queue: mpsc::Receiver<Call>) {
         self.listener.iter().for_each(|listener| listener.miss());
-        let end = self.drive(&mut stream, &mut queue).await;
         // The socket closes before callers learn of it, so that nothing is sent after a verdict.
-        drop(stream);
+        let end = self.drive(stream, &mut queue).await;
         queue.close();
         self.listener.iter().for_each(|listener| listener.miss());
         for waiting in self.waiting.drain(..) {
@@ -178,11 +183,12 @@ impl Driver {
     }
 
     /// Runs until the connection is over and returns why.
-    async fn drive(&mut self, stream: &mut TcpStream, queue: &mut mpsc::Receiver<Call>) -> End {
-        let (mut reader, mut writer) = stream.split();
-        let mut draining = false;
+    async fn drive(&mut self, stream: Box<dyn Transport>, queue: &mut mpsc::Receiver<Call>) -> End {
+        let (mut reader, mut writer) = tokio::io::split(stream);
+        let (mut draining, mut is_flushed) = (false, true);
         loop {
             let room = self.output.len() < OUTPUT_BYTES_SOFT_MAX;
+            let has_output = !self.output.is_empty() || !is_flushed;
             let wanted = self.waiting.iter_mut().find(|it| !it.answer.is_closed());
             if draining && wanted.is_none() {
                 return End::Lost("the client was dropped".to_owned());
@@ -192,12 +198,16 @@ impl Driver {
                     Some(call) => self.take(call, queue),
                     None => draining = true,
                 },
-                result = writer.write(&self.output), if !self.output.is_empty() => match result {
+                result = write_some(&mut writer, &self.output), if has_output => match result {
                     Ok(length) => {
+                        is_flushed = !self.is_tls || self.output.is_empty();
                         self.output.advance(length);
                         self.written += length;
                     }
-                    Err(error) => return End::Lost(error.to_string()),
+                    Err(error) => {
+                        self.written += if self.is_tls { self.output.len() } else { 0 };
+                        return End::Lost(error.to_string());
+                    }
                 },
                 result = read_some(&mut reader, &mut self.input) => {
                     if let Err(error) = result {
@@ -276,6 +286,11 @@ impl Waiting {
         }
         let _unwanted = self.answer.send(self.answers);
     }
+}
+
+/// Writes a part of `output`, or flushes if that is empty. Safe to cancel.
+async fn write_some(writer: &mut (impl AsyncWrite + Unpin), output: &[u8]) -> io::Result<usize> {
+    if output.is_empty() { writer.flush().await.map(|()| 0) } else { writer.write(output).await }
 }
 
 /// Completes when the caller of `waiting` does not want its replies any more.

@@ -223,7 +223,9 @@ impl Native {
     fn command(&self, request: &Request, waiting: &[&str]) -> Command {
         let core = &self.session.core;
         let command = Command::new("LOCK.ACQUIRE").arg(&self.name).arg(&request.owner);
-        let command = command.args(["SESSION", &core.id.to_string(), "NOTIFY", &core.channel]);
+        let notify = core.ledger.is_subscribed().then_some(["NOTIFY", &core.channel]);
+        let command = command.args(["SESSION", &core.id.to_string()]);
+        let command = command.args(notify.into_iter().flatten());
         let command = match self.mode {
             Mode::Exclusive => command,
             Mode::Shared => command.arg("SHARED"),
@@ -335,7 +337,7 @@ impl Request {
                     loss = self.session.lost() => return Err(Error::Lost(loss)),
                     _ = fate.wait_for(|fate| fate.is_adrift || fate.grant().is_some()) => {}
                 },
-                Err(error) if error.is_passing() => sleep(core.own.options().backoff_min).await,
+                Err(error) if error.is_passing() => sleep(core.pause(&error)).await,
                 Err(error) => return Err(error),
             }
             if let Some(token) = self.take() {

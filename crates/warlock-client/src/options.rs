@@ -1,20 +1,27 @@
 //! The options of a client.
 
+use std::fmt;
 use std::time::Duration;
 
 use warlock_resp::ReplyLimits;
 
+use crate::address::Address;
+
 /// How a [`Client`](crate::Client) finds nodes and how long it tries.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Options {
     /// Nodes as `host:port`, tried in this order and then from the start again. One is enough to
     /// reach the cluster; list all of them to survive the loss of any.
+    ///
+    /// An address may be a URL: `redis://[USER[:PASSWORD]@]HOST[:PORT]`, or `rediss://` for TLS.
+    /// User and password are percent-encoded. A login or TLS in one address holds for all.
     pub addresses: Vec<String>,
     /// Name of the connection, without spaces. It appears in `CLIENT LIST` and in lock owners.
     pub name: Option<String>,
     /// Database that every command works on, from 0 to 15.
     pub database: u8,
-    /// Longest wait for one node to accept the connection and to answer the greeting.
+    /// Longest wait for one node to accept the connection and to answer the greeting. A login
+    /// gets 1.5 seconds more, because nodes delay it after many wrong passwords.
     pub connect_timeout: Duration,
     /// Deadline of a call, including retries, unless the call has its own.
     pub call_timeout: Duration,
@@ -28,7 +35,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Options for the nodes at `addresses`, each as `host:port`, with the defaults.
+    /// Options for the nodes at `addresses`, each as `host:port` or as a URL, with the defaults.
     #[must_use]
     pub fn new<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Self {
         Self {
@@ -41,5 +48,24 @@ impl Options {
             backoff_max: Duration::from_millis(500),
             reply_limits: ReplyLimits::DEFAULT,
         }
+    }
+}
+
+/// Addresses are shown without their passwords.
+impl fmt::Debug for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let addresses = self.addresses.iter().map(|text| {
+            Address::parse(text).unwrap_or(Address { node: "?".to_owned(), ..Address::default() })
+        });
+        f.debug_struct("Options")
+            .field("addresses", &Vec::from_iter(addresses))
+            .field("name", &self.name)
+            .field("database", &self.database)
+            .field("connect_timeout", &self.connect_timeout)
+            .field("call_timeout", &self.call_timeout)
+            .field("backoff_min", &self.backoff_min)
+            .field("backoff_max", &self.backoff_max)
+            .field("reply_limits", &self.reply_limits)
+            .finish()
     }
 }

@@ -24,6 +24,9 @@ const RENEWAL_PARTS: u32 = 3;
 /// A node gets one part in this many of the TTL to answer, so that a renewal can try five.
 const PATIENCE_PARTS: u32 = 8;
 
+/// How often a session that may not subscribe asks what has become of its locks.
+const POLL_EVERY: Duration = Duration::from_millis(100);
+
 /// The holder of locks. It is renewed in the background, and its locks are released when it ends.
 ///
 /// Clones are the same session. It is closed when the last clone and the last of its
@@ -172,7 +175,7 @@ impl Core {
             let renewed = self.own.repeat(&renew).await;
             match renewed.result.map_err(|error| self.judge(error)) {
                 Ok(_) => self.ledger.prolong(renewed.sent + usable(self.ttl)),
-                Err(_) => sleep(self.own.options().backoff_min).await,
+                Err(error) => sleep(self.pause(&error)).await,
             }
         }
     }
@@ -180,12 +183,22 @@ impl Core {
     /// Compares with the cluster whenever there is a doubt, and once in a TTL without one.
     async fn tend(&self) {
         loop {
-            let _either = timeout(self.ttl, self.ledger.doubt.notified()).await;
-            if self.reconcile().await.is_err() {
+            let period = if self.ledger.is_subscribed() { self.ttl } else { POLL_EVERY };
+            let _either = timeout(period, self.ledger.doubt.notified()).await;
+            let mut pause = self.own.options().backoff_min;
+            if let Err(error) = self.reconcile().await {
                 self.ledger.doubt.notify_one();
+                pause = self.pause(&error);
             }
-            sleep(self.own.options().backoff_min).await;
+            sleep(pause).await;
         }
+    }
+
+    /// The wait after a failed command. A denial or a refused certificate lasts until an operator
+    /// acts, so it is tried only a few times before the session ends.
+    pub(crate) fn pause(&self, error: &Error) -> Duration {
+        let lasts = error.is_denied() || error.is_tls();
+        if lasts { self.ttl / PATIENCE_PARTS } else { self.own.options().backoff_min }
     }
 
     async fn reconcile(&self) -> Result<(), Error> {

@@ -26,6 +26,18 @@ catalogue! {
         NoSession = "NOSESSION" => "Stop the protected work and open a new session.",
         /// A blocking command or a `BLOCK` wait for a lock ended without a result.
         Unblocked = "UNBLOCKED" => "Send the request again.",
+        /// The connection has not logged in, and the user `default` is off or has a password.
+        NoAuth = "NOAUTH" => "Log in. For warlock-admin, pass --credentials FILE, or --addr \
+            redis://USER@HOST:PORT with the password in WARLOCK_PASSWORD.",
+        /// The user does not exist or is off, or the password is wrong.
+        WrongPass = "WRONGPASS" => "Correct the user or the password. If no administrator can log \
+            in, see `warlockd reset-admin --help`.",
+        /// The user may not use the command, or one of its keys, channels or databases. The command
+        /// was not executed.
+        NoPerm = "NOPERM" => "Log in as another user, or grant the right with `ACL SETUSER`.",
+        /// The cluster requires TLS, or is in protected mode and the client is on another machine.
+        Denied = "DENIED" => "Follow the advice in the message. For warlock-admin, pass \
+            --credentials FILE, or --tls-ca FILE and a user.",
         /// The node has reached its limit of client connections.
         TooManyClients = "too-many-clients" => "Close connections (`CLIENT LIST` shows them), or \
             raise the limit that the node's log names.",
@@ -120,6 +132,17 @@ catalogue! {
         /// `lock` reaches a node, but that node reaches no majority. The program was not started.
         NoMajority = "no-majority" => "Run `warlock-admin status` to see which nodes are down, \
             and start them.",
+        /// A credentials file, a certificate or a key cannot be read, or has a mistake.
+        InvalidCredentials = "invalid-credentials" => "Correct the file, or name another one. \
+            WARLOCK_CREDENTIALS may name one too.",
+        /// TLS was asked for, and the server does not offer it. No password was sent.
+        TlsUnavailable = "tls-unavailable" => "Run `warlock-admin secure init` first, or connect \
+            without rediss://, --tls-ca and --credentials.",
+        /// The server's certificate is from another authority, has expired or lacks the name in the
+        /// address; or the server refuses the client's certificate.
+        CertificateRefused = "certificate-refused" => "Pass the cluster's CA (ca.pem in a data \
+            directory) with --tls-ca, use an address that the certificate names, and check the \
+            clocks. Renew a client certificate with `warlock-admin cert issue`.",
         /// The server at the address is not Warlock. The default address is also that of Redis.
         NotWarlock = "not-warlock" => "Name a node of the cluster with --addr.",
         /// The node's reply does not have the expected form.

@@ -42,6 +42,8 @@ catalogue! {
         LockBusy = 11 => "Retry, or raise `--wait`.",
         /// `lock`: The lock was lost or could not be renewed. The program was stopped.
         LockLost = 12 => "Check what the program left unfinished.",
+        /// The login was refused, or the user lacks a right. The refused command changed nothing.
+        Denied = 13 => "Pass `--credentials`, or correct the user, its password or its rights.",
         /// `lock`: The program cannot be started.
         ProgramNotStarted = 127 => "Check its path and permissions.",
     }

@@ -6,7 +6,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
 
-use super::Arguments;
+use super::{Arguments, values};
 
 /// Parses a command line, which starts with the name of the program. As in clap, a request for help
 /// is an error with the exit status 0.
@@ -22,6 +22,17 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
         }
         let host = arguments.host.as_deref().unwrap_or("127.0.0.1");
         arguments.addr = vec![format!("{host}:{}", arguments.port.unwrap_or(6379))];
+    }
+    // Clap would quote an address that it refuses, and with it the password.
+    let urls = arguments.addr.iter().map(|text| values::address(text)).collect::<Result<_, _>>();
+    arguments.urls = urls.map_err(|mistake| {
+        command.error(ErrorKind::ValueValidation, format!("invalid value for --addr: {mistake}"))
+    })?;
+    arguments.addr = arguments.urls.iter().map(|url| url.node.clone()).collect();
+    // Clap does not see what a global flag requires on the other side of the subcommand.
+    if arguments.login.tls_cert.is_some() != arguments.login.tls_key.is_some() {
+        let message = "--tls-cert and --tls-key must be given together";
+        return Err(command.error(ErrorKind::MissingRequiredArgument, message));
     }
     Ok(arguments)
 }
@@ -58,10 +69,21 @@ mod tests {
             ("check n3 -p7001 -hdb", "db:7001"),
             ("-p 7001 upgrade status -h ::1", "[::1]:7001"),
             ("-h status status", "status:6379"),
+            ("status --addr rediss://me:a%2Cb@[::1]", "[::1]:6379"),
             ("exec -p 7001 GET -h", "127.0.0.1:7001"),
             ("lock job --host db -- df -h", "db:6379"),
         ] {
             assert_eq!(parse(line).unwrap().addr, [address], "{line}");
+        }
+    }
+
+    #[test]
+    fn a_refused_address_is_not_quoted() {
+        for address in
+            ["rediss://me:hidden@h:0", "redis://me:1,hidden@h", "me:hidden", "x://hidden"]
+        {
+            let error = parse(&format!("--addr {address} status")).unwrap_err();
+            assert!(error.exit_code() == 2 && !error.to_string().contains("hidden"), "{error}");
         }
     }
 
@@ -87,6 +109,7 @@ mod tests {
             "-h db -p 0 check",
             "--addr a:1 check -p 2",
             "-h a check --addr b:1",
+            "--tls-cert a check",
         ] {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }

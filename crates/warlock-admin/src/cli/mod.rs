@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, Args, Parser, Subcommand};
 use clap_complete::Shell;
+use warlock_client::internal::Address;
 
 use self::help::with_exits;
 pub(crate) use self::host::parse;
@@ -25,10 +26,16 @@ pub(crate) use self::host::parse;
 #[command(arg = Arg::new("help").long("help").global(true).action(ArgAction::Help)
     .display_order(100).help("Print help. -h alone prints a summary"))]
 pub(crate) struct Arguments {
-    /// Client address of a node. Of a comma-separated list, the first that responds is used.
+    /// Client address of a node. Of a comma-separated list, the first that responds is used. To
+    /// log in, write redis://USER@HOST:PORT, or rediss:// for TLS, and put the password into
+    /// WARLOCK_PASSWORD.
     #[arg(long, global = true, env = "WARLOCK_ADDR", default_value = "127.0.0.1:6379")]
-    #[arg(value_name = "HOST:PORT", value_delimiter = ',', value_parser = values::address)]
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', hide_env_values = true)]
     pub(crate) addr: Vec<String>,
+
+    /// The addresses as they were written. `parse` leaves only `host:port` in `addr`.
+    #[arg(skip)]
+    pub(crate) urls: Vec<Address>,
 
     /// Host of a node, as for redis-cli, in place of --addr. The default is 127.0.0.1.
     #[arg(short, long, global = true, value_parser = values::host)]
@@ -48,8 +55,31 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_name = "TIME", value_parser = values::duration)]
     pub(crate) timeout: Option<Duration>,
 
+    #[command(flatten)]
+    pub(crate) login: LoginFlags,
+
     #[command(subcommand)]
     pub(crate) action: Action,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LoginFlags {
+    /// Log in with this credentials file, as `secure init` and `cert issue` write it. A file that
+    /// has a CA turns TLS on.
+    #[arg(long, global = true, env = "WARLOCK_CREDENTIALS", value_name = "FILE")]
+    pub(crate) credentials: Option<OsString>,
+
+    /// Use TLS, and trust the certificate authorities in this PEM file instead of the system's.
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) tls_ca: Option<PathBuf>,
+
+    /// Use TLS, and show the client certificate in this PEM file.
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) tls_cert: Option<PathBuf>,
+
+    /// The private key of --tls-cert, as PEM.
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) tls_key: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -3,9 +3,12 @@
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-/// Checks a client address.
-pub(super) fn address(text: &str) -> Result<String, String> {
-    host_and_port(text, "127.0.0.1:6379")
+use warlock_client::internal::Address;
+
+/// Reads a client address, which may be a URL. No error repeats any of it.
+pub(super) fn address(text: &str) -> Result<Address, String> {
+    let address = Address::parse(text)?;
+    Ok(Address { node: host_and_port(&address.node, "127.0.0.1:6379")?, ..address })
 }
 
 /// Checks a host without a port, and puts an IPv6 address in brackets.
@@ -38,7 +41,7 @@ pub(crate) fn host_and_port(text: &str, example: &str) -> Result<String, String>
     }
     match port.parse::<u16>() {
         Ok(1..) => Ok(text.trim().to_owned()),
-        _ => Err(format!("the port must be from 1 to 65535, not {port:?}")),
+        _ => Err("the port must be from 1 to 65535".to_owned()),
     }
 }
 
@@ -99,7 +102,7 @@ mod tests {
     #[test]
     fn addresses_have_a_host_and_a_port() {
         for right in ["127.0.0.1:6379", "node-1.example:1", "[::1]:65535"] {
-            assert_eq!(address(right), Ok(right.to_owned()));
+            assert_eq!(address(right).unwrap().node, right);
         }
         for wrong in ["localhost", ":6379", "host:0", "host:65536", "host:", "::1:6379"] {
             assert!(address(wrong).is_err(), "{wrong}");

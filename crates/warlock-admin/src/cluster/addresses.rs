@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use warlock_client::internal::Login;
 use warlock_client::{Client, Identity, Options};
 use warlock_errors::ErrorCode;
 
@@ -12,16 +13,19 @@ use crate::output::failure::Failure;
 
 /// Asks all listed nodes at once, and fails if two belong to different clusters. A node that does
 /// not respond within the connect timeout, or a quarter of the call timeout, is left out.
-pub(crate) async fn require_one_cluster(options: &Options) -> Result<(), Failure> {
+pub(crate) async fn require_one_cluster(options: &Options, login: &Login) -> Result<(), Failure> {
     if options.addresses.len() < 2 {
         return Ok(());
     }
     let patience = options.connect_timeout.min(options.call_timeout / 4);
     let mut answers = JoinSet::new();
     for (index, address) in options.addresses.iter().enumerate() {
-        let client = single_try(address, options, patience);
+        let client = Client::with_login(single_try(address, options, patience), login.clone());
         answers.spawn(async move {
-            let reply = client.call(&warlock("MEMBERSHIP")).await.ok()?;
+            let reply = match client.call(&warlock("MEMBERSHIP")).await {
+                Err(error) if error.is_denied() => return Some((index, client.identity()?)),
+                reply => reply.ok()?,
+            };
             Some((index, Identity::from_reply(&reply).filter(Identity::has_cluster)?))
         });
     }
@@ -37,13 +41,13 @@ pub(crate) async fn require_one_cluster(options: &Options) -> Result<(), Failure
         .advise("List only nodes of one cluster in --addr or WARLOCK_ADDR."))
 }
 
-/// A client that accepts any cluster, with a backoff so long that it tries to connect only once.
-fn single_try(address: &str, options: &Options, patience: Duration) -> Client {
-    Client::new(Options {
+/// Options with a backoff so long that a client tries to connect only once.
+fn single_try(address: &str, options: &Options, patience: Duration) -> Options {
+    Options {
         addresses: vec![address.to_owned()],
         call_timeout: patience,
         backoff_min: 2 * patience,
         backoff_max: 2 * patience,
         ..options.clone()
-    })
+    }
 }

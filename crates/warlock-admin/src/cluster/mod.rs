@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod health;
+pub(crate) mod login;
 pub(crate) mod operator;
 pub(crate) mod query;
 pub(crate) mod status;

@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::CommandFactory;
+use warlock_client::internal::Login;
 use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 
@@ -23,6 +24,7 @@ use self::membership::Change;
 use crate::cli::manual::{completions, write_pages};
 use crate::cli::{Action, Arguments, Consent, LockAction};
 use crate::cluster::addresses::require_one_cluster;
+use crate::cluster::login::login;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::explain;
 use crate::import::import;
@@ -38,11 +40,12 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
     options.name = Some("warlock-admin".to_owned());
     options.call_timeout = arguments.timeout();
     options.connect_timeout = arguments.timeout().min(CONNECT_TIMEOUT_MAX);
+    let login = if uses_cluster(&arguments.action) { login(arguments)? } else { Login::default() };
     if uses_cluster(&arguments.action) {
-        require_one_cluster(&options).await?;
+        require_one_cluster(&options, &login).await?;
     }
     // Every other client is made from this one, so that all belong to the same cluster.
-    let client = Client::new(options);
+    let client = Client::with_login(options, login);
     match dispatch(arguments, client.clone(), output).await {
         // These two give the reason themselves.
         result if matches!(arguments.action, Action::WaitReady | Action::Import(_)) => result,

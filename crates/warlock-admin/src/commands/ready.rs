@@ -55,11 +55,16 @@ async fn unready(client: &Client, timeout: Duration) -> Result<Option<String>, F
     let reported = async || describe::<Status>(client, "STATUS").await.map(|it| it.unready);
     Ok(match client.call_within(&warlock("READY"), timeout).await {
         // A joining node serves before it has its vote.
+        // A user may be allowed to ask only whether it serves.
         Ok(Value::Simple(ok)) if ok == "OK" => {
-            reported().await.unwrap_or_else(|it| Some(it.message))
+            reported().await.unwrap_or_else(|it| (!it.is_denied()).then_some(it.message))
         }
         Ok(_) => return Err(Failure::unexpected("READY")),
-        Err(error @ Error::Connect { .. }) => Some(error.to_string()),
+        Err(error @ Error::Connect { .. }) => match Failure::from(error) {
+            failure if failure.code == ErrorCode::CertificateRefused => return Err(failure),
+            // A node that starts may not have its certificate yet.
+            failure => Some(failure.message),
+        },
         // The node is still waiting itself, and its status says for what.
         Err(Error::Unknown(reason)) => reported().await.ok().flatten().or(Some(reason)),
         Err(Error::Refused(reason)) => Some(reason),

@@ -29,13 +29,23 @@ impl Failure {
         Self::new(ErrorCode::UnexpectedReply, format!("unexpected reply to {command}"))
     }
 
+    /// Whether the login was refused, or the user lacks a right. Waiting does not help.
+    pub(crate) fn is_denied(&self) -> bool {
+        self.class().1 == AdminExit::Denied
+    }
+
     /// The class that the JSON key `kind` names, and the exit status.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all other failures are refusals")]
     pub(super) const fn class(&self) -> (&'static str, AdminExit) {
         match self.code {
-            ErrorCode::InvalidUsage => ("usage", AdminExit::Usage),
-            ErrorCode::CannotConnect | ErrorCode::NoMajority | ErrorCode::NotWarlock => {
-                ("cannot_connect", AdminExit::CannotConnect)
+            ErrorCode::InvalidUsage | ErrorCode::InvalidCredentials => ("usage", AdminExit::Usage),
+            ErrorCode::CannotConnect
+            | ErrorCode::NoMajority
+            | ErrorCode::NotWarlock
+            | ErrorCode::TlsUnavailable
+            | ErrorCode::CertificateRefused => ("cannot_connect", AdminExit::CannotConnect),
+            ErrorCode::NoAuth | ErrorCode::WrongPass | ErrorCode::NoPerm | ErrorCode::Denied => {
+                ("denied", AdminExit::Denied)
             }
             ErrorCode::Unknown | ErrorCode::BackupSourceLost => ("unknown", AdminExit::Unknown),
             ErrorCode::TimedOut => ("timed_out", AdminExit::Unknown),
@@ -53,6 +63,12 @@ impl From<Error> for Failure {
         match &error {
             Error::Connect { failures } if failures.iter().any(ConnectFailure::lacks_majority) => {
                 with(ErrorCode::NoMajority)
+            }
+            Error::Connect { failures } if failures.iter().any(ConnectFailure::is_certificate) => {
+                with(ErrorCode::CertificateRefused)
+            }
+            Error::Connect { failures } if failures.iter().any(ConnectFailure::is_tls) => {
+                with(ErrorCode::TlsUnavailable)
             }
             Error::Connect { .. } => with(ErrorCode::CannotConnect),
             Error::Refused(reply) => {

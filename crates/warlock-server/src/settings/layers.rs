@@ -10,6 +10,9 @@ use super::problem::{Place, Problem, Problems, suggestion};
 use super::value::{Given, Values};
 use super::{Settings, check};
 
+/// The variables of `warlock-admin`, which often shares an environment with a node.
+const ADMIN_VARIABLES: &[&str] = &["WARLOCK_ADDR", "WARLOCK_CREDENTIALS", "WARLOCK_PASSWORD"];
+
 /// Everything that was said about settings, before it is checked.
 #[derive(Clone, Debug, Default)]
 pub struct Layers {
@@ -189,7 +192,8 @@ impl Reading {
                 self.ignore(path, &place);
                 continue;
             }
-            if is_service_variable(variable, value) {
+            if is_service_variable(variable, value) || ADMIN_VARIABLES.contains(&variable.as_str())
+            {
                 continue;
             }
             // Other programs use the prefix too, so only a likely typo is refused.

@@ -99,8 +99,10 @@ async fn acquire(
                         queueing again when the cluster responds";
             output.remark(text, &json!({ "lock": request.name, "place_lost": true }));
         }
-        if let Ok(another) = client.session(request.ttl).await {
-            *session = another;
+        match client.session(request.ttl).await {
+            Ok(another) => *session = another,
+            Err(error) if error.is_denied() => return Err(error.into()),
+            Err(_) => {}
         }
     }
 }
@@ -186,7 +188,9 @@ fn name() -> String {
 /// A wait outlasts an outage, so its end does not tell whether others had the lock.
 async fn not_granted(request: &LockRequest, client: &Client) -> Failure {
     let question = warlock_client::Command::new("LOCK.INFO").arg(&request.name);
-    if let Err(error) = client.call_within(&question, FAILOVER_MAX).await {
+    if let Err(error) = client.call_within(&question, FAILOVER_MAX).await
+        && !error.is_denied()
+    {
         return error.into();
     }
     let how = if request.wait == Some(Duration::ZERO) {

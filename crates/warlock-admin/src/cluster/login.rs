@@ -1,0 +1,56 @@
+//! Who `warlock-admin` is to the cluster, from its flags, its environment and a credentials file.
+
+use std::env;
+use std::os::unix::ffi::OsStringExt;
+use std::path::Path;
+
+use warlock_client::internal::Login;
+use warlock_client::{Credentials, CredentialsError};
+use warlock_errors::ErrorCode;
+
+use crate::cli::{Arguments, LoginFlags};
+use crate::output::failure::Failure;
+
+/// The login for every connection to the cluster. The address comes first, then the credentials
+/// file, and `WARLOCK_PASSWORD` counts where neither has a password.
+pub(crate) fn login(arguments: &Arguments) -> Result<Login, Failure> {
+    let login = Login::new(&credentials(&arguments.login)?).map_err(unusable)?;
+    let login =
+        login.at(&arguments.urls).map_err(|it| Failure::new(ErrorCode::InvalidUsage, it))?;
+    Ok(login.or_password(password_in("WARLOCK_PASSWORD")))
+}
+
+/// The credentials file, with what the `--tls` flags replace in it.
+pub(crate) fn credentials(flags: &LoginFlags) -> Result<Credentials, Failure> {
+    // An empty variable is one that is not set.
+    let file = flags.credentials.as_ref().filter(|path| !path.is_empty());
+    let credentials = file.map(Credentials::read).transpose().map_err(unusable)?;
+    let certificate = flags.tls_cert.as_deref().zip(flags.tls_key.as_deref());
+    with_files(credentials.unwrap_or_default(), flags.tls_ca.as_deref(), certificate)
+}
+
+/// Adds a CA, and a certificate with its key, from PEM files.
+pub(crate) fn with_files(
+    credentials: Credentials,
+    ca: Option<&Path>,
+    certificate: Option<(&Path, &Path)>,
+) -> Result<Credentials, Failure> {
+    let add = || -> Result<_, CredentialsError> {
+        let credentials = ca.into_iter().try_fold(credentials, Credentials::with_ca_file)?;
+        match certificate {
+            Some((certificate, key)) => credentials.with_certificate_files(certificate, key),
+            None => Ok(credentials),
+        }
+    };
+    add().map_err(unusable)
+}
+
+/// The value of an environment variable, unless it is empty.
+pub(crate) fn password_in(variable: &str) -> Option<Vec<u8>> {
+    env::var_os(variable).filter(|it| !it.is_empty()).map(OsStringExt::into_vec)
+}
+
+/// Credentials have a mistake.
+pub(crate) fn unusable(mistake: impl ToString) -> Failure {
+    Failure::new(ErrorCode::InvalidCredentials, mistake.to_string())
+}

@@ -1,0 +1,302 @@
+//! Who a client is and whom it trusts, and the file that holds both.
+
+use std::fmt::{self, Write as _};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use crate::limits::CREDENTIALS_BYTES_MAX;
+
+/// A user, its password or certificate, and the authority that signs the nodes' certificates. Pass
+/// them to [`Client::with_credentials`](crate::Client::with_credentials).
+///
+/// `warlock-admin secure init` and `cert issue` write them to a file, which [`read`](Self::read)
+/// reads. Every part of the file is optional:
+///
+/// ```text
+/// # A comment.
+/// user = billing
+/// password = 5f0c...
+///
+/// [ca]
+/// -----BEGIN CERTIFICATE-----
+/// ...
+/// [certificate]
+/// ...
+/// [key]
+/// ...
+/// ```
+///
+/// A value is the rest of its line, without the spaces around it. A section holds PEM.
+#[derive(Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Credentials {
+    /// The user to log in as. A password without one is that of `default`.
+    pub user: Option<String>,
+    /// The user's password. `Debug` does not show it.
+    pub password: Option<String>,
+    /// The certificate authorities to trust, as PEM, in place of the system's. Turns TLS on.
+    pub ca: Option<String>,
+    /// The client's certificate chain, as PEM. Turns TLS on, and needs [`key`](Self::key).
+    pub certificate: Option<String>,
+    /// The private key of the certificate, as PEM. `Debug` does not show it.
+    pub key: Option<String>,
+}
+
+/// Why credentials cannot be read, written or used. It never quotes a secret.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum CredentialsError {
+    /// The file cannot be read or written.
+    #[error("{}: {source}", .path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+    /// The credentials, or the addresses that they are for, have this mistake.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl Credentials {
+    /// A user and its password.
+    #[must_use]
+    pub fn new(user: impl Into<String>, password: impl Into<String>) -> Self {
+        Self { user: Some(user.into()), password: Some(password.into()), ..Self::default() }
+    }
+
+    /// Reads a credentials file.
+    ///
+    /// # Errors
+    /// If the file cannot be read, is longer than [`CREDENTIALS_BYTES_MAX`], or has a mistake.
+    pub fn read(path: impl AsRef<Path>) -> Result<Self, CredentialsError> {
+        let path = path.as_ref();
+        let parsed = read_text(path)?.parse();
+        parsed.map_err(|error| CredentialsError::Invalid(format!("{}: {error}", path.display())))
+    }
+
+    /// Trusts the certificate authorities in a PEM file.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn with_ca_file(self, path: impl AsRef<Path>) -> Result<Self, CredentialsError> {
+        Ok(Self { ca: Some(read_text(path.as_ref())?), ..self })
+    }
+
+    /// Shows the client certificate in a PEM file. Both arguments may name the same file.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub fn with_certificate_files(
+        self,
+        certificate: impl AsRef<Path>,
+        key: impl AsRef<Path>,
+    ) -> Result<Self, CredentialsError> {
+        let (certificate, key) = (read_text(certificate.as_ref())?, read_text(key.as_ref())?);
+        Ok(Self { certificate: Some(certificate), key: Some(key), ..self })
+    }
+
+    /// Writes a new file, durably, that only its owner can read.
+    ///
+    /// # Errors
+    /// If the file exists or cannot be written; as for [`to_text`](Self::to_text).
+    pub fn create(&self, path: impl AsRef<Path>) -> Result<(), CredentialsError> {
+        let (path, text) = (path.as_ref(), self.to_text()?);
+        create_private(path, &text).and_then(|()| sync_directory(path)).map_err(failed(path))
+    }
+
+    /// As [`create`](Self::create), but replaces an existing file in one step.
+    ///
+    /// # Errors
+    /// If the file cannot be written; as for [`to_text`](Self::to_text).
+    pub fn write(&self, path: impl AsRef<Path>) -> Result<(), CredentialsError> {
+        let (path, text) = (path.as_ref(), self.to_text()?);
+        let draft = path.with_added_extension(format!("{}.new", std::process::id()));
+        create_private(&draft, &text).map_err(failed(path))?;
+        let renamed = fs::rename(&draft, path).inspect_err(|_| drop(fs::remove_file(&draft)));
+        renamed.and_then(|()| sync_directory(path)).map_err(failed(path))
+    }
+
+    /// The contents of a credentials file, with all secrets.
+    ///
+    /// # Errors
+    /// If a value would not be read back: it is empty, has several lines, or spaces around it.
+    pub fn to_text(&self) -> Result<String, CredentialsError> {
+        let mut text = "# Credentials for Warlock. Keep this file secret.\n".to_owned();
+        for (name, value) in [("user", &self.user), ("password", &self.password)] {
+            let Some(value) = value else { continue };
+            if value.is_empty() || value.trim() != value || value.contains(['\r', '\n']) {
+                return Err(CredentialsError::Invalid(format!(
+                    "the {name} in a credentials file must be one line, without spaces around it"
+                )));
+            }
+            let _infallible = writeln!(text, "{name} = {value}");
+        }
+        for (name, pem) in
+            [("ca", &self.ca), ("certificate", &self.certificate), ("key", &self.key)]
+        {
+            if let Some(pem) = pem {
+                let _infallible = writeln!(text, "\n[{name}]\n{}", pem.trim());
+            }
+        }
+        Ok(text)
+    }
+
+    /// Takes one line of a file. `section` is the one that the line is in, or empty.
+    fn take<'a>(&mut self, line: &'a str, section: &mut &'a str) -> Result<(), &'static str> {
+        let header = line.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+        *section = header.unwrap_or(section);
+        let setting = line.split_once('=').map(|(name, value)| (name.trim_end(), value.trim()));
+        let (field, value) = match (*section, setting) {
+            (_, Some(("user" | "password", ""))) => return Err("has no value"),
+            (_, Some(("user", value))) => (&mut self.user, Some(value)),
+            (_, Some(("password", value))) => (&mut self.password, Some(value)),
+            ("ca", _) => (&mut self.ca, header.map(|_| "")),
+            ("certificate", _) => (&mut self.certificate, header.map(|_| "")),
+            ("key", _) => (&mut self.key, header.map(|_| "")),
+            _ => return Err("must be user = NAME, password = TEXT, [ca], [certificate] or [key]"),
+        };
+        match value {
+            Some(_) if field.is_some() => return Err("repeats an earlier one"),
+            Some(value) => *field = Some(value.to_owned()),
+            None => field.get_or_insert_default().extend([line, "\n"]),
+        }
+        Ok(())
+    }
+}
+
+impl FromStr for Credentials {
+    type Err = CredentialsError;
+
+    /// Reads the contents of a credentials file.
+    fn from_str(text: &str) -> Result<Self, CredentialsError> {
+        let (mut credentials, mut section) = (Self::default(), "");
+        let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+        for (number, line) in lines.filter(|(_, it)| !it.is_empty() && !it.starts_with('#')) {
+            let taken = credentials.take(line, &mut section);
+            taken.map_err(|why| CredentialsError::Invalid(format!("line {number} {why}")))?;
+        }
+        // An empty file is a secret that was not mounted, rather than a wish not to log in.
+        if credentials == Self::default() {
+            return Err(CredentialsError::Invalid("there are no credentials in it".to_owned()));
+        }
+        Ok(credentials)
+    }
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials")
+            .field("user", &self.user)
+            .field("has_password", &self.password.is_some())
+            .field("has_ca", &self.ca.is_some())
+            .field("has_certificate", &self.certificate.is_some())
+            .finish_non_exhaustive()
+    }
+}
+
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> CredentialsError {
+    move |source| CredentialsError::File { path: path.to_owned(), source }
+}
+
+fn read_text(path: &Path) -> Result<String, CredentialsError> {
+    let mut bytes = Vec::new();
+    let read = |file: File| file.take(CREDENTIALS_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
+    let why = match File::open(path).and_then(read).map_err(failed(path))? {
+        ..=CREDENTIALS_BYTES_MAX => match String::from_utf8(bytes) {
+            Ok(text) => return Ok(text.trim_start_matches('\u{feff}').to_owned()),
+            Err(_) => "is not text in UTF-8; certificates and keys must be PEM".to_owned(),
+        },
+        _ => format!("is longer than {CREDENTIALS_BYTES_MAX} bytes"),
+    };
+    Err(CredentialsError::Invalid(format!("{} {why}", path.display())))
+}
+
+fn create_private(path: &Path, text: &str) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.write(true).create_new(true).open(path)?;
+    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
+    written.inspect_err(|_| drop(fs::remove_file(path)))
+}
+
+/// Makes the name of a file durable: it may hold the only password of an administrator.
+fn sync_directory(path: &Path) -> io::Result<()> {
+    let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
+    // Some systems and permissions do not let a directory be opened.
+    File::open(directory.unwrap_or(Path::new("."))).map_or(Ok(()), |it| it.sync_all())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn complete() -> Credentials {
+        let pem = |text: &str| Some(format!("-----BEGIN X-----\n{text}==\n-----END X-----\n"));
+        let (ca, certificate, key) = (pem("AA"), pem("BB"), pem("hidden"));
+        Credentials { ca, certificate, key, ..Credentials::new("me", "hidden = #[1]") }
+    }
+
+    #[test]
+    fn text_is_read_back_also_from_a_windows_editor() {
+        let text = complete().to_text().unwrap();
+        assert_eq!(text.parse::<Credentials>().unwrap(), complete());
+        let edited = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        assert_eq!(edited.parse::<Credentials>().unwrap(), complete());
+        for password in ["", " a", "a\nuser = admin"] {
+            assert!(Credentials::new("me", password).to_text().is_err(), "{password}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_named_by_line_and_never_quoted() {
+        for (text, wanted) in [
+            ("user = a\nhidden", "line 2 must be"),
+            ("pasword = hidden", "line 1 must be"),
+            ("[ca]\n[hidden]", "line 2 must be"),
+            ("password = a\n\npassword = hidden", "line 3 repeats"),
+            ("[key]\nhidden\n[key]", "line 3 repeats"),
+            ("password =", "line 1 has no value"),
+            ("# hidden", "there are no credentials"),
+        ] {
+            let error = text.parse::<Credentials>().unwrap_err().to_string();
+            assert!(error.starts_with(wanted) && !error.contains("hidden"), "{error}");
+        }
+        assert!(!format!("{:?}", complete()).contains("hidden"));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn files_are_private_and_replaced_only_on_request() {
+        use std::os::unix::fs::PermissionsExt;
+
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("admin.credentials");
+        let mode = || fs::metadata(&path).unwrap().permissions().mode() & 0o777;
+        complete().create(&path).unwrap();
+        assert!(Credentials::new("a", "b").create(&path).is_err());
+        assert_eq!((Credentials::read(&path).unwrap(), mode()), (complete(), 0o600));
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
+        Credentials::new("a", "b").write(&path).unwrap();
+        assert_eq!(
+            (Credentials::read(&path).unwrap(), mode()),
+            (Credentials::new("a", "b"), 0o600)
+        );
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn files_have_a_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("long");
+        for (length, is_read) in [(CREDENTIALS_BYTES_MAX, true), (CREDENTIALS_BYTES_MAX + 1, false)]
+        {
+            fs::write(&path, format!("user={}", "a".repeat(length - 5))).unwrap();
+            assert_eq!(Credentials::read(&path).is_ok(), is_read);
+        }
+    }
+}

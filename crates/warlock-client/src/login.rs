@@ -1,0 +1,162 @@
+//! What every connection of a client does before its first command: TLS, and the login.
+
+use std::fmt;
+
+use crate::address::Address;
+use crate::credentials::Credentials;
+use crate::error::is_denial;
+use crate::tls::Tls;
+
+/// Credentials and addresses, combined and checked. It holds for all nodes of a client, also for
+/// those that it learns of later: nothing turns TLS off again.
+#[derive(Clone, Default)]
+pub struct Login {
+    user: Option<Vec<u8>>,
+    password: Option<Vec<u8>>,
+    tls: Option<Tls>,
+    has_certificate: bool,
+}
+
+impl Login {
+    /// Prepares `credentials`.
+    ///
+    /// # Errors
+    /// What is wrong with their certificates or their key.
+    pub fn new(credentials: &Credentials) -> Result<Self, &'static str> {
+        let Credentials { user, password, ca, certificate, key } = credentials;
+        let wants_tls = ca.is_some() || certificate.is_some() || key.is_some();
+        Ok(Self {
+            user: user.clone().map(String::into_bytes),
+            password: password.clone().map(String::into_bytes),
+            tls: wants_tls.then(|| Tls::new(credentials)).transpose()?,
+            has_certificate: certificate.is_some(),
+        })
+    }
+
+    /// Adds what `addresses` say. One `rediss://` turns TLS on for all. Their user and password
+    /// come first, and another user does not get the password of this one.
+    ///
+    /// # Errors
+    /// If they contradict each other.
+    pub fn at(mut self, addresses: &[Address]) -> Result<Self, &'static str> {
+        if let Some(user) = only(addresses.iter().map(|it| &it.user))? {
+            if self.user.as_ref().is_some_and(|own| own != user) {
+                self.password = None;
+            }
+            self.user = Some(user.clone());
+        }
+        let password = only(addresses.iter().map(|it| &it.password))?;
+        self.password = password.cloned().or(self.password);
+        if self.tls.is_none() && addresses.iter().any(|it| it.tls) {
+            self.tls = Some(Tls::new(&Credentials::default())?);
+        }
+        Ok(self)
+    }
+
+    /// Uses `password` if there is none yet.
+    #[must_use]
+    pub fn or_password(self, password: Option<Vec<u8>>) -> Self {
+        Self { password: self.password.or(password), ..self }
+    }
+
+    /// The TLS that connections must use, if any.
+    #[must_use]
+    pub const fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    /// The user, if one is named.
+    #[must_use]
+    pub fn user(&self) -> Option<&[u8]> {
+        self.user.as_deref()
+    }
+
+    /// The arguments of `AUTH`, unless there is no login or the certificate is the login. A user
+    /// that is `nopass` takes the empty password.
+    #[must_use]
+    pub fn auth(&self) -> Option<[&[u8]; 2]> {
+        match (self.user(), self.password.as_deref()) {
+            (user, Some(password)) => Some([user.unwrap_or(b"default"), password]),
+            (Some(user), None) if !self.has_certificate => Some([user, b""]),
+            (_, None) => None,
+        }
+    }
+
+    /// A server's error reply to the login, without the password that it may quote.
+    #[must_use]
+    pub fn censor(&self, reply: &str) -> String {
+        match &self.password {
+            Some(password) if !password.is_empty() && !is_denial(reply) => {
+                // Redis quotes the arguments of a command that it lacks, and may cut them off.
+                let reply = reply.split(", with args").next().unwrap_or(reply);
+                reply.replace(&*String::from_utf8_lossy(password), "***")
+            }
+            _ => reply.to_owned(),
+        }
+    }
+
+    /// Whether the connection may be that of a user whose rights are limited.
+    pub(crate) const fn names_user(&self) -> bool {
+        self.user.is_some() || self.has_certificate
+    }
+}
+
+impl fmt::Debug for Login {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let user = self.user().map(String::from_utf8_lossy);
+        let tls = self.tls.is_some();
+        f.debug_struct("Login").field("user", &user).field("tls", &tls).finish_non_exhaustive()
+    }
+}
+
+/// The one value among those that are given.
+fn only<'a>(
+    values: impl Iterator<Item = &'a Option<Vec<u8>>>,
+) -> Result<Option<&'a Vec<u8>>, &'static str> {
+    let mut values = values.flatten();
+    let first = values.next();
+    match values.all(|other| Some(other) == first) {
+        true => Ok(first),
+        false => Err("the addresses name different users or passwords: a client has one login"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Address, Credentials, Login};
+
+    fn login(credentials: &Credentials, addresses: &[&str]) -> Result<Login, &'static str> {
+        let addresses = Vec::from_iter(addresses.iter().map(|it| Address::parse(it).unwrap()));
+        Login::new(credentials)?.at(&addresses)
+    }
+
+    #[test]
+    fn addresses_come_before_credentials_and_never_borrow_their_password() {
+        let auth = |addresses| {
+            let login = login(&Credentials::new("me", "mine"), addresses).unwrap();
+            String::from_utf8(login.auth().unwrap().join(&b' ')).unwrap()
+        };
+        assert_eq!(auth(&["h:1", "redis://me@h"]), "me mine");
+        assert_eq!(auth(&["h:1", "redis://:other@h"]), "me other");
+        assert_eq!(auth(&["redis://you@h"]), "you ");
+        assert!(login(&Credentials::default(), &["redis://a@h", "redis://b@h"]).is_err());
+    }
+
+    #[test]
+    fn one_address_turns_tls_on_and_none_turns_it_off() {
+        let secure = login(&Credentials::default(), &["redis://a", "rediss://b"]).unwrap();
+        assert!(secure.at(&[Address::parse("redis://c").unwrap()]).unwrap().tls().is_some());
+        assert!(login(&Credentials::default(), &["redis://a"]).unwrap().tls().is_none());
+        let empty = Credentials { ca: Some(String::new()), ..Credentials::default() };
+        assert!(login(&empty, &[]).is_err(), "an empty CA is neither plain nor the system's");
+    }
+
+    #[test]
+    fn a_quoted_password_is_removed() {
+        let login = login(&Credentials::new("me", "hidden"), &[]).unwrap();
+        let reply = "ERR unknown command `HELLO`, with args beginning with: `me`, `hid";
+        assert_eq!(login.censor(reply), "ERR unknown command `HELLO`");
+        assert_eq!(login.censor("ERR hidden is wrong"), "ERR *** is wrong");
+        assert!(!format!("{login:?}").contains("hidden"));
+    }
+}

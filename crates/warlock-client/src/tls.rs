@@ -1,0 +1,144 @@
+//! The client's side of TLS: its configuration, and what a failed handshake means.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, RootCertStore};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::address::host_of;
+use crate::credentials::Credentials;
+use crate::error::{BAD_CERTIFICATE, NO_TLS};
+
+/// Whom a client trusts, and the certificate that it shows. Names are always verified.
+#[derive(Clone, Debug)]
+pub struct Tls(Arc<ClientConfig>);
+
+impl Tls {
+    /// Trusts the CA of `credentials`, or else the system's, and shows their certificate.
+    ///
+    /// # Errors
+    /// What is wrong with the PEM in them.
+    pub fn new(credentials: &Credentials) -> Result<Self, &'static str> {
+        let roots = credentials.ca.as_deref().map_or_else(|| Ok(system_roots()), own_roots)?;
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but is easy to build")]
+        let provider = rustls::crypto::ring::default_provider();
+        let builder = ClientConfig::builder_with_provider(Arc::new(provider));
+        let builder = builder.with_safe_default_protocol_versions();
+        let builder = builder.map_err(|_| "this build has no version of TLS")?;
+        let builder = builder.with_root_certificates(roots);
+        let config = match (&credentials.certificate, &credentials.key) {
+            (None, None) => builder.with_no_client_auth(),
+            (Some(chain), Some(key)) => {
+                let chain = certificates(chain).ok_or("the client certificate is not PEM")?;
+                let key = PrivateKeyDer::from_pem_slice(key.as_bytes())
+                    .map_err(|_| "the client's key is not a private key in PEM, unencrypted")?;
+                builder.with_client_auth_cert(chain, key).map_err(|_| {
+                    "the client's key does not fit its certificate, or that is not X.509 version 3"
+                })?
+            }
+            _ => return Err("a client certificate and its key must be given together"),
+        };
+        Ok(Self(Arc::new(config)))
+    }
+
+    /// A session with the node at `host:port`, for a blocking socket.
+    ///
+    /// # Errors
+    /// If no certificate can name the host.
+    pub fn session(&self, node: &str) -> io::Result<ClientConnection> {
+        ClientConnection::new(Arc::clone(&self.0), name(node)?).map_err(io::Error::other)
+    }
+
+    pub(crate) async fn connect(
+        &self,
+        node: &str,
+        socket: TcpStream,
+    ) -> io::Result<TlsStream<TcpStream>> {
+        let stream = TlsConnector::from(Arc::clone(&self.0)).connect(name(node)?, socket).await;
+        stream.map_err(Self::in_handshake)
+    }
+
+    /// Explains an error of the socket that has ended a handshake.
+    #[must_use]
+    pub fn in_handshake(error: io::Error) -> io::Error {
+        use io::ErrorKind::{ConnectionReset, TimedOut, UnexpectedEof, WouldBlock};
+        match error.kind() {
+            kind if [ConnectionReset, UnexpectedEof].contains(&kind) => {
+                io::Error::other("it hangs up on a TLS handshake: it is stopping, or has no TLS")
+            }
+            kind if [TimedOut, WouldBlock].contains(&kind) => {
+                io::Error::other("it does not answer a TLS handshake: it hangs, or has no TLS")
+            }
+            _ => error,
+        }
+    }
+
+    /// The reason of a [`ConnectFailure`](crate::ConnectFailure) for an error of a new connection.
+    #[must_use]
+    pub fn reason(error: &io::Error) -> String {
+        use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
+        match error.get_ref().and_then(|it| it.downcast_ref::<rustls::Error>()) {
+            Some(InvalidCertificate(why)) => format!("{BAD_CERTIFICATE} {}", distrust(why)),
+            Some(AlertReceived(AlertDescription::CertificateRequired)) => {
+                format!("{BAD_CERTIFICATE} it requires a client certificate")
+            }
+            Some(AlertReceived(alert)) if CERTIFICATE_ALERTS.contains(alert) => {
+                format!("{BAD_CERTIFICATE} it does not accept the client certificate ({alert:?})")
+            }
+            Some(InvalidMessage(_)) => format!("{NO_TLS} it answers without TLS"),
+            Some(other) => format!("{NO_TLS} it does not complete a TLS handshake ({other})"),
+            None => error.to_string(),
+        }
+    }
+}
+
+/// How servers refuse the certificate of a client.
+const CERTIFICATE_ALERTS: &[AlertDescription] = &[
+    AlertDescription::AccessDenied,
+    AlertDescription::BadCertificate,
+    AlertDescription::CertificateExpired,
+    AlertDescription::CertificateRevoked,
+    AlertDescription::CertificateUnknown,
+    AlertDescription::DecryptError,
+    AlertDescription::UnknownCA,
+    AlertDescription::UnsupportedCertificate,
+];
+
+fn distrust(why: &CertificateError) -> String {
+    // Two authorities may have the same name.
+    if matches!(why, CertificateError::UnknownIssuer | CertificateError::BadSignature) {
+        return "its certificate is not signed by a trusted CA".to_owned();
+    }
+    format!("its certificate is refused: {why}")
+}
+
+fn name(node: &str) -> io::Result<ServerName<'static>> {
+    ServerName::try_from(host_of(node).to_owned()).map_err(io::Error::other)
+}
+
+fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
+    let all: Vec<_> =
+        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().ok()?;
+    (!all.is_empty()).then_some(all)
+}
+
+fn own_roots(pem: &str) -> Result<Arc<RootCertStore>, &'static str> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates(pem).unwrap_or_default());
+    if roots.is_empty() { Err("the CA holds no certificate in PEM") } else { Ok(Arc::new(roots)) }
+}
+
+/// Read once. A system without any trusts no node, which each handshake then reports.
+fn system_roots() -> Arc<RootCertStore> {
+    static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
+    Arc::clone(ROOTS.get_or_init(|| {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        Arc::new(roots)
+    }))
+}
