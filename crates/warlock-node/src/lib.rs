@@ -34,6 +34,7 @@ mod host;
 mod snapshot;
 mod util;
 
+pub use api::logins::{DenialKind, LoginVerdict, Logins};
 pub use api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
 pub use api::secrets::Secrets;
 pub use api::shared::{

@@ -16,6 +16,18 @@ pub const WEIGHT_MAX: usize = 8 * 1024 * 1024;
 /// If a long command delays others for more than this, they get as much time before the next.
 pub const HELD_UP: Span = Span::from_millis(100);
 
+/// Failed logins of one address with one name after which it has to wait for verdicts (A8).
+pub const FAILED_LOGINS_FREE: u32 = 10;
+
+/// The time from each further failure to the next verdict.
+pub const VERDICT_PAUSE: Span = Span::from_millis(1000);
+
+/// Failed logins are forgotten when there was none for so long.
+pub const FAILED_LOGINS_KEPT: Span = Span::from_millis(60_000);
+
+/// Entries in the table of failed logins, of some 100 bytes each.
+pub const FAILURES_MAX: usize = 32 * 1024;
+
 /// Longest part of a command, in bytes.
 pub const PART_BYTES_MAX: usize = 128 * 1024;
 

@@ -1,6 +1,7 @@
 //! The data that the layers of a node exchange, and the limits that they share.
 
 pub mod limits;
+pub mod logins;
 pub mod operations;
 pub(crate) mod replies;
 pub mod roles;

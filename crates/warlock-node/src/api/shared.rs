@@ -11,6 +11,7 @@ use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
 use warlock_wal::ClusterId;
 
+use crate::api::logins::Logins;
 use crate::api::secrets::Secrets;
 use crate::api::stalls::Stalls;
 use crate::api::status::Status;
@@ -139,6 +140,8 @@ pub struct Shared {
     pub connections_total: AtomicU64,
     /// Client connections open now.
     pub connections: AtomicU64,
+    /// Checks passwords, and counts denials.
+    pub logins: Logins,
     /// What the host has counted.
     pub counters: Counters,
     /// The snapshots that this node took.
@@ -217,6 +220,7 @@ impl Shared {
             commands_total: AtomicU64::new(0),
             connections_total: AtomicU64::new(0),
             connections: AtomicU64::new(0),
+            logins: Logins::default(),
             counters: Counters::default(),
             snapshots: Mutex::default(),
             secrets: OnceLock::new(),

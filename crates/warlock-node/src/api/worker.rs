@@ -143,6 +143,8 @@ pub enum Bulletin {
     },
     /// The line that `MONITOR` shows for a command.
     Monitored(Vec<u8>),
+    /// The users or the security policy have changed.
+    AccessChanged,
     /// For clients that have asked to be told.
     Maintenance(Maintenance),
     /// This node does not know what the log has for its clients.

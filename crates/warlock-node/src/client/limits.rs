@@ -103,6 +103,21 @@ pub const CONNECTIONS_SPARE: usize = 16;
 /// How long a spare connection is kept, so that an idle one does not lock out the next operator.
 pub const SPARE_MAX: Span = Span::from_millis(3000);
 
+/// How long a connection is kept that has to log in and has not (A8).
+pub const LOGIN_MAX: Span = Span::from_millis(10_000);
+
+/// Entries of `ACL LOG` at first, as in Redis.
+pub const ACL_LOG_LENGTH: i64 = 128;
+
+/// The most that `CONFIG SET acllog-max-len` takes: an entry may have 4 KiB.
+pub const ACL_LOG_LENGTH_MAX: i64 = 10_000;
+
+/// Bytes of a key, channel or user name that are kept of a denial.
+pub const ACL_LOG_WORD: usize = 1024;
+
+/// The least time between two lines about denials in the node's log.
+pub const DENIAL_LINE_PAUSE: Span = Span::from_millis(1000);
+
 /// The longest `CLIENT PAUSE`, so that a typing error does not stop a node.
 pub const PAUSE_MAX: Span = Span::from_millis(3_600_000);
 

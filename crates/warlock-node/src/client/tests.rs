@@ -5,6 +5,7 @@ mod commands;
 mod dates;
 mod listening;
 mod listing;
+mod logins;
 mod server;
 
 use std::mem;

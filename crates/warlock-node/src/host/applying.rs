@@ -1,5 +1,6 @@
 //! Dispatch for decided batches, and for snapshots of peers that replace the state.
 
+use std::mem;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Batch, Instant, Slot, Span, mutant};
@@ -8,6 +9,7 @@ use warlock_wal::SnapshotMeta;
 
 use super::{Effect, Fatal, Host, answer_all, count};
 use crate::api::roles::{ToLeader, ToReplica};
+use crate::api::worker::Bulletin;
 use crate::apply::liveness::SKIPPED;
 use crate::apply::machine::{Decided, Work};
 use crate::apply::runner::SLOW_BATCH;
@@ -49,6 +51,7 @@ impl Host {
             out.push(Effect::Fatal(Fatal::Engine(error)));
         }
         answer_all(answers, out);
+        self.announce_access(out);
         if let Some(since) = self.runner.finish(machine, decided.slot) {
             let (took, store) = (now.since(since), &self.shared.store);
             // A batch that left this thread only for its number of commands is quick to replay.
@@ -113,6 +116,9 @@ impl Host {
     /// Records that everything on disk has been applied, and starts to serve.
     pub fn handle_recovered(&mut self, now: Instant) {
         self.runner.note_recovered(now);
+        if self.applied() > Slot::FIRST {
+            self.shared.logins.note_users_known();
+        }
         self.shared.recovered.store(true, Ordering::Release);
         match self.applied() {
             Slot::FIRST => tracing::info!("begins without data"),
@@ -141,6 +147,7 @@ impl Host {
         let replaced = self.runner.install(meta, restored);
         out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         self.write_backs.note_installed();
+        self.announce_access(out);
         self.liveness.note_state(now, self.runner.machine());
         let blocked = self.runner.machine().applier().own_blocked();
         if !mutant!(SkippedStepsUntold) {
@@ -156,6 +163,14 @@ impl Host {
     pub(super) fn report_digest(&mut self, out: &mut Vec<Effect>) {
         self.divergence.note_reported(self.applied());
         out.push(Effect::Leader(ToLeader::Digest(self.applied(), self.shared.store.digest())));
+    }
+
+    /// Has the workers judge all their connections again, if the users have changed (A4).
+    fn announce_access(&mut self, out: &mut Vec<Effect>) {
+        let version = self.shared.store.access_version();
+        if mem::replace(&mut self.access_version, version) != version {
+            self.broadcast(vec![Bulletin::AccessChanged], out);
+        }
     }
 
     fn report_expiry(&mut self, out: &mut Vec<Effect>) {

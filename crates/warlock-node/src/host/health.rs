@@ -9,6 +9,7 @@ use warlock_paxos::{
 
 use super::{Control, Effect, Fatal, Host};
 use crate::api::roles::ToLeader;
+use crate::api::status::NodeStatus;
 use crate::health::divergence::Repair;
 use crate::health::events;
 use crate::health::overview::PeerFacts;
@@ -259,6 +260,10 @@ impl Host {
         status.feature_version = self.shared.store.feature_version();
         self.transfers.describe(&mut status);
         status.unready = status.unready.or_else(|| self.overview.waiting_for_vote(now));
+        let is_level = |it: &NodeStatus| it.id == status.local && it.applied > 0 && it.lag == 0;
+        if status.unready.is_none() && status.nodes.iter().any(is_level) {
+            self.shared.logins.note_users_known();
+        }
         *self.shared.status.lock() = Arc::new(status);
     }
 }

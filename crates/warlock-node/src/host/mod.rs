@@ -103,6 +103,8 @@ pub struct Host {
     reads: ReadTickets,
     replication: Replication,
     liveness: ClientLiveness,
+    /// The version of the users that the workers were last told of.
+    access_version: u64,
 
     snapshots: SnapshotPolicy,
     write_backs: WriteBacks,
@@ -135,6 +137,7 @@ impl Host {
             node: options.node,
             workers: machine.workers(),
             divergence: Divergence::new(shared.store.has_redis(), options.follows_reset),
+            access_version: shared.store.access_version(),
             shared,
             overview,
             capacity: Capacity::new(options.log_reserve_bytes, memory_max),

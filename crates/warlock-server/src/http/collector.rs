@@ -10,8 +10,8 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use warlock_node::Shared;
 use warlock_node::api::status::{NodeStatus, State, Status};
+use warlock_node::{DenialKind, Shared};
 
 use crate::process::{clock, restarts};
 
@@ -120,6 +120,12 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
         ("connections", "Client connections accepted", &shared.connections_total),
     ])?;
     out.gauge("connections_open", "Open client connections", read(&shared.connections))?;
+    let help = "Logins and commands that this node's clients were denied";
+    let mut family = out.0.encode_descriptor("denials", help, None, MetricType::Counter)?;
+    for kind in DenialKind::ALL {
+        let labels = [("reason", kind.name())];
+        ConstCounter::new(shared.logins.denied(kind)).encode(family.encode_family(&labels)?)?;
+    }
     let store = &shared.store;
     let keys: u64 = (0..DATABASES).map(|db| store.keys(db)).sum();
     out.gauge("keys", "Keys in all databases", keys)?;

@@ -378,13 +378,14 @@ impl Worker {
         }
         socket.connection.publish();
         let has_unsent = socket.connection.unsent() > 0;
+        let awaits_login = socket.connection.awaits_login();
         let excess = has_unsent.then(|| socket.connection.excess(&self.turn)).flatten();
         // No further event announces the bytes that arrived before it began to linger.
         if is_done && !was_leaving {
             self.sockets.list(Work::Serve, place);
         }
         self.sockets.resume(place, &self.turn);
-        if is_done || has_unsent {
+        if is_done || has_unsent || awaits_login {
             self.plan_sweep();
         }
         if excess.is_some() {
@@ -426,6 +427,7 @@ impl Worker {
             let excess = socket.connection.excess(&self.turn);
             watch |= socket.connection.unsent() > 0 || socket.is_leaving();
             watch |= socket.connection.is_spare() || socket.connection.awaits_log();
+            watch |= socket.connection.awaits_login();
             if excess.is_some() || socket.has_left(self.turn.now) {
                 self.close(place, excess);
             }

@@ -49,6 +49,10 @@ const fn elected(name: &'static str, breaks: &'static str) -> Mutant {
     tested("election", name, breaks, "warlock-sim", &["--test", "it", "links::directed"])
 }
 
+const fn logins(name: &'static str, breaks: &'static str) -> Mutant {
+    tested("A2", name, breaks, "warlock-node", &["--lib", "client::tests::logins::"])
+}
+
 const fn stored(
     origin: &'static str,
     name: &'static str,
@@ -226,6 +230,9 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("front end", "StateKeptAfterEmpty", "an empty request leaves parser state"),
     simulated("front end", "LineEndInError", "an error text keeps its line breaks"),
     simulated("front end", "RepliesOutOfOrder", "reads overtake writes of their connection"),
+    logins("ReadJudgedByStaleUsers", "a read is judged by the users that its client last saw"),
+    logins("UsersNotComparedAfterRead", "a read shows data that is newer than its users"),
+    logins("LoginJudgedByStaleUsers", "logins and refusals do not wait for a read index"),
     tested(
         "front end",
         "OutputUnbounded",

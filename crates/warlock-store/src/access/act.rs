@@ -2,7 +2,8 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::{TrustChange, UsersChange};
+use super::{TrustChange, Users, UsersChange};
+use crate::log::entry::User;
 
 /// Changes that are applied together or not at all, and their entry in the audit trail.
 #[derive(Clone, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
@@ -42,6 +43,20 @@ impl Act {
     #[must_use]
     pub fn of_node(text: impl Into<String>, changes: Vec<Change>) -> Self {
         Self { command: None, address: String::new(), text: text.into(), changes }
+    }
+
+    /// Whether clients must log in once it is applied to these users.
+    #[must_use]
+    pub fn ends_anonymity(&self, users: &Users) -> bool {
+        let mut users = users.clone();
+        for change in &self.changes {
+            if let Change::Users(change) = change
+                && users.apply(change.clone()).is_err()
+            {
+                return false;
+            }
+        }
+        users.acting(User::ANONYMOUS).is_err()
     }
 
     /// The content of its directive.

@@ -13,6 +13,8 @@ mod users;
 
 use wincode::{SchemaRead, SchemaWrite};
 
+use crate::log::entry::User;
+
 pub use act::{Act, Change};
 pub use audit::AuditRecord;
 pub use policy::{CertificateField, Policy, Requirement};
@@ -38,4 +40,13 @@ pub struct Access {
     pub tokens: Tokens,
     /// The settings that count only when a cluster is founded have been applied.
     pub is_founded: bool,
+}
+
+impl Access {
+    /// Whether there is any user but a `default` that anybody can be, and that may do everything.
+    #[must_use]
+    pub fn has_users(&self) -> bool {
+        let is_open = self.users.acting(User::ANONYMOUS).is_ok_and(Account::is_unrestricted);
+        !is_open || self.users.iter().nth(1).is_some()
+    }
 }

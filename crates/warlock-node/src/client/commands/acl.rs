@@ -31,8 +31,6 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("6.0.0", "O(1)", "List the users with their rules"),
     subcommand("acl|load", 2, |_| Err(NO_FILE.into()), ADMIN)
         .docs("6.0.0", "O(1)", "Refused: there is no file with users"),
-    subcommand("acl|log", -2, |_| Err(NO_LOG.into()), ADMIN)
-        .docs("6.0.0", "O(1)", "Refused: nothing is denied to anybody").usage("[count | RESET]"),
     subcommand("acl|save", 2, |_| Err(NO_FILE.into()), ADMIN)
         .docs("6.0.0", "O(1)", "Refused: there is no file with users"),
     subcommand("acl|setuser", -3, |_| Err(NO_USERS.into()), ADMIN)
@@ -40,8 +38,6 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("username [rule [rule ...]]"),
     subcommand("acl|users", 2, |call| list_one(call, DEFAULT), ADMIN)
         .docs("6.0.0", "O(1)", "List the names of the users"),
-    subcommand("acl|whoami", 2, |call| call.bulk(DEFAULT), ANYBODY)
-        .docs("6.0.0", "O(1)", "Get the name of the user of this connection"),
 ];
 
 const DEFAULT: &[u8] = b"default";
@@ -50,7 +46,6 @@ const NO_PASSWORDS: &str =
     "ERR this node draws no passwords, as it has no use for them: try openssl rand -hex 32";
 const NO_FILE: &str =
     "ERR This instance is not configured to use an ACL file: there is only the user 'default'";
-const NO_LOG: &str = "ERR no record is kept of what was denied: nothing is";
 const NO_USERS: &str =
     "ERR users cannot be added or changed: there is only 'default', who may do everything";
 

@@ -75,6 +75,8 @@ pub(crate) enum Next {
     Continue,
     /// Closes once its replies are sent.
     Close,
+    /// Writes no reply, and runs the request again at this time.
+    Retry(Instant),
     /// Ends its subscriptions, tracking and monitoring.
     Reset,
     /// Pauses the clients of the node.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use warlock_resp::decimal;
+use warlock_store::access::Users;
 use warlock_store::{Args, CommandError};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, parse_timeout};
@@ -120,7 +121,7 @@ fn kill(call: &mut Call<'_>) -> Outcome {
     let is_old_form = call.args.len() == 1;
     let filter = match is_old_form {
         true => KillFilter { peer: Some(call.args.next()?), ..KillFilter::default() },
-        false => KillFilter::parse(&mut call.args)?,
+        false => KillFilter::parse(&mut call.args, &call.connection.login.access().users)?,
     };
     let own_id = call.connection.client.id();
     let mut clients = call.node.front.registry.all();
@@ -210,13 +211,14 @@ fn parse_id(text: &[u8]) -> Option<u64> {
 struct KillFilter<'a> {
     id: Option<u64>,
     kind: Option<Type>,
+    user: Option<&'a [u8]>,
     peer: Option<&'a [u8]>,
     local: Option<&'a [u8]>,
     skips_own: bool,
 }
 
 impl<'a> KillFilter<'a> {
-    fn parse(args: &mut Args<'a>) -> Result<Self, CommandError> {
+    fn parse(args: &mut Args<'a>, users: &Users) -> Result<Self, CommandError> {
         let mut filter = Self { skips_own: true, ..Self::default() };
         while let Ok(option) = args.next() {
             let value = args.next()?;
@@ -226,7 +228,7 @@ impl<'a> KillFilter<'a> {
                     filter.id = Some(id.ok_or("ERR client-id should be greater than 0")?);
                 }
                 b"TYPE" => filter.kind = Some(Type::parse(value)?),
-                b"USER" if value == b"default" => {}
+                b"USER" if users.named(value).is_some() => filter.user = Some(value),
                 b"USER" => {
                     let user = String::from_utf8_lossy(value);
                     return Err(format!("ERR No such user '{user}'").into());
@@ -243,6 +245,7 @@ impl<'a> KillFilter<'a> {
 
     fn matches(&self, client: &Client) -> bool {
         self.kind.is_none_or(|kind| kind == Type::of(client))
+            && self.user.is_none_or(|user| user == client.names().user().as_bytes())
             && self.id.is_none_or(|id| id == client.id())
             && self.peer.is_none_or(|peer| peer == client.peer().to_string().as_bytes())
             && self.local.is_none_or(|local| local == client.local().to_string().as_bytes())

@@ -10,8 +10,7 @@ use self::Change::{Cluster, Kept, Never, Setting};
 use super::call::{Call, DONE, Next, NodeView, Outcome, SYNTAX, shown};
 use super::row::{Needs, Row, family, help, subcommand};
 use crate::client::front::Front;
-use crate::client::front::slow_log::SlowLog;
-use crate::client::limits::SLOW_LOG_LENGTH_MAX;
+use crate::client::limits::{ACL_LOG_LENGTH_MAX, SLOW_LOG_LENGTH_MAX};
 use crate::client::state::DATABASES;
 
 const SETTINGS: &str = "admin noscript loading stale";
@@ -49,8 +48,8 @@ enum Change {
     Kept,
     /// Change one of the cluster's [`Settings`] through the log, on all nodes and durably.
     Cluster,
-    /// Change the slow log at once.
-    SlowLog { least: i64, most: i64, apply: fn(&SlowLog, i64) },
+    /// Change a number of this node at once.
+    Number { least: i64, most: i64, apply: fn(&Front, i64) },
 }
 
 const MAJORITY: &str = "a majority has every write, and no other number is enough";
@@ -60,6 +59,15 @@ const EVERY_NODE: &str = "every node takes writes";
 
 /// By name. Of some two hundred in Redis, those that mean something here or that clients read.
 const PARAMETERS: &[Parameter] = &[
+    (
+        "acllog-max-len",
+        |front| front.denials.length_max().to_string(),
+        Change::Number {
+            least: 0,
+            most: ACL_LOG_LENGTH_MAX,
+            apply: |front, it| front.denials.set_length_max(it),
+        },
+    ),
     ("activedefrag", |_| "no".to_owned(), Never("the allocator needs none")),
     ("activerehashing", |_| "yes".to_owned(), Kept),
     ("appendfsync", |_| "always".to_owned(), Setting("durability.mode")),
@@ -103,12 +111,20 @@ const PARAMETERS: &[Parameter] = &[
     (
         "slowlog-log-slower-than",
         |front| front.slow_log.threshold_us().to_string(),
-        Change::SlowLog { least: -1, most: i64::MAX, apply: SlowLog::set_threshold_us },
+        Change::Number {
+            least: -1,
+            most: i64::MAX,
+            apply: |front, it| front.slow_log.set_threshold_us(it),
+        },
     ),
     (
         "slowlog-max-len",
         |front| front.slow_log.length_max().to_string(),
-        Change::SlowLog { least: 0, most: SLOW_LOG_LENGTH_MAX, apply: SlowLog::set_length_max },
+        Change::Number {
+            least: 0,
+            most: SLOW_LOG_LENGTH_MAX,
+            apply: |front, it| front.slow_log.set_length_max(it),
+        },
     ),
     ("tcp-keepalive", |_| "300".to_owned(), Never("it is the same for all connections")),
     (
@@ -189,8 +205,8 @@ fn set(call: &mut Call<'_>) -> Outcome {
         numbers.push(number.map_err(|why| refusal(name, &why))?);
     }
     for (((name, first, change), value), number) in found.into_iter().zip(numbers) {
-        if let (Change::SlowLog { apply, .. }, Some(number)) = (change, number) {
-            apply(&front.slow_log, number);
+        if let (Change::Number { apply, .. }, Some(number)) = (change, number) {
+            apply(front, number);
         } else if matches!(change, Kept) {
             let value = String::from_utf8_lossy(value).to_ascii_lowercase();
             let mut kept = front.kept.lock();
@@ -215,7 +231,7 @@ impl Change {
     fn check(self, current: &str, value: &[u8]) -> Result<Option<i64>, String> {
         let is_current = value.eq_ignore_ascii_case(current.as_bytes());
         match self {
-            Self::SlowLog { least, most, .. } => {
+            Self::Number { least, most, .. } => {
                 let number = decimal::parse(value).ok_or(NO_INTEGER)?;
                 if !(least..=most).contains(&number) {
                     return Err(format!("argument must be between {least} and {most} inclusive"));
@@ -249,7 +265,10 @@ fn rewrite(call: &mut Call<'_>) -> Outcome {
     let front = call.node.front;
     let file = front.identity.settings_file.as_ref();
     let file = file.ok_or("ERR The server is running without a config file")?.display();
-    if front.slow_log.is_as_at_start() && front.kept.lock().is_empty() {
+    if front.slow_log.is_as_at_start()
+        && front.denials.is_as_at_start()
+        && front.kept.lock().is_empty()
+    {
         return call.ok();
     }
     Err(format!("ERR Rewriting config file: {file} has no place for what CONFIG SET changed")
@@ -261,6 +280,7 @@ fn reset_stats(call: &mut Call<'_>) -> Outcome {
     let totals = [&shared.commands_total, &shared.connections_total, &front.refused];
     totals.into_iter().for_each(|total| total.store(0, Ordering::Relaxed));
     front.totals.reset();
+    shared.logins.reset_counts();
     call.ok()
 }
 

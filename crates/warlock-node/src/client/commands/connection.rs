@@ -3,14 +3,20 @@
 use warlock_resp::{Protocol, decimal};
 use warlock_store::CommandError;
 
-use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
+use super::call::{Call, DONE, Next, Outcome, integer};
 use super::client::parse_name;
 use super::info::REDIS_VERSION;
+use super::login::log_in;
 use super::row::{Row, command};
 use super::server::module_list;
+use crate::client::state::login::Bar;
 use crate::client::state::{ReadLevel, Replies};
 
-const GREETING: &str = "noscript loading stale fast no_auth allow_busy";
+pub(super) const GREETING: &str = "noscript loading stale fast no_auth allow_busy";
+
+const HELLO_WITHOUT_LOGIN: &str = "NOAUTH HELLO must be called with the client already \
+    authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
+    authenticate the client and select the RESP protocol version at the same time";
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
@@ -30,8 +36,6 @@ pub(super) const COMMANDS: &[Row] = &[
     command("hello", -1, hello, GREETING, "connection")
         .docs("6.0.0", "O(1)", "Choose the protocol, and perhaps log in")
         .usage("[protover [AUTH username password] [SETNAME clientname]]"),
-    command("auth", -2, auth, GREETING, "connection")
-        .docs("1.0.0", "O(1)", "Authenticate to the server").usage("[username] password"),
     command("quit", -1, quit, GREETING, "connection").never_queued().for_subscribers()
         .docs("1.0.0", "O(1)", "Close the connection"),
     command("reset", 1, reset, GREETING, "connection").never_queued().for_subscribers()
@@ -85,10 +89,10 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
         Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
-    let (mut user, mut name) = (None, None);
+    let (mut login, mut name) = (None, None);
     while let Ok(option) = call.args.next() {
         if option.eq_ignore_ascii_case(b"AUTH") && call.args.len() >= 2 {
-            (user, _) = (Some(call.args.next()?), call.args.next()?);
+            login = Some((call.args.next()?, call.args.next()?));
         } else if option.eq_ignore_ascii_case(b"SETNAME") && !call.args.is_empty() {
             let length_max = call.node.front.limits.name_length;
             name = Some(parse_name(call.args.next()?, "Client names", length_max)?);
@@ -97,15 +101,15 @@ fn hello(call: &mut Call<'_>) -> Outcome {
             return Err(format!("ERR Syntax error in HELLO option '{option}'").into());
         }
     }
-    if let Some(user) = user {
-        log_in(call, user)?;
+    if let Some((user, password)) = login
+        && let Some(until) = log_in(call, user, password)?
+    {
+        return Ok(Next::Retry(until));
     }
-    if !call.connection.authenticated {
-        return Err(CommandError::refused(
-            "NOAUTH HELLO must be called with the client already authenticated, otherwise the \
-             HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and \
-             select the RESP protocol version at the same time",
-        ));
+    match call.connection.login.bar() {
+        None => {}
+        Some(Bar::NoLogin) => return Err(HELLO_WITHOUT_LOGIN.into()),
+        Some(bar @ (Bar::Protected | Bar::NoTls)) => return Err(bar.text().into()),
     }
     if let Some(name) = name {
         call.connection.client.rename(|names| names.name = name);
@@ -126,26 +130,6 @@ fn hello(call: &mut Call<'_>) -> Outcome {
     module_list(call)
 }
 
-fn auth(call: &mut Call<'_>) -> Outcome {
-    match (call.args.len(), call.args.next()?) {
-        (1, _) => Err(CommandError::refused(
-            "ERR AUTH <password> called without any password configured for the default user. \
-             Are you sure your configuration is correct?",
-        )),
-        (2, user) => log_in(call, user).and_then(|()| call.ok()),
-        _ => Err(SYNTAX),
-    }
-}
-
-/// The only user is `default`. It has no password, so any password is accepted.
-fn log_in(call: &mut Call<'_>, user: &[u8]) -> Result<(), CommandError> {
-    if user != b"default" {
-        return Err("WRONGPASS invalid username-password pair or user is disabled.".into());
-    }
-    call.connection.authenticated = true;
-    Ok(())
-}
-
 fn quit(call: &mut Call<'_>) -> Outcome {
     call.ok().and(Ok(Next::Close))
 }
@@ -158,6 +142,8 @@ fn reset(call: &mut Call<'_>) -> Outcome {
     }
     state.wants_close_reason = false;
     state.transaction.discard();
+    state.login.reset(call.node.now);
+    state.publish_login();
     state.client.rename(|names| names.name.clear());
     call.reply.simple("RESET");
     Ok(Next::Reset)

@@ -9,6 +9,7 @@ use warlock_resp::Request;
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::command_table;
 use super::row::{Row, command};
+use crate::api::logins::DenialKind;
 use crate::api::status::{NodeStatus, State, Status};
 use crate::client::front::stats::Count;
 use crate::client::state::DATABASES;
@@ -255,6 +256,9 @@ fn stats(node: NodeView<'_>, page: &mut Page) {
     page.line("dismissed_clients", node.front.dismissed.load(Ordering::Relaxed));
     let errors: u64 = front.totals.stats().errors().values().sum();
     page.line("total_error_replies", errors);
+    for kind in DenialKind::ALL {
+        page.line(kind.counter(), node.shared.logins.denied(kind));
+    }
 }
 
 fn replication(node: NodeView<'_>, page: &mut Page) {

@@ -12,6 +12,7 @@ mod connection;
 mod diagnostics;
 mod discovery;
 mod info;
+mod login;
 mod maintenance;
 mod memory;
 mod monitor;
@@ -29,11 +30,12 @@ pub(super) use maintenance::maintenance_notice;
 pub(super) use monitor::monitor_line;
 pub(super) use row::Needs;
 pub use table::command_table;
-pub(super) use table::{Command, Route, find, is_connection_command, look_up};
+pub(super) use table::{Command, Route, Sensitivity, find, is_connection_command, look_up};
 
 /// The rows of all files, in the order in which `COMMAND` lists them.
 const ROWS: &[&[row::Row]] = &[
     connection::COMMANDS,
+    login::COMMANDS,
     transactions::COMMANDS,
     client::COMMANDS,
     tracking::COMMANDS,

@@ -33,6 +33,43 @@ pub(crate) enum Route {
     Here(Needs),
 }
 
+/// What is at stake if a request is judged by users that are out of date (A2).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sensitivity {
+    /// It reads or changes data.
+    Data,
+    /// It changes the node or the cluster, or shows what other clients store.
+    Admin,
+    /// It checks a password.
+    Login,
+    /// It describes the node or sets up the connection.
+    Diagnostic,
+    /// It has no effect, or only on commands that are judged later.
+    None,
+}
+
+/// The administrative commands that an operator needs on a node without a master.
+const DIAGNOSTICS: &[&str] = &[
+    "acl|log",
+    "client|list",
+    "config|get",
+    "latency|doctor",
+    "latency|graph",
+    "latency|histogram",
+    "latency|history",
+    "latency|latest",
+    "slowlog|len",
+    "warlock|digest",
+    "warlock|drain",
+    "warlock|help",
+    "warlock|members",
+    "warlock|membership",
+    "warlock|ready",
+    "warlock|reset",
+    "warlock|status",
+    "warlock|version",
+];
+
 /// Finds the command of a request and checks its arity, or returns the error reply.
 #[inline]
 pub(crate) fn look_up(request: Request<'_>, store: &Reader) -> Result<Command, String> {
@@ -101,6 +138,30 @@ impl Command {
                 Class::Read | Class::Write | Class::Connection(_) => Route::Log,
             },
         }
+    }
+
+    pub(crate) const fn is_on_data(self) -> bool {
+        self.row.is_none()
+    }
+
+    pub(crate) fn sensitivity(self, request: Request<'_>) -> Sensitivity {
+        let Some(Row { spec, .. }) = self.row else { return Sensitivity::Data };
+        let is_admin = || spec.has_flag("admin") || self.spec.name == "warlock";
+        match spec.name {
+            "exec" | "watch" => Sensitivity::Data,
+            "discard" | "multi" | "quit" | "reset" | "unwatch" => Sensitivity::None,
+            "auth" => Sensitivity::Login,
+            "hello" if request.args().any(|it| it.eq_ignore_ascii_case(b"AUTH")) => {
+                Sensitivity::Login
+            }
+            name if is_admin() && !DIAGNOSTICS.contains(&name) => Sensitivity::Admin,
+            _ => Sensitivity::Diagnostic,
+        }
+    }
+
+    /// Whether it is left for `EXEC` while a transaction is open.
+    pub(crate) fn is_queued(self) -> bool {
+        self.row.is_none_or(|row| !row.is_never_queued && row.needs != Needs::Transaction)
     }
 
     pub(crate) fn is_never_queued(self) -> bool {
@@ -190,6 +251,14 @@ mod tests {
                 let least = usize::from(spec.arity.unsigned_abs());
                 assert_eq!(name.split('|').count() + arguments, least, "{name}: arity or usage");
             }
+        }
+    }
+
+    #[test]
+    fn every_diagnostic_is_a_command() {
+        let listed = with_subcommands(command_table());
+        for &name in DIAGNOSTICS {
+            assert!(listed.iter().any(|it| it.name == name), "{name}");
         }
     }
 

@@ -9,10 +9,14 @@ use warlock_store::{Class, CommandSpec, key_slot};
 
 use crate::client::commands::{Command, NodeView, master};
 use crate::client::front::Pose;
+use crate::client::front::slow_log::first_secret;
+use crate::client::state::login::Refusal;
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
 use crate::client::worker::conditions::LOADING;
 use crate::util::address::split_address;
+
+const UNGUARDABLE: &str = "ERR only a command on data, or a script, can be guarded";
 
 /// Proof that a command has passed [`admit`].
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +32,7 @@ impl Admitted {
     }
 }
 
-/// Admits a command, or returns the error reply. It has no side effects, because a deferred request
+/// Admits a command, or tells why not. It has no side effects, because a deferred request
 /// is admitted again when it is retried.
 #[inline]
 pub(super) fn admit(
@@ -36,25 +40,27 @@ pub(super) fn admit(
     request: Request<'_>,
     state: &ConnectionState,
     turn: &Turn,
-) -> Result<Admitted, String> {
+) -> Result<Admitted, Refusal> {
     let spec = command.spec;
-    if !state.authenticated && !spec.has_flag("no_auth") {
-        return Err("NOAUTH Authentication required.".to_owned());
-    }
+    state.login.judge(spec, request, state.transaction.database().unwrap_or(state.database))?;
     if state.is_resp2_subscriber() && !command.suits_subscribers(request) {
-        return Err(format!(
+        return Err(Refusal::Other(format!(
             "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET \
              are allowed in this context",
             spec.specific(&request).unwrap_or(spec).name
-        ));
+        )));
     }
     if turn.conditions.is_loading() && !command.runs_while_loading() {
-        return Err(LOADING.to_owned());
+        return Err(LOADING.to_owned().into());
     }
     if turn.front.identity.pose == Pose::Cluster
         && let Some(moved) = redirection(spec, request, state, NodeView::of(turn))
     {
-        return Err(moved);
+        return Err(moved.into());
+    }
+    // The state machine would refuse it too, but only when the password is in the log (A7).
+    if spec.guarded(&request).is_some_and(|(_, inner)| first_secret(inner) < inner.len()) {
+        return Err(UNGUARDABLE.to_owned().into());
     }
     turn.conditions.check_version(spec, &request, &turn.shared)?;
     turn.conditions.check_room(spec, &request, &turn.shared)?;

@@ -1,9 +1,10 @@
 //! Distributes the host's answers and events to the connections of a worker.
 
-use warlock_store::Event;
+use warlock_store::{Event, Refusal};
 
 use super::Connection;
 use super::pipeline::Pipeline;
+use super::rights::note_denial;
 use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
 use crate::client::commands::{NodeView, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
@@ -86,6 +87,36 @@ impl<C: Connections> Courier<'_, C> {
         for id in waiting {
             self.answer(id, |it, turn| it.on_indexed(ticket, allowed, turn));
         }
+        while let Some(line) = self.turn.held_lines.pop(ticket) {
+            match allowed {
+                true => self.show(&line),
+                false => self.dismiss_monitors("no master confirms its right to them"),
+            }
+        }
+    }
+
+    /// Shows a line to the monitors, once their right to it is certain.
+    fn monitored(&mut self, line: &[u8]) {
+        let Turn { front, shared, subscribers, held_lines, read_indexes, .. } = &mut *self.turn;
+        let is_certain =
+            || shared.lease.held(|| front.now()).is_some() || !shared.store.access().has_users();
+        if subscribers.monitors().is_empty() || (held_lines.is_empty() && is_certain()) {
+            self.show(line);
+        } else if !held_lines.push(read_indexes.want_next(), line) {
+            self.dismiss_monitors("the master confirms its right to them too slowly");
+        }
+    }
+
+    fn show(&mut self, line: &[u8]) {
+        for id in self.turn.subscribers.monitors().clone() {
+            self.push(id, |it, turn| it.on_monitored(line, turn));
+        }
+    }
+
+    fn dismiss_monitors(&mut self, reason: &str) {
+        for id in self.turn.subscribers.monitors().clone() {
+            self.push(id, |it, turn| it.dismiss(reason, turn));
+        }
     }
 
     fn event(&mut self, event: &Event) {
@@ -115,7 +146,8 @@ impl<C: Connections> Courier<'_, C> {
                 }
             }
             Event::Flushed => self.invalidate_all(),
-            Event::Logged(_) | Event::Denied(_) => {}
+            Event::Logged(_) => {}
+            Event::Denied(refusal) => self.denied(refusal),
             Event::PatternsUntried => {
                 for id in self.turn.subscribers.bound().clone() {
                     self.push(id, Pipeline::on_patterns_untried);
@@ -129,14 +161,24 @@ impl<C: Connections> Courier<'_, C> {
         }
     }
 
+    /// Records a denial of the log. All workers hear of it, but only one has the client.
+    fn denied(&mut self, Refusal { addressee, user, denial, context }: &Refusal) {
+        if addressee.worker == self.turn.batcher.worker() {
+            let connection = self.connections.touch(addressee.connection, false);
+            let state = connection.map(|it| &it.pipeline.state);
+            note_denial(denial, (user, *context), state, self.turn);
+        }
+    }
+
     fn bulletin(&mut self, bulletin: &Bulletin) {
         match bulletin {
             Bulletin::Invalidated { connection, key } => {
                 self.push(*connection, |it, turn| it.on_invalidated(key.as_deref(), turn));
             }
-            Bulletin::Monitored(line) => {
-                for id in self.turn.subscribers.monitors().clone() {
-                    self.push(id, |it, turn| it.on_monitored(line, turn));
+            Bulletin::Monitored(line) => self.monitored(line),
+            Bulletin::AccessChanged => {
+                for client in self.turn.front.registry.all() {
+                    self.push(client.connection(), Pipeline::follow_users);
                 }
             }
             Bulletin::Maintenance(notice) => {

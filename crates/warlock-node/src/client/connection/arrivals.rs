@@ -35,6 +35,10 @@ impl Arrivals {
         self.has_hung_up = true;
     }
 
+    pub(super) const fn has_hung_up(&self) -> bool {
+        self.has_hung_up
+    }
+
     /// The earliest time at which the latest request may have arrived. If the client has hung up
     /// behind it, the network may have held both back since the previous read.
     pub(super) fn earliest(&self, stalls: [LastStall; 2]) -> Instant {

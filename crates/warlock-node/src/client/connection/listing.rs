@@ -18,6 +18,8 @@ use crate::client::worker::Turn;
 pub(super) struct RunningListing {
     listing: Listing,
     took: Span,
+    /// The version of the users by which it began.
+    access_version: u64,
 }
 
 impl Pipeline {
@@ -39,9 +41,10 @@ impl Pipeline {
         // A client that accepts any staleness does not wait for the log to expire keys.
         let now_us = if self.state.reads == ReadLevel::Any { store.log_time_us() } else { now_us };
         let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));
-        let asker = (self.state.user, self.state.database);
-        let listing = store.listing(spec, asker, request, now_us, reply)?;
-        Some(Box::new(RunningListing { listing, took: Span::ZERO }))
+        let (login, database) = (&self.state.login, self.state.database);
+        let listing = store.listing(spec, (login.user(), database), request, now_us, reply)?;
+        let access_version = login.access().version;
+        Some(Box::new(RunningListing { listing, took: Span::ZERO, access_version }))
     }
 
     /// Runs one slice, and replies if that was the last.
@@ -55,6 +58,11 @@ impl Pipeline {
         let mut progress = running.listing.step(now_us);
         while progress == ListingStep::More && elapsed() < LISTING_SLICE {
             progress = running.listing.step(now_us);
+        }
+        if turn.shared.store.access_version() != running.access_version {
+            // It may have gathered what the client must not see (A2), so it begins again.
+            self.is_interrupted = true;
+            return Step::Blocked;
         }
         if progress == ListingStep::Done {
             turn.time_slice.note_earlier(running.took);

@@ -25,6 +25,10 @@ impl Pipeline {
             self.state.note_command(command.spec, request);
         }
         let next = command.call(request, &mut self.state, self.output.buffer(), turn);
+        if self.state.is_monitor && matches!(next, Next::Continue) {
+            // It may have logged in as another user.
+            self.enforce_login(turn);
+        }
         self.follow_up(command.spec, next, turn)
     }
 
@@ -55,6 +59,10 @@ impl Pipeline {
         match next {
             Next::Continue => {}
             Next::Close => return Step::Last,
+            Next::Retry(at) => {
+                self.state.login.delay(Some(at));
+                return Step::Blocked;
+            }
             Next::Reset => self.unsubscribe_all(turn),
             Next::Pause(pause) => turn.orders.begin_pause(&turn.front.orders, pause, turn.now),
             Next::Kill { blocked, closes } => {
@@ -75,7 +83,7 @@ impl Pipeline {
                 self.submit_directive(spec, how, turn);
             }
             Next::Configure(new) => self.submit_directive(spec, Directive::Configure(&new), turn),
-            Next::Act(act) => self.submit_directive(spec, Directive::Admin(&act.encode()), turn),
+            Next::Act(act) => self.submit_act(spec, &act, turn),
             Next::Watch(keys) => self.submit_directive(spec, Directive::Watch(&keys), turn),
             Next::Execute { transaction, value_bytes } => {
                 self.submit_transaction(spec, &transaction, value_bytes, turn);
@@ -100,6 +108,8 @@ impl Pipeline {
 
     fn await_host(&mut self, spec: &'static CommandSpec, what: Awaiting, turn: &mut Turn) -> Step {
         self.wait.begin(what, &turn.front);
+        // The request leaves the deferred ones without being counted against a ticket.
+        self.read_grant.revoke();
         turn.stats.ran(spec);
         Step::Blocked
     }

@@ -14,6 +14,7 @@ mod pushes;
 mod read;
 mod read_grant;
 mod request;
+mod rights;
 mod subscriptions;
 mod wait;
 mod write;
@@ -32,6 +33,7 @@ use self::closing::Fault;
 use self::pipeline::Pipeline;
 use super::front::registry::{Client, Usage};
 use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
+use super::state::login::{Bar, Login};
 use super::state::origin::Origin;
 use super::worker::Turn;
 use crate::api::worker::ConnectionId;
@@ -64,8 +66,9 @@ impl Connection {
     #[must_use]
     pub fn new(id: ConnectionId, client: Arc<Client>, turn: &Turn) -> Self {
         client.assign(id);
-        let pipeline = Pipeline::new(id, client, turn.now);
-        let authenticated = pipeline.state.authenticated;
+        let login = Login::new(Origin::default(), turn.shared.store.access(), turn.now);
+        let authenticated = login.is_let_in();
+        let pipeline = Pipeline::new(id, client, login, turn.now);
         Self {
             pipeline,
             parser: RequestParser::new(turn.front.limits.request(authenticated)),
@@ -79,8 +82,9 @@ impl Connection {
     }
 
     /// Records how the client has connected. Call it before the first bytes are received.
-    pub fn set_origin(&mut self, origin: Origin, _turn: &Turn) {
-        self.pipeline.state.origin = origin;
+    pub fn set_origin(&mut self, origin: Origin, turn: &Turn) {
+        self.pipeline.state.login = Login::new(origin, turn.shared.store.access(), turn.now);
+        self.pipeline.state.publish_login();
     }
 
     /// Marks the connection as over the connection limit: it may run only connection commands.
@@ -90,7 +94,7 @@ impl Connection {
 
     /// Continues with requests that had to wait. Call it before receiving anything in a turn.
     pub fn resume(&mut self, spans: &mut RequestSpans, turn: &mut Turn) {
-        if self.pipeline.is_interrupted() {
+        if self.pipeline.is_interrupted(turn.now) {
             self.pipeline.advance(turn);
         }
         if mem::take(&mut self.stalled) && !self.input.is_empty() {
@@ -202,7 +206,7 @@ impl Connection {
     pub fn fetch(&self, bytes: &[u8], spans: &mut RequestSpans, turn: &Turn) -> Option<Fetch> {
         let (store, state) = (&turn.shared.store, &self.pipeline.state);
         // A long request is not parsed again for each of its pieces.
-        let is_worth = state.authenticated && self.input.len() <= BUFFER_RETAINED;
+        let is_worth = state.login.is_let_in() && self.input.len() <= BUFFER_RETAINED;
         let mut fetch = store.fetch().filter(|_| is_worth)?;
         if state.transaction.is_open() {
             fetch.note_transaction();
@@ -246,6 +250,14 @@ impl Connection {
         self.pipeline.awaits_log()
     }
 
+    /// Whether the client has to log in, or waits for a verdict on its password. The owner must
+    /// then check [`Self::excess`] and [`Self::may_resume`] periodically.
+    #[must_use]
+    pub const fn awaits_login(&self) -> bool {
+        let login = &self.pipeline.state.login;
+        !login.is_let_in() || login.retry_at().is_some()
+    }
+
     /// Bytes of unsent replies.
     #[must_use]
     pub fn unsent(&self) -> usize {
@@ -268,7 +280,7 @@ impl Connection {
     /// Whether the reason for which the connection stopped is gone.
     #[must_use]
     pub fn may_resume(&self, turn: &Turn) -> bool {
-        (self.pipeline.is_interrupted() && !self.pipeline.is_output_full(turn))
+        (self.pipeline.is_interrupted(turn.now) && !self.pipeline.is_output_full(turn))
             || (self.stalled && !self.pipeline.is_stalled(turn))
     }
 
@@ -282,7 +294,10 @@ impl Connection {
     /// Whether the connection has nothing left to do.
     #[must_use]
     pub fn is_done(&self, turn: &Turn) -> bool {
+        // Guesses that were left behind must not use up the verdicts of their address.
+        let has_left = self.ended || self.pipeline.arrivals.has_hung_up();
         (self.ended && self.pipeline.wait.is_unbounded())
+            || (has_left && self.pipeline.state.login.retry_at().is_some())
             || ((self.pipeline.closing.has_begun() || turn.stopping) && self.pipeline.is_quiet())
     }
 
@@ -302,6 +317,9 @@ impl Connection {
         }
         if self.is_spare() && turn.now.since(self.began) > SPARE_MAX && pipeline.is_quiet() {
             return Some("it is over client.connections_max, and its time is up");
+        }
+        if pipeline.state.login.is_overdue(turn.now) {
+            return Some("it has not logged in within 10 seconds");
         }
         let idle = turn.now.since(self.client().seen());
         let gets_pushes = pipeline.state.is_subscribed() || pipeline.state.is_monitor;
@@ -325,6 +343,8 @@ impl Connection {
     fn parse(&mut self, input: &[u8], spans: &mut RequestSpans, turn: &mut Turn) -> usize {
         let began = turn.front.now();
         let (mut start, mut commands) = (0, 0);
+        self.pipeline.follow_users(turn);
+        self.follow_authentication(turn);
         while start < input.len() {
             let must_yield = || commands > 0 && turn.time_slice.is_spent(turn.now, &turn.front);
             if self.pipeline.is_stalled(turn) || must_yield() {
@@ -356,6 +376,9 @@ impl Connection {
     /// The reply to malformed input. An oversized request is also logged.
     fn protocol_error(&self, error: ProtocolError, turn: &mut Turn) -> String {
         let limits = turn.front.limits.request;
+        if let Some(bar @ (Bar::Protected | Bar::NoTls)) = self.pipeline.state.login.bar() {
+            return bar.text().to_owned();
+        }
         let most = if error == ProtocolError::RequestTooLong {
             limits.request_length
         } else if error == ProtocolError::ArgumentTooLong {
@@ -373,7 +396,7 @@ impl Connection {
 
     /// Limits depend on who the client is, and its next request may be in the same input.
     fn follow_authentication(&mut self, turn: &Turn) {
-        let authenticated = self.pipeline.state.authenticated;
+        let authenticated = self.pipeline.state.login.is_let_in();
         if authenticated != self.parser_authenticated {
             self.parser.set_limits(turn.front.limits.request(authenticated));
             self.parser_authenticated = authenticated;

@@ -27,6 +27,7 @@ use crate::api::worker::{ConnectionId, WorkerRequest};
 use crate::client::commands::{self, Needs, Route};
 use crate::client::front::registry::Client;
 use crate::client::state::ConnectionState;
+use crate::client::state::login::Login;
 use crate::client::worker::Turn;
 
 /// The requests of one connection that are under way, and their replies.
@@ -53,10 +54,10 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    pub(super) fn new(id: ConnectionId, client: Arc<Client>, now: Instant) -> Self {
+    pub(super) fn new(id: ConnectionId, client: Arc<Client>, login: Login, now: Instant) -> Self {
         Self {
             id,
-            state: ConnectionState::new(client),
+            state: ConnectionState::new(client, login),
             output: Output::new(now),
             arrivals: Arrivals::new(now),
             in_flight: InFlight::new(now),
@@ -72,6 +73,7 @@ impl Pipeline {
 
     /// Runs the deferred requests that no longer have to wait.
     pub(super) fn advance(&mut self, turn: &mut Turn) {
+        self.state.login.delay(None);
         let Some(mut deferred) = self.deferred.take() else { return self.report_fault() };
         let all = deferred.len();
         let began = (all > 0).then(|| turn.front.now());
@@ -260,6 +262,8 @@ impl Pipeline {
     pub(super) fn is_stalled(&self, turn: &Turn) -> bool {
         !self.closing.takes_requests()
             || self.in_flight.is_long()
+            // The login that waits decides which limits the next request has.
+            || (!self.state.login.is_let_in() && self.unanswered() > 0)
             || turn.stopping
             || turn.flooded()
             || self.in_flight.all() + self.deferred_count() >= turn.front.limits.pipeline_depth
@@ -271,17 +275,20 @@ impl Pipeline {
     /// first may go on up to the hard limit, or each side would wait for the other.
     pub(super) fn is_output_full(&self, turn: &Turn) -> bool {
         self.is_over_soft_limit(turn)
-            && !(self.output.sends_first() && self.state.authenticated && !turn.memory.is_crowded())
+            && !(self.output.sends_first()
+                && self.state.login.is_let_in()
+                && !turn.memory.is_crowded())
     }
 
     pub(super) fn is_over_soft_limit(&self, turn: &Turn) -> bool {
         let soft =
-            turn.front.limits.output_soft(self.state.authenticated, turn.memory.is_crowded());
+            turn.front.limits.output_soft(self.state.login.is_let_in(), turn.memory.is_crowded());
         self.output.pending() >= soft && !mutant!(OutputUnbounded)
     }
 
-    pub(super) const fn is_interrupted(&self) -> bool {
-        self.is_interrupted
+    /// Whether deferred requests could run without an answer of the host.
+    pub(super) fn is_interrupted(&self, now: Instant) -> bool {
+        self.is_interrupted || self.state.login.retry_at().is_some_and(|at| at <= now)
     }
 
     /// Whether no reply is owed or unsent.

@@ -155,7 +155,7 @@ impl Pipeline {
     }
 
     pub(super) fn on_monitored(&mut self, line: &[u8], turn: &mut Turn) {
-        if self.has_room(line.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
+        if self.follow_users(turn) && self.has_room(line.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
             self.output.buffer().extend_from_slice(line);
         }
     }
@@ -173,7 +173,7 @@ impl Pipeline {
         if turn.shared.store.access_version() == 0 {
             return Disclosure::Name;
         }
-        let (access, user) = (turn.shared.store.access(), self.state.user);
+        let (access, user) = (turn.shared.store.access(), self.state.login.user());
         if access.users.acting(user).is_ok_and(|account| account.may_read_key(db, key)) {
             return Disclosure::Name;
         }
@@ -252,6 +252,15 @@ impl Pipeline {
             return;
         }
         turn.subscribers.note_dismissal(self.state.client.id(), reason, &turn.front, turn.now);
+        let text = format!("ERR closing the connection, which would miss messages: {reason}");
+        self.expel(
+            if self.state.wants_close_reason { Fault::Told(text) } else { Fault::Untold },
+            turn,
+        );
+    }
+
+    /// Closes a dismissed connection once it has the replies to the commands that are in the log.
+    pub(super) fn expel(&mut self, fault: Fault, turn: &mut Turn) {
         // Not every client empties its cache when a connection ends.
         match self.state.tracking.as_ref().map(|tracking| &tracking.redirect) {
             Some(Some(other)) => {
@@ -266,8 +275,7 @@ impl Pipeline {
         self.drop_deferred();
         self.unsubscribe_all(turn);
         self.state.replies = Replies::All;
-        let text = format!("ERR closing the connection, which would miss messages: {reason}");
-        self.fail(if self.state.wants_close_reason { Fault::Told(text) } else { Fault::Untold });
+        self.fail(fault);
     }
 }
 

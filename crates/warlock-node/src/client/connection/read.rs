@@ -42,9 +42,9 @@ impl Pipeline {
         {
             return self.continue_listing(running, turn);
         }
-        let store = &turn.shared.store;
+        let (store, start) = (&turn.shared.store, self.output.buffer().len());
         let mut read_at = |_: &Permit<'_>, now_us| {
-            let asker = (self.state.user, self.state.database);
+            let asker = (self.state.login.user(), self.state.database);
             let mut reply = self.reply();
             reply.limit(turn.memory.reply_limit(turn.now));
             let outcome = store.read_checked(spec, asker, &request, now_us, &mut reply);
@@ -61,6 +61,9 @@ impl Pipeline {
                 && [store.log_time_us(), 0].into_iter().any(|at| read_at(&permit, at)));
         if !is_answered {
             self.submit(spec, request, turn);
+        } else if self.must_read_again(turn) {
+            self.output.buffer().truncate(start);
+            return Step::Blocked;
         }
         Step::Done
     }
@@ -85,8 +88,11 @@ impl Pipeline {
         }
         self.state.note_command(spec, request);
         let (caller, now_us) = (self.caller(), turn.log_time_us());
-        let asker = (self.state.user, database);
-        let length = turn.batcher.proxy(now_us, |it| it.push(caller, asker, request, needs_lease));
+        let login = &self.state.login;
+        let length = turn.batcher.proxy(now_us, |it| {
+            it.note_judged(login.access().version);
+            it.push(caller, (login.user(), database), request, needs_lease)
+        });
         self.in_flight.note_proxied(batch);
         self.in_flight.push(spec, length, spec.is_heavy(&request), turn.now);
         turn.stats.ran(spec);

@@ -73,8 +73,10 @@ impl ReadGrant {
         if self.0 != Stage::Wanted {
             return false;
         }
-        let covered = deferred.map_or(0, Deferred::before_barrier);
-        assert!(covered > 0, "a ticket is wanted for no read");
+        let deferred =
+            deferred.filter(|it| it.len() > 0).expect("a ticket is wanted for a request");
+        // The first request may be a write that was allowed when it was deferred, and no longer is.
+        let covered = deferred.before_barrier().max(1);
         self.0 = Stage::Asked { ticket, covered };
         true
     }
@@ -93,9 +95,11 @@ impl ReadGrant {
     /// Records that one of the covered requests has run.
     pub(super) const fn spend(&mut self) {
         match &mut self.0 {
-            Stage::Answered { covered: 0 | 1, .. } => self.revoke(),
-            Stage::Answered { covered, .. } => *covered -= 1,
-            Stage::Idle | Stage::Wanted | Stage::Asked { .. } => {}
+            Stage::Asked { covered: 0 | 1, .. } | Stage::Answered { covered: 0 | 1, .. } => {
+                self.revoke();
+            }
+            Stage::Asked { covered, .. } | Stage::Answered { covered, .. } => *covered -= 1,
+            Stage::Idle | Stage::Wanted => {}
         }
     }
 

@@ -1,7 +1,7 @@
 //! The path of every request. [`Connection`](super::Connection) has parsed it; here it is
 //!
 //! 1. looked up in the command tables,
-//! 2. [admitted](admit) or refused,
+//! 2. [admitted](admit) or refused, by users that are [new enough](super::rights),
 //! 3. and sent to the log, read from the store, or run here.
 //!
 //! A request that must wait for an earlier one is deferred, and later takes the same path again.
@@ -15,6 +15,7 @@ use super::deferred::DeferredKind;
 use super::pipeline::Pipeline;
 use crate::client::commands::{self, Needs, Route};
 use crate::client::limits::TOO_MANY_CONNECTIONS;
+use crate::client::state::login::Refusal;
 use crate::client::worker::Turn;
 
 /// What became of a request.
@@ -59,20 +60,32 @@ impl Pipeline {
 
     /// Runs the oldest request that has not run yet, unless it must wait.
     pub(super) fn step(&mut self, request: Request<'_>, turn: &mut Turn) -> Step {
-        if self.wait.is_waiting() {
+        if self.wait.is_waiting() || self.state.login.awaits_act() {
             return Step::Blocked;
         }
-        match self.look_up_and_admit(request, turn) {
+        if !self.follow_users(turn) {
+            return Step::Last;
+        }
+        let command = match commands::look_up(request, &turn.shared.store) {
+            Ok(command) => command,
+            Err(_) if self.awaits_log() => return Step::Blocked,
+            Err(text) => return self.refuse(request, text, turn),
+        };
+        let mut verdict = admit(command, request, &self.state, turn);
+        if !matches!(verdict, Err(Refusal::Other(_)))
+            && let Some(proof) = self.proof_needed(command, request, verdict.is_err(), turn)
+        {
+            if let Err(step) = self.prove(proof, command, request, turn) {
+                return step;
+            }
+            verdict = admit(command, request, &self.state, turn);
+        }
+        match verdict {
             Ok(admitted) => self.measured(admitted, request, turn, Self::dispatch),
             // The error must not overtake the replies from the log.
             Err(_) if self.awaits_log() => Step::Blocked,
-            Err(text) => self.refuse(request, text, turn),
+            Err(refusal) => self.deny(request, refusal, turn),
         }
-    }
-
-    fn look_up_and_admit(&self, request: Request<'_>, turn: &Turn) -> Result<Admitted, String> {
-        let command = commands::look_up(request, &turn.shared.store)?;
-        admit(command, request, &self.state, turn)
     }
 
     /// Sends an admitted request to the log, reads it from the store, or runs it here.
@@ -101,8 +114,12 @@ impl Pipeline {
 
     /// How a request that is about to be deferred affects those after it.
     fn deferred_kind(&self, request: Request<'_>, turn: &Turn) -> DeferredKind {
-        let admitted = self.look_up_and_admit(request, turn).ok();
-        let command = admitted.map(|admitted| admitted.command());
+        // A request that cannot run as it is needs a read index, for its refusal or for its login.
+        let command = commands::look_up(request, &turn.shared.store).ok().filter(|command| {
+            admit(*command, request, &self.state, turn).is_ok()
+                && !(command.is_on_data()
+                    && self.proof_needed(*command, request, false, turn).is_some())
+        });
         match command.map(|command| command.route(request)) {
             _ if self.state.transaction.is_open() => DeferredKind::Local,
             // In the log it would delay everybody.

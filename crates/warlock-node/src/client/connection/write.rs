@@ -49,6 +49,8 @@ impl Pipeline {
         let may_pass = self.deferred.as_ref().is_some_and(|reads| {
             !turn.orders.pauses(Class::Write)
                 && !self.wait.is_blocked()
+                && !self.state.login.awaits_act()
+                && self.state.login.is_current(&turn.shared.store)
                 && !self.subscriptions.delays(None)
                 && !self.state.transaction.awaits_database()
                 && self.in_flight.proxied_batch().is_none()
@@ -179,6 +181,9 @@ impl Pipeline {
         if !reply.is_empty() && !closes_instead {
             self.deliver(spec, reply, turn);
         }
+        if is_last && self.state.login.awaits_act() {
+            self.end_act(reply, turn);
+        }
         match self.subscriptions.conclude(reply, is_last) {
             Conclusion::Unchanged => {}
             Conclusion::Blocked => self.wait.begin(Awaiting::Data(spec), &turn.front),
@@ -224,7 +229,12 @@ impl Pipeline {
         let skips_own = self.state.tracking.as_ref().is_some_and(|it| it.skips_own);
         // Every backing Redis must answer in the client's protocol.
         let is_named = needs_caller || skips_own || turn.shared.store.has_redis();
-        Head { kind, user: self.state.user, caller: is_named.then(|| self.caller()), arrival: None }
+        Head {
+            kind,
+            user: self.state.login.user(),
+            caller: is_named.then(|| self.caller()),
+            arrival: None,
+        }
     }
 
     /// How the request that is being submitted has reached the node.

@@ -1,5 +1,6 @@
 //! What all I/O workers of a node share: limits, identity, the list of clients and statistics.
 
+pub(super) mod denials;
 pub(super) mod orders;
 pub(super) mod registry;
 pub(super) mod slow_log;
@@ -15,8 +16,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use warlock_paxos::{Instant, LogTime};
 
+use self::denials::{Denials, Denied};
 use self::orders::Orders;
-use self::registry::{Client, Registry};
+use self::registry::{Client, Names, Registry};
 use self::slow_log::SlowLog;
 use self::stats::Totals;
 use super::limits::{Limits, REQUEST_LENGTH_MAX};
@@ -46,6 +48,7 @@ pub struct Front {
     pub(super) dismissed: AtomicU64,
     pub(super) totals: Totals,
     pub(super) slow_log: SlowLog,
+    pub(super) denials: Denials,
     /// Values of `CONFIG SET` parameters that have no effect in Warlock, by name.
     pub(super) kept: Mutex<BTreeMap<&'static str, String>>,
 }
@@ -77,6 +80,7 @@ impl Front {
             dismissed: AtomicU64::new(0),
             totals: Totals::default(),
             slow_log: SlowLog::default(),
+            denials: Denials::default(),
             kept: Mutex::default(),
         }
     }
@@ -100,6 +104,28 @@ impl Front {
     #[must_use]
     pub fn now(&self) -> Instant {
         self.surroundings.now()
+    }
+
+    /// The address and the name of each client that does not use TLS.
+    #[must_use]
+    pub fn plain_clients(&self) -> Vec<(SocketAddr, String)> {
+        self.clients_where(|names| !names.is_tls)
+    }
+
+    /// The address and the name of each client that has not logged in.
+    #[must_use]
+    pub fn anonymous_clients(&self) -> Vec<(SocketAddr, String)> {
+        self.clients_where(|names| names.user.is_none())
+    }
+
+    /// Records that a client, which may have left, was denied something.
+    pub(super) fn note_denial(&self, denied: &Denied<'_>, client: Option<&Client>, now: Instant) {
+        self.denials.enter(denied, client, self.surroundings.wall(), now);
+    }
+
+    fn clients_where(&self, is_wanted: fn(&Names) -> bool) -> Vec<(SocketAddr, String)> {
+        let clients = self.registry.all().into_iter().map(|client| (client.peer(), client.names()));
+        clients.filter(|(_, names)| is_wanted(names)).map(|(peer, it)| (peer, it.name)).collect()
     }
 }
 

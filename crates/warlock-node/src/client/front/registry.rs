@@ -37,7 +37,7 @@ pub struct Client {
     closed: AtomicBool,
 }
 
-/// The names that a client has set.
+/// The names of a client, which seldom change.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     /// `CLIENT SETNAME`.
@@ -46,6 +46,16 @@ pub(crate) struct Names {
     pub(crate) library: String,
     /// `CLIENT SETINFO LIB-VER`.
     pub(crate) library_version: String,
+    /// The user as whom it has logged in.
+    pub(crate) user: Option<String>,
+    pub(crate) is_tls: bool,
+}
+
+impl Names {
+    /// The user whose rights the client has.
+    pub(crate) fn user(&self) -> &str {
+        self.user.as_deref().unwrap_or("default")
+    }
 }
 
 /// The settings of a connection that `CLIENT LIST` shows.
@@ -218,7 +228,7 @@ impl Client {
             "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={channels} \
              psub={patterns} ssub={shard} multi=-1 qbuf={input} qbuf-free=0 argv-mem=0 multi-mem=0 \
              rbs=0 rbp=0 obl={output} oll={} omem={output} tot-mem={} events=r cmd={command} \
-             user=default redir={redirection} resp={} lib-name={} lib-ver={}",
+             user={} redir={redirection} resp={} lib-name={} lib-ver={}",
             self.id,
             self.peer,
             self.local,
@@ -230,6 +240,7 @@ impl Client {
             summary.database,
             self.waiting.load(Ordering::Relaxed),
             size_of::<Self>() + input + output,
+            names.user(),
             if summary.protocol == Protocol::Resp2 { 2 } else { 3 },
             names.library,
             names.library_version,

@@ -130,11 +130,12 @@ pub(crate) fn first_secret(request: Request<'_>) -> usize {
         let is_one = |word: &[u8]| secrets.iter().any(|secret| word.eq_ignore_ascii_case(secret));
         request.args().position(is_one).map_or(usize::MAX, |index| index + 1)
     };
-    match request.name().to_ascii_lowercase().as_slice() {
-        b"auth" => 1,
-        b"hello" => behind(&[b"auth"]),
-        b"acl" => behind(&[b"setuser"]),
-        b"config" => behind(&[b"requirepass", b"masterauth"]),
+    match request.name() {
+        name if name.eq_ignore_ascii_case(b"auth") => 1,
+        name if name.eq_ignore_ascii_case(b"hello") => behind(&[b"auth"]),
+        name if name.eq_ignore_ascii_case(b"acl") => behind(&[b"setuser", b"dryrun"]),
+        name if name.eq_ignore_ascii_case(b"warlock") => behind(&[b"init", b"join", b"token"]),
+        name if name.eq_ignore_ascii_case(b"config") => behind(&[b"requirepass", b"masterauth"]),
         _ => usize::MAX,
     }
 }

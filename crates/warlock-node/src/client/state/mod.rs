@@ -1,5 +1,6 @@
 //! The settings of one connection, which connection commands read and change.
 
+pub(super) mod login;
 pub(super) mod origin;
 pub(super) mod tracking;
 pub(super) mod transaction;
@@ -8,9 +9,8 @@ use std::sync::Arc;
 
 use warlock_resp::{Protocol, Request};
 use warlock_store::CommandSpec;
-use warlock_store::entry::User;
 
-use self::origin::Origin;
+use self::login::Login;
 use self::tracking::Tracking;
 use self::transaction::TransactionState;
 use super::front::registry::{Client, Summary};
@@ -24,14 +24,12 @@ pub(super) const DATABASES: u8 = 16;
 pub(crate) struct ConnectionState {
     /// What other connections can see of this one.
     pub(super) client: Arc<Client>,
-    pub(super) origin: Origin,
+    pub(super) login: Login,
+    /// A master has confirmed the users for the login that is running.
+    pub(super) has_proof: bool,
     pub(super) protocol: Protocol,
     /// The selected database, below [`DATABASES`].
     pub(super) database: u8,
-    /// True from the start, because there are no passwords.
-    pub(super) authenticated: bool,
-    /// The user in whose name its commands are executed.
-    pub(super) user: User,
     command: &'static str,
     pub(super) reads: ReadLevel,
     pub(super) replies: Replies,
@@ -47,14 +45,13 @@ pub(crate) struct ConnectionState {
 }
 
 impl ConnectionState {
-    pub(super) fn new(client: Arc<Client>) -> Self {
+    pub(super) fn new(client: Arc<Client>, login: Login) -> Self {
         Self {
             client,
-            origin: Origin::default(),
+            login,
+            has_proof: false,
             protocol: Protocol::Resp2,
             database: 0,
-            authenticated: true,
-            user: User::ANONYMOUS,
             command: "",
             reads: ReadLevel::Linearizable,
             replies: Replies::All,
@@ -82,6 +79,19 @@ impl ConnectionState {
             tracked.add_prefix(prefix.clone(), id);
         }
         self.tracking = tracking;
+    }
+
+    /// Lets other connections see who this one is.
+    pub(super) fn publish_login(&self) {
+        let login = &self.login;
+        let user = (!login.is_anonymous()).then(|| login.name().to_owned());
+        self.client.rename(|names| (names.user, names.is_tls) = (user, login.origin().is_tls));
+    }
+
+    /// What others can see of the connection, brought up to date while a command of it runs.
+    pub(super) fn published(&self) -> &Client {
+        self.client.publish_summary(self.summary(false));
+        &self.client
     }
 
     /// What `CLIENT LIST` shows of these settings.

@@ -143,6 +143,11 @@ impl TransactionState {
         self.open.is_some()
     }
 
+    /// The database of the next queued command, if a transaction is open.
+    pub(crate) fn database(&self) -> Option<u8> {
+        self.open.map(|open| open.database)
+    }
+
     pub(crate) fn has_writes(&self) -> bool {
         self.open.is_some_and(|open| open.has_writes)
     }

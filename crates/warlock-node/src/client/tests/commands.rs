@@ -3,23 +3,6 @@
 use super::*;
 
 #[test]
-fn an_unauthenticated_client_may_only_introduce_itself() {
-    let ask = |line| {
-        let mut desk = Desk::new();
-        desk.connection.pipeline.state.authenticated = false;
-        desk.ask(line)
-    };
-    let refusal = "-NOAUTH Authentication required.\r\n";
-    for line in ["HELLO 3", "AUTH x", "QUIT", "RESET"] {
-        assert_ne!(ask(line), refusal, "{line}");
-    }
-    for line in ["GET k", "SET k v", "PING", "MULTI", "CLIENT LIST", "INFO", "WARLOCK READY"] {
-        assert_eq!(ask(line), refusal, "{line}");
-    }
-    assert_eq!(ask("AUTH default x\r\nPING"), "+OK\r\n+PONG\r\n");
-}
-
-#[test]
 fn a_command_is_admitted_before_it_is_queued() {
     let mut desk = Desk::new();
     assert_eq!(desk.ask("MULTI\r\nSET k v"), "+OK\r\n+QUEUED\r\n");

@@ -199,6 +199,11 @@ impl Batcher {
         self.calls.is_empty() && self.bytes_in_flight >= BATCH_BYTES
     }
 
+    /// The index of this worker.
+    pub(crate) const fn worker(&self) -> usize {
+        self.worker
+    }
+
     pub(super) const fn gathered(&self) -> usize {
         self.calls.len()
     }

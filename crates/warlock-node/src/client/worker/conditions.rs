@@ -1,5 +1,6 @@
 //! The conditions of the node under which valid commands are refused.
 
+use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -18,6 +19,7 @@ pub(crate) const LOADING: &str =
 #[derive(Debug)]
 pub(crate) struct Conditions {
     is_loading: bool,
+    knows_users: bool,
     feature_version: u32,
     /// The disk or the memory of a node is full.
     lacks_room: bool,
@@ -25,14 +27,27 @@ pub(crate) struct Conditions {
 
 impl Conditions {
     pub(super) const STARTING: Self =
-        Self { is_loading: true, feature_version: 1, lacks_room: false };
+        Self { is_loading: true, knows_users: false, feature_version: 1, lacks_room: false };
 
     pub(super) fn read(shared: &Shared) -> Self {
         Self {
             is_loading: !shared.recovered.load(Ordering::Acquire),
+            knows_users: shared.logins.knows_users(),
             feature_version: shared.store.feature_version(),
             lacks_room: shared.lacks_room.load(Ordering::Relaxed),
         }
+    }
+
+    /// Records that a master has confirmed the local state.
+    pub(crate) fn note_users_known(&mut self, shared: &Shared) {
+        if !mem::replace(&mut self.knows_users, true) {
+            shared.logins.note_users_known();
+        }
+    }
+
+    /// Whether the node has learned the users of its cluster.
+    pub(crate) const fn knows_users(&self) -> bool {
+        self.knows_users
     }
 
     /// Whether the node is recovering, or lacks what others have decided.

@@ -3,6 +3,7 @@
 pub(super) mod admission;
 mod batcher;
 pub(super) mod conditions;
+mod held_lines;
 mod memory_budget;
 pub(super) mod polling;
 mod read_indexes;
@@ -18,6 +19,7 @@ use warlock_resp::RequestSpans;
 
 use self::batcher::Batcher;
 use self::conditions::Conditions;
+use self::held_lines::HeldLines;
 use self::memory_budget::MemoryBudget;
 use self::polling::Awaited;
 use self::read_indexes::ReadIndexes;
@@ -52,6 +54,7 @@ pub struct Turn {
     pub(super) conditions: Conditions,
     pub(super) orders: WorkerOrders,
     pub(super) subscribers: Subscribers,
+    pub(super) held_lines: HeldLines,
     pub(super) tracked: TrackedKeys,
     pub(super) stats: Stats,
     /// Scratch space for parsing deferred commands.
@@ -79,6 +82,7 @@ impl Turn {
             conditions: Conditions::STARTING,
             orders: WorkerOrders::default(),
             subscribers: Subscribers::default(),
+            held_lines: HeldLines::default(),
             tracked: TrackedKeys::default(),
             stats: Stats::default(),
             deferred_spans: RequestSpans::default(),

@@ -12,6 +12,8 @@ use crate::client::limits::TICKETS_IN_FLIGHT;
 pub(crate) struct ReadIndexes {
     /// Connections that wait for the next ticket.
     unasked: Vec<ConnectionId>,
+    /// The next ticket is needed even if no connection waits for it.
+    is_wanted: bool,
     in_flight: Vec<Ticket>,
     last_number: u64,
 }
@@ -29,6 +31,12 @@ impl ReadIndexes {
         self.unasked.push(connection);
     }
 
+    /// Has the next ticket requested, and returns its number.
+    pub(crate) const fn want_next(&mut self) -> u64 {
+        self.is_wanted = true;
+        self.last_number + 1
+    }
+
     /// The number of the ticket to request now, if any; see [`Turn::finish`](super::Turn::finish).
     ///
     /// Reads never join a ticket in flight. Its answer may have been computed before they arrived,
@@ -38,13 +46,14 @@ impl ReadIndexes {
         now: Instant,
         mut cover: impl FnMut(ConnectionId, u64) -> bool,
     ) -> Option<u64> {
-        if self.unasked.is_empty() || self.in_flight.len() >= TICKETS_IN_FLIGHT {
+        if (self.unasked.is_empty() && !self.is_wanted) || self.in_flight.len() >= TICKETS_IN_FLIGHT
+        {
             return None;
         }
         let number = self.last_number + 1;
         let mut connections = mem::take(&mut self.unasked);
         connections.retain(|&connection| cover(connection, number));
-        if connections.is_empty() {
+        if !mem::take(&mut self.is_wanted) && connections.is_empty() {
             return None;
         }
         self.last_number = number;

@@ -19,11 +19,19 @@ pub struct Reads {
     now_us: u64,
     /// One of them is linearizable only while this node holds the master lease.
     needs_lease: bool,
+    /// The version of the oldest users that one of them was judged by.
+    access_version: u64,
 }
 
 impl Reads {
     pub(crate) fn new(worker: usize, now_us: u64) -> Self {
-        Self { chunk: Chunk { worker, ..Chunk::default() }, now_us, needs_lease: false }
+        let chunk = Chunk { worker, ..Chunk::default() };
+        Self { chunk, now_us, needs_lease: false, access_version: u64::MAX }
+    }
+
+    /// Records that a read was judged by the users of this version.
+    pub(crate) fn note_judged(&mut self, access_version: u64) {
+        self.access_version = self.access_version.min(access_version);
     }
 
     /// Adds a read of `user` in database `db`, and gives its length in bytes.
@@ -49,7 +57,8 @@ impl Reads {
     /// Waits for the backing Redis, and returns the answer for the worker.
     ///
     /// # Errors
-    /// The lease ended meanwhile (L3). The caller sends this request to the host instead.
+    /// The lease ended meanwhile (L3), or the users changed (A2). The caller sends this request to
+    /// the host instead.
     pub fn run(
         self,
         shared: &Shared,
@@ -64,7 +73,8 @@ impl Reads {
             let end = u32::try_from(bytes.len()).expect("replies have a limit");
             ends.extend(calls.next().map(|call| (call.connection, end)));
         });
-        if self.needs_lease && shared.lease.held(clock).is_none() {
+        let has_lost_lease = self.needs_lease && shared.lease.held(clock).is_none();
+        if has_lost_lease || shared.store.access_version() != self.access_version {
             return Err(WorkerRequest::Write(self.chunk));
         }
         Ok(Answer::Replies(Replies::new(bytes, ends, &Undelivered::default())))

@@ -1,0 +1,306 @@
+//! Who a connection is, and what the users of the local state allow it.
+
+use std::fmt;
+use std::sync::Arc;
+
+use warlock_paxos::Instant;
+use warlock_resp::Request;
+use warlock_store::access::{Access, Account, CertificateField, Denial};
+use warlock_store::entry::User;
+use warlock_store::{Class, CommandSpec, Reader, authorize, authorize_name};
+
+use super::origin::Origin;
+use crate::client::limits::LOGIN_MAX;
+
+/// The user of a connection. It keeps the users by which it was last judged, so that a command pays
+/// only for a comparison of their version.
+#[derive(Debug)]
+pub(crate) struct Login {
+    origin: Origin,
+    user: User,
+    access: Arc<Access>,
+    standing: Standing,
+    /// What the user was found by, while that rests on a state that no master has confirmed (A2).
+    unconfirmed: Option<Box<Credential>>,
+    /// Since when the connection has had to log in.
+    barred_since: Option<Instant>,
+    /// When the attempt to log in that waits may get its verdict (A8).
+    retry_at: Option<Instant>,
+    /// An administrative act is in the log, and whether it makes a login necessary.
+    act: Option<bool>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// The cluster has no users: anybody may do everything.
+    Open,
+    /// Its user may do everything.
+    Unrestricted,
+    Restricted,
+    Barred(Bar),
+    /// The connection must close (A4).
+    Revoked,
+}
+
+/// Why a connection may run next to nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Bar {
+    NoLogin,
+    Protected,
+    NoTls,
+}
+
+enum Credential {
+    Password { user: User, password: Vec<u8> },
+    Certificate,
+}
+
+/// Why a request is not run.
+#[derive(Debug)]
+pub(crate) enum Refusal {
+    Barred(Bar),
+    Denied(Denial),
+    /// For a reason that has nothing to do with the user: the error reply.
+    Other(String),
+}
+
+impl Login {
+    /// A connection that has not logged in, unless by its certificate.
+    pub(crate) fn new(origin: Origin, access: Arc<Access>, now: Instant) -> Self {
+        let mut login = Self {
+            origin,
+            user: User::ANONYMOUS,
+            access,
+            standing: Standing::Open,
+            unconfirmed: None,
+            barred_since: None,
+            retry_at: None,
+            act: None,
+        };
+        login.reset(now);
+        login
+    }
+
+    /// Undoes a login by password.
+    pub(crate) fn reset(&mut self, now: Instant) {
+        let certificate = self.origin.certificate.as_ref().map(|_| Credential::Certificate);
+        (self.user, self.unconfirmed) = (User::ANONYMOUS, certificate.map(Box::new));
+        self.assess(now);
+    }
+
+    /// Logs in with a password that `account` has accepted.
+    pub(crate) fn log_in(
+        &mut self,
+        account: &Account,
+        password: &[u8],
+        is_confirmed: bool,
+        now: Instant,
+    ) {
+        // Otherwise `AUTH default anything` would pass protected mode.
+        let proves_nothing = account.number() == User::DEFAULT && account.has_no_password();
+        let user = if proves_nothing { User::ANONYMOUS } else { account.number() };
+        let password = if account.has_no_password() { &[] } else { password };
+        let credential = || Box::new(Credential::Password { user, password: password.to_vec() });
+        (self.user, self.unconfirmed) = (user, (!is_confirmed && !proves_nothing).then(credential));
+        self.assess(now);
+    }
+
+    /// Judges the connection by newer users.
+    pub(crate) fn follow(&mut self, access: Arc<Access>, now: Instant) {
+        self.access = access;
+        self.assess(now);
+    }
+
+    /// Records that a master has confirmed the users that the connection follows.
+    pub(crate) fn confirm(&mut self) {
+        self.unconfirmed = None;
+    }
+
+    pub(crate) const fn revoke(&mut self) {
+        self.standing = Standing::Revoked;
+    }
+
+    /// Records when the waiting attempt to log in is repeated; `None` if it no longer waits.
+    pub(crate) const fn delay(&mut self, until: Option<Instant>) {
+        self.retry_at = until;
+    }
+
+    /// Records an administrative act on its way to the log.
+    pub(crate) const fn begin_act(&mut self, ends_anonymity: bool) {
+        self.act = Some(ends_anonymity);
+    }
+
+    /// Takes the outcome of the act. Whoever has given `default` a password stays logged in (A1).
+    pub(crate) fn end_act(&mut self, has_succeeded: bool, access: Arc<Access>, now: Instant) {
+        let stays = self.act.take() == Some(true) && has_succeeded && self.is_anonymous();
+        if stays && access.users.acting(User::DEFAULT).is_ok_and(|it| !it.has_no_password()) {
+            self.user = User::DEFAULT;
+        }
+        self.follow(access, now);
+    }
+
+    /// Checks a request in database `db`.
+    #[inline]
+    pub(crate) fn judge(
+        &self,
+        spec: &CommandSpec,
+        request: Request<'_>,
+        db: u8,
+    ) -> Result<(), Refusal> {
+        let is_greeting = || matches!(spec.class, Class::Connection(_)) && spec.has_flag("no_auth");
+        match self.standing {
+            Standing::Open | Standing::Unrestricted => Ok(()),
+            Standing::Barred(Bar::NoTls) if spec.name != "quit" => Err(Refusal::Barred(Bar::NoTls)),
+            _ if is_greeting() => Ok(()),
+            Standing::Barred(bar) => Err(Refusal::Barred(bar)),
+            Standing::Revoked => Err(Refusal::Barred(Bar::NoLogin)),
+            Standing::Restricted => (self.access.users.acting(self.user))
+                .and_then(|account| authorize(account, spec, &request, db))
+                .map_err(Refusal::Denied),
+        }
+    }
+
+    /// Whether it was judged by the users that `store` has now.
+    #[inline]
+    pub(crate) fn is_current(&self, store: &Reader) -> bool {
+        self.access.version == store.access_version()
+    }
+
+    pub(crate) const fn access(&self) -> &Arc<Access> {
+        &self.access
+    }
+
+    pub(crate) const fn origin(&self) -> &Origin {
+        &self.origin
+    }
+
+    /// The user in whose name its commands are executed.
+    pub(crate) const fn user(&self) -> User {
+        self.user
+    }
+
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.user == User::ANONYMOUS
+    }
+
+    /// The name of its user, which is `default` without a login.
+    pub(crate) fn name(&self) -> &str {
+        self.access.users.acting(self.user).map_or("default", Account::name)
+    }
+
+    pub(crate) fn may_monitor(&self) -> bool {
+        let may = |it: &Account| it.has_all_keys() && authorize_name(it, "monitor").is_ok();
+        self.bar().is_none() && self.access.users.acting(self.user).is_ok_and(may)
+    }
+
+    pub(crate) const fn bar(&self) -> Option<Bar> {
+        if let Standing::Barred(bar) = self.standing { Some(bar) } else { None }
+    }
+
+    /// Whether it has the limits of a client that may use the node.
+    pub(crate) const fn is_let_in(&self) -> bool {
+        self.bar().is_none()
+    }
+
+    /// Whether the cluster has no users, as far as this node knows.
+    pub(crate) fn is_open(&self) -> bool {
+        self.standing == Standing::Open
+    }
+
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.standing == Standing::Revoked
+    }
+
+    pub(crate) const fn is_confirmed(&self) -> bool {
+        self.unconfirmed.is_none()
+    }
+
+    pub(crate) const fn awaits_act(&self) -> bool {
+        self.act.is_some()
+    }
+
+    pub(crate) const fn retry_at(&self) -> Option<Instant> {
+        self.retry_at
+    }
+
+    /// Whether it has used up its time to log in.
+    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
+        self.barred_since.is_some_and(|since| now.since(since) > LOGIN_MAX)
+    }
+
+    fn assess(&mut self, now: Instant) {
+        if self.is_revoked() {
+            return;
+        }
+        let is_valid = match self.unconfirmed.as_deref() {
+            Some(Credential::Password { user, password }) => {
+                self.access.users.acting(*user).is_ok_and(|account| account.accepts(password))
+            }
+            Some(Credential::Certificate) => {
+                self.user = self.certified().unwrap_or(User::ANONYMOUS);
+                true
+            }
+            None => true,
+        };
+        let Access { users, policy, .. } = &*self.access;
+        let is_anonymous = self.is_anonymous();
+        self.standing = match users.acting(self.user) {
+            _ if !is_valid => Standing::Revoked,
+            Err(_) if !is_anonymous => Standing::Revoked,
+            _ if policy.tls_clients.is_required() && !self.origin.is_tls => {
+                Standing::Barred(Bar::NoTls)
+            }
+            Err(_) => Standing::Barred(Bar::NoLogin),
+            Ok(_) if policy.is_protected && is_anonymous && !self.origin.is_local => {
+                Standing::Barred(Bar::Protected)
+            }
+            Ok(_) if !self.access.has_users() => Standing::Open,
+            Ok(account) if account.is_unrestricted() => Standing::Unrestricted,
+            Ok(_) => Standing::Restricted,
+        };
+        self.barred_since = self.bar().map(|_| self.barred_since.unwrap_or(now));
+    }
+
+    /// The enabled user that the certificate names (A13).
+    fn certified(&self) -> Option<User> {
+        let certificate = self.origin.certificate.as_ref()?;
+        let names = match self.access.policy.certificate_user {
+            CertificateField::Off => &[],
+            CertificateField::CommonName => certificate.common_name.as_slice(),
+            CertificateField::Uri => certificate.uris.as_slice(),
+        };
+        let mut accounts = names.iter().filter_map(|it| self.access.users.named(it.as_bytes()));
+        accounts.find(|account| account.is_enabled()).map(Account::number)
+    }
+}
+
+impl Bar {
+    /// The error reply.
+    pub(crate) const fn text(self) -> &'static str {
+        match self {
+            Self::NoLogin => "NOAUTH Authentication required.",
+            Self::Protected => {
+                "DENIED Warlock is running in protected mode: clients on other machines must log \
+                 in as a user. To create one, run `warlock-admin secure init` on the machine of a \
+                 node. To let anybody in instead, send `CONFIG SET protected-mode no` from there, \
+                 over the loopback interface."
+            }
+            Self::NoTls => {
+                "DENIED this cluster accepts clients only over TLS (tls-clients is required): \
+                 connect to the same port with rediss://, or with redis-cli --tls"
+            }
+        }
+    }
+}
+
+impl From<String> for Refusal {
+    fn from(text: String) -> Self {
+        Self::Other(text)
+    }
+}
+
+impl fmt::Debug for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Credential")
+    }
+}
