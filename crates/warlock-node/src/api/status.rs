@@ -88,6 +88,9 @@ pub struct NodeStatus {
     /// Whether its setting `cluster.upgrade` is `manual`, as it said last.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub upgrade_manual: bool,
+    /// Whether the reporting node's connections to it use TLS; `None` if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<bool>,
     /// What keeps its data, as `backend.kind` says it; empty while unknown.
     pub backend: String,
     /// Version of `warlockd`; empty while unknown.

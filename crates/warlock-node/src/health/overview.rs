@@ -19,6 +19,8 @@ pub struct PeerFacts {
     pub version: String,
     /// Where its clients connect.
     pub client_addr: String,
+    /// Whether the connections to it use TLS.
+    pub is_encrypted: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -315,6 +317,13 @@ impl Overview {
                 // A node that lost its data starts again from the beginning.
                 (member.applied, member.recorded, member.goal) = (Slot::FIRST, Slot::FIRST, None);
             }
+        }
+    }
+
+    /// The connections to a peer were replaced by encrypted ones, without a gap.
+    pub(crate) fn note_encrypted(&mut self, node: NodeId) {
+        if let Some(member) = self.members.get_mut(&node) {
+            member.facts.is_encrypted = true;
         }
     }
 

@@ -67,6 +67,12 @@ impl Host {
         self.publish_status(now);
     }
 
+    /// Records that the connections to a peer were replaced by encrypted ones.
+    pub fn note_encrypted(&mut self, now: Instant, node: NodeId) {
+        self.overview.note_encrypted(node);
+        self.publish_status(now);
+    }
+
     /// Handles the loss of the connection to a peer.
     pub fn handle_peer_down(&mut self, now: Instant, node: NodeId, out: &mut Vec<Effect>) {
         self.overview.note_peer(now, node, None);

@@ -3,10 +3,12 @@
 //! A starting node opens its [`directory`], makes the checks of [`start`], and then takes part in a
 //! [`bootstrap`] or asks to [`join`]. The commands [`restore`], [`recover`] and [`migrate`] make a
 //! new cluster in the directory of a stopped node. Such a cluster watches for [`rivals`].
+//! Every member keeps its [`keys`] in step with the state.
 
 pub(crate) mod bootstrap;
 pub(crate) mod directory;
 pub(crate) mod join;
+pub(crate) mod keys;
 pub(crate) mod migrate;
 mod offline;
 pub(crate) mod recover;

@@ -9,7 +9,8 @@ use warlock_paxos::NodeId;
 use warlock_wal::{Claim, ClusterKey, Rivals};
 
 use super::directory::DirectoryError;
-use crate::peer::{self, Callers};
+use crate::keyring::Keyring;
+use crate::peer::{self, Callers, Chains, Credentials};
 use crate::process::clock;
 use crate::settings::Settings;
 
@@ -47,6 +48,15 @@ pub(super) fn block_on<T, R>(future: impl Future<Output = T>) -> Result<T, Offli
     Ok(runtime.map_err(OfflineError::Runtime)?.block_on(future))
 }
 
+/// The credentials of the stopped node, whose identity file has `key`.
+pub(super) fn credentials<R>(
+    settings: &Settings,
+    key: Option<&ClusterKey>,
+) -> Result<Credentials, OfflineError<R>> {
+    let keyring = Keyring::open(&settings.data_dir, key.map(|it| it.id)).in_directory(settings)?;
+    Ok(Credentials::new(keyring, Chains::default))
+}
+
 /// Listens at the node's peer address for running nodes that dial it.
 pub(super) async fn await_callers<R>(
     settings: &Settings,
@@ -55,7 +65,7 @@ pub(super) async fn await_callers<R>(
     let address = settings.peer.listen;
     let listener = tokio::net::TcpListener::bind(address).await;
     let listener = listener.map_err(|error| OfflineError::Listen(address, error))?;
-    Ok(peer::await_callers(&listener, key, None).await)
+    Ok(peer::await_callers(&listener, &credentials(settings, key)?, key, None).await)
 }
 
 /// The claim of a cluster that starts now from the state of another one.

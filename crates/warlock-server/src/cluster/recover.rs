@@ -150,9 +150,10 @@ impl<'a> Survey<'a> {
         let (own, membership) = (identity.node(), &self.survivor.membership);
         let key = identity.key().ok_or(DirectoryError::NoCluster).in_directory(settings)?;
         let local = local_identity(settings, identity.incarnation());
+        let credentials = offline::credentials(settings, Some(key))?;
         let is_asked = |it: &&Member| it.node != own && (it.seat == Seat::Voter || it.voted);
         for member in membership.members().iter().filter(is_asked).cloned() {
-            let answer = probe_member(&member.address, &local, key).await;
+            let answer = probe_member(&member.address, &local, &credentials, key).await;
             let recorded = answer.map(|answer| answer.boots.memory.slot);
             self.voters.push(Voter { member, recorded, calls: None });
         }
@@ -160,7 +161,7 @@ impl<'a> Survey<'a> {
             if self.voters.iter().any(|it| it.member.address == address) {
                 continue;
             }
-            match probe_member(address, &local, key).await {
+            match probe_member(address, &local, &credentials, key).await {
                 Ok(answer) => {
                     let node = membership.node_of(answer.incarnation);
                     match self.voters.iter_mut().find(|it| Some(it.member.node) == node) {

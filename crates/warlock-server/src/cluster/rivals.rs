@@ -14,12 +14,14 @@ use tokio::net::TcpListener;
 use tokio::time::{MissedTickBehavior, interval};
 use warlock_node::{BootstrapReply, Fatal, LogThrottle, Rejection, Shared, StartRejection};
 use warlock_paxos::{Membership, NodeId};
-use warlock_wal::{Claim, ClusterKey, FsDisk, Identity, IdentityError, Lineage, Notes, Rivals};
+use warlock_wal::{
+    Claim, ClusterKey, FsDisk, Identity, IdentityError, Lineage, Notes, Rivals, Secret,
+};
 
 use super::directory::DirectoryError;
 use crate::first_release;
 use crate::peer::request::{Relative, probe, probe_former};
-use crate::peer::{self, Callers, FormerMember, HandshakeError, LocalIdentity};
+use crate::peer::{self, Callers, Credentials, FormerMember, HandshakeError, LocalIdentity};
 use crate::process::clock;
 use crate::runtime::local_identity;
 use crate::runtime::router::Router;
@@ -70,6 +72,7 @@ pub(crate) enum Rival {
 pub(crate) async fn check(
     settings: &Settings,
     listener: &TcpListener,
+    credentials: &Credentials,
     identity: &mut Identity<FsDisk>,
     membership: Option<&Membership>,
 ) -> Result<(), DirectoryError> {
@@ -81,7 +84,7 @@ pub(crate) async fn check(
         return Err(Contest::GaveWay.into());
     }
     check_first_release(settings, lineage, &addresses(settings, lineage)).await?;
-    match search(settings, listener, identity, former).await {
+    match search(settings, listener, credentials, identity, former).await {
         Ok(None) => Ok(()),
         Ok(Some(address)) => Err(Contest::Suspect(address).into()),
         Err(rival) => {
@@ -133,7 +136,8 @@ pub(crate) async fn watch(
         };
         let mut rival = None;
         for former in lineage.ends() {
-            let found = Findings::probe(&addresses, &local, former, since, ends).await;
+            let warrants = router.transport.credentials().keyring().keys().warrants(former.id);
+            let found = Findings::probe(&addresses, &local, (former, &warrants), since, ends).await;
             rival = rival
                 .or(found.successor.map(Rival::Successor))
                 .or_else(|| found.members.rival(since));
@@ -203,6 +207,7 @@ fn give_way(identity: &mut Identity<FsDisk>) -> Result<(), IdentityError> {
 async fn search(
     settings: &Settings,
     listener: &TcpListener,
+    credentials: &Credentials,
     identity: &Identity<FsDisk>,
     former: &ClusterKey,
 ) -> Result<Option<String>, Rival> {
@@ -220,14 +225,16 @@ async fn search(
     // Probes again after listening, because other nodes may be starting at the same time.
     for is_last in [false, true] {
         let addresses = occupied(addresses(settings, identity.lineage()), settings, &local).await;
-        let mut found = Findings::probe(&addresses, &local, former, since_micros, |_| None).await;
+        let mut found =
+            Findings::probe(&addresses, &local, (former, &[]), since_micros, |_| None).await;
         suspect = found.others.iter().find(is_suspect).map(|(address, _)| address.clone());
         let serving = found.others.into_iter().find(|(_, error)| error.gives_way());
         if let Some(address) = found.successor.or(serving.map(|(address, _)| address)) {
             return Err(Rival::Successor(address));
         }
         if !is_last {
-            callers = peer::await_callers(listener, Some(former), Some(since_micros)).await;
+            callers =
+                peer::await_callers(listener, credentials, Some(former), Some(since_micros)).await;
         }
         if let Some(from) = callers.successor {
             return Err(Rival::Successor(from.to_string()));
@@ -285,7 +292,7 @@ impl Findings {
     async fn probe(
         addresses: &BTreeSet<&str>,
         local: &LocalIdentity,
-        former: &ClusterKey,
+        former: (&ClusterKey, &[Secret]),
         since_micros: u64,
         ends: impl Fn(&FormerMember) -> Option<Rejection>,
     ) -> Self {

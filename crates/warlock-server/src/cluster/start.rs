@@ -7,7 +7,7 @@ use warlock_paxos::{Member, Membership};
 use warlock_wal::{FsDisk, Identity};
 
 use super::directory::DirectoryError;
-use crate::peer;
+use crate::peer::{self, Credentials};
 use crate::runtime::local_identity;
 use crate::settings::{ClusterStart, Settings};
 
@@ -86,6 +86,7 @@ fn warn_of_stale_settings(settings: &Settings, membership: &Membership) {
 /// take the two for one.
 pub(crate) async fn refuse_own_cluster(
     settings: &Settings,
+    credentials: &Credentials,
     identity: &Identity<FsDisk>,
     membership: Option<&Membership>,
 ) -> Result<(), DirectoryError> {
@@ -97,7 +98,7 @@ pub(crate) async fn refuse_own_cluster(
     let key = identity.key().filter(|_| is_alone && identity.lineage().is_empty());
     let Some(key) = key else { return Ok(()) };
     let local = local_identity(settings, identity.incarnation());
-    match peer::request::probe_member(address, &local, key).await {
+    match peer::request::probe_member(address, &local, credentials, key).await {
         Err(error) if error.is_other_cluster() => Err(DirectoryError::OwnCluster(address.clone())),
         Ok(_) | Err(_) => Ok(()),
     }

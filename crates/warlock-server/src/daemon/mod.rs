@@ -17,6 +17,8 @@ use warlock_store::RedisFault;
 use crate::backend::{lsm, redis};
 use crate::cluster::{directory, rivals, start};
 use crate::http;
+use crate::keyring::Keyring;
+use crate::peer::{Chains, Credentials};
 use crate::process::shutdown::Shutdown;
 use crate::process::systemd::Manager;
 use crate::process::watcher::Watcher;
@@ -69,14 +71,26 @@ async fn run_node(
     let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;
     settings.backend.name = recovery.reader.backend();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
-    start::refuse_own_cluster(&settings, identity, membership).await.map_err(unusable)?;
-    rivals::check(&settings, &listeners.peer, identity, membership).await.map_err(unusable)?;
+    let keyring = Keyring::open(&path, identity.key().map(|key| key.id));
+    let credentials = Credentials::new(keyring.map_err(|it| unusable(it.into()))?, Chains::default);
+    let checks = async {
+        start::refuse_own_cluster(&settings, &credentials, identity, membership).await?;
+        rivals::check(&settings, &listeners.peer, &credentials, identity, membership).await
+    };
+    checks.await.map_err(unusable)?;
     // The cluster may have assigned another id than the settings asked for.
     settings.node_id = recovery.identity.node();
     crate::process::log::name(settings.node_id);
     watcher.start(recovery.snapshots.disk().slow_to_close());
-    let mut node =
-        Running::start(&settings, settings_file, listeners, recovery, forget.is_some(), manager)?;
+    let mut node = Running::start(
+        &settings,
+        settings_file,
+        listeners,
+        credentials,
+        recovery,
+        forget.is_some(),
+        manager,
+    )?;
     node.router.transport.set_watcher(watcher);
     let (node_removed, began) = (node.removed.take(), tokio::time::Instant::now());
     let mut requested = std::pin::pin!(shutdown.requested());

@@ -51,6 +51,7 @@ pub(super) fn overview(settings: &Settings, membership: &Membership) -> Overview
         backend: settings.backend.name.to_owned(),
         version: VERSION.to_owned(),
         client_addr: settings.client.advertise.clone(),
+        is_encrypted: false,
     };
     Overview::new(
         settings.node_id,

@@ -21,10 +21,11 @@ use super::options::{
 };
 use crate::cluster::bootstrap::Bootstrapper;
 use crate::cluster::join::Joiner;
+use crate::cluster::keys::KeyKeeper;
 use crate::cluster::{directory, rivals, start};
 use crate::http::HttpServer;
 use crate::metrics::{Metrics, SharedMetrics};
-use crate::peer::{BootBook, PeerEvent, Streams, Transport};
+use crate::peer::{BootBook, Credentials, PeerEvent, Streams, Transport};
 use crate::process::clock;
 use crate::process::systemd::{Manager, Reporter, StartWatch, announce_readiness};
 use crate::resp::{self, FrontHandle};
@@ -61,6 +62,7 @@ impl Running {
         settings: &Settings,
         settings_file: Option<PathBuf>,
         listeners: Listeners,
+        credentials: Credentials,
         recovery: Recovery<FsDisk>,
         follows_reset: bool,
         manager: &Manager,
@@ -84,7 +86,7 @@ impl Running {
         let transport = Transport::start(
             listeners.peer,
             local_identity(settings, incarnation),
-            key,
+            (key, credentials),
             peer_inbox,
             Arc::clone(&boots),
             &metrics,
@@ -113,6 +115,9 @@ impl Running {
         let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
         let (copy, file) = (settings.clone(), Arc::clone(&identity));
         spawn_local(rivals::watch(copy, file, Arc::clone(&shared), Rc::clone(&router)));
+        spawn_local(
+            KeyKeeper::new(settings.node_id, Arc::clone(&shared), Rc::clone(&router)).run(),
+        );
         let bootstrapper = Bootstrapper::new(settings, bootstrap, identity, Rc::clone(&router));
         roles::spawn(&router, roles, Reporter::new(manager.clone(), Arc::clone(&shared)));
         spawn_local(joiner.run(Rc::clone(&router), join_queue));

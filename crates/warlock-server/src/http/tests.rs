@@ -29,6 +29,7 @@ fn status() -> Status {
         memory_full: false,
         feature_version_max: None,
         upgrade_manual: false,
+        encrypted: None,
         backend: "ordered".into(),
         version: "0.1.0".into(),
     };

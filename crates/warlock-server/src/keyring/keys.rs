@@ -3,6 +3,7 @@
 use std::fmt;
 
 use sha2::{Digest as _, Sha256};
+use subtle::ConstantTimeEq as _;
 use warlock_wal::{ClusterId, ClusterKey, Secret};
 
 /// The SHA-256 of a certificate, or the [`fingerprint`] of a secret.
@@ -133,6 +134,16 @@ impl Keys {
     /// of one of them, and not merely from a backup.
     pub(crate) fn warrants(&self, former: ClusterId) -> Vec<Secret> {
         self.warrants.iter().filter(|it| it.id == former).map(|it| it.secret.clone()).collect()
+    }
+
+    /// Whether a successor with these warrants may end this `cluster`. Every backup has the end of
+    /// the first secret, so that is enough only until the secret is replaced.
+    pub(crate) fn yields_to(&self, cluster: ClusterId, warrants: &[Secret]) -> bool {
+        let is_shown = |secret: &Secret| {
+            let end = ClusterKey { id: cluster, secret: secret.clone() }.ended().secret;
+            warrants.iter().any(|it| it.expose()[..].ct_eq(&end.expose()[..]).into())
+        };
+        self.standing.secret.is_none() || self.named_secrets().any(is_shown)
     }
 
     fn named_secrets(&self) -> impl Iterator<Item = &Secret> {

@@ -93,13 +93,15 @@ fn a_recovered_cluster_keeps_the_keys_and_can_prove_where_it_comes_from() {
     keyring.add_secret(secret(1)).unwrap();
     keyring.follow(&standing(9, 1, 0)).unwrap();
     let (former, recovered) = (ClusterId::new(5), Some(ClusterId::new(6)));
-    assert!(keyring.keys().warrants(former).is_empty());
+    let original = keyring.keys();
+    assert!(original.warrants(former).is_empty());
 
     let keys = Keyring::open(old.path(), recovered).unwrap().keys();
     Keyring::open(joiner.path(), None).unwrap().adopt(&keys).unwrap();
     let keyring = Keyring::open(joiner.path(), recovered).unwrap();
-    let end = ClusterKey { id: former, secret: secret(1) }.ended();
-    assert_eq!(keyring.keys().warrants(former)[0].expose(), end.secret.expose());
+    assert!(original.yields_to(former, &keyring.keys().warrants(former)));
+    let of_backups = ClusterKey { id: former, secret: secret(0) }.ended().secret;
+    assert!(!original.yields_to(former, &[of_backups]) && Keys::default().yields_to(former, &[]));
     assert_eq!((accepted(&keyring), keyring.keys().standing().version), (vec![1], 0));
     assert_eq!(accepted(&Keyring::open(joiner.path(), None).unwrap()), [0], "it had not joined");
 }

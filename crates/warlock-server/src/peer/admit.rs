@@ -14,6 +14,8 @@ use super::handshake::{
     LocalIdentity, Mismatch, Preamble, Purpose, Reply, Welcome, check_member,
 };
 use super::limits::HANDSHAKE_TIME_MAX;
+use super::request::NO_WARRANT;
+use super::secure::{Session, Stream, Terms};
 use super::{death_notice, request};
 
 /// An incoming connection from a member, after its handshake.
@@ -23,6 +25,7 @@ pub(super) struct Inbound {
     /// The number of this connection among the peer's connections on this lane.
     pub(super) number: u64,
     pub(super) boot: Boot,
+    pub(super) terms: Terms,
 }
 
 /// Why a connection ended with its handshake.
@@ -39,6 +42,8 @@ pub(super) enum Closed {
     /// The dialer's cluster and this one have a common origin.
     #[error("{0} {1}")]
     Relative(NodeId, &'static str),
+    #[error("{0} is not believed: {NO_WARRANT}")]
+    Unwarranted(NodeId),
     #[error("no handshake within {HANDSHAKE_TIME_MAX:?}")]
     Timeout,
     #[error("the node is stopping")]
@@ -54,21 +59,73 @@ impl<E: Into<HandshakeError>> From<E> for Closed {
 }
 
 /// Runs the handshake. Only the connection of a member stays open after it.
-pub(super) async fn admit(context: &Context, stream: &mut TcpStream) -> Result<Inbound, Closed> {
-    tune(stream)?;
-    let (mut exchange, hello) = authenticate(context, stream).await?;
+pub(super) async fn admit(
+    context: &Context,
+    socket: TcpStream,
+) -> Result<(Inbound, Stream), Closed> {
+    tune(&socket)?;
+    let mut stream = context.credentials.accept(socket).await?;
+    let (mut exchange, hello, terms) = authenticate(context, &mut stream).await?;
     let node = hello.identity.node;
-    let lane = match hello.purpose {
-        Purpose::Messages(lane) if exchange.is_proven() => lane,
-        Purpose::Messages(_) => return Err(HandshakeError::Unproven.into()),
-        Purpose::Join { .. } | Purpose::Bootstrap(_) | Purpose::Probe => {
-            let reply = answer(context, hello, exchange.is_proven()).await?;
-            exchange.write(stream, reply.encode()).await?;
-            return Err(Closed::Answered(node));
+    if let Err(mismatch) = check_terms(context, &hello, stream.session(), terms) {
+        // The log should have the mismatch, even if the refusal cannot be sent.
+        let _ = exchange.write(&mut stream, Reply::refusal(&mismatch).encode()).await;
+        return Err(Closed::Member(node, mismatch));
+    }
+    match hello.purpose {
+        Purpose::Messages(lane) | Purpose::Renewal(lane) => {
+            let terms = terms.ok_or(HandshakeError::Unproven)?;
+            Ok((admit_member(context, &mut stream, exchange, &hello, lane, terms).await?, stream))
         }
+        Purpose::Join { .. } | Purpose::Bootstrap(_) | Purpose::Probe | Purpose::Keys => {
+            let reply = answer(context, hello, exchange.is_proven(), stream.session()).await?;
+            exchange.write(&mut stream, reply.encode()).await?;
+            Err(Closed::Answered(node))
+        }
+    }
+}
+
+/// Refuses a retired secret, and a plain connection where TLS is required. A probe without a proof
+/// learns nothing that needs protection, and a node may send it before it has a certificate.
+fn check_terms(
+    context: &Context,
+    hello: &Hello,
+    session: Option<&Session>,
+    terms: Option<Terms>,
+) -> Result<(), Mismatch> {
+    let keys = context.credentials.keyring().keys();
+    if terms.zip(context.key()).is_some_and(|(it, first)| !it.has_accepted_secret(&keys, &first)) {
+        return Err(Mismatch::RetiredSecret);
+    }
+    let is_required = match hello.purpose {
+        Purpose::Probe if terms.is_none() => false,
+        Purpose::Keys => true,
+        Purpose::Messages(_)
+        | Purpose::Renewal(_)
+        | Purpose::Join { .. }
+        | Purpose::Bootstrap(_)
+        | Purpose::Probe => context.credentials.requires_tls(),
     };
+    if session.is_none() && is_required {
+        if terms.is_some() {
+            context.report_refusal(hello.identity.node, &Mismatch::Plain);
+        }
+        return Err(Mismatch::Plain);
+    }
+    Ok(())
+}
+
+async fn admit_member(
+    context: &Context,
+    stream: &mut Stream,
+    mut exchange: Exchange,
+    hello: &Hello,
+    lane: Lane,
+    terms: Terms,
+) -> Result<Inbound, Closed> {
+    let node = hello.identity.node;
     let mut rejection = None;
-    let (link, boot) = match check(context, &hello, &mut rejection) {
+    let (link, boot) = match check(context, hello, &mut rejection) {
         Ok(checked) => checked,
         Err(mismatch) => {
             let is_unknown = matches!(mismatch, Mismatch::Unknown { node, local } if node != local);
@@ -79,26 +136,30 @@ pub(super) async fn admit(context: &Context, stream: &mut TcpStream) -> Result<I
             return Err(Closed::Member(node, mismatch));
         }
     };
-    // The older connection delivers nothing from here on, so its messages cannot follow newer ones.
-    let number = link.lane(lane).supersede();
-    if lane == Lane::Main {
-        // The content lane is opened after this one, so an open one is from an earlier process.
-        link.content.supersede();
-    }
+    let number = if matches!(hello.purpose, Purpose::Renewal(_)) {
+        *link.lane(lane).newest.borrow()
+    } else {
+        if lane == Lane::Main {
+            // The content lane is opened after this one, so an open one is from an earlier process.
+            link.content.supersede();
+        }
+        // The older connection delivers nothing from here on, so its messages follow no newer ones.
+        link.lane(lane).supersede()
+    };
     exchange.write(stream, acceptance(context).encode()).await?;
     link.lane(lane).outbox.peer_seen.notify_one();
-    Ok(Inbound { link, lane, number, boot })
+    Ok(Inbound { link, lane, number, boot, terms })
 }
 
 /// Reads up to the hello, revealing nothing. The dialer proves that it belongs to this cluster, or
-/// says that it belongs to none.
+/// says that it belongs to none; then there are no terms.
 async fn authenticate(
     context: &Context,
-    stream: &mut TcpStream,
-) -> Result<(Exchange, Hello), Closed> {
+    stream: &mut Stream,
+) -> Result<(Exchange, Hello, Option<Terms>), Closed> {
     let body = handshake::read_body(stream).await?;
-    let key = context.key();
-    if let Some((node, start)) = key.as_ref().and_then(|key| death_notice::read(key, &body)) {
+    let (key, accepted) = (context.key(), context.accepted_keys());
+    if let Some((node, start)) = accepted.iter().find_map(|key| death_notice::read(key, &body)) {
         context.report(PeerEvent::Died { node, start });
         return Err(Closed::DeathNotice(node, start.count));
     }
@@ -107,31 +168,37 @@ async fn authenticate(
         Ok(version) => version,
         Err(mismatch) => {
             if let Some(cluster) = preamble.cluster.filter(|_| key.is_none()) {
-                let from = stream.peer_addr()?.ip();
+                let from = stream.socket().peer_addr()?.ip();
                 *context.sought_by.lock() =
                     Some(format!("a member of the cluster {cluster} at {from}"));
             }
             if let Some(former) = context.boots.former(preamble.cluster) {
-                let exchange = Exchange::new(Some(&former), &body);
+                let exchange = Exchange::on(stream, Some(&former), &body);
                 return Err(answer_former(context, stream, exchange, &preamble, mismatch).await?);
             }
             let _ = handshake::write(stream, &Reply::refusal(&mismatch).encode()).await;
             return Err(Closed::Outsider(mismatch));
         }
     };
-    let key = key.as_ref().filter(|_| preamble.cluster.is_some());
-    let mut exchange = Exchange::new(key, &body);
-    let mut successor = Exchange::new(key.map(ClusterKey::ended).as_ref(), &body);
+    let first = key.filter(|_| preamble.cluster.is_some());
+    let is_negotiated = first.is_some() && stream.session().is_some();
+    let key = if is_negotiated { preamble.choose(accepted) } else { first.clone() };
+    if is_negotiated && key.is_none() {
+        let _ = handshake::write(stream, &Reply::refusal(&Mismatch::RetiredSecret).encode()).await;
+        return Err(Closed::Outsider(Mismatch::RetiredSecret));
+    }
+    let terms = key.as_ref().map(|key| Terms::of(stream, key));
+    let mut exchange = Exchange::on(stream, key.as_ref(), &body);
+    let mut successor = Exchange::on(stream, first.as_ref().map(ClusterKey::ended).as_ref(), &body);
     let welcome = exchange.seal(Welcome { version, nonce: handshake::nonce()? }.encode());
     handshake::write(stream, &welcome).await?;
     successor.skip(&welcome);
     let body = handshake::read_body(stream).await?;
     match exchange.open(&body) {
-        Ok(hello) => Ok((exchange, Hello::decode(&hello)?)),
+        Ok(hello) => Ok((exchange, Hello::decode(&hello)?, terms)),
         Err(error) => {
             let node = Hello::decode(&successor.open(&body).map_err(|_| error)?)?.identity.node;
-            answer_successor(context, stream, successor, node).await?;
-            Err(Closed::Relative(node, "starts a new cluster from the state of this one"))
+            Err(answer_successor(context, stream, successor, node).await?)
         }
     }
 }
@@ -168,8 +235,14 @@ fn acceptance(context: &Context) -> Reply {
     Reply::Accept(Accept { incarnation, software: version, backend, client_address, lanes, boots })
 }
 
-/// Answers a probe, a request to join, or the statement of another initial member.
-async fn answer(context: &Context, hello: Hello, is_proven: bool) -> Result<Reply, Closed> {
+/// Answers a probe, a request to join or for keys, or the statement of another initial member.
+/// `session` is `None` for a plain connection.
+async fn answer(
+    context: &Context,
+    hello: Hello,
+    is_proven: bool,
+    session: Option<&Session>,
+) -> Result<Reply, Closed> {
     if let Err(mismatch) = hello.check(&context.local) {
         return Ok(Reply::refusal(&mismatch));
     }
@@ -199,7 +272,14 @@ async fn answer(context: &Context, hello: Hello, is_proven: bool) -> Result<Repl
         Purpose::Probe if is_proven => acceptance(context),
         Purpose::Probe if context.key().is_some() => Reply::Bootstrap(BootstrapReply::Taken),
         Purpose::Probe => Reply::Bootstrap(BootstrapReply::Heard(context.local.incarnation)),
-        Purpose::Messages(_) => return Err(HandshakeError::Malformed.into()),
+        Purpose::Keys if is_proven && session.is_some() => {
+            match check_member(&context.membership.lock(), node, incarnation) {
+                Ok(()) => Reply::Keys(Box::new((*context.credentials.keyring().keys()).clone())),
+                Err(mismatch) => Reply::refusal(&mismatch),
+            }
+        }
+        Purpose::Keys => return Err(HandshakeError::Unproven.into()),
+        Purpose::Messages(_) | Purpose::Renewal(_) => return Err(HandshakeError::Malformed.into()),
     })
 }
 
@@ -229,10 +309,10 @@ async fn why_unreachable(
 /// Tells a node that was restored or recovered from this cluster whether this one still works.
 async fn answer_successor(
     context: &Context,
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     mut exchange: Exchange,
     node: NodeId,
-) -> Result<(), HandshakeError> {
+) -> Result<Closed, HandshakeError> {
     let boots = &context.boots;
     let reply = match context.membership_record().filter(|_| !boots.is_barred()) {
         Some(record) => Reply::Former(FormerMember { worked_until: boots.worked_until(), record }),
@@ -241,11 +321,17 @@ async fn answer_successor(
     exchange.write(stream, reply.encode()).await?;
     // The successor may answer that this cluster has ended, since members may dial it at an old
     // address. Anyone with a backup could say that, so it does not end a cluster that works.
-    let last = exchange.read(stream).await.and_then(|body| Reply::decode(&body));
-    if let (Ok(Reply::Refuse { rejection: Some(rejection), .. }), false) = (last, boots.works()) {
+    let last = exchange.read(stream).await.unwrap_or_default();
+    if let Ok(Reply::Refuse { rejection: Some(rejection), .. }) = Reply::decode(&last)
+        && !boots.works()
+    {
+        let keys = context.credentials.keyring().keys();
+        if !context.key().is_some_and(|key| keys.yields_to(key.id, &handshake::warrants(&last))) {
+            return Ok(Closed::Unwarranted(node));
+        }
         boots.note_rejection(node, Some(rejection)).await;
     }
-    Ok(())
+    Ok(Closed::Relative(node, "starts a new cluster from the state of this one"))
 }
 
 /// Tells a member of the cluster from which this one was restored or recovered that its cluster has
@@ -253,7 +339,7 @@ async fn answer_successor(
 /// they never stopped, this cluster has to end instead (`BootBook::ends`).
 async fn answer_former(
     context: &Context,
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     mut exchange: Exchange,
     preamble: &Preamble,
     mismatch: Mismatch,
@@ -271,8 +357,9 @@ async fn answer_former(
         return Ok(Closed::Relative(node, "has a better claim to the state of this cluster"));
     }
     let address = membership.member(local).map(|it| it.address.clone()).unwrap_or_default();
-    let rejection = Some(Rejection { misfit: StartRejection::Ended(address), is_final: true });
-    let refusal = Reply::Refuse { reason: mismatch.to_string(), rejection, record: None };
-    exchange.write(stream, refusal.encode()).await?;
+    let rejection = Rejection { misfit: StartRejection::Ended(address), is_final: true };
+    let keys = context.credentials.keyring().keys();
+    let warrants = preamble.cluster.map_or_else(Vec::new, |former| keys.warrants(former));
+    exchange.write(stream, handshake::ending(&mismatch.to_string(), rejection, &warrants)).await?;
     Ok(Closed::Relative(node, "belongs to the cluster that ended, and was told so"))
 }

@@ -15,6 +15,7 @@ use super::handshake::{
     Welcome,
 };
 use super::limits::{CALL_TIME_MAX, SEEK_TIME_MAX};
+use super::secure::Credentials;
 
 /// The nodes that dialed.
 #[derive(Debug, Default)]
@@ -31,15 +32,16 @@ pub(crate) struct Callers {
 /// this node has a cluster, which replaced that of the key at that time.
 pub(crate) async fn await_callers(
     listener: &TcpListener,
+    credentials: &Credentials,
     key: Option<&ClusterKey>,
     since_micros: Option<u64>,
 ) -> Callers {
     let (mut callers, end) = (Callers::default(), Instant::now() + SEEK_TIME_MAX);
     while let Ok(accepted) = timeout_at(end, listener.accept()).await {
-        let Ok((mut stream, from)) = accepted else { continue };
+        let Ok((socket, from)) = accepted else { continue };
         // A caller that fails the handshake is not a member.
-        let _ =
-            timeout(CALL_TIME_MAX, callers.hear(&mut stream, from.ip(), key, since_micros)).await;
+        let heard = callers.hear(socket, from.ip(), credentials, key, since_micros);
+        let _ = timeout(CALL_TIME_MAX, heard).await;
     }
     callers
 }
@@ -47,11 +49,13 @@ pub(crate) async fn await_callers(
 impl Callers {
     async fn hear(
         &mut self,
-        stream: &mut TcpStream,
+        socket: TcpStream,
         from: IpAddr,
+        credentials: &Credentials,
         key: Option<&ClusterKey>,
         since_micros: Option<u64>,
     ) -> Result<(), HandshakeError> {
+        let stream = &mut credentials.accept(socket).await?;
         let body = handshake::read_body(stream).await?;
         let preamble = Preamble::decode(&body)?;
         let key = key.filter(|key| Some(key.id) == preamble.cluster);
@@ -59,7 +63,11 @@ impl Callers {
             self.foreign.insert(cluster, from);
             return Ok(());
         }
-        let mut exchange = Exchange::new(key, &body);
+        // If the key is that of this node's identity file, its secret may have been replaced.
+        let chosen =
+            key.and_then(|key| preamble.choose(credentials.keyring().keys().accepted(key)));
+        let chosen = chosen.filter(|_| since_micros.is_none());
+        let mut exchange = Exchange::on(stream, chosen.as_ref().or(key), &body);
         let welcome = Welcome { version: preamble.negotiate()?, nonce: handshake::nonce()? };
         exchange.write(stream, welcome.encode()).await?;
         let hello = Hello::decode(&exchange.read(stream).await?)?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex as Turn, mpsc, oneshot, watch};
 use warlock_node::{BootstrapReply, JoinReply, JoinRequest, PeerFacts, Statement};
 use warlock_paxos::{Boot, InForce, Membership, MembershipRecord, Message, NodeId};
 use warlock_store::Reader;
@@ -17,6 +17,7 @@ use super::BootBook;
 use super::handshake::{Lane, LocalIdentity};
 use super::limits::{KEEPALIVE, UNACKNOWLEDGED_MAX};
 use super::outbox::Outbox;
+use super::secure::{Credentials, Terms};
 use crate::metrics::PeerMetrics;
 
 /// An event on a connection. Events are in order for each peer and direction.
@@ -26,6 +27,8 @@ pub(crate) enum PeerEvent {
     Messages { from: NodeId, start: Boot, messages: Vec<Message> },
     /// Messages can be sent to the node.
     Up { node: NodeId, facts: PeerFacts },
+    /// The connections to the node were renewed, and are encrypted now.
+    Encrypted { node: NodeId },
     /// Messages cannot be sent to the node, and those that were queued are lost.
     Down { node: NodeId },
     /// A handshake reported the membership in force.
@@ -45,8 +48,10 @@ pub(crate) enum PeerEvent {
 pub(super) struct Context {
     pub(super) local: LocalIdentity,
     pub(super) links: RwLock<BTreeMap<NodeId, Arc<Link>>>,
-    /// Proves that this node is a member; `None` until it is one.
+    /// The key in the identity file; `None` until this node is a member.
     pub(super) key: Mutex<Option<ClusterKey>>,
+    /// Has the secrets that replace that of `key`.
+    pub(super) credentials: Credentials,
     /// The membership in force; empty while the node belongs to no cluster.
     pub(super) membership: Mutex<Membership>,
     pub(super) inbox: mpsc::UnboundedSender<PeerEvent>,
@@ -93,6 +98,17 @@ impl Context {
         self.key.lock().clone()
     }
 
+    /// The keys that prove a member now, with the one in force first.
+    pub(super) fn accepted_keys(&self) -> Vec<ClusterKey> {
+        self.key().map_or_else(Vec::new, |key| self.credentials.keyring().keys().accepted(&key))
+    }
+
+    /// Returns when a connection between members is [outlived](Credentials::outlived).
+    pub(super) async fn outlived(&self, terms: Terms, needs_tls: fn(&Credentials) -> bool) {
+        let key = self.key().expect("only a member has connections with members");
+        self.credentials.outlived(terms, &key, needs_tls).await;
+    }
+
     pub(super) fn membership_record(&self) -> Option<MembershipRecord> {
         Some(self.membership.lock().record().clone()).filter(|it| !it.members.is_empty())
     }
@@ -115,7 +131,10 @@ pub(super) struct Link {
 pub(super) struct LaneLink {
     pub(super) outbox: Arc<Outbox>,
     /// The number of the newest incoming connection. Each one subscribes, and ends when it changes.
+    /// A renewal has the number of the connection that it follows.
     pub(super) newest: watch::Sender<u64>,
+    /// Held by the incoming connection that delivers messages.
+    pub(super) turn: Turn<()>,
 }
 
 impl LaneLink {
@@ -135,6 +154,7 @@ impl Link {
         let lane = |is_main| LaneLink {
             outbox: Arc::new(Outbox::new(metrics.clone(), is_main)),
             newest: watch::Sender::new(0),
+            turn: Turn::default(),
         };
         Self {
             node,

@@ -1,23 +1,25 @@
 //! The outgoing connections to one peer: dials, writes the outbox, and dials again.
 
-use std::collections::VecDeque;
-use std::io::{self, IoSlice};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
 use rustix::net::sockopt;
-use tokio::io::Interest;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use warlock_node::{PeerFacts, Rejection};
 
 use super::context::{Context, Link, PeerEvent, tune};
-use super::handshake::{Accept, HandshakeError, Hello, Lane, Mismatch, Reply, check_member};
-use super::limits::{HANDSHAKE_TIME_MAX, RETRY_MAX, WRITE_FRAMES_MAX, WRITE_STALL_MAX};
+use super::handshake::{
+    Accept, HandshakeError, Hello, Lane, Mismatch, Purpose, Reply, check_member,
+};
+use super::limits::{HANDSHAKE_TIME_MAX, RENEWAL_TIME_MAX, RETRY_MAX};
 use super::outbox::Outbox;
-use super::request;
+use super::pump::pump;
+use super::request::{self, Introduced};
 use super::retry::{LogLimiter, backoff};
+use super::secure::{Credentials, Outgoing, Terms};
 
 /// The type of service "minimize delay" (RFC 1349), for which Linux has a separate queue.
 const LOW_DELAY: u8 = 0x10;
@@ -60,7 +62,7 @@ impl Dialer {
                 // Waits until the peer accepts this lane. The link keeps the sender alive.
                 let _ = self.link.lanes.subscribe().wait_for(|it| *it > self.lane as u8).await;
             }
-            match self.connect().await {
+            match self.connect(Purpose::Messages).await {
                 Ok((streams, accept)) => {
                     limiter.reset();
                     let since = Instant::now();
@@ -101,24 +103,16 @@ impl Dialer {
         let (peer, link) = (self.link.node, &*self.link);
         let (address, lane) = (self.address(), self.lane);
         link.lanes.send_replace(accept.lanes);
-        let version = &accept.software;
-        tracing::info!(%peer, %address, ?lane, %version, "connected to the peer");
-        let (stream, content) = streams;
-        for (outbox, it) in self.outboxes().zip(content.iter().chain([&stream])) {
+        let (version, is_encrypted) = (&accept.software, is_encrypted(&streams));
+        tracing::info!(%peer, %address, ?lane, %version, is_encrypted, "connected to the peer");
+        for (outbox, it) in self.outboxes().zip(streams.1.iter().chain([&streams.0])) {
             outbox.open(&it.socket, it.version);
         }
         let is_main = lane == Lane::Main;
-        let Accept { software: version, backend, client_address: client_addr, .. } = accept;
-        let up = PeerEvent::Up { node: peer, facts: PeerFacts { backend, version, client_addr } };
-        let wanted = !is_main || self.context.report(up);
-        let pumped = pump(&stream.socket, link, &link.lane(lane).outbox, !is_main);
-        let reason = match content {
-            None => pumped.await,
-            Some(content) => tokio::select! {
-                reason = pumped => reason,
-                reason = pump(&content.socket, link, &link.content.outbox, true) => reason,
-            },
-        };
+        let Accept { software: version, backend, client_address: client_addr, .. } = accept.clone();
+        let facts = PeerFacts { backend, version, client_addr, is_encrypted };
+        let wanted = !is_main || self.context.report(PeerEvent::Up { node: peer, facts });
+        let reason = self.carry(streams, &accept).await;
         self.outboxes().for_each(Outbox::close);
         tracing::info!(%peer, ?lane, %reason, "connection to the peer ended");
         if !is_main {
@@ -129,11 +123,74 @@ impl Dialer {
         wanted && self.context.report(PeerEvent::Down { node: peer })
     }
 
-    pub(super) async fn connect(&self) -> Result<(Streams, Accept), DialError> {
+    /// Writes to the connections and renews them, until one breaks. Returns the reason for the log.
+    async fn carry(&self, (own, content): Streams, accept: &Accept) -> String {
+        let mut terms = [own.terms, content.as_ref().unwrap_or(&own).terms];
+        let own = watch::Sender::new(own.socket);
+        let content = content.map(|it| watch::Sender::new(it.socket));
+        let renew = async {
+            loop {
+                let streams = match self.renew(terms, accept).await {
+                    Ok(streams) => streams,
+                    Err(reason) => return reason.to_owned(),
+                };
+                let (peer, lane, is_encrypted) =
+                    (self.link.node, self.lane, is_encrypted(&streams));
+                tracing::info!(%peer, ?lane, is_encrypted, "renewed the connection to the peer");
+                if lane == Lane::Main && is_encrypted {
+                    self.context.report(PeerEvent::Encrypted { node: peer });
+                }
+                terms = [streams.0.terms, streams.1.as_ref().unwrap_or(&streams.0).terms];
+                own.send_replace(streams.0.socket);
+                if let Some((content, next)) = content.as_ref().zip(streams.1) {
+                    content.send_replace(next.socket);
+                }
+            }
+        };
+        let pump_content = async {
+            let Some(content) = &content else { return std::future::pending().await };
+            pump(content.subscribe(), &self.link, Lane::Content).await
+        };
+        tokio::select! {
+            // The pumps must take the first connections before those can be renewed.
+            biased;
+            reason = pump(own.subscribe(), &self.link, self.lane) => reason,
+            reason = pump_content => reason,
+            reason = renew => reason,
+        }
+    }
+
+    /// Waits until connections with these `terms` are outlived, and opens new ones to the process
+    /// that `accepted` them.
+    async fn renew(&self, terms: [Terms; 2], accepted: &Accept) -> Result<Streams, &'static str> {
+        let [own, content] = terms.map(|it| self.context.outlived(it, Credentials::dials_tls));
+        tokio::select! {
+            () = own => {}
+            () = content => {}
+        }
         let connect = async {
-            let (stream, accept) = self.open(self.lane).await?;
+            loop {
+                match self.connect(Purpose::Renewal).await {
+                    Ok(connected) => return connected,
+                    Err(reason) => tracing::debug!(peer = %self.link.node, %reason, "no renewal"),
+                }
+                sleep(RETRY_MAX).await;
+            }
+        };
+        let connected = timeout(RENEWAL_TIME_MAX, connect).await;
+        let (streams, accept) = connected.map_err(|_| "it could not be renewed")?;
+        let is_same = accept.boots.starts.newest() == accepted.boots.starts.newest();
+        is_same.then_some(streams).ok_or("the peer has started again")
+    }
+
+    pub(super) async fn connect(
+        &self,
+        purpose: fn(Lane) -> Purpose,
+    ) -> Result<(Streams, Accept), DialError> {
+        let connect = async {
+            let (stream, accept) = self.open(self.lane, purpose).await?;
             let content = match self.lane {
-                Lane::Main => Some(self.open(Lane::Content).await?.0),
+                Lane::Main => Some(self.open(Lane::Content, purpose).await?.0),
                 Lane::Content | Lane::Snapshots => None,
             };
             Ok(((stream, content), accept))
@@ -150,22 +207,27 @@ impl Dialer {
         })
     }
 
-    async fn open(&self, lane: Lane) -> Result<(Connection, Accept), DialError> {
+    async fn open(
+        &self,
+        lane: Lane,
+        purpose: fn(Lane) -> Purpose,
+    ) -> Result<(Connection, Accept), DialError> {
         let (context, peer, address) = (&*self.context, self.link.node, self.address());
         let (key, boots) = (context.key().ok_or(Mismatch::NoCluster)?, &context.boots);
-        let mut stream = TcpStream::connect(address).await.map_err(DialError::Connect)?;
-        tune(&stream).map_err(DialError::Connect)?;
-        if lane == Lane::Main {
-            prioritize(&stream);
-        }
         let before = boots.memory(peer);
         let hello = || Hello {
+            purpose: purpose(lane),
             record: context.membership_record().filter(|_| !boots.is_barred()),
             worked_until: boots.worked_until(),
             ..Hello::new(&context.local, peer, lane, boots.report())
         };
-        let introduced = request::introduce(&mut stream, Some(&key), hello).await;
-        let (reply, version) = introduced.inspect_err(|error| {
+        let introduced =
+            request::introduce_member(|| socket(address, lane), &context.credentials, &key, hello);
+        let introduced = match introduced.await {
+            Err(HandshakeError::Connect(_, error)) => return Err(DialError::Connect(error)),
+            other => other,
+        };
+        let Introduced { stream, terms, reply, version } = introduced.inspect_err(|error| {
             // A peer that dies during the handshake has not refused anything.
             if !matches!(error, HandshakeError::Io(_)) {
                 context.report_refusal(peer, error);
@@ -184,7 +246,7 @@ impl Dialer {
                     return Err(Mismatch::Barred(context.local.node).into());
                 }
                 let version = u8::try_from(version).expect("it is one that this node offered");
-                Ok((Connection { socket: Arc::new(stream), version }, accept))
+                Ok((Connection { socket: Arc::new(Outgoing::new(stream)), version, terms }, accept))
             }
             Reply::Refuse { reason, rejection, record } => {
                 let problem = match &rejection {
@@ -199,7 +261,7 @@ impl Dialer {
                 context.report_problem(peer, &problem);
                 Err(HandshakeError::Refused(reason).into())
             }
-            Reply::Join(..) | Reply::Bootstrap(_) | Reply::Former(_) => {
+            Reply::Join(..) | Reply::Bootstrap(_) | Reply::Former(_) | Reply::Keys(_) => {
                 Err(HandshakeError::Malformed.into())
             }
         }
@@ -217,9 +279,23 @@ pub(super) type Streams = (Connection, Option<Connection>);
 
 /// A connection after its handshake.
 pub(super) struct Connection {
-    socket: Arc<TcpStream>,
+    socket: Arc<Outgoing>,
     /// The message version that was negotiated.
     version: u8,
+    terms: Terms,
+}
+
+fn is_encrypted((own, content): &Streams) -> bool {
+    content.iter().chain([own]).all(|it| it.terms.is_tls)
+}
+
+async fn socket(address: &str, lane: Lane) -> Result<TcpStream, HandshakeError> {
+    let socket = request::connect(address).await?;
+    tune(&socket).map_err(|error| HandshakeError::Connect(address.to_owned(), error))?;
+    if lane == Lane::Main {
+        prioritize(&socket);
+    }
+    Ok(socket)
 }
 
 /// Asks the kernel and the network to prefer these packets. Nothing relies on it.
@@ -227,73 +303,4 @@ fn prioritize(stream: &TcpStream) {
     let _ = sockopt::set_ip_tos(stream, LOW_DELAY);
     let _ = sockopt::set_ipv6_tclass(stream, LOW_DELAY.into());
     let _ = sockopt::set_tcp_thin_linear_timeouts(stream, true);
-}
-
-/// Writes the outbox until the connection breaks, and returns the reason for the log. For
-/// `content`, the socket buffer follows the send window.
-async fn pump(stream: &TcpStream, link: &Link, outbox: &Outbox, content: bool) -> String {
-    let mut buffer = 0;
-    let mut frames = VecDeque::new();
-    loop {
-        let length = outbox.take(&mut frames);
-        if content && length != buffer {
-            buffer = length;
-            if let Err(error) = sockopt::set_socket_send_buffer_size(stream, buffer) {
-                return error.to_string();
-            }
-        }
-        if frames.is_empty() {
-            tokio::select! {
-                () = outbox.filled() => continue,
-                reason = closed(stream) => return reason,
-            }
-        }
-        let (count, bytes) = (frames.len(), frames.iter().map(Bytes::len).sum::<usize>());
-        if let Err(error) = write_all(stream, &mut frames, outbox).await {
-            return error.to_string();
-        }
-        link.metrics.sent_messages.inc_by(count as u64);
-        link.metrics.sent_bytes.inc_by(bytes as u64);
-    }
-}
-
-/// Returns when the peer closes the connection. It sends nothing after the handshake.
-async fn closed(stream: &TcpStream) -> String {
-    match stream.async_io(Interest::READABLE, || stream.try_read(&mut [0])).await {
-        Ok(0) => "closed by the peer".to_owned(),
-        Ok(_) => "the peer wrote on a connection that it only reads".to_owned(),
-        Err(error) => error.to_string(),
-    }
-}
-
-/// Writes all frames with as few system calls as the socket allows.
-async fn write_all(
-    stream: &TcpStream,
-    frames: &mut VecDeque<Bytes>,
-    outbox: &Outbox,
-) -> io::Result<()> {
-    while !frames.is_empty() {
-        let mut slices = [IoSlice::new(&[]); WRITE_FRAMES_MAX];
-        let filled = frames.len().min(WRITE_FRAMES_MAX);
-        slices.iter_mut().zip(&*frames).for_each(|(slice, frame)| *slice = IoSlice::new(frame));
-        let write =
-            stream.async_io(Interest::WRITABLE, || stream.try_write_vectored(&slices[..filled]));
-        let stalled = || io::Error::new(io::ErrorKind::TimedOut, "the peer stopped reading");
-        let mut written = timeout(WRITE_STALL_MAX, write).await.map_err(|_| stalled())??;
-        if written == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
-        }
-        while let Some(first) = frames.front_mut() {
-            if written < first.len() {
-                first.advance(written);
-                break;
-            }
-            written -= first.len();
-            frames.pop_front();
-        }
-        if !frames.is_empty() {
-            outbox.note_full();
-        }
-    }
-    Ok(())
 }

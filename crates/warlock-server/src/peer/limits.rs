@@ -28,6 +28,15 @@ pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(1);
 
 const _: () = assert!(CALL_TIME_MAX.as_millis() < HANDSHAKE_TIME_MAX.as_millis());
 
+/// How long a connection that has to be renewed may last. Its dialer may learn of that later than
+/// its listener. A new connection waits no longer for the end of the old one.
+pub(super) const RENEWAL_TIME_MAX: Duration = Duration::from_secs(4);
+
+const _: () = assert!(HANDSHAKE_TIME_MAX.as_millis() < RENEWAL_TIME_MAX.as_millis());
+
+/// Most secrets that a dialer offers, and most warrants of a successor: one in force, and the next.
+pub(super) const SECRETS_MAX: usize = 2;
+
 /// How long a removed node stays connected, so that it learns of its removal.
 pub(super) const REMOVAL_GRACE: Duration = Duration::from_secs(2);
 

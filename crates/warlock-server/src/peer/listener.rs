@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::net::sockopt;
-use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
@@ -18,8 +17,9 @@ use super::admit::{Closed, Inbound, admit};
 use super::context::{Context, PeerEvent};
 use super::frame::FrameBuffer;
 use super::handshake::{Lane, Mismatch};
-use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX};
+use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, RENEWAL_TIME_MAX};
 use super::retry::LogLimiter;
+use super::secure::{Credentials, Incoming};
 use crate::process::files::HANDSHAKES_MAX;
 
 /// The pause after a failed `accept`, which usually means that file descriptors ran out.
@@ -66,11 +66,12 @@ impl Listener {
         }
     }
 
-    async fn serve(self: Arc<Self>, id: u64, mut stream: TcpStream, from: SocketAddr) {
-        let admitted = timeout(HANDSHAKE_TIME_MAX, admit(&self.context, &mut stream)).await;
+    async fn serve(self: Arc<Self>, id: u64, socket: TcpStream, from: SocketAddr) {
+        let admitted = timeout(HANDSHAKE_TIME_MAX, admit(&self.context, socket)).await;
         self.handshakes.lock().remove(&id);
         match admitted.unwrap_or(Err(Closed::Timeout)) {
-            Ok(inbound) => {
+            Ok((inbound, stream)) => {
+                let stream = Incoming::new(stream);
                 let (peer, lane) = (inbound.link.node, inbound.lane);
                 tracing::info!(%peer, %from, ?lane, "the peer connected");
                 let reason = match lane {
@@ -88,6 +89,9 @@ impl Listener {
                 (Some(times), Closed::Outsider(Mismatch::OtherCluster(_))) => {
                     tracing::warn!(%from, %reason, times, "another cluster looks for a node here");
                 }
+                (Some(times), Closed::Unwarranted(_)) => {
+                    tracing::warn!(%from, %reason, times, "a second cluster has this one's state");
+                }
                 // Otherwise the problem is the dialer's, which was told.
                 (Some(times), _) => tracing::info!(%from, %reason, times, "peer connection closed"),
             },
@@ -98,24 +102,40 @@ impl Listener {
     async fn receive_snapshots(
         self: &Arc<Self>,
         inbound: Inbound,
-        stream: TcpStream,
+        stream: Incoming,
     ) -> io::Result<String> {
-        let (listener, stream) = (Arc::clone(self), stream.into_std()?);
+        let (listener, stream) = (Arc::clone(self), stream.move_to(&self.context.streams)?);
         // Dropping the set ends the task.
         let mut tasks = JoinSet::new();
-        let receive = async move { listener.receive(inbound, TcpStream::from_std(stream)?).await };
+        let receive = async move { listener.receive(inbound, stream).await };
         tasks.spawn_on(receive, &self.context.streams);
         tasks.join_next().await.and_then(Result::ok).unwrap_or(Ok(Closed::Stopping.to_string()))
     }
 
-    /// Delivers messages until the connection ends, and returns the reason for the log.
-    async fn receive(&self, inbound: Inbound, mut stream: TcpStream) -> io::Result<String> {
-        let Inbound { link, lane, number, boot } = inbound;
+    /// Delivers messages in its turn, and not for long after the connection should have been
+    /// renewed. Returns the reason of its end, for the log.
+    async fn receive(&self, inbound: Inbound, stream: Incoming) -> io::Result<String> {
+        let overdue = async {
+            self.context.outlived(inbound.terms, Credentials::requires_tls).await;
+            sleep(RENEWAL_TIME_MAX).await;
+        };
+        let turn = timeout(RENEWAL_TIME_MAX, inbound.link.lane(inbound.lane).turn.lock());
+        let Ok(_turn) = turn.await else {
+            return Ok("the connection that it renews has not ended".to_owned());
+        };
+        tokio::select! {
+            reason = self.deliver(&inbound, stream) => reason,
+            () = overdue => Ok("its secret is retired, or TLS is required".to_owned()),
+        }
+    }
+
+    async fn deliver(&self, inbound: &Inbound, mut stream: Incoming) -> io::Result<String> {
+        let Inbound { ref link, lane, number, boot, .. } = *inbound;
         let mut newest = link.lane(lane).newest.subscribe();
         let (mut buffer, mut unacknowledged) = (FrameBuffer::new(), 0);
         loop {
             let count = tokio::select! {
-                read = stream.read_buf(buffer.space()) => read?,
+                read = stream.read(buffer.space()) => read?,
                 // The link keeps the sender alive, so this cannot fail.
                 () = async { _ = newest.wait_for(|newest| *newest != number).await } => {
                     return Ok("replaced by a newer connection".to_owned());
@@ -129,7 +149,7 @@ impl Listener {
             unacknowledged += count;
             if lane != Lane::Main && unacknowledged >= ACKNOWLEDGED_MIN {
                 // The sender's buffer is small, and a delayed ACK would stall it for 40 ms.
-                let _ = sockopt::set_tcp_quickack(&stream, true);
+                let _ = sockopt::set_tcp_quickack(stream.socket(), true);
                 unacknowledged = 0;
             }
             let messages = buffer.decode().map_err(|error| {

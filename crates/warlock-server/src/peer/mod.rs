@@ -12,6 +12,10 @@
 //! Messages may be lost, when a queue is full or a connection breaks, but are never repeated or
 //! reordered. The queue of a broken connection is discarded, and a new connection from a peer ends
 //! delivery from the previous one before it is accepted. Consensus resends what it needs.
+//!
+//! A connection that still works is *renewed* when it has to be encrypted or its secret is retired:
+//! the dialer opens another, goes on there after a whole frame, and closes the old one. The listener
+//! reads the old one to its end first, so nothing is lost.
 
 mod admit;
 mod boots;
@@ -24,9 +28,11 @@ mod handshake;
 mod limits;
 mod listener;
 mod outbox;
+mod pump;
 mod queue;
 pub(crate) mod request;
 mod retry;
+mod secure;
 mod streams;
 mod transport;
 mod votes;
@@ -36,6 +42,7 @@ pub(crate) use callers::{Callers, await_callers};
 pub(crate) use context::PeerEvent;
 pub(crate) use handshake::{Admission, FormerMember, HandshakeError, LocalIdentity};
 pub(crate) use limits::{SEEK_TIME, SEEK_TIME_MAX};
+pub(crate) use secure::{Chains, Credentials};
 pub(crate) use streams::{ChunkSender, Streams};
 pub(crate) use transport::Transport;
 pub(crate) use votes::Votes;

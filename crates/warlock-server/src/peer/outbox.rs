@@ -1,16 +1,17 @@
 //! Frames on their way to one peer.
 //!
 //! A short frame with nothing before it is written at once, by whatever thread has it. All others
-//! are queued for the writing task. No write blocks, so the lock is held only briefly.
+//! are queued for the writing task. No write blocks, so the lock is held only briefly. With TLS a
+//! frame is sealed under that lock, and the writing task sends what the socket did not take of it.
 
 use std::collections::VecDeque;
+use std::io::IoSlice;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
 use warlock_node::SendWindow;
@@ -21,6 +22,7 @@ use super::limits::{
     BUFFER_LENGTH, BUFFER_LENGTH_MAX, BUFFER_LENGTH_MIN, HELD_BYTES_MAX, HELD_TIME_MAX,
 };
 use super::queue::SendQueue;
+use super::secure::Outgoing;
 use crate::metrics::PeerMetrics;
 
 /// The number of unanswered heartbeat rounds that are kept: those of one second.
@@ -45,11 +47,13 @@ pub(super) struct Outbox {
 struct State {
     queue: SendQueue,
     /// The connection, while one stands. It is the writing task's, and ends with that.
-    socket: Option<Weak<TcpStream>>,
+    socket: Option<Weak<Outgoing>>,
     /// The message version that was negotiated for it.
     version: u8,
     /// Frames were taken and are not written yet.
     writing: bool,
+    /// The queue begins with the rest of a frame.
+    is_cut: bool,
     /// Heartbeat rounds that are not answered, and when each was asked.
     asked: VecDeque<(u64, Instant)>,
     /// When a filler was last sent ahead of one.
@@ -67,6 +71,7 @@ impl Default for State {
             socket: None,
             version: 0,
             writing: false,
+            is_cut: false,
             asked: VecDeque::new(),
             filler: None,
             held_until: None,
@@ -80,6 +85,10 @@ impl State {
     /// connection may be too new: the peer may have gone back to an older program.
     fn takes(&self, frame: &[u8]) -> bool {
         self.socket.is_some() && frame::version(frame) <= self.version
+    }
+
+    fn has_unsent(&self) -> bool {
+        self.socket.as_ref().and_then(Weak::upgrade).is_some_and(|socket| socket.has_unsent())
     }
 }
 
@@ -120,14 +129,19 @@ impl Outbox {
             && frame.len() <= BUFFER_LENGTH_MIN
             && let Some(socket) = state.socket.as_ref().and_then(Weak::upgrade)
             // If the connection is broken, the writing task finds that out too.
-            && let Ok(written) = socket.try_write(&frame)
+            && let Ok(written) = socket.try_write(&mut [IoSlice::new(&frame)])
         {
             frame.advance(written);
             self.metrics.sent_bytes.inc_by(written as u64);
             if frame.is_empty() {
                 self.metrics.sent_messages.inc_by(messages as u64);
+                if socket.has_unsent() {
+                    state.writing = true;
+                    self.filled.notify_one();
+                }
                 return;
             }
+            state.is_cut = true;
         }
         if state.queue.push(frame) {
             state.held_until = None;
@@ -198,13 +212,25 @@ impl Outbox {
     }
 
     /// Opens the queue for a new connection. It is empty: nothing outlives a connection.
-    pub(super) fn open(&self, socket: &Arc<TcpStream>, version: u8) {
+    pub(super) fn open(&self, socket: &Arc<Outgoing>, version: u8) {
         let socket = Some(Arc::downgrade(socket));
         *self.state.lock() = State { socket, version, ..State::default() };
         if self.is_main {
             self.metrics.up.set(1);
         }
         self.metrics.connections.inc();
+    }
+
+    /// Goes on with the same queue on another connection. Returns false if the old one has yet to
+    /// get the rest of a frame. Only the writing task calls this, between two writes.
+    pub(super) fn switch(&self, socket: &Arc<Outgoing>) -> bool {
+        let mut state = self.state.lock();
+        if state.is_cut || state.has_unsent() {
+            return false;
+        }
+        state.socket = Some(Arc::downgrade(socket));
+        self.metrics.connections.inc();
+        true
     }
 
     /// Throws everything away that the broken connection did not take.
@@ -222,9 +248,10 @@ impl Outbox {
         let mut state = self.state.lock();
         if state.held_until.is_none() {
             state.queue.take(out);
+            state.is_cut = false;
         }
-        state.writing = !out.is_empty();
-        if out.is_empty() {
+        state.writing = !out.is_empty() || state.has_unsent();
+        if !state.writing {
             self.emptied.notify_waiters();
         }
         state.room.bytes()
@@ -258,8 +285,11 @@ impl Outbox {
 mod tests {
     use std::io;
 
+    use tokio::net::TcpStream;
+
     use super::*;
     use crate::metrics::Metrics;
+    use crate::peer::secure::Stream;
 
     fn outbox() -> Outbox {
         let peer = warlock_paxos::NodeId::new(2);
@@ -317,9 +347,10 @@ mod tests {
     #[tokio::test(flavor = "current_thread")]
     async fn short_frames_are_written_at_once_and_pass_nothing() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let socket = Arc::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let socket = Arc::new(Outgoing::new(Stream::Plain(socket)));
         let (mut peer, outbox) = (listener.accept().unwrap().0, outbox());
-        socket.writable().await.unwrap();
+        socket.socket().writable().await.unwrap();
         outbox.open(&socket, 1);
         // Until the system takes no more, perhaps in the middle of a frame.
         let mut pushed = 0;
@@ -329,9 +360,10 @@ mod tests {
         }
         let rest = outbox.state.lock().queue.bytes();
         assert!(pushed > rest);
+        assert!(rest == 9999 || !outbox.switch(&socket), "a frame stays on one connection");
         io::Read::read_exact(&mut peer, &mut vec![0; pushed - rest]).unwrap();
         // There is room again: but first the rest is in the queue, and then it is being written.
-        socket.writable().await.unwrap();
+        socket.socket().writable().await.unwrap();
         outbox.push(frame(1));
         assert_eq!(taken(&outbox), [rest, 1]);
         outbox.push(frame(2));

@@ -4,14 +4,32 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use warlock_node::{BootstrapReply, JoinReply, JoinRequest, Rejection, StartRejection, Statement};
+use warlock_node::{
+    BootstrapReply, JoinReply, JoinRequest, Rejection, StartRejection, Statement, WRONG_CLUSTER,
+};
 use warlock_wal::{ClusterKey, Secret};
 
 use super::handshake::{
     self, Accept, Admission, Exchange, FormerMember, HandshakeError, Hello, LocalIdentity,
-    Preamble, Purpose, Reply, Welcome,
+    Preamble, Purpose, Reply, TLS_REQUIRED, Welcome,
 };
 use super::limits::{CALL_TIME_MAX, JOIN_TIME_MAX};
+use super::secure::{Credentials, Stream, Terms};
+use crate::keyring::Keys;
+
+/// Why a successor that has only a backup is not believed.
+pub(super) const NO_WARRANT: &str = "it was restored from a backup of this cluster, which is no \
+                                     proof that this one has ended. Both would grant the same \
+                                     locks: permanently stop all nodes of one of them";
+
+/// A handshake between members that has come to its reply.
+pub(super) struct Introduced {
+    pub(super) stream: Stream,
+    pub(super) terms: Terms,
+    pub(super) reply: Reply,
+    /// The protocol version.
+    pub(super) version: u16,
+}
 
 /// How another node relates to a cluster that was restored or recovered.
 #[derive(Debug)]
@@ -29,32 +47,45 @@ pub(crate) async fn probe(
     address: &str,
     local: &LocalIdentity,
 ) -> Result<BootstrapReply, HandshakeError> {
-    bootstrap_reply(request(address, local, None, Purpose::Probe, CALL_TIME_MAX).await?)
+    bootstrap_reply(request(address, local, Purpose::Probe, CALL_TIME_MAX).await?)
 }
 
 /// Asks a member of this node's cluster what it has. It does not record a boot of this node.
 pub(crate) async fn probe_member(
     address: &str,
     local: &LocalIdentity,
+    credentials: &Credentials,
     key: &ClusterKey,
 ) -> Result<Accept, HandshakeError> {
-    let reply = request(address, local, Some(key), Purpose::Probe, CALL_TIME_MAX).await?;
+    let reply = ask_member(address, local, credentials, key, Purpose::Probe).await?;
     if let Reply::Accept(accept) = reply { Ok(accept) } else { Err(unexpected(reply)) }
+}
+
+/// Asks a member of this node's cluster for its keyring.
+pub(super) async fn keys(
+    address: &str,
+    local: &LocalIdentity,
+    credentials: &Credentials,
+    key: &ClusterKey,
+) -> Result<Keys, HandshakeError> {
+    let reply = ask_member(address, local, credentials, key, Purpose::Keys).await?;
+    if let Reply::Keys(keys) = reply { Ok(*keys) } else { Err(unexpected(reply)) }
 }
 
 /// Asks whether the node at `address` continues the cluster with this [end](ClusterKey::ended). A
 /// member seals its welcome with the cluster's key, which is not known here, and its reply with the
-/// end. If `ends` returns a rejection for the reply, the member is told that its cluster has ended.
+/// end. If `ends` returns a rejection for the reply, the member is told that its cluster has ended,
+/// with the `warrants`. The connection is plain, since the member may be of any release.
 pub(crate) async fn probe_former(
     address: &str,
     local: &LocalIdentity,
-    end: &ClusterKey,
+    (end, warrants): (&ClusterKey, &[Secret]),
     since_micros: u64,
     ends: impl Fn(&FormerMember) -> Option<Rejection>,
 ) -> Result<Relative, HandshakeError> {
     let request = async {
-        let stream = &mut connect(address).await?;
-        let (preamble, body) = begin(stream, Some(end)).await?;
+        let stream = &mut Stream::Plain(connect(address).await?);
+        let (preamble, body) = begin(stream, std::slice::from_ref(end)).await?;
         Welcome::decode(&body)?;
         let mut exchange = Exchange::new(Some(end), &preamble);
         if exchange.open(&body).is_err() {
@@ -68,9 +99,9 @@ pub(crate) async fn probe_former(
             let is_successor = matches!(reply, Reply::Refuse { rejection: Some(_), .. });
             return if is_successor { Ok(Relative::Successor) } else { Err(unexpected(reply)) };
         };
-        let rejection @ Some(_) = ends(&former) else { return Ok(Relative::Former(former)) };
-        let reason = "another cluster was started from the state of this one".to_owned();
-        exchange.write(stream, Reply::Refuse { reason, rejection, record: None }.encode()).await?;
+        let Some(rejection) = ends(&former) else { return Ok(Relative::Former(former)) };
+        let reason = "another cluster was started from the state of this one";
+        exchange.write(stream, handshake::ending(reason, rejection, warrants)).await?;
         Ok(Relative::Ended)
     };
     within(CALL_TIME_MAX, address, request).await
@@ -84,10 +115,12 @@ pub(crate) async fn join(
     seed: Secret,
 ) -> Result<(JoinReply, Option<Admission>), HandshakeError> {
     let purpose = Purpose::Join { address: join.address, observer: join.observer, seed };
-    match request(address, local, None, purpose, JOIN_TIME_MAX).await? {
+    match request(address, local, purpose, JOIN_TIME_MAX).await? {
         Reply::Join(reply, admission) => Ok((reply, admission)),
         Reply::Refuse { reason, .. } => Ok((JoinReply::Refused(reason), None)),
-        Reply::Accept(_) | Reply::Bootstrap(_) | Reply::Former(_) => Err(HandshakeError::Malformed),
+        Reply::Accept(_) | Reply::Bootstrap(_) | Reply::Former(_) | Reply::Keys(_) => {
+            Err(HandshakeError::Malformed)
+        }
     }
 }
 
@@ -98,43 +131,83 @@ pub(crate) async fn bootstrap(
     statement: Statement,
 ) -> Result<BootstrapReply, HandshakeError> {
     let purpose = Purpose::Bootstrap(statement);
-    bootstrap_reply(request(address, local, None, purpose, JOIN_TIME_MAX).await?)
+    bootstrap_reply(request(address, local, purpose, JOIN_TIME_MAX).await?)
 }
 
-/// Runs a handshake, and returns the reply and the protocol version. With a key, `hello` is sent
-/// only after the listener has proven that it knows the key or its end.
-pub(super) async fn introduce(
-    stream: &mut TcpStream,
-    key: Option<&ClusterKey>,
-    hello: impl FnOnce() -> Hello,
-) -> Result<(Reply, u16), HandshakeError> {
-    let (preamble, body) = begin(stream, key).await?;
-    let mut member = Exchange::new(key, &preamble);
-    let mut successor = Exchange::new(key.map(ClusterKey::ended).as_ref(), &preamble);
-    let (mut exchange, welcome, is_successor) = match (member.open(&body), successor.open(&body)) {
-        (Err(_), Ok(welcome)) => (successor, welcome, true),
-        (welcome, _) => (member, welcome?, false),
-    };
-    let Welcome { version, .. } = Welcome::decode(&welcome)?;
-    exchange.write(stream, hello().encode()).await?;
-    let reply = Reply::decode(&exchange.read(stream).await?)?;
-    if !is_successor {
-        return Ok((reply, version));
+/// Runs a handshake without a proof, as a node that belongs to no cluster.
+pub(super) async fn introduce(stream: &mut Stream, hello: &Hello) -> Result<Reply, HandshakeError> {
+    Welcome::decode(&begin(stream, &[]).await?.1)?;
+    handshake::write(stream, &hello.encode()).await?;
+    Reply::decode(&handshake::read_body(stream).await?)
+}
+
+/// Runs a handshake as a member of the cluster whose identity files have `key`. It uses TLS if this
+/// node knows that it must, or if the listener says so: the state of this node may be behind.
+pub(super) async fn introduce_member<F: Future<Output = Result<TcpStream, HandshakeError>>>(
+    connect: impl Fn() -> F,
+    credentials: &Credentials,
+    key: &ClusterKey,
+    hello: impl Fn() -> Hello,
+) -> Result<Introduced, HandshakeError> {
+    // Read first: a keyring that has a new secret also demands TLS.
+    let keys = credentials.keyring().keys();
+    if !credentials.dials_tls() {
+        let plain = prove(Stream::Plain(connect().await?), &keys, key, &hello).await?;
+        if !matches!(&plain.reply, Reply::Refuse { reason, .. } if reason.starts_with(TLS_REQUIRED))
+        {
+            return Ok(plain);
+        }
     }
-    // A successor may say that this cluster has ended, and nothing else.
-    let Reply::Refuse { reason, rejection, .. } = reply else {
-        return Err(HandshakeError::Malformed);
-    };
-    let rejection = rejection.filter(|it| matches!(it.misfit, StartRejection::Ended(_)));
-    Ok((Reply::Refuse { reason, rejection, record: None }, version))
+    prove(credentials.encrypt(connect().await?).await?, &keys, key, hello).await
 }
 
-/// Sends the preamble. Returns it and the answer, which is not verified yet.
+/// Sends `hello` only after the listener has proven that it knows an accepted secret, or the end of
+/// the `first` key.
+async fn prove(
+    mut stream: Stream,
+    keys: &Keys,
+    first: &ClusterKey,
+    hello: impl FnOnce() -> Hello,
+) -> Result<Introduced, HandshakeError> {
+    let accepted = keys.accepted(first);
+    let (preamble, body) = begin(&mut stream, &accepted).await?;
+    let open = |key: &ClusterKey| {
+        let mut exchange = Exchange::on(&stream, Some(key), &preamble);
+        exchange.open(&body).map(|welcome| (exchange, welcome, Terms::of(&stream, key)))
+    };
+    let member = accepted.iter().find_map(|key| open(key).ok());
+    let is_successor = member.is_none();
+    let (mut exchange, welcome, terms) = member.map_or_else(|| open(&first.ended()), Ok)?;
+    let Welcome { version, .. } = Welcome::decode(&welcome)?;
+    exchange.write(&mut stream, hello().encode()).await?;
+    let body = exchange.read(&mut stream).await?;
+    let reply = match Reply::decode(&body)? {
+        reply if !is_successor => reply,
+        // A successor may say that this cluster has ended, and nothing else.
+        Reply::Refuse { reason, rejection, .. } => {
+            let rejection = rejection.filter(|it| matches!(it.misfit, StartRejection::Ended(_)));
+            match rejection.is_none() || keys.yields_to(first.id, &handshake::warrants(&body)) {
+                true => Reply::Refuse { reason, rejection, record: None },
+                false => Reply::refusal(&format!("{WRONG_CLUSTER}{NO_WARRANT}")),
+            }
+        }
+        Reply::Accept(_)
+        | Reply::Join(..)
+        | Reply::Bootstrap(_)
+        | Reply::Former(_)
+        | Reply::Keys(_) => return Err(HandshakeError::Malformed),
+    };
+    Ok(Introduced { stream, terms, reply, version })
+}
+
+/// Sends the preamble of a node that accepts these `keys`. Returns it and the answer, which is not
+/// verified yet.
 async fn begin(
-    stream: &mut TcpStream,
-    key: Option<&ClusterKey>,
+    stream: &mut Stream,
+    keys: &[ClusterKey],
 ) -> Result<(Vec<u8>, Vec<u8>), HandshakeError> {
-    let preamble = Preamble::new(key.map(|key| key.id), handshake::nonce()?).encode();
+    let preamble = Preamble::new(keys.first().map(|key| key.id), handshake::nonce()?);
+    let preamble = preamble.offering(if stream.session().is_some() { keys } else { &[] }).encode();
     handshake::write(stream, &preamble).await?;
     Ok((preamble, handshake::read_body(stream).await?))
 }
@@ -142,16 +215,27 @@ async fn begin(
 async fn request(
     address: &str,
     local: &LocalIdentity,
-    key: Option<&ClusterKey>,
     purpose: Purpose,
     time_max: Duration,
 ) -> Result<Reply, HandshakeError> {
-    let hello = || Hello::request(local, purpose);
-    let request = async { Ok(introduce(&mut connect(address).await?, key, hello).await?.0) };
+    let hello = Hello::request(local, purpose);
+    let request = async { introduce(&mut Stream::Plain(connect(address).await?), &hello).await };
     within(time_max, address, request).await
 }
 
-async fn connect(address: &str) -> Result<TcpStream, HandshakeError> {
+async fn ask_member(
+    address: &str,
+    local: &LocalIdentity,
+    credentials: &Credentials,
+    key: &ClusterKey,
+    purpose: Purpose,
+) -> Result<Reply, HandshakeError> {
+    let hello = || Hello::request(local, purpose.clone());
+    let request = introduce_member(|| connect(address), credentials, key, hello);
+    Ok(within(CALL_TIME_MAX, address, request).await?.reply)
+}
+
+pub(super) async fn connect(address: &str) -> Result<TcpStream, HandshakeError> {
     TcpStream::connect(address).await.map_err(|it| HandshakeError::Connect(address.to_owned(), it))
 }
 

@@ -20,8 +20,11 @@ use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Secret};
 use super::handshake::{Exchange, Hello, Lane, Preamble, Purpose, Reply, Welcome};
 use super::limits::QUEUE_BYTES_MAX;
 use super::*;
+use crate::keyring::Keyring;
 use crate::metrics::Metrics;
 use crate::process::files::HANDSHAKES_MAX;
+
+mod encryption;
 
 /// Nothing in these tests takes longer, unless it never happens.
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -101,21 +104,33 @@ struct Node {
     transport: Transport,
     events: mpsc::UnboundedReceiver<PeerEvent>,
     metrics: Arc<Metrics>,
+    keyring: Arc<Keyring>,
     _directory: TempDir,
 }
 
 impl Node {
     fn start(number: u16, listener: TcpListener, members: &BTreeMap<NodeId, String>) -> Self {
+        Self::start_with(number, listener, members, Chains::default())
+    }
+
+    fn start_with(
+        number: u16,
+        listener: TcpListener,
+        members: &BTreeMap<NodeId, String>,
+        chains: Chains,
+    ) -> Self {
         let metrics = Arc::new(Metrics::new(members.keys().copied()));
         let (inbox, events) = mpsc::unbounded_channel();
         let (local, streams) = (identity(number), Streams::start().expect("a thread"));
         let directory = tempfile::tempdir().unwrap();
         let boots = boot_book(&local, directory.path(), inbox.clone());
-        let (key, store) = (Some(key()), warlock_store::new(1).1);
+        let keyring = Keyring::open(directory.path(), Some(key().id)).unwrap();
+        let credentials = Credentials::new(Arc::clone(&keyring), move || chains.clone());
+        let (key, store) = ((Some(key()), credentials), warlock_store::new(1).1);
         let transport =
             Transport::start(listener, local, key, inbox, boots, &metrics, streams, store);
         transport.enter(&membership(1, members), &BTreeMap::new());
-        Self { transport, events, metrics, _directory: directory }
+        Self { transport, events, metrics, keyring, _directory: directory }
     }
 
     async fn event(&mut self) -> PeerEvent {
@@ -328,7 +343,8 @@ async fn wrong_introductions_are_refused_with_the_reason() {
             other @ (Reply::Accept(_)
             | Reply::Join(..)
             | Reply::Bootstrap(_)
-            | Reply::Former(_)) => {
+            | Reply::Former(_)
+            | Reply::Keys(_)) => {
                 panic!("not refused: {other:?}")
             }
         }

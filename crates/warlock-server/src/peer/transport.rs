@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout};
 use warlock_paxos::{Durable, MESSAGE_VERSION, Membership, Message, NodeId};
 use warlock_store::Reader;
@@ -15,9 +15,12 @@ use warlock_wal::ClusterKey;
 
 use super::context::{Context, Link, PeerEvent};
 use super::dial::{DialError, Dialer};
-use super::handshake::{self, Lane, LocalIdentity};
+use super::handshake::{self, HandshakeError, Lane, LocalIdentity, Purpose};
 use super::listener::Listener;
-use super::{BootBook, ChunkSender, Streams, Votes, death_notice, frame, limits};
+use super::{
+    BootBook, ChunkSender, Credentials, Streams, Votes, death_notice, frame, limits, request,
+};
+use crate::keyring::Keys;
 use crate::metrics::Metrics;
 use crate::process::watcher::Watcher;
 
@@ -44,7 +47,7 @@ impl Transport {
     pub(crate) fn start(
         listener: TcpListener,
         local: LocalIdentity,
-        key: Option<ClusterKey>,
+        (key, credentials): (Option<ClusterKey>, Credentials),
         inbox: mpsc::UnboundedSender<PeerEvent>,
         boots: Arc<BootBook>,
         metrics: &Arc<Metrics>,
@@ -55,6 +58,7 @@ impl Transport {
             local,
             links: RwLock::default(),
             key: Mutex::new(key),
+            credentials,
             membership: Mutex::new(Membership::unknown()),
             inbox,
             boots,
@@ -82,6 +86,10 @@ impl Transport {
         self.brief_watcher();
     }
 
+    pub(crate) fn credentials(&self) -> &Credentials {
+        &self.context.credentials
+    }
+
     /// Installs the watcher that sends the death notice when this process ends.
     pub(crate) fn set_watcher(&self, watcher: Watcher) {
         self.watcher.replace(watcher);
@@ -94,8 +102,10 @@ impl Transport {
         }
     }
 
-    fn brief_watcher(&self) {
-        let (key, start) = (self.context.key(), self.context.boots.report().starts.newest());
+    /// Gives the watcher a death notice under the secret in force.
+    pub(crate) fn brief_watcher(&self) {
+        let key = self.context.accepted_keys().into_iter().next();
+        let start = self.context.boots.report().starts.newest();
         let (Some(key), Some(start)) = (key, start) else { return };
         let notice =
             handshake::envelope(&death_notice::write(&key, self.context.local.node, start));
@@ -181,9 +191,25 @@ impl Transport {
         let dialer = Dialer::new(Arc::new(link), Lane::Snapshots, Arc::clone(&self.context));
         async move {
             // The operator's request times out with a handshake, and should get the reason first.
-            let found = timeout(limits::CALL_TIME_MAX, dialer.connect()).await;
+            let found = timeout(limits::CALL_TIME_MAX, dialer.connect(Purpose::Messages)).await;
             found.unwrap_or(Err(DialError::Timeout(limits::CALL_TIME_MAX))).map(drop)
         }
+    }
+
+    /// Asks each peer for its keyring, at all of its addresses.
+    pub(crate) fn ask_for_keys(&self) -> JoinSet<(NodeId, Result<Keys, HandshakeError>)> {
+        let mut answers = JoinSet::new();
+        let Some(key) = self.context.key() else { return answers };
+        for link in self.links.borrow().values() {
+            for address in link.addresses.iter().cloned() {
+                let (context, key, node) = (Arc::clone(&self.context), key.clone(), link.node);
+                answers.spawn(async move {
+                    let Context { local, credentials, .. } = &*context;
+                    (node, request::keys(&address, local, credentials, &key).await)
+                });
+            }
+        }
+        answers
     }
 
     /// A handle that sends snapshot chunks from any thread.
@@ -290,6 +316,10 @@ impl Drop for Transport {
 
 #[cfg(test)]
 impl Transport {
+    pub(super) fn boots(&self) -> &BootBook {
+        &self.context.boots
+    }
+
     pub(super) fn link(&self, node: NodeId) -> Arc<Link> {
         Arc::clone(&self.links.borrow()[&node])
     }

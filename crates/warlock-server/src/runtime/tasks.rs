@@ -58,6 +58,9 @@ pub(crate) async fn run_peers(
                 (&*router).tell_replica(ToReplica::PeerDown(node));
                 router.with_host(|host, now, _| host.note_peer(now, node, facts));
             }
+            PeerEvent::Encrypted { node } => {
+                router.with_host(|host, now, _| host.note_encrypted(now, node));
+            }
             PeerEvent::Refused { node, reason } => {
                 router.with_host(|host, now, _| host.note_refusal(now, node, reason));
             }

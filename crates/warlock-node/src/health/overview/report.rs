@@ -170,6 +170,7 @@ impl Overview {
                     memory_full: member.shortage == Some(Shortage::Memory),
                     feature_version_max: self.support(node).map(|it| it.newest.number()),
                     upgrade_manual: self.support(node).is_some_and(|it| it.is_manual),
+                    encrypted: member.connected.map(|_| member.facts.is_encrypted),
                     backend: member.facts.backend.clone(),
                     version: member.facts.version.clone(),
                 }

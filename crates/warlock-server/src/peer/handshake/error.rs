@@ -12,6 +12,9 @@ use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
 /// The refusal of a running node to one that was restored or recovered from the same state later.
 pub(in crate::peer) const GIVES_WAY: &str = "this node gives way";
 
+/// How the refusal of a plain connection begins. The dialer then tries TLS.
+pub(in crate::peer) const TLS_REQUIRED: &str = "TLS is required";
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     #[error("cannot connect to {0}: {1}")]
@@ -19,7 +22,12 @@ pub(crate) enum HandshakeError {
     #[error("{0} gave no answer within {1:?}")]
     Timeout(String, Duration),
     #[error("connection lost in the handshake: {0}")]
-    Io(#[from] io::Error),
+    Io(io::Error),
+    #[error(
+        "TLS fails with \"{0}\": if tls.peer_ca_file is set on either node, check that it signs \
+         tls.cert_file of the other, and that this has not expired"
+    )]
+    Tls(String),
     #[error(
         "the first bytes are not those of a Warlock peer: check that this is the peer port, 7379 \
          by default"
@@ -44,6 +52,13 @@ pub(crate) enum HandshakeError {
     Mismatch(#[from] Mismatch),
     #[error("cannot get random numbers: {0}")]
     Random(getrandom::Error),
+}
+
+impl From<io::Error> for HandshakeError {
+    fn from(error: io::Error) -> Self {
+        let is_tls = error.get_ref().is_some_and(|it| it.is::<rustls::Error>());
+        if is_tls { Self::Tls(error.to_string()) } else { Self::Io(error) }
+    }
 }
 
 /// A refusal has no code on the wire. Every release identifies three refusals by the constants

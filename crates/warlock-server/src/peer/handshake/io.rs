@@ -13,6 +13,7 @@ use warlock_wal::ClusterKey;
 
 use super::{HandshakeError, Nonce, Reply};
 use crate::peer::limits::HANDSHAKE_LENGTH_MAX;
+use crate::peer::secure::Stream;
 
 const MAGIC: [u8; 8] = *b"WLCKPEER";
 
@@ -22,6 +23,15 @@ pub(in crate::peer) struct Exchange(Option<Transcript>);
 impl Exchange {
     pub(in crate::peer) fn new(key: Option<&ClusterKey>, preamble: &[u8]) -> Self {
         Self(key.map(|key| Transcript::new(&key.secret, preamble)))
+    }
+
+    /// The same for proofs that hold only within the TLS session of `stream`, if it has one.
+    pub(in crate::peer) fn on(stream: &Stream, key: Option<&ClusterKey>, preamble: &[u8]) -> Self {
+        let mut exchange = Self::new(key, preamble);
+        if let Some(session) = stream.session() {
+            exchange.skip(&session.binding);
+        }
+        exchange
     }
 
     /// Whether the other side has to prove that it knows the key.
@@ -103,7 +113,8 @@ pub(in crate::peer) async fn write(
     stream: &mut (impl AsyncWrite + Unpin),
     body: &[u8],
 ) -> io::Result<()> {
-    stream.write_all(&envelope(body)).await
+    stream.write_all(&envelope(body)).await?;
+    stream.flush().await
 }
 
 pub(in crate::peer) fn envelope(body: &[u8]) -> Vec<u8> {

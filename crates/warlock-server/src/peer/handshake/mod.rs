@@ -9,6 +9,9 @@
 //! belongs to no cluster can only probe, ask to join, or take part in a bootstrap. A restored or
 //! recovered cluster tells the members of its former cluster that theirs has ended, under a secret
 //! derived from theirs.
+//!
+//! Within TLS the proofs also cover the session, and the two ends agree on one of the secrets that
+//! they accept. A plain connection knows only the secret of the identity file.
 
 mod error;
 mod io;
@@ -19,18 +22,21 @@ use warlock_node::{BootstrapReply, JoinReply, Rejection, Statement};
 use warlock_paxos::{BootReport, Boots, Durable, Incarnation, MembershipRecord, NodeId, Span};
 use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
 
-pub(super) use self::error::GIVES_WAY;
 pub(crate) use self::error::HandshakeError;
+pub(super) use self::error::{GIVES_WAY, TLS_REQUIRED};
 pub(super) use self::io::{Exchange, envelope, nonce, read_body, write};
 pub(crate) use self::policy::Mismatch;
 pub(super) use self::policy::check_member;
+pub(super) use self::wire::{ending, warrants};
 use super::limits::{HANDSHAKE_LENGTH_MAX, VERSION_MAX, VERSION_MIN};
+use crate::keyring::{Fingerprint, Keys, fingerprint};
 
 /// The largest expected difference between synchronized wall clocks.
 const CLOCK_SKEW_MICROS: u64 = 1_000_000;
 
 // The other half is for the membership.
 const _: () = assert!(2 * Lineage::LENGTH_MAX <= HANDSHAKE_LENGTH_MAX);
+const _: () = assert!(2 * Keys::LENGTH_MAX <= HANDSHAKE_LENGTH_MAX);
 
 /// How a node introduces itself to its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,11 +64,28 @@ pub(super) struct Preamble {
     version_max: u16,
     pub(super) cluster: Option<ClusterId>,
     nonce: Nonce,
+    /// The secrets that the dialer accepts. They are named only within TLS.
+    secrets: Vec<Fingerprint>,
 }
 
 impl Preamble {
     pub(super) const fn new(cluster: Option<ClusterId>, nonce: Nonce) -> Self {
-        Self { version_min: VERSION_MIN, version_max: VERSION_MAX, cluster, nonce }
+        Self {
+            version_min: VERSION_MIN,
+            version_max: VERSION_MAX,
+            cluster,
+            nonce,
+            secrets: Vec::new(),
+        }
+    }
+
+    pub(super) fn offering(self, keys: &[ClusterKey]) -> Self {
+        Self { secrets: keys.iter().map(|key| fingerprint(&key.secret)).collect(), ..self }
+    }
+
+    /// The first of the listener's `keys` that the dialer offers.
+    pub(super) fn choose(&self, keys: Vec<ClusterKey>) -> Option<ClusterKey> {
+        keys.into_iter().find(|key| self.secrets.contains(&fingerprint(&key.secret)))
     }
 }
 
@@ -121,11 +144,15 @@ impl Hello {
     }
 }
 
-/// What a connection is for. All but the first end with the [`Reply`].
+/// What a connection is for. All but the first two end with the [`Reply`].
 #[derive(Clone, Debug)]
 pub(super) enum Purpose {
     /// Carries messages between members.
     Messages(Lane),
+    /// Carries the messages that follow those of the lane's open connection.
+    Renewal(Lane),
+    /// Asks for the keyring. Only a member may, and only within TLS.
+    Keys,
     /// Asks to become a member.
     Join {
         /// The dialer's peer address.
@@ -157,6 +184,8 @@ pub(super) enum Reply {
     Bootstrap(BootstrapReply),
     /// Answers a node whose cluster was restored or recovered from this one.
     Former(FormerMember),
+    /// Answers [`Purpose::Keys`].
+    Keys(Box<Keys>),
 }
 
 impl Reply {

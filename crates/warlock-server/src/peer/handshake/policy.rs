@@ -6,7 +6,7 @@ use warlock_node::{NO_CLUSTER, compare_clusters, incarnation_of};
 use warlock_paxos::{Incarnation, Membership, NodeId};
 use warlock_wal::ClusterId;
 
-use super::{Hello, LocalIdentity, Preamble, Purpose};
+use super::{Hello, LocalIdentity, Preamble, Purpose, TLS_REQUIRED};
 use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
 
 /// Why this node refuses a peer.
@@ -48,6 +48,16 @@ pub(crate) enum Mismatch {
     NoBoot,
     #[error("{0} is permanently excluded from its cluster")]
     Barred(NodeId),
+    #[error(
+        "{TLS_REQUIRED} by tls-peers or tls.peer_ca_file, and the connection is plain: upgrade the \
+         node that dials"
+    )]
+    Plain,
+    #[error(
+        "the cluster's secret was replaced, and one of the two nodes lacks the new one. If it is a \
+         member, stop it and copy the file `keyring` from the data directory of another member"
+    )]
+    RetiredSecret,
 }
 
 impl Preamble {
@@ -83,13 +93,15 @@ impl Hello {
             return differs("cluster.name", &remote.cluster, &local.cluster, "use one name");
         }
         match &self.purpose {
-            Purpose::Messages(_) if self.to != local.node => {
+            Purpose::Messages(_) | Purpose::Renewal(_) if self.to != local.node => {
                 return Err(Mismatch::WrongNode { wanted: self.to, found: local.node });
             }
             Purpose::Join { seed, .. } if incarnation_of(seed) != remote.incarnation => {
                 return Err(Mismatch::Impostor);
             }
             Purpose::Messages(_)
+            | Purpose::Renewal(_)
+            | Purpose::Keys
             | Purpose::Join { .. }
             | Purpose::Bootstrap(_)
             | Purpose::Probe => {}

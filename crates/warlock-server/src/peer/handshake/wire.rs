@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! preamble: version_min u16 | version_max u16 | cluster u128, or 0 | nonce | line feed
+//!           | within TLS: the fingerprint of each secret that the dialer accepts
 //! welcome:  0 u8 | version u16 | nonce; or a refusal without a proof
 //! hello:    cluster name | from u16 | incarnation u128 | to u16 | lease_ns u64
 //!           | clock_error_per_mille u64 | software version | client address | backend
@@ -10,11 +11,13 @@
 //! reply:    accept     0 u8 | incarnation u128 | software version | client address | lanes u8
 //!                      | boots | backend
 //!           refuse     1 u8 | reason | rejection | optional membership
+//!                      | after a membership of length 0, the warrants of a successor
 //!           join       2 u8 | member 0, elsewhere 1, later 2 or refused 3 u8 | address or reason
 //!                      | optional cluster key, lineage and membership
 //!           bootstrap  3 u8 | heard 0 u8, incarnation u128; in force 1 u8; differs 2 u8, reason;
 //!                      taken 3 u8
 //!           former     4 u8 | worked_until u64 | membership
+//!           keys       16 u8 | keyring
 //! boots:    unlisted boots u64 | count u16 | number u64 of each listed boot | view u64
 //!           | round u64 | node u16 of the ballot | highest slot u64 | state lost u8
 //! rejection: none 0 u8; or older copy 1 u8; second copy 2 u8, address; cluster ended 3 u8,
@@ -37,12 +40,16 @@ use super::{
     Accept, Admission, FormerMember, HandshakeError, Hello, Lane, LocalIdentity, Preamble, Purpose,
     Reply, Welcome,
 };
-use crate::peer::limits::{STRING_LENGTH_MAX, VERSION_MAX, VERSION_MIN};
+use crate::keyring::Keys;
+use crate::peer::limits::{SECRETS_MAX, STRING_LENGTH_MAX, VERSION_MAX, VERSION_MIN};
 
 /// The purposes that are not a [`Lane`]. Both share one byte.
 const JOIN: u8 = 2;
 const BOOTSTRAP: u8 = 3;
 const PROBE: u8 = 5;
+const KEYS: u8 = 16;
+/// Followed by the lane.
+const RENEWAL: u8 = 17;
 
 impl Preamble {
     pub(in crate::peer) fn encode(&self) -> Vec<u8> {
@@ -53,6 +60,7 @@ impl Preamble {
         body.put_slice(&self.nonce);
         // A client port reads a whole line before it answers that it is not a peer port.
         body.put_u8(b'\n');
+        body.extend(self.secrets.iter().flatten());
         body
     }
 
@@ -65,7 +73,10 @@ impl Preamble {
         let version_max = body.try_get_u16_le().ok()?;
         let cluster = body.try_get_u128_le().ok()?;
         let cluster = Some(cluster).filter(|bits| *bits != 0).map(ClusterId::new);
-        Some(Self { version_min, version_max, cluster, nonce: take_bytes(body)? })
+        let nonce = take_bytes(body)?;
+        let secrets = body.get(1..).unwrap_or_default().as_chunks().0;
+        let secrets = secrets.iter().copied().take(SECRETS_MAX).collect();
+        Some(Self { version_min, version_max, cluster, nonce, secrets })
     }
 }
 
@@ -103,6 +114,8 @@ impl Hello {
         put_string(&mut body, &self.identity.backend);
         match &self.purpose {
             Purpose::Messages(lane) => body.put_u8(*lane as u8),
+            Purpose::Renewal(lane) => body.put_slice(&[RENEWAL, *lane as u8]),
+            Purpose::Keys => body.put_u8(KEYS),
             Purpose::Join { address, observer, seed } => {
                 body.put_u8(JOIN);
                 put_string(&mut body, address);
@@ -139,16 +152,15 @@ impl Hello {
         let version = take_string(body)?;
         let (client_address, backend) = (take_string(body)?, take_string(body)?);
         let purpose = match body.try_get_u8().ok()? {
-            0 => Purpose::Messages(Lane::Main),
-            1 => Purpose::Messages(Lane::Snapshots),
-            4 => Purpose::Messages(Lane::Content),
+            RENEWAL => Purpose::Renewal(lane(body.try_get_u8().ok()?)?),
+            KEYS => Purpose::Keys,
             JOIN => {
                 let (address, observer) = (take_string(body)?, body.try_get_u8().ok()? != 0);
                 Purpose::Join { address, observer, seed: Secret::new(take_bytes(body)?) }
             }
             BOOTSTRAP => Purpose::Bootstrap(take_statement(body, node, incarnation)?),
             PROBE => Purpose::Probe,
-            _ => return None,
+            number => Purpose::Messages(lane(number)?),
         };
         let boots = take_boots(body)?;
         let worked_until = body.try_get_u64_le().ok()?;
@@ -202,6 +214,10 @@ impl Reply {
                 body.put_u64_le(*worked_until);
                 put_record(&mut body, record);
             }
+            Self::Keys(keys) => {
+                body.put_u8(KEYS);
+                keys.encode(&mut body);
+            }
         }
         body
     }
@@ -231,9 +247,33 @@ impl Reply {
                 let worked_until = body.try_get_u64_le().ok()?;
                 Some(Self::Former(FormerMember { worked_until, record: take_record(body)? }))
             }
+            KEYS => Keys::decode(body).map(|keys| Self::Keys(Box::new(keys))),
             _ => None,
         }
     }
+}
+
+/// The refusal by which a successor says that the receiver's cluster has ended.
+pub(in crate::peer) fn ending(reason: &str, rejection: Rejection, warrants: &[Secret]) -> Vec<u8> {
+    let (reason, rejection) = (reason.to_owned(), Some(rejection));
+    let mut body = Reply::Refuse { reason, rejection, record: None }.encode();
+    if !warrants.is_empty() {
+        body.put_u16_le(0);
+        body.extend(warrants.iter().flat_map(Secret::expose));
+    }
+    body
+}
+
+/// The warrants in an [`ending`].
+pub(in crate::peer) fn warrants(body: &[u8]) -> Vec<Secret> {
+    let mut rest = body.get(1..).unwrap_or_default();
+    let skipped = take_string(&mut rest).and_then(|_| take_rejection(&mut rest));
+    let list = skipped.and_then(|_| rest.strip_prefix(&[0, 0])).unwrap_or_default();
+    list.as_chunks().0.iter().copied().take(SECRETS_MAX).map(Secret::new).collect()
+}
+
+fn lane(number: u8) -> Option<Lane> {
+    [Lane::Main, Lane::Snapshots, Lane::Content].into_iter().find(|lane| *lane as u8 == number)
 }
 
 fn put_boots(body: &mut Vec<u8>, boots: &BootReport) {

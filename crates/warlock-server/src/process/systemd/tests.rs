@@ -39,6 +39,7 @@ impl Node {
             memory_full: false,
             feature_version_max: None,
             upgrade_manual: false,
+            encrypted: None,
             version: String::new(),
         };
         Arc::new(Status {

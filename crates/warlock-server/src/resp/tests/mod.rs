@@ -310,6 +310,7 @@ fn status(master: Option<u16>) -> Status {
         memory_full: false,
         feature_version_max: None,
         upgrade_manual: false,
+        encrypted: None,
         version: "0.0.1".to_owned(),
     };
     Status {

@@ -1,0 +1,110 @@
+//! Encrypted connections between nodes (A10, A11).
+//!
+//! TLS 1.3 shares the peer port with the plain protocol, and carries the same handshake and frames.
+//! What authenticates a member is the cluster's secret: its proofs cover a value that only the two
+//! ends of the TLS session know, so a relay that ends TLS on both sides cannot pass them on.
+//! Certificates and dates count only with `tls.peer_ca_file`.
+
+mod socket;
+mod stream;
+mod tls;
+
+use std::io;
+use std::sync::Arc;
+
+use tokio::net::TcpStream;
+use warlock_wal::ClusterKey;
+
+pub(super) use self::socket::{Incoming, Outgoing};
+pub(crate) use self::stream::{Session, Stream};
+pub(crate) use self::tls::Chains;
+use crate::keyring::{Fingerprint, Keyring, Keys, fingerprint};
+
+/// The first byte of a TLS handshake. The plain protocol begins with a letter.
+const TLS_FIRST_BYTE: u8 = 0x16;
+
+/// What a node shows to its peers, and what it demands of them.
+#[derive(Clone)]
+pub(crate) struct Credentials {
+    keyring: Arc<Keyring>,
+    chains: Arc<dyn Fn() -> Chains + Send + Sync>,
+    /// `tls.peer_ca_file` is set.
+    verifies_peers: bool,
+}
+
+/// How a connection between members was made.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Terms {
+    pub(super) is_tls: bool,
+    /// The secret that both ends proved.
+    secret: Fingerprint,
+}
+
+impl Terms {
+    pub(super) fn of(stream: &Stream, key: &ClusterKey) -> Self {
+        Self { is_tls: stream.session().is_some(), secret: fingerprint(&key.secret) }
+    }
+
+    /// Whether the secret still proves a member of the cluster whose identity files have `first`.
+    pub(super) fn has_accepted_secret(self, keys: &Keys, first: &ClusterKey) -> bool {
+        keys.accepted(first).iter().any(|key| fingerprint(&key.secret) == self.secret)
+    }
+}
+
+impl Credentials {
+    /// `chains` gives the certificates for each handshake.
+    pub(crate) fn new(
+        keyring: Arc<Keyring>,
+        chains: impl Fn() -> Chains + Send + Sync + 'static,
+    ) -> Self {
+        let verifies_peers = chains().peer_roots.is_some();
+        Self { keyring, chains: Arc::new(chains), verifies_peers }
+    }
+
+    pub(crate) const fn keyring(&self) -> &Arc<Keyring> {
+        &self.keyring
+    }
+
+    /// Whether this node dials with TLS. It never falls back from that.
+    pub(crate) fn dials_tls(&self) -> bool {
+        self.verifies_peers || self.keyring.keys().standing().is_encrypted
+    }
+
+    /// Whether this node refuses plain connections.
+    pub(crate) fn requires_tls(&self) -> bool {
+        self.verifies_peers || self.keyring.keys().standing().is_required
+    }
+
+    /// Begins TLS on a connection that this node dialed. The caller limits the time.
+    pub(crate) async fn encrypt(&self, socket: TcpStream) -> io::Result<Stream> {
+        let chains = Arc::clone(&self.chains);
+        tls::aside(async move { tls::connect(chains(), socket).await }).await
+    }
+
+    /// Takes an incoming connection, with TLS if its first byte says so. The caller limits the time.
+    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<Stream> {
+        let mut first = [0];
+        if socket.peek(&mut first).await? == 0 || first != [TLS_FIRST_BYTE] {
+            return Ok(Stream::Plain(socket));
+        }
+        let chains = Arc::clone(&self.chains);
+        tls::aside(async move { tls::accept(chains(), socket).await }).await
+    }
+
+    /// Returns when a connection with these `terms` should be replaced: its secret is retired, or it
+    /// is plain and this node `needs_tls`.
+    pub(super) async fn outlived(
+        &self,
+        terms: Terms,
+        first: &ClusterKey,
+        needs_tls: fn(&Self) -> bool,
+    ) {
+        let mut changes = self.keyring.subscribe();
+        while terms.has_accepted_secret(&self.keyring.keys(), first)
+            && (terms.is_tls || !needs_tls(self))
+        {
+            // The keyring keeps the sender alive, so this cannot fail.
+            let _ = changes.changed().await;
+        }
+    }
+}
