@@ -190,6 +190,9 @@ catalogue! {
         /// The address in the named setting is in use, or does not belong to this machine.
         CannotListen = "cannot-listen" => "Stop the process that uses the port, which may be this \
             node, or choose another address.",
+        /// A file that a `tls` setting names cannot be read, or does not hold what it should.
+        CertificateUnusable = "certificate-unusable" => "Correct the file or the setting, and \
+            test it with `warlockd check-config`." see "operating/tls.md#use-your-own-certificates",
         /// The limit on open files does not cover the files that a node needs.
         OpenFilesLimit = "open-files-limit" => "Raise it with `ulimit -n`, or with `LimitNOFILE` \
             in the systemd unit."

@@ -13,6 +13,7 @@
 //! | `http` | metrics, health checks and the status page |
 //! | `resp` | client connections and the I/O workers |
 //! | `peer` | connections with other nodes |
+//! | `tls` | the certificates of the node, and the built-in certificate authority |
 //! | `keyring` | the private keys of the certificate authority, and the secrets of the cluster |
 //! | `backend` | the engine of the `disk` backend, and the backing Redis |
 //! | `metrics` | the counters of the log and the peer connections |
@@ -32,3 +33,4 @@ mod process;
 mod resp;
 mod runtime;
 pub mod settings;
+mod tls;

@@ -13,8 +13,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
     (
         "server",
-        "cli daemon cluster first_release runtime http resp peer keyring backend metrics process \
-         settings",
+        "cli daemon cluster first_release runtime http resp peer tls keyring backend metrics \
+         process settings",
     ),
     ("store", "conformance apply commands features snapshot keyspace storage log value base"),
     ("wal", "log snapshot identity disk error layout limits"),

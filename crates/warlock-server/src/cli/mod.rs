@@ -21,6 +21,7 @@ use self::arguments::{Action, Cli, Flags, command};
 use self::dev::{DevError, DevOptions};
 use crate::process::program;
 use crate::process::watcher::{self, WATCH_FLAG};
+use crate::tls::files::Files;
 
 /// A message for standard error, and the exit status.
 struct Failure(DaemonExit, String);
@@ -67,7 +68,9 @@ fn run() -> Result<(), Failure> {
         None => node::run(cli, flags),
         Some(Action::Dev(options)) => run_dev(options, flags),
         Some(Action::CheckConfig { file }) => {
-            print(config::summary(&file, &config::read(Some(&file), flags)?).as_bytes())
+            let settings = config::read(Some(&file), flags)?;
+            Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
+            print(config::summary(&file, &settings).as_bytes())
         }
         Some(Action::Restore(arguments)) => offline::restore(arguments, cli, flags),
         Some(Action::Recover(arguments)) => offline::recover(arguments, cli, flags),

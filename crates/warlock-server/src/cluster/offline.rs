@@ -13,6 +13,8 @@ use crate::keyring::Keyring;
 use crate::peer::{self, Callers, Chains, Credentials};
 use crate::process::clock;
 use crate::settings::Settings;
+use crate::tls::Current;
+use crate::tls::files::FileError;
 
 /// Why a command did not finish. `R` has the reasons for which the command refuses to act.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +25,8 @@ pub(crate) enum OfflineError<R> {
     Directory(PathBuf, DirectoryError),
     #[error("cannot listen on peer.listen = {}: {}; {}", .0, .1, listen_remedy(.1))]
     Listen(SocketAddr, io::Error),
+    #[error(transparent)]
+    Certificate(#[from] FileError),
     #[error("cannot start a runtime: {0}")]
     Runtime(io::Error),
 }
@@ -54,7 +58,8 @@ pub(super) fn credentials<R>(
     key: Option<&ClusterKey>,
 ) -> Result<Credentials, OfflineError<R>> {
     let keyring = Keyring::open(&settings.data_dir, key.map(|it| it.id)).in_directory(settings)?;
-    Ok(Credentials::new(keyring, Chains::default))
+    let chains = Chains::of(&Current::of_files(&settings.tls)?);
+    Ok(Credentials::new(keyring, move || chains.clone()))
 }
 
 /// Listens at the node's peer address for running nodes that dial it.

@@ -12,6 +12,7 @@ use warlock_wal::WalError;
 use crate::backend::lsm::EngineError;
 use crate::cluster::directory::DirectoryError;
 use crate::process::files::TooFewFiles;
+use crate::tls::files::FileError;
 
 /// Why a node cannot start, or had to stop.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +21,8 @@ pub(crate) enum RunError {
     Listen { setting: &'static str, address: SocketAddr, error: io::Error },
     #[error("cannot use data_dir = {}: {}{}", .0.display(), .1, access_remedy(.1).unwrap_or(""))]
     Directory(PathBuf, DirectoryError),
+    #[error(transparent)]
+    Certificate(#[from] FileError),
     #[error("the operating system refused a resource: {0}")]
     System(#[from] io::Error),
     /// Writing or syncing the log failed (P8).
@@ -63,6 +66,7 @@ impl RunError {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
             Self::Listen { .. } => ErrorCode::CannotListen,
+            Self::Certificate(_) => ErrorCode::CertificateUnusable,
             Self::Directory(_, error) => directory_code(error),
             Self::System(error) if error.get_ref().is_some_and(|it| it.is::<TooFewFiles>()) => {
                 ErrorCode::OpenFilesLimit

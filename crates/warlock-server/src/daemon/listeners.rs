@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
 use std::time::Duration;
 
 use warlock_paxos::Span;
@@ -9,6 +10,7 @@ use warlock_paxos::Span;
 use super::RunError;
 use crate::http::HttpServer;
 use crate::process::clock;
+use crate::tls::Certificates;
 
 /// How long the previous process may take to release a port.
 const PORT_PATIENCE: Span = Span::from_millis(1000);
@@ -18,6 +20,8 @@ pub(super) struct Listeners {
     pub(super) client: TcpListener,
     pub(super) peer: tokio::net::TcpListener,
     pub(super) http: HttpServer,
+    /// What all three show to TLS clients.
+    pub(super) certificates: Arc<Certificates>,
 }
 
 /// Opens the port of a setting. Retries briefly: a process that was just killed may still hold it.

@@ -7,6 +7,7 @@ mod running;
 
 use std::net::TcpListener;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ use crate::process::shutdown::Shutdown;
 use crate::process::systemd::Manager;
 use crate::process::watcher::Watcher;
 use crate::settings::{BackendKind, Settings};
+use crate::tls::Certificates;
+use crate::tls::files::Files;
 pub(crate) use error::{Restart, RunError};
 use listeners::{Listeners, listen};
 use running::Running;
@@ -55,9 +58,11 @@ async fn run_node(
     mut watcher: Watcher,
     manager: &Manager,
 ) -> Result<(), RunError> {
+    let certificates = Certificates::start(&settings, Files::open(&settings.tls)?)?;
     // Liveness probes must get an answer however long the steps below take.
     let bind = async |address| TcpListener::bind(address);
-    let http = http::start(listen("http.listen", settings.http.listen, bind).await?)?;
+    let http = listen("http.listen", settings.http.listen, bind).await?;
+    let http = http::start(http, Arc::clone(&certificates))?;
     http.show_backend_wait(settings.backend.address.is_some());
     redis::await_server(&settings);
     http.show_backend_wait(false);
@@ -65,14 +70,15 @@ async fn run_node(
     let client = listen("client.listen", settings.client.listen, bind).await?;
     let bind = async |address| tokio::net::TcpListener::bind(address).await;
     let peer = listen("peer.listen", settings.peer.listen, bind).await?;
-    let listeners = Listeners { client, peer, http };
+    let listeners = Listeners { client, peer, http, certificates: Arc::clone(&certificates) };
     let path = settings.data_dir.clone();
     let unusable = |error| RunError::Directory(path.clone(), error);
     let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;
     settings.backend.name = recovery.reader.backend();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
     let keyring = Keyring::open(&path, identity.key().map(|key| key.id));
-    let credentials = Credentials::new(keyring.map_err(|it| unusable(it.into()))?, Chains::default);
+    let chains = move || Chains::of(&certificates.current());
+    let credentials = Credentials::new(keyring.map_err(|it| unusable(it.into()))?, chains);
     let checks = async {
         start::refuse_own_cluster(&settings, &credentials, identity, membership).await?;
         rivals::check(&settings, &listeners.peer, &credentials, identity, membership).await

@@ -73,6 +73,8 @@ impl Running {
         let removed = start::removal(recorded, &recovery.identity);
         let membership = recorded.cloned().unwrap_or_else(Membership::unknown);
         let shared = Arc::new(shared(&recovery, settings, &membership));
+        let keyring = Arc::clone(credentials.keyring());
+        listeners.certificates.follow(Arc::clone(&shared), move |it| keyring.authority_key(it));
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
@@ -97,8 +99,8 @@ impl Running {
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
         let shown = front_identity(settings, settings_file, incarnation);
         let (workers, limits) = (settings.client.workers, front_limits(settings));
-        let front =
-            resp::start(listeners.client, workers, limits, shown, Arc::clone(&shared), asks)?;
+        let (port, tls) = (listeners.client, listeners.certificates);
+        let front = resp::start(port, workers, limits, shown, Arc::clone(&shared), tls, asks)?;
         listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
         let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         machine.limit_replies(reply_limits(settings));

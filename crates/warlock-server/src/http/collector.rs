@@ -53,6 +53,22 @@ impl Collector for NodeCollector {
     }
 }
 
+/// The seconds until each kind of certificate expires.
+#[derive(Debug)]
+pub(super) struct CertificateCollector(pub(super) Vec<(&'static str, f64)>);
+
+impl Collector for CertificateCollector {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let help = "Time until a certificate expires; negative afterwards. Absent without one";
+        let name = "certificate_expiry_seconds";
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (kind, left) in &self.0 {
+            ConstGauge::new(*left).encode(family.encode_family(&[("certificate", *kind)])?)?;
+        }
+        Ok(())
+    }
+}
+
 fn cluster(out: &mut Output<'_>, status: &Status) -> fmt::Result {
     out.gauge("view", "Number of the membership in force", status.view)?;
     out.gauge("members", "Members of the cluster, including observers", status.nodes.len())?;

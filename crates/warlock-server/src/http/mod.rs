@@ -4,6 +4,8 @@
 //! waits for an HTTP client.
 
 mod collector;
+mod greeting;
+mod guard;
 mod limited;
 mod page;
 
@@ -14,8 +16,9 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use axum::Router;
-use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus_client::encoding::text;
@@ -23,11 +26,13 @@ use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
 use warlock_node::Shared;
 
-use self::collector::NodeCollector;
+use self::collector::{CertificateCollector, NodeCollector};
+use self::greeting::{GreetingListener, Visitor};
 use self::limited::LimitedListener;
 use crate::metrics::{Metrics, PREFIX};
 use crate::process::clock;
 use crate::process::readiness::{RECOVERING, unready};
+use crate::tls::Certificates;
 
 /// The thread that serves HTTP. Dropping it stops it.
 pub(crate) struct HttpServer {
@@ -36,8 +41,8 @@ pub(crate) struct HttpServer {
     thread: Option<JoinHandle<()>>,
 }
 
-#[derive(Default)]
 struct Sources {
+    certificates: Arc<Certificates>,
     /// Shown until there is a `node`.
     awaits_backend: AtomicBool,
     /// Set once the node has read its disk.
@@ -55,20 +60,27 @@ impl Sources {
 }
 
 /// Starts serving on `listener`, for a node that is still starting.
-pub(crate) fn start(listener: TcpListener) -> io::Result<HttpServer> {
+pub(crate) fn start(
+    listener: TcpListener,
+    certificates: Arc<Certificates>,
+) -> io::Result<HttpServer> {
     listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let listener = {
         let _entered = runtime.enter();
         LimitedListener::new(tokio::net::TcpListener::from_std(listener)?)
     };
-    let sources = Arc::new(Sources::default());
+    let listener = GreetingListener::new(listener, Arc::clone(&certificates));
+    let (awaits_backend, node) = Default::default();
+    let sources = Arc::new(Sources { certificates, awaits_backend, node });
     let router = Router::new()
         .route("/", get(status_page))
         .route("/metrics", get(metrics_text))
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&sources), guarded))
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
-        .with_state(Arc::clone(&sources));
+        .with_state(Arc::clone(&sources))
+        .into_make_service_with_connect_info::<Visitor>();
     let (stop, stopped) = oneshot::channel();
     let serve = async move {
         tokio::select! {
@@ -105,6 +117,20 @@ impl Drop for HttpServer {
     }
 }
 
+/// Passes on the requests that the cluster's policy admits.
+async fn guarded(
+    State(sources): State<Arc<Sources>>,
+    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let shared = sources.node.get().map(|(shared, _)| shared);
+    match shared.map_or(Ok(()), |shared| guard::admit(shared, visitor, request.headers())) {
+        Ok(()) => next.run(request).await,
+        Err(refusal) => refusal.into_response(),
+    }
+}
+
 async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
     let html = match sources.node.get() {
         Some((shared, _)) => {
@@ -125,6 +151,10 @@ async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     let (node, mut registry) = (sources.node.get(), Registry::with_prefix(PREFIX));
     registry.register_collector(Box::new(NodeCollector(node.map(|it| Arc::clone(&it.0)))));
+    let left = sources.certificates.seconds_left();
+    if node.is_some() && !left.is_empty() {
+        registry.register_collector(Box::new(CertificateCollector(left)));
+    }
     let mut starting = String::new();
     let encoded = match node {
         Some((_, metrics)) => metrics.encode(&registry),
@@ -137,13 +167,23 @@ async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
 }
 
 /// 200 with the master and any unhealthy members if this node is ready, or 503 with the reason.
-async fn readyz(State(sources): State<Arc<Sources>>) -> Response {
+/// Whoever may not see the status page learns only which of the two it is.
+async fn readyz(
+    State(sources): State<Arc<Sources>>,
+    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    headers: HeaderMap,
+) -> Response {
     let refuse = |reason: &str| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
     };
     let Some((shared, _)) = sources.node.get() else { return refuse(sources.phase()) };
-    if let Some(reason) = unready(shared, clock::now()) {
-        return refuse(&reason);
+    match (unready(shared, clock::now()), guard::admit(shared, visitor, &headers)) {
+        (None, Ok(())) => {}
+        (None, Err(_)) => return "ready\n".into_response(),
+        (Some(reason), Ok(())) => return refuse(&reason),
+        (Some(_), Err(_)) => {
+            return (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response();
+        }
     }
     let status = Arc::clone(&shared.status.lock());
     let master = status.master.unwrap_or_default();

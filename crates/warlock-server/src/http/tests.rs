@@ -3,11 +3,15 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rustls::version::TLS13;
 use warlock_paxos::{Instant, NodeId};
+use warlock_store::Applier;
+use warlock_store::access::Change;
 
 use super::*;
 use crate::cli::manual::reference;
 use crate::process::files::HTTP_MAX;
+use crate::tls::testing::{Fixture, client, connect};
 use warlock_node::api::status::{
     NodeStatus, Role, SnapshotProgress, SnapshotStage, State as NodeState, Status, Trouble,
 };
@@ -50,27 +54,103 @@ fn status() -> Status {
     }
 }
 
+/// A server for a node whose replicated state a test can change.
+struct Node {
+    server: HttpServer,
+    address: SocketAddr,
+    shared: Arc<Shared>,
+    applier: Applier,
+    tls: Fixture,
+}
+
+impl Node {
+    fn starting() -> Self {
+        let (applier, store) = warlock_store::new(1);
+        let shared = Arc::new(Shared { store, ..crate::process::readiness::tests::shared() });
+        *shared.status.lock() = Arc::new(status());
+        shared.commands_total.store(41, Ordering::Relaxed);
+        shared.counters.elections.store(2, Ordering::Relaxed);
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (address, tls) = (listener.local_addr().unwrap(), Fixture::new(&shared, &[]));
+        let server = start(listener, Arc::clone(&tls.certificates)).unwrap();
+        Self { server, address, shared, applier, tls }
+    }
+
+    fn running() -> Self {
+        let node = Self::starting();
+        node.server.show_node(Arc::clone(&node.shared), Arc::new(Metrics::new([NodeId::new(2)])));
+        node
+    }
+
+    fn require(&mut self, name: &str) {
+        let (name, value) = (name.to_owned(), "required".to_owned());
+        self.tls.change(&mut self.applier, Change::Policy { name, value });
+    }
+
+    /// The whole response to a GET of `path` over TLS, with further `headers`.
+    fn fetch_by_tls(&self, path: &str, headers: &str) -> String {
+        let bundle = self.shared.store.access().trust.bundle();
+        get_over(connect(self.address, client(&bundle, None, &TLS13)), path, headers)
+    }
+}
+
 fn serve() -> (HttpServer, SocketAddr, Arc<Shared>) {
-    let facts = Arc::new(crate::process::readiness::tests::shared());
-    *facts.status.lock() = Arc::new(status());
-    facts.commands_total.store(41, Ordering::Relaxed);
-    facts.counters.elections.store(2, Ordering::Relaxed);
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let metrics = Arc::new(Metrics::new([NodeId::new(2)]));
-    let server = start(listener).unwrap();
-    server.show_node(Arc::clone(&facts), metrics);
-    (server, address, facts)
+    let Node { server, address, shared, .. } = Node::running();
+    (server, address, shared)
 }
 
 /// The whole response to a GET of `path`.
 fn fetch(address: SocketAddr, path: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
+    let stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").unwrap();
+    get_over(stream, path, "")
+}
+
+fn get_over(mut stream: impl Read + Write, path: &str, headers: &str) -> String {
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\n{headers}Connection: close\r\n\r\n").unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
     response
+}
+
+#[test]
+fn tls_shares_the_port_and_an_unfinished_handshake_delays_nobody() {
+    let mut node = Node::running();
+    let mut early = connect(node.address, client("", None, &TLS13));
+    assert!(early.write_all(b"GET").unwrap_err().to_string().contains("alert"));
+    assert!(!fetch(node.address, "/metrics").contains("certificate"));
+    node.tls.add_authority(&mut node.applier);
+    let mut unfinished = TcpStream::connect(node.address).unwrap();
+    unfinished.write_all(&[0x16, 3]).unwrap();
+    for response in [node.fetch_by_tls("/metrics", ""), fetch(node.address, "/metrics")] {
+        let metric = "\nwarlock_certificate_expiry_seconds{certificate=\"node\"} 777";
+        assert!(response.contains(metric), "{response}");
+    }
+}
+
+#[test]
+fn where_tls_is_required_plain_requests_learn_only_the_health() {
+    let mut node = Node::running();
+    node.tls.add_authority(&mut node.applier);
+    node.require("tls-http");
+    for path in ["/", "/metrics"] {
+        let response = fetch(node.address, path);
+        assert!(
+            response.starts_with("HTTP/1.1 403 ") && response.contains("https://"),
+            "{response}"
+        );
+        assert!(node.fetch_by_tls(path, "").starts_with("HTTP/1.1 200 "));
+    }
+    assert!(fetch(node.address, "/healthz").starts_with("HTTP/1.1 200 "));
+    let response = fetch(node.address, "/readyz");
+    assert!(
+        response.starts_with("HTTP/1.1 200 ") && response.ends_with("\r\nready\n"),
+        "{response}"
+    );
+    assert!(node.fetch_by_tls("/readyz", "").ends_with("master n2 v1.b3.n2\n"));
+    node.shared.stopping.store(true, Ordering::Release);
+    let response = fetch(node.address, "/readyz");
+    assert!(response.starts_with("HTTP/1.1 503 ") && response.ends_with("\r\nnot ready\n"));
 }
 
 #[test]
@@ -194,9 +274,8 @@ fn stopping_ends_the_thread_and_frees_the_port() {
 
 #[test]
 fn starting_node_reports_only_what_is_known() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, _server) = (listener.local_addr().unwrap(), start(listener).unwrap());
-    let response = fetch(address, "/metrics");
+    let node = Node::starting();
+    let response = fetch(node.address, "/metrics");
     let samples: Vec<&str> = response.lines().filter(|it| it.starts_with("warlock_")).collect();
     let names = ["is_master", "has_master", "recovered", "stopping", "self_restarts_total"];
     assert_eq!(samples, names.map(|name| format!("warlock_{name} 0")));
@@ -220,6 +299,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("warlock_masterships", "Consensus"),
     ("warlock_snapshots", "Snapshots and catching up"),
     ("warlock_commands", "Clients and data"),
+    ("warlock_certificate_expiry_seconds", "Security"),
     ("warlock_build", "Program"),
     ("warlock_peer_up", "Peer connections"),
     ("warlock_wal_written_bytes", "Write-ahead log"),
@@ -227,7 +307,8 @@ const SECTIONS: &[(&str, &str)] = &[
 
 #[test]
 fn metrics_reference_is_current() {
-    let (_server, address, shared) = serve();
+    let Node { server: _server, address, shared, mut applier, tls } = Node::running();
+    tls.add_authority(&mut applier);
     let mut status = status();
     let own = &mut status.nodes[0];
     (own.lease_ms_left, own.clock_ahead_ms) = (Some(1), Some(1));

@@ -4,7 +4,7 @@
 //! with it, and any other, such as running out of file descriptors, makes the loop pause, so that
 //! it neither spins nor forgets the clients in the queue of the kernel.
 
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,11 +14,13 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token, Waker};
 use rustix::net::sockopt;
 use warlock_node::client::Front;
-use warlock_node::client::limits::{CONNECTIONS_SPARE, TOO_MANY_CONNECTIONS};
+use warlock_node::client::limits::CONNECTIONS_SPARE;
 use warlock_node::{LogThrottle, Shared};
 
 use super::Halt;
 use super::answers::{AnswerQueue, Arrival};
+use super::refusals::Refusals;
+use super::stream::Stream;
 use crate::process::clock;
 
 /// How long to wait after an error that the next `accept` would meet again.
@@ -46,6 +48,7 @@ pub(super) struct Acceptor {
     next: usize,
     /// Limits the warnings that all connections are taken.
     crowded: LogThrottle,
+    refusals: Refusals,
 }
 
 impl Acceptor {
@@ -55,6 +58,7 @@ impl Acceptor {
         halt: Arc<Halt>,
         shared: Arc<Shared>,
         queues: Vec<Arc<AnswerQueue>>,
+        refusals: Refusals,
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKE)?);
@@ -64,7 +68,7 @@ impl Acceptor {
         let mut listener = TcpListener::from_std(listener);
         poll.registry().register(&mut listener, Token(0), Interest::READABLE)?;
         let crowded = LogThrottle::default();
-        Ok(Self { poll, waker, listener, front, halt, shared, queues, next: 0, crowded })
+        Ok(Self { poll, waker, listener, front, halt, shared, queues, next: 0, crowded, refusals })
     }
 
     /// Accepts until the front end stops.
@@ -76,14 +80,19 @@ impl Acceptor {
                 // An event queue that fails does not recover, and no client could be served.
                 assert!(error.kind() == ErrorKind::Interrupted, "cannot wait for clients: {error}");
             }
+            self.refusals.work(clock::now());
             // Events are edge-triggered, so the listener is emptied whatever woke the loop.
-            pause = self.accept_all();
+            pause = self.accept_all().or((!self.refusals.is_empty()).then_some(PAUSE));
         }
     }
 
     /// Accepts all waiting clients. After an error, returns how long to pause.
     fn accept_all(&mut self) -> Option<Duration> {
         loop {
+            let open = self.shared.connections.load(Ordering::Relaxed);
+            if self.refusals.is_full() && self.is_refused(open) {
+                return Some(PAUSE);
+            }
             match self.listener.accept() {
                 Ok((stream, peer)) => self.admit(stream, peer),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
@@ -99,7 +108,10 @@ impl Acceptor {
     }
 
     /// Hands a connection to a worker, or refuses it.
-    fn admit(&mut self, mut stream: TcpStream, peer: SocketAddr) {
+    fn admit(&mut self, stream: TcpStream, peer: SocketAddr) {
+        if let Err(error) = prepare(&stream) {
+            tracing::debug!(%error, %peer, "cannot set up a client's socket");
+        }
         let open = self.shared.connections.fetch_add(1, Ordering::Relaxed);
         let limit = self.front.limits.connections as u64;
         let is_spare = open >= limit;
@@ -109,19 +121,23 @@ impl Acceptor {
                  client.connections_max, and the limit of open files (ulimit -n) beyond that"
             );
         }
-        if open >= limit + CONNECTIONS_SPARE as u64 {
+        if self.is_refused(open) {
             self.shared.connections.fetch_sub(1, Ordering::Relaxed);
             self.front.refused.fetch_add(1, Ordering::Relaxed);
-            // Best effort: a new socket has room for a line, and a client that is gone needs none.
-            let _ = write!(stream, "-{TOO_MANY_CONNECTIONS}\r\n");
-            return;
+            return self.refusals.add(
+                Stream::new(stream, peer),
+                self.poll.registry(),
+                clock::now(),
+            );
         }
         self.shared.connections_total.fetch_add(1, Ordering::Relaxed);
-        if let Err(error) = prepare(&stream) {
-            tracing::debug!(%error, %peer, "cannot set up a client's socket");
-        }
         self.queues[self.next].push_arrival(Arrival { stream, peer, is_spare });
         self.next = (self.next + 1) % self.queues.len();
+    }
+
+    /// Whether the client is refused that comes when so many connections are open.
+    fn is_refused(&self, open: u64) -> bool {
+        open >= (self.front.limits.connections + CONNECTIONS_SPARE) as u64
     }
 }
 

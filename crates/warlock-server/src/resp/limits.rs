@@ -18,3 +18,32 @@ pub(super) const FAREWELL: Span = Span::from_millis(5000);
 /// How often a worker looks for further commands before those that it has leave for the log. Each
 /// look costs two system calls, and the next finds less.
 pub(super) const GATHERINGS_MAX: usize = 16;
+
+/// How long a worker spends on TLS handshakes in one turn. It completes the step that it has begun.
+pub(super) const HANDSHAKES_PER_TURN: Span = Span::from_millis(1);
+
+/// Bytes that a client may send in its handshake, most of them for its certificates.
+pub(super) const HANDSHAKE_LENGTH_MAX: usize = 64 * 1024;
+
+/// Bytes of the longest TLS record, with its header (RFC 5246, section 6.2.3).
+pub(super) const RECORD_LENGTH_MAX: usize = 16 * 1024 + 2048 + 5;
+
+/// Bytes of replies that are encrypted for one write. No more than this waits as ciphertext.
+pub(super) const SEALED_MAX: usize = 64 * 1024;
+
+/// Such writes of one connection per turn: a few hundred microseconds of work.
+pub(super) const SEALINGS_PER_TURN: usize = 8;
+
+/// Bytes that an idle TLS session takes: its state, its keys and its smallest buffer.
+pub(super) const SESSION_MEMORY: usize = 7 * 1024;
+
+/// Clients beyond the limit that are being refused at the same time.
+pub(super) const REFUSALS_MAX: usize = 8;
+
+/// Such a client that sends nothing for this long is refused in plain text.
+pub(super) const REFUSAL_SILENCE_MAX: Span = Span::from_millis(200);
+
+/// How long such a client has for its handshake and its first request.
+pub(super) const REFUSAL_MAX: Span = Span::from_millis(1000);
+
+const _: () = assert!(READ_LENGTH >= 2 * RECORD_LENGTH_MAX);

@@ -12,8 +12,11 @@ mod answers;
 mod limits;
 mod passer;
 mod process;
+mod refusals;
+mod session;
 mod socket;
 mod sockets;
+mod stream;
 mod worker;
 
 #[cfg(test)]
@@ -34,11 +37,13 @@ use warlock_node::client::{Front, Identity, Turn};
 use warlock_paxos::{Instant, Span};
 
 use crate::process::clock;
+use crate::tls::Certificates;
 
 pub(crate) use answers::AnswerQueue;
 
 use accept::Acceptor;
 use process::Process;
+use refusals::Refusals;
 use worker::Worker;
 
 /// A running front end.
@@ -74,6 +79,7 @@ pub(crate) fn start(
     mut limits: Limits,
     identity: Identity,
     shared: Arc<Shared>,
+    certificates: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
 ) -> io::Result<FrontHandle> {
     let address = listener.local_addr()?;
@@ -82,10 +88,17 @@ pub(crate) fn start(
     let (halt, mut prepared) = (Arc::new(Halt::default()), Vec::new());
     for index in 0..front.workers {
         let turn = Turn::new(index, Arc::clone(&front), Arc::clone(&shared));
-        prepared.push(Worker::new(turn, Arc::clone(&halt), asks.clone())?);
+        prepared.push(Worker::new(
+            turn,
+            Arc::clone(&halt),
+            Arc::clone(&certificates),
+            asks.clone(),
+        )?);
     }
     let queues: Vec<_> = prepared.iter().map(|worker| Arc::clone(&worker.queue)).collect();
-    let acceptor = Acceptor::new(listener, front, Arc::clone(&halt), shared, queues.clone())?;
+    let refusals = Refusals::new(certificates);
+    let acceptor =
+        Acceptor::new(listener, front, Arc::clone(&halt), shared, queues.clone(), refusals)?;
     let waker = Arc::clone(&acceptor.waker);
     let mut handle = FrontHandle { queues, address, halt, acceptor: waker, threads: Vec::new() };
     for (index, worker) in prepared.into_iter().enumerate() {

@@ -1,18 +1,17 @@
 //! The socket of one client connection.
 
 use std::io::{ErrorKind, Read};
-use std::net::Shutdown;
 
-use mio::net::TcpStream;
 use warlock_node::client::{Connection, Turn};
 use warlock_paxos::Instant;
 use warlock_resp::RequestSpans;
 use warlock_store::Fetch;
 
 use super::limits::{FAREWELL, READS_PER_TURN};
+use super::stream::Stream;
 
 pub(super) struct Socket {
-    pub(super) stream: TcpStream,
+    pub(super) stream: Stream,
     pub(super) connection: Connection,
     /// The socket may have bytes that were not read.
     readable: bool,
@@ -45,12 +44,14 @@ pub(super) enum Served {
     More,
     /// It goes on when this has run.
     Waits(Fetch),
+    /// Its stream is not open yet.
+    Unopened,
     /// The connection is broken.
     Broken,
 }
 
 impl Socket {
-    pub(super) fn new(stream: TcpStream, connection: Connection) -> Self {
+    pub(super) fn new(stream: Stream, connection: Connection) -> Self {
         Self {
             stream,
             connection,
@@ -65,7 +66,7 @@ impl Socket {
 
     /// What it holds for its client, in bytes.
     pub(super) fn memory(&self) -> usize {
-        self.connection.memory() + self.deferred.len()
+        self.connection.memory() + self.deferred.len() + self.stream.memory()
     }
 
     pub(super) fn note_event(&mut self, readable: bool, hung_up: bool) {
@@ -87,6 +88,9 @@ impl Socket {
         if self.leaves_at.is_some() {
             return self.drop_input(scratch);
         }
+        if !self.stream.is_open() {
+            return Served::Unopened;
+        }
         self.connection.resume(spans, turn);
         for _ in 0..READS_PER_TURN {
             if !self.connection.wants_input(turn) || self.fetching.is_some() {
@@ -100,11 +104,15 @@ impl Socket {
                 return Served::Idle;
             }
             match self.stream.read(scratch) {
-                Ok(0) => self.connection.end(turn),
-                Ok(length) => {
-                    // A socket that gives less than was asked for is empty: when more comes, the
-                    // kernel says so. The end of the stream is the exception.
-                    self.readable = length == scratch.len() || self.hung_up;
+                Ok((0, _)) => {
+                    // With TLS, a stream can end while its socket stays open.
+                    self.note_event(true, true);
+                    self.connection.end(turn);
+                }
+                Ok((length, has_more)) => {
+                    // When more comes to an empty socket, the kernel says so. The end of the stream
+                    // is the exception.
+                    self.readable = has_more || self.hung_up;
                     let bytes = &scratch[..length];
                     if let Some(fetch) = self.connection.fetch(bytes, spans, turn) {
                         self.deferred = bytes.to_vec();
@@ -128,7 +136,7 @@ impl Socket {
     /// Reads what a client sends that is not listened to any more.
     fn drop_input(&mut self, scratch: &mut [u8]) -> Served {
         for _ in 0..READS_PER_TURN {
-            match self.stream.read(scratch) {
+            match self.stream.tcp.read(scratch) {
                 Ok(0) => return Served::Broken,
                 Ok(_) => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Served::Idle,
@@ -143,8 +151,7 @@ impl Socket {
     pub(super) fn lingers(&mut self, now: Instant) -> bool {
         if self.leaves_at.is_none() && self.connection.was_at_fault() {
             self.leaves_at = Some(now.after(FAREWELL));
-            // A client that is gone is noticed when it is read.
-            let _ = self.stream.shutdown(Shutdown::Write);
+            self.stream.shut_down();
         }
         self.leaves_at.is_some_and(|at| now < at)
     }

@@ -3,7 +3,8 @@
 //! A turn takes the host's answers, new connections and ready sockets, and then sends the replies
 //! with one `write` per connection. If it has commands for the log, it gathers those that arrive
 //! meanwhile, and sends one chunk and one read index request for all. Pushes and the replies to
-//! blocked clients are written last, while the log is at work.
+//! blocked clients are written last, while the log is at work. TLS handshakes get a short slice of
+//! time after that.
 
 use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
@@ -22,11 +23,13 @@ use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 
 use super::answers::{AnswerQueue, Arrival};
-use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, READ_LENGTH};
+use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_LENGTH};
 use super::socket::{Deferred, Served, Socket};
 use super::sockets::{Sockets, Work};
+use super::stream::Stream;
 use super::{Halt, passer};
 use crate::process::clock;
+use crate::tls::Certificates;
 
 const WAKE: Token = Token(usize::MAX);
 
@@ -37,6 +40,7 @@ pub(super) struct Worker {
     poll: Poll,
     pub(super) queue: Arc<AnswerQueue>,
     halt: Arc<Halt>,
+    certificates: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
     /// The thread that runs reads on the backing Redis, if there is one.
     passer: Option<Sender<Reads>>,
@@ -64,6 +68,7 @@ impl Worker {
     pub(super) fn new(
         turn: Turn,
         halt: Arc<Halt>,
+        certificates: Arc<Certificates>,
         asks: UnboundedSender<WorkerRequest>,
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
@@ -77,6 +82,7 @@ impl Worker {
             passer: passer.transpose()?,
             queue,
             halt,
+            certificates,
             asks,
             sockets: Sockets::default(),
             turn,
@@ -115,6 +121,7 @@ impl Worker {
             if has_ordered || self.turn.has_new_orders() {
                 all.iter().for_each(|queue| queue.wake());
             }
+            self.shake_hands();
             self.sweep();
             if self.turn.stopping && self.sockets.is_empty() {
                 return;
@@ -171,7 +178,8 @@ impl Worker {
 
     /// How long the thread may sleep; `None` until something happens.
     fn patience(&self) -> Option<Duration> {
-        let has_work = !self.sockets.listed(Work::Serve).is_empty();
+        let is_listed = |work| !self.sockets.listed(work).is_empty();
+        let has_work = is_listed(Work::Serve) || is_listed(Work::Handshake);
         if self.woken || has_work || self.readers.deadline().is_some() {
             return Some(Duration::ZERO);
         }
@@ -224,9 +232,13 @@ impl Worker {
         if is_spare {
             connection.restrict();
         }
+        // A client that stays silent has the limits of a plain one.
+        let stream = Stream::new(stream, peer);
+        connection.set_origin(stream.plain_origin(), &self.turn);
+        let awaits_login = connection.awaits_login();
         self.sockets.insert(Socket::new(stream, connection));
         self.sockets.list(Work::Serve, place);
-        if front.limits.idle.is_some() || is_spare {
+        if front.limits.idle.is_some() || is_spare || awaits_login {
             self.plan_sweep();
         }
         Ok(())
@@ -292,12 +304,58 @@ impl Worker {
                 let queue = Arc::clone(&self.queue);
                 crate::backend::fetchers::submit(&fetch, move || queue.push_fetched(place));
             }
+            Served::Unopened if socket.stream.is_shaking() => {
+                return self.sockets.list(Work::Handshake, place);
+            }
+            Served::Unopened => {
+                if self.greet(place) {
+                    self.serve(place);
+                }
+                return;
+            }
             Served::Broken => return self.close(place, None),
         }
         self.sockets.list(Work::Flush, place);
         self.count(place);
         // A full chunk need not wait for the other connections.
         self.send_asks();
+    }
+
+    /// Takes the next step towards an open stream, and returns whether that was the last.
+    fn greet(&mut self, place: usize) -> bool {
+        let Some(socket) = self.sockets.get(place) else { return false };
+        let was_shaking = socket.stream.is_shaking();
+        match socket.stream.open(&self.certificates, self.turn.now) {
+            Ok(Some(origin)) => {
+                if origin.is_tls {
+                    socket.connection.set_origin(origin, &self.turn);
+                }
+                return true;
+            }
+            Ok(None) if socket.stream.is_shaking() && !was_shaking => {
+                self.sockets.list(Work::Handshake, place);
+                self.plan_sweep();
+            }
+            Ok(None) => self.count(place),
+            Err(_) => self.close(place, None),
+        }
+        false
+    }
+
+    /// Goes on with handshakes, oldest first, until their share of the turn is used up.
+    fn shake_hands(&mut self) {
+        if self.sockets.listed(Work::Handshake).is_empty() {
+            return;
+        }
+        let (first, began) = (self.sockets.listed(Work::Handshake)[0], clock::now());
+        self.work_off(Work::Handshake, |worker, place| {
+            worker.sockets.start(Work::Handshake, place);
+            if place != first && clock::now().since(began) > HANDSHAKES_PER_TURN {
+                worker.sockets.list(Work::Handshake, place);
+            } else if worker.greet(place) {
+                worker.sockets.list(Work::Serve, place);
+            }
+        });
     }
 
     /// Closes killed connections, and lets the others continue after a pause.
@@ -381,7 +439,8 @@ impl Worker {
         let awaits_login = socket.connection.awaits_login();
         let excess = has_unsent.then(|| socket.connection.excess(&self.turn)).flatten();
         // No further event announces the bytes that arrived before it began to linger.
-        if is_done && !was_leaving {
+        // Nor does any announce room that a write has left.
+        if (is_done && !was_leaving) || (has_unsent && socket.stream.has_yielded()) {
             self.sockets.list(Work::Serve, place);
         }
         self.sockets.resume(place, &self.turn);
@@ -427,9 +486,11 @@ impl Worker {
             let excess = socket.connection.excess(&self.turn);
             watch |= socket.connection.unsent() > 0 || socket.is_leaving();
             watch |= socket.connection.is_spare() || socket.connection.awaits_log();
-            watch |= socket.connection.awaits_login();
+            watch |= socket.connection.awaits_login() || socket.stream.is_shaking();
             if excess.is_some() || socket.has_left(self.turn.now) {
                 self.close(place, excess);
+            } else if socket.stream.is_overdue(self.turn.now) {
+                self.sockets.list(Work::Handshake, place);
             }
         }
         if watch {
@@ -463,7 +524,8 @@ impl Worker {
         }
         socket.connection.abandon(&mut self.turn);
         self.send_asks();
-        if let Err(error) = self.poll.registry().deregister(&mut socket.stream) {
+        socket.stream.conclude();
+        if let Err(error) = self.poll.registry().deregister(&mut socket.stream.tcp) {
             tracing::debug!(%error, "cannot deregister a socket that is being closed");
         }
         self.turn.shared.connections.fetch_sub(1, Ordering::Relaxed);

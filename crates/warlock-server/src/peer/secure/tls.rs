@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
 use super::{Session, Stream};
+use crate::tls::{Current, provider};
 
 /// The server names by which a dialer says which chain it can verify: a joining node knows the
 /// built-in authority from its token, and a node with `tls.peer_ca_file` the operator's.
@@ -43,6 +44,11 @@ pub(crate) struct Chains {
 }
 
 impl Chains {
+    pub(crate) fn of(current: &Current) -> Self {
+        let Current { built_in, own, peer_roots, .. } = current;
+        Self { built_in: built_in.clone(), own: own.clone(), peer_roots: peer_roots.clone() }
+    }
+
     fn shown(&self, prefers_own: bool) -> io::Result<Arc<SingleCertAndKey>> {
         let own = self.own.clone();
         let best = own.clone().filter(|_| prefers_own).or_else(|| self.built_in.clone()).or(own);
@@ -122,10 +128,6 @@ fn thread() -> io::Result<Handle> {
         }
     })?;
     Ok(thread.insert(handle.recv().map_err(io::Error::other)??).clone())
-}
-
-fn provider() -> Arc<rustls::crypto::CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// A self-signed certificate for a node that has none. TLS needs one, and nobody verifies it.

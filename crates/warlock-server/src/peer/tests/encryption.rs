@@ -187,7 +187,7 @@ fn own_certificates<const COUNT: usize>(years: [i32; COUNT]) -> [Chains; COUNT] 
         let key = rcgen::KeyPair::generate().unwrap();
         let chain = vec![params.signed_by(&key, &issuer).unwrap().into()];
         let key = PrivatePkcs8KeyDer::from(key.serialize_der()).into();
-        let own = CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider());
+        let own = CertifiedKey::from_der(chain, key, &crate::tls::provider());
         let (own, peer_roots) = (Some(Arc::new(own.unwrap())), Some(Arc::new(roots.clone())));
         Chains { built_in: None, own, peer_roots }
     })

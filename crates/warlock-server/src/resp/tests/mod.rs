@@ -10,6 +10,7 @@ mod limits;
 mod order;
 mod reads;
 mod stop;
+mod tls;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -27,6 +28,7 @@ use warlock_store::{Applier, Reader, entry};
 
 use crate::process::clock;
 use crate::resp::AnswerQueue;
+use crate::tls::testing::Fixture;
 use warlock_node::Shared;
 use warlock_node::api::status::{NodeStatus, Role, State, Status};
 use warlock_node::api::worker::{Answer, Chunk, Replies, Undelivered, WorkerRequest};
@@ -138,6 +140,7 @@ struct Node {
     core: Arc<Mutex<Core>>,
     changed: Arc<Condvar>,
     shared: Arc<Shared>,
+    tls: Fixture,
     front: Option<FrontHandle>,
     address: SocketAddr,
     thread: Option<JoinHandle<()>>,
@@ -171,7 +174,11 @@ impl Node {
             pose: warlock_node::client::Pose::Own,
         };
         let (asks, receiver) = unbounded_channel();
-        let front = start(listener, workers, limits, identity, Arc::clone(&shared), asks).unwrap();
+        let tls = Fixture::new(&shared, &[]);
+        let certificates = Arc::clone(&tls.certificates);
+        let front =
+            start(listener, workers, limits, identity, Arc::clone(&shared), certificates, asks)
+                .unwrap();
         let core = Arc::new(Mutex::new(Core {
             applier,
             reader: shared.store.clone(),
@@ -195,7 +202,7 @@ impl Node {
         });
         let address = front.address;
         let node =
-            Self { core, changed, shared, front: Some(front), address, thread: Some(thread) };
+            Self { core, changed, shared, tls, front: Some(front), address, thread: Some(thread) };
         node.hold_lease();
         node
     }
@@ -327,11 +334,11 @@ fn status(master: Option<u16>) -> Status {
 }
 
 /// A client that sends and expects bytes.
-struct Client {
-    stream: TcpStream,
+struct Client<S = TcpStream> {
+    stream: S,
 }
 
-impl Client {
+impl<S: Read + Write> Client<S> {
     fn send(&mut self, bytes: impl AsRef<[u8]>) -> &mut Self {
         self.stream.write_all(bytes.as_ref()).unwrap();
         self

@@ -1,0 +1,101 @@
+//! Who may see the status page and the metrics: `tls-http` and `http-auth`.
+//!
+//! The verdict rests on the node's local state, so that it can be monitored without a master (A2).
+
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use warlock_node::{LoginVerdict, Shared};
+use warlock_store::authorize_name;
+
+use super::greeting::Visitor;
+use crate::process::clock;
+
+/// Bytes of an `Authorization` header.
+const AUTHORIZATION_LENGTH_MAX: usize = 8 * 1024;
+
+/// Why a request is not answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    NoTls,
+    NoLogin,
+    TooManyFailures,
+    NoRight,
+}
+
+/// Judges a request for the status page or the metrics.
+pub(super) fn admit(shared: &Shared, visitor: Visitor, headers: &HeaderMap) -> Result<(), Refusal> {
+    let access = shared.store.access();
+    // Before the login, so that a browser is not asked to send a password in clear.
+    if access.policy.tls_http.is_required() && !visitor.is_tls {
+        return Err(Refusal::NoTls);
+    }
+    if !access.policy.http_auth.is_required() {
+        return Ok(());
+    }
+    let (name, password) = credentials(headers).ok_or(Refusal::NoLogin)?;
+    match shared.logins.check(&access, visitor.address.ip(), &name, &password, clock::now()) {
+        // Anybody can be a user without a password, and `default` is one at first.
+        LoginVerdict::Accepted(account) if !account.has_no_password() => {
+            authorize_name(account, "info").map_err(|_| Refusal::NoRight)
+        }
+        LoginVerdict::Accepted(_) | LoginVerdict::Refused => Err(Refusal::NoLogin),
+        LoginVerdict::Withheld(_) => Err(Refusal::TooManyFailures),
+    }
+}
+
+/// The name and the password of a Basic login (RFC 7617).
+fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
+    let value =
+        headers.get(header::AUTHORIZATION).filter(|it| it.len() <= AUTHORIZATION_LENGTH_MAX);
+    let (scheme, encoded) = value?.to_str().ok()?.split_once(' ')?;
+    let decoded = STANDARD.decode(encoded.trim()).ok()?;
+    let colon = decoded.iter().position(|byte| *byte == b':')?;
+    let (name, password) = (decoded[..colon].to_vec(), decoded[colon + 1..].to_vec());
+    scheme.eq_ignore_ascii_case("basic").then_some((name, password))
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        match self {
+            Self::NoTls => {
+                let text = "tls-http is required: use https:// on the same port\n";
+                (StatusCode::FORBIDDEN, text).into_response()
+            }
+            Self::NoLogin => {
+                let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"Warlock\"")];
+                let text = "http-auth is required: log in as a user who has a password\n";
+                (StatusCode::UNAUTHORIZED, challenge, text).into_response()
+            }
+            Self::TooManyFailures => {
+                let text = "too many failed logins: try again in a second\n";
+                (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, "1")], text).into_response()
+            }
+            Self::NoRight => {
+                let text = "this user may not run INFO: ACL SETUSER NAME +info\n";
+                (StatusCode::FORBIDDEN, text).into_response()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(value: &str) -> Option<(Vec<u8>, Vec<u8>)> {
+        credentials(&HeaderMap::from_iter([(header::AUTHORIZATION, value.parse().unwrap())]))
+    }
+
+    #[test]
+    fn only_a_whole_basic_login_of_limited_length_is_taken() {
+        let good = STANDARD.encode("app:a:b");
+        assert_eq!(parsed(&format!("basic {good}")), Some((b"app".to_vec(), b"a:b".to_vec())));
+        for bad in ["Basic", "Basic !", "Basic YXBw", &format!("Bearer {good}")] {
+            assert_eq!(parsed(bad), None, "{bad}");
+        }
+        let longest = format!("{:AUTHORIZATION_LENGTH_MAX$}", format!("Basic {good}"));
+        assert!(parsed(&longest).is_some() && parsed(&format!("{longest} ")).is_none());
+    }
+}

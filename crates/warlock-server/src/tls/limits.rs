@@ -1,0 +1,26 @@
+//! Lifetimes of certificates, and limits on handshakes and files.
+
+use std::time::Duration;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// How long the built-in authority is valid.
+pub(super) const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(3653);
+
+/// How long a node's built-in certificate is valid.
+pub(super) const NODE_LIFETIME: Duration = DAY.saturating_mul(90);
+
+/// The age at which a node replaces its built-in certificate.
+pub(super) const RENEWAL_AGE: Duration = DAY.saturating_mul(60);
+
+/// A certificate is valid from this long before it was made, for verifiers whose clock is behind.
+pub(super) const CLOCK_SKEW_MAX: Duration = DAY;
+
+/// How long a client may take for its handshake (A8).
+pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+
+/// Bytes of a file with certificates or a key. A bundle of all public authorities has 250 KiB.
+pub(super) const FILE_LENGTH_MAX: usize = 4 << 20;
+
+/// Addresses of the machine that a built-in certificate names.
+pub(super) const MACHINE_ADDRESSES_MAX: usize = 64;

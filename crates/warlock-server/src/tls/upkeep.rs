@@ -1,0 +1,91 @@
+//! The thread that does the file I/O for [`Certificates`], which may block.
+
+use std::path::PathBuf;
+use std::sync::Weak;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use std::{fs, thread};
+
+use warlock_node::LogThrottle;
+
+use super::Certificates;
+use super::files::Files;
+use super::hosts::Hosts;
+use crate::process::clock;
+use crate::settings::Settings;
+
+/// The file in the data directory with the built-in authorities that are trusted.
+const BUNDLE_FILE: &str = "ca.pem";
+
+/// How far [`BUNDLE_FILE`] lags behind the state.
+const STEP: Duration = Duration::from_millis(100);
+
+/// Steps between two readings of the files. A change is in force after two readings.
+const STEPS_PER_READING: usize = 10;
+
+pub(super) struct Upkeep {
+    files: Files,
+    hosts: Hosts,
+    bundle_file: PathBuf,
+    /// What that file is known to hold.
+    bundle: String,
+    failures: LogThrottle,
+}
+
+impl Upkeep {
+    pub(super) fn new(files: Files, hosts: Hosts, settings: &Settings) -> Self {
+        let bundle_file = settings.data_dir.join(BUNDLE_FILE);
+        Self { files, hosts, bundle_file, bundle: String::new(), failures: LogThrottle::default() }
+    }
+
+    /// Runs until the certificates are dropped.
+    pub(super) fn run(mut self, certificates: &Weak<Certificates>) {
+        for step in (0..STEPS_PER_READING).cycle() {
+            thread::sleep(STEP);
+            let Some(certificates) = certificates.upgrade() else { return };
+            if step == 0 {
+                self.read(&certificates);
+            }
+            // While the log is replayed, the state may name authorities that are long gone.
+            let shared = certificates.shared().filter(|it| it.recovered.load(Ordering::Acquire));
+            if let Some(shared) = shared {
+                self.write_bundle(shared.store.access().trust.bundle());
+            }
+        }
+    }
+
+    fn read(&mut self, certificates: &Certificates) {
+        for verdict in self.files.reload() {
+            match verdict {
+                Ok(setting) => {
+                    certificates.set_files(self.files.loaded.clone());
+                    tracing::info!("loaded the new {setting}");
+                }
+                Err(error) => tracing::warn!("{error}. The previous content stays in force"),
+            }
+        }
+        if !self.bundle.is_empty() {
+            certificates.set_hosts(self.hosts.list());
+        }
+    }
+
+    /// Needs no sync: each start compares the file with the state.
+    fn write_bundle(&mut self, bundle: String) {
+        if bundle == self.bundle {
+            return;
+        }
+        let (path, draft) = (&self.bundle_file, self.bundle_file.with_extension("new"));
+        let written = match fs::read_to_string(path).is_ok_and(|found| found == bundle) {
+            true => Ok(()),
+            false => fs::write(&draft, &bundle).and_then(|()| fs::rename(&draft, path)),
+        };
+        match written {
+            Ok(()) => self.bundle = bundle,
+            Err(error) if self.failures.lasts(clock::now()) => {
+                let path = path.display();
+                tracing::warn!(%error, "cannot write {path}: use `warlock-admin cert ca`");
+            }
+            Err(_) => {}
+        }
+    }
+}
