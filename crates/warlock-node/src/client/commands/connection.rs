@@ -35,7 +35,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("index"),
     command("hello", -1, hello, GREETING, "connection")
         .docs("6.0.0", "O(1)", "Choose the protocol, and perhaps log in")
-        .usage("[protover [AUTH username password] [SETNAME clientname]]"),
+        .usage("[protover [AUTH username password] [SETNAME clientname] [IDENTIFY library]]"),
     command("quit", -1, quit, GREETING, "connection").never_queued().for_subscribers()
         .docs("1.0.0", "O(1)", "Close the connection"),
     command("reset", 1, reset, GREETING, "connection").never_queued().for_subscribers()
@@ -89,13 +89,15 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
         Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
-    let (mut login, mut name) = (None, None);
+    let (mut login, mut name, mut library) = (None, None, None);
+    let length_max = call.node.front.limits.name_length;
     while let Ok(option) = call.args.next() {
         if option.eq_ignore_ascii_case(b"AUTH") && call.args.len() >= 2 {
             login = Some((call.args.next()?, call.args.next()?));
         } else if option.eq_ignore_ascii_case(b"SETNAME") && !call.args.is_empty() {
-            let length_max = call.node.front.limits.name_length;
             name = Some(parse_name(call.args.next()?, "Client names", length_max)?);
+        } else if option.eq_ignore_ascii_case(b"IDENTIFY") && !call.args.is_empty() {
+            library = Some(parse_name(call.args.next()?, "lib-name", length_max)?);
         } else {
             let option = String::from_utf8_lossy(option);
             return Err(format!("ERR Syntax error in HELLO option '{option}'").into());
@@ -116,7 +118,11 @@ fn hello(call: &mut Call<'_>) -> Outcome {
     }
     call.connection.protocol = protocol;
     call.reply.set_protocol(protocol);
-    call.reply.map(7);
+    call.reply.map(if library.is_some() { 10 } else { 7 });
+    if let Some(library) = library {
+        call.connection.client.rename(|names| names.library = library);
+        identify(call);
+    }
     for word in ["server", "redis", "version", REDIS_VERSION, "proto"] {
         call.reply.bulk(word.as_bytes());
     }
@@ -128,6 +134,21 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         call.reply.bulk(word.as_bytes());
     }
     module_list(call)
+}
+
+/// Three more fields of `HELLO`. A client needs them to keep to one cluster, and its user may lack
+/// the right to `WARLOCK MEMBERSHIP`.
+fn identify(call: &mut Call<'_>) {
+    let (shared, reply) = (&call.node.shared, &mut call.reply);
+    reply.bulk(b"node");
+    reply.integer(call.node.front.identity.node.into());
+    reply.bulk(b"cluster_id");
+    match shared.cluster.get().filter(|_| !shared.membership.lock().members().is_empty()) {
+        Some(cluster) => reply.bulk(cluster.to_string().as_bytes()),
+        None => reply.null(),
+    }
+    reply.bulk(b"user");
+    reply.bulk(call.connection.login.name().as_bytes());
 }
 
 fn quit(call: &mut Call<'_>) -> Outcome {

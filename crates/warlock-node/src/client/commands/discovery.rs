@@ -123,6 +123,8 @@ fn replicas(call: &mut Call<'_>) -> Outcome {
 fn shards(call: &mut Call<'_>) -> Outcome {
     let (status, reply) = (cluster_status(call)?, &mut call.reply);
     master(&status).ok_or(NO_MASTER)?;
+    // Some clients with TLS use only `tls-port`. TLS shares the port.
+    let is_tls = call.connection.login.origin().is_tls;
     reply.array(1);
     reply.map(2);
     reply.bulk(b"slots");
@@ -139,13 +141,14 @@ fn shards(call: &mut Call<'_>) -> Outcome {
             State::Recovering => "loading",
             State::Down | State::Faulty => "fail",
         };
-        reply.map(7);
+        reply.map(7 + usize::from(is_tls));
         for word in
             ["id", &long_id(node.id), "ip", host, "endpoint", host, "role", role, "health", health]
         {
             reply.bulk(word.as_bytes());
         }
-        for (name, number) in [("port", port.into()), ("replication-offset", integer(node.applied))]
+        let numbers = [("port", port.into()), ("replication-offset", integer(node.applied))];
+        for (name, number) in numbers.into_iter().chain(is_tls.then_some(("tls-port", port.into())))
         {
             reply.bulk(name.as_bytes());
             reply.integer(number);

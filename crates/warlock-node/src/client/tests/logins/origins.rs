@@ -49,6 +49,17 @@ fn where_tls_is_required_plain_clients_are_denied_even_if_they_were_there() {
 }
 
 #[test]
+fn a_user_without_rights_learns_who_answers_and_a_stranger_does_not() {
+    let mut desk = Desk::with_users(&["nobody on >secret"]);
+    desk.set_user("default >pass");
+    desk.reconnect(ELSEWHERE, remote());
+    assert!(desk.ask("HELLO 3 IDENTIFY mine").starts_with("-NOAUTH"));
+    let reply = desk.ask("HELLO 3 AUTH nobody secret IDENTIFY mine");
+    assert!(reply.starts_with("%10\r\n$4\r\nnode\r\n:"), "{reply}");
+    assert!(reply.contains("cluster_id") && reply.contains("user\r\n$6\r\nnobody"), "{reply}");
+}
+
+#[test]
 fn a_plain_subscriber_is_closed_when_tls_becomes_required() {
     let mut desk = Desk::of_bob();
     desk.run("CLIENT TRACKING ON BCAST PREFIX a:");
