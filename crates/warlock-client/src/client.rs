@@ -9,15 +9,15 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use warlock_resp::Value;
 
-use crate::address::Address;
 use crate::clock;
 use crate::command::Command;
 use crate::connection::{Connection, Expected};
-use crate::credentials::{Credentials, CredentialsError};
 use crate::error::{ConnectFailure, Error, is_denial};
 use crate::identity::{Admission, Identity};
 use crate::link::{Link, Listener};
 use crate::login::Login;
+use crate::login::address::Address;
+use crate::login::credentials::{Credentials, CredentialsError};
 use crate::options::Options;
 use crate::reply::FromValue;
 

@@ -15,8 +15,8 @@ use crate::error::{NO_MAJORITY, is_denial};
 use crate::identity::{Admission, Home, Identity};
 use crate::limits::INPUT_BYTES_STEP;
 use crate::login::Login;
+use crate::login::tls::Tls;
 use crate::options::Options;
-use crate::tls::Tls;
 
 /// The name by which nodes know this library.
 const LIBRARY: &str = "warlock-client";
@@ -119,16 +119,7 @@ impl Connection {
             self.send(ways[1]).await?;
             identity = self.last_reply(ways[1].len()).await?;
         }
-        // Otherwise a certificate that logs nobody in would work as `default`, without a word.
-        if let (Some(user), None) = (login.user(), login.auth())
-            && Identity::user_of(&identity).is_some_and(|found| found != user)
-        {
-            return Err(format!(
-                "NOAUTH the client certificate does not log in {}: check that the user is on, \
-                 and that tls-auth-clients-user is CN",
-                user.escape_ascii()
-            ));
-        }
+        Identity::user_of(&identity).map_or(Ok(()), |user| login.confirm(&user))?;
         Ok(identity)
     }
 

@@ -53,7 +53,7 @@
 //!   last confirmed renewal was sent, less 5 % for clocks that differ in rate. On Linux it keeps
 //!   running while the machine is suspended.
 //! - The node reports a force-released lock at once. If that message is lost, the session finds out
-//!   after it reconnects.
+//!   after it reconnects. A session whose user lacks `+subscribe &__session__:*` polls instead.
 //! - No grant leaks. A request with an unknown outcome is repeated under the same owner, and keeps
 //!   its grant or its queue position. If an old attempt is granted after the caller has given up,
 //!   the session releases the lock.
@@ -75,12 +75,10 @@
 //! on the next node until its deadline. A command whose outcome is unknown is never retried: only
 //! the caller knows whether that is safe.
 
-mod address;
 mod client;
 mod clock;
 mod command;
 mod connection;
-mod credentials;
 mod election;
 mod error;
 mod identity;
@@ -94,16 +92,15 @@ mod login;
 mod options;
 mod reply;
 mod session;
-mod tls;
 
 pub use client::Client;
 pub use command::Command;
-pub use credentials::{Credentials, CredentialsError};
 pub use election::{Election, Leader, Observer};
 pub use error::{ConnectFailure, Error, Loss};
 pub use identity::Identity;
 pub use inspect::{Claim, LockInfo, SessionId, SessionInfo, Token};
 pub use lock::{Guard, Lock};
+pub use login::credentials::{Credentials, CredentialsError};
 pub use options::Options;
 pub use reply::FromValue;
 pub use session::Session;
@@ -112,9 +109,9 @@ pub use warlock_resp::{ReplyLimits, Value};
 /// For Warlock's own programs, which also make blocking connections. It may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::address::Address;
     pub use crate::login::Login;
-    pub use crate::tls::Tls;
+    pub use crate::login::address::Address;
+    pub use crate::login::tls::Tls;
 }
 
 /// Compiles the example of the README.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use warlock_resp::ReplyLimits;
 
-use crate::address::Address;
+use crate::login::address::Address;
 
 /// How a [`Client`](crate::Client) finds nodes and how long it tries.
 #[derive(Clone)]

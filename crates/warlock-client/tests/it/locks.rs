@@ -11,11 +11,11 @@ use warlock_client::{Error, Loss, Token};
 use crate::node::{Act, Node, client, reply};
 
 /// So long that nothing here is mended by what a session does from time to time.
-const TTL: Duration = SESSION_TTL_MAX;
-const PATIENCE: Duration = Duration::from_secs(40);
+pub(crate) const TTL: Duration = SESSION_TTL_MAX;
+pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 
 /// What a node says that has session 1, and grants everything as token 7 to its first owner.
-fn usual(arguments: &[Vec<u8>]) -> Act {
+pub(crate) fn usual(arguments: &[Vec<u8>]) -> Act {
     match arguments[0].as_slice() {
         b"SUBSCRIBE" => reply(">3\r\n+subscribe\r\n+channel\r\n:1\r\n"),
         b"SESSION.OPEN" => reply(":1\r\n"),
@@ -25,7 +25,7 @@ fn usual(arguments: &[Vec<u8>]) -> Act {
     }
 }
 
-fn info(token: Option<u64>) -> Act {
+pub(crate) fn info(token: Option<u64>) -> Act {
     let claims = token.map_or("*0\r\n".to_owned(), |token| {
         format!(
             "*1\r\n%7\r\n+owner\r\n+warlock-client#1.0\r\n+token\r\n:{token}\r\n+permits\r\n:1\r\n\

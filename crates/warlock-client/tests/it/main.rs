@@ -7,4 +7,5 @@ mod failures;
 mod identities;
 mod key_locks;
 mod locks;
+mod logins;
 mod node;

@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
 use warlock_client::{Client, Options};
 use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans};
 
@@ -47,6 +48,14 @@ impl Node {
     pub(crate) async fn start_raw(
         answers: impl Fn(&[Vec<u8>]) -> Act + Send + Sync + 'static,
     ) -> Self {
+        Self::listen(None, answers).await
+    }
+
+    /// The same, with TLS if that is given.
+    pub(crate) async fn listen(
+        tls: Option<TlsAcceptor>,
+        answers: impl Fn(&[Vec<u8>]) -> Act + Send + Sync + 'static,
+    ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let requests = Arc::new(Mutex::new(Vec::new()));
@@ -54,10 +63,23 @@ impl Node {
         tokio::spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                tokio::spawn(serve(stream, Arc::clone(&answers), Arc::clone(&log)));
+                let (tls, answers, log) = (tls.clone(), Arc::clone(&answers), Arc::clone(&log));
+                tokio::spawn(async move {
+                    stream.set_nodelay(true).ok()?;
+                    match tls {
+                        Some(tls) => serve(tls.accept(stream).await.ok()?, answers, log).await,
+                        None => serve(stream, answers, log).await,
+                    }
+                });
             }
         });
         Self { address, requests }
+    }
+
+    /// How often it got the request with these words.
+    pub(crate) fn count(&self, request: &str) -> usize {
+        let requests = self.requests.lock().unwrap();
+        requests.iter().filter(|it| it.join(&b' ') == request.as_bytes()).count()
     }
 
     /// Every request so far but the greetings, as words.
@@ -88,11 +110,10 @@ pub(crate) fn reply(text: &str) -> Act {
 }
 
 async fn serve(
-    mut stream: TcpStream,
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
     answers: Arc<Answers>,
     log: Arc<Mutex<Vec<Arguments>>>,
 ) -> Option<()> {
-    stream.set_nodelay(true).ok()?;
     let mut parser = RequestParser::new(RequestLimits::AUTHENTICATED);
     let mut spans = RequestSpans::default();
     let mut input = Vec::new();
@@ -128,5 +149,6 @@ async fn serve(
             Act::Close => return None,
             Act::Silence => {}
         }
+        stream.flush().await.ok()?;
     }
 }

@@ -10,9 +10,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::address::host_of;
-use crate::credentials::Credentials;
 use crate::error::{BAD_CERTIFICATE, NO_TLS};
+use crate::login::address::host_of;
+use crate::login::credentials::Credentials;
 
 /// Whom a client trusts, and the certificate that it shows. Names are always verified.
 #[derive(Clone, Debug)]

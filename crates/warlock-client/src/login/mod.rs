@@ -1,11 +1,15 @@
 //! What every connection of a client does before its first command: TLS, and the login.
 
+pub(crate) mod address;
+pub(crate) mod credentials;
+pub(crate) mod tls;
+
 use std::fmt;
 
-use crate::address::Address;
-use crate::credentials::Credentials;
+use self::address::Address;
+use self::credentials::Credentials;
+use self::tls::Tls;
 use crate::error::is_denial;
-use crate::tls::Tls;
 
 /// Credentials and addresses, combined and checked. It holds for all nodes of a client, also for
 /// those that it learns of later: nothing turns TLS off again.
@@ -80,6 +84,20 @@ impl Login {
             (Some(user), None) if !self.has_certificate => Some([user, b""]),
             (_, None) => None,
         }
+    }
+
+    /// Checks the user that a node has `found` the connection to be. Otherwise a certificate that
+    /// logs nobody in would work as `default`, without a word.
+    ///
+    /// # Errors
+    /// A denial, as a node would word it.
+    pub fn confirm(&self, found: &[u8]) -> Result<(), String> {
+        let Some(user) = self.user().filter(|user| *user != found) else { return Ok(()) };
+        Err(format!(
+            "NOAUTH the client certificate does not log in {}: check that the user is on, and \
+             that tls-auth-clients-user is CN",
+            user.escape_ascii()
+        ))
     }
 
     /// A server's error reply to the login, without the password that it may quote.
