@@ -33,6 +33,7 @@ use std::{io, thread};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio::time::interval;
+use warlock_client::internal::Login;
 use warlock_errors::ErrorCode;
 
 use self::progress::{Phase, Progress};
@@ -47,6 +48,7 @@ const TICK: Duration = Duration::from_millis(200);
 /// Runs an import, and returns the exit status.
 pub(crate) async fn import(
     arguments: &Arguments,
+    login: Login,
     options: &Import,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
@@ -59,7 +61,7 @@ pub(crate) async fn import(
     let (options, shared) = (options.clone(), Arc::clone(&progress));
     thread::spawn(move || {
         let mut report = Report::default();
-        let result = job::run(&options, &addresses, timeout, &shared, &mut report);
+        let result = job::run(&options, (&addresses, login), timeout, &shared, &mut report);
         let _abandoned = done_tx.send((result, report));
     });
     let mut ticks = interval(TICK);

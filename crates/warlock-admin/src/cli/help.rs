@@ -40,6 +40,7 @@ Examples:
   warlock-admin --addr new:6379 import /var/lib/redis/appendonlydir
   warlock-admin --addr new:6379 import redis://old:6379 --verify
   REDISCLI_AUTH=secret warlock-admin --addr new:6379 import redis://old:6379 --follow
+  warlock-admin --credentials admin.credentials import rediss://old:6379 --source-ca ca.pem --users
 
 To move a running application:
   1. Import with --follow, and wait until the progress shows \"level\".

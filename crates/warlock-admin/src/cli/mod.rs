@@ -309,9 +309,23 @@ pub(crate) struct LockRequest {
 pub(crate) struct Import {
     /// An RDB file, an AOF or any of its parts, their directory, or - for standard input. Or a
     /// server, a Sentinel or a node of a Redis Cluster, as redis://HOST:PORT or
-    /// redis://USER:PASSWORD@HOST:PORT. Other users can read the command line, so prefer
-    /// REDISCLI_AUTH for the password.
+    /// redis://USER:PASSWORD@HOST:PORT, with rediss:// for TLS. Other users can read the command
+    /// line, so prefer REDISCLI_AUTH for the password, with redis://USER:@HOST:PORT.
     pub(crate) source: String,
+    /// Use TLS to the source, and trust the certificate authorities in this PEM file instead of the
+    /// system's.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) source_ca: Option<PathBuf>,
+    /// Use TLS to the source, and show it the client certificate in this PEM file.
+    #[arg(long, value_name = "FILE", requires = "source_key")]
+    pub(crate) source_cert: Option<PathBuf>,
+    /// The private key of --source-cert, as PEM.
+    #[arg(long, value_name = "FILE", requires = "source_cert")]
+    pub(crate) source_key: Option<PathBuf>,
+    /// Also copy the server's users with their passwords, except for default and the user of this
+    /// import. They replace users of the same name.
+    #[arg(long)]
+    pub(crate) users: bool,
     /// Keep copying the server's writes until Ctrl-C or SIGTERM.
     #[arg(long)]
     pub(crate) follow: bool,
@@ -333,7 +347,7 @@ pub(crate) struct Import {
     #[arg(long)]
     pub(crate) verify: bool,
     /// Only compare, and change nothing.
-    #[arg(long, conflicts_with_all = ["follow", "scan", "verify"])]
+    #[arg(long, conflicts_with_all = ["follow", "scan", "verify", "users"])]
     pub(crate) verify_only: bool,
 }
 

@@ -45,8 +45,8 @@ pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCo
         require_one_cluster(&options, &login).await?;
     }
     // Every other client is made from this one, so that all belong to the same cluster.
-    let client = Client::with_login(options, login);
-    match dispatch(arguments, client.clone(), output).await {
+    let client = Client::with_login(options, login.clone());
+    match dispatch(arguments, client.clone(), login, output).await {
         // These two give the reason themselves.
         result if matches!(arguments.action, Action::WaitReady | Action::Import(_)) => result,
         Err(failure) => Err(explain(failure, &client).await),
@@ -67,6 +67,7 @@ const fn uses_cluster(action: &Action) -> bool {
 async fn dispatch(
     arguments: &Arguments,
     client: Client,
+    login: Login,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     let operator = Operator::new(&client, *output);
@@ -105,7 +106,7 @@ async fn dispatch(
             return backup::backup(&client, file, *overwrite, output).await;
         }
         Action::Verify { file } => backup::verify(file, output)?,
-        Action::Import(request) => return import(arguments, request, output).await,
+        Action::Import(request) => return import(arguments, login, request, output).await,
         Action::Locks(action) => return locks::run(action, &client, output).await,
         Action::Digest => node::digest(&client, output).await?,
         Action::Snapshot => node::snapshot(&client, output).await?,

@@ -5,19 +5,26 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use serde_json::Value as Json;
-use warlock_client::Identity;
+use warlock_client::internal::{Login, Tls};
+use warlock_client::{ConnectFailure, Error, Identity};
 use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
-use super::connection::{Connection, Requests, bytes, is_timeout};
+use super::connection::{Connection, Requests, bytes, is_timeout, named};
 use super::endpoint::Endpoint;
 use super::limits::{DATABASES, PAUSE, REPLY_TIMEOUT};
 use crate::output::failure::Failure;
+
+/// The name by which nodes know this program.
+const LIBRARY: &[u8] = b"warlock-admin";
 
 /// A connection to one node, and the addresses of the others.
 pub(super) struct Cluster {
     name: Json,
     identity: Identity,
+    login: Login,
+    /// The user that the connections are logged in as.
+    user: Vec<u8>,
     /// The client addresses of its members, from `WARLOCK STATUS`.
     members: Vec<String>,
     /// The first is the node in use.
@@ -32,7 +39,7 @@ pub(super) enum AttemptError {
     /// The node did not answer the requests, and may still execute them.
     #[error("no answer in time")]
     Unresponsive,
-    #[error(transparent)]
+    #[error("{}", Tls::reason(.0))]
     Io(#[from] io::Error),
     #[error("the server is not a Warlock node: {reply}")]
     NotWarlock { reply: String },
@@ -41,16 +48,31 @@ pub(super) enum AttemptError {
     /// An error reply after which a retry may succeed.
     #[error("{0}")]
     Transient(String),
+    /// The login was refused, or the user lacks a right. No retry helps.
+    #[error("{0}")]
+    Denied(String),
+}
+
+/// A connection that is logged in, and what its node has said.
+struct Greeted {
+    connection: Connection,
+    user: Vec<u8>,
+    status: Json,
+    identity: Identity,
 }
 
 impl Cluster {
     /// Connects to the first node that answers, and learns the other members from it. Later
     /// requests are retried for up to `timeout`.
-    pub(super) fn find(addresses: &[String], timeout: Duration) -> Result<Self, Failure> {
-        let mut reasons = Vec::new();
+    pub(super) fn find(
+        addresses: &[String],
+        login: Login,
+        timeout: Duration,
+    ) -> Result<Self, Failure> {
+        let (mut failures, mut denial) = (Vec::new(), None);
         for address in addresses {
-            match connect(address, timeout) {
-                Ok((connection, status, identity)) => {
+            match connect(address, &login, timeout) {
+                Ok(Greeted { connection, user, status, identity }) => {
                     let members = members(&status);
                     let learned = members.iter().filter(|_| identity.has_cluster());
                     let others = addresses.iter().chain(learned).filter(|it| *it != address);
@@ -60,19 +82,26 @@ impl Cluster {
                     return Ok(Self {
                         name,
                         identity,
+                        login,
+                        user,
                         members,
                         addresses,
                         connection: Some(connection),
                         timeout,
                     });
                 }
-                Err(reason) => reasons.push(format!("{address}: {reason}")),
+                Err(AttemptError::Denied(text)) => denial = Some(Error::Server(text)),
+                Err(reason) => {
+                    let (address, reason) = (address.clone(), reason.to_string());
+                    failures.push(ConnectFailure { address, reason });
+                }
             }
         }
-        Err(Failure {
-            code: ErrorCode::CannotConnect,
-            message: format!("cannot connect: {}", reasons.join("; ")),
-            next: "Name a node of the cluster that is to be filled with --addr.",
+        Err(match Failure::from(denial.unwrap_or(Error::Connect { failures })) {
+            failure if failure.code == ErrorCode::CannotConnect => {
+                failure.advise("Name a node of the cluster that is to be filled with --addr.")
+            }
+            failure => failure,
         })
     }
 
@@ -97,6 +126,19 @@ impl Cluster {
         &self.addresses[0]
     }
 
+    /// The user of the import.
+    pub(super) fn user(&self) -> &[u8] {
+        &self.user
+    }
+
+    /// As [`pause`](Self::pause) after a failed attempt, unless that was denied.
+    pub(super) fn recover(&self, began: Instant, error: &AttemptError) -> Result<(), Failure> {
+        if let AttemptError::Denied(text) = error {
+            return Err(Error::Server(text.clone()).into());
+        }
+        self.pause(began, error)
+    }
+
     /// Waits before a retry, or fails if the timeout has passed since `began`.
     pub(super) fn pause(&self, began: Instant, reason: impl Display) -> Result<(), Failure> {
         if began.elapsed() >= self.timeout {
@@ -111,7 +153,8 @@ impl Cluster {
     }
 
     fn reconnect(&mut self) -> Result<Connection, AttemptError> {
-        let (connection, _, identity) = connect(self.address(), self.timeout)?;
+        let Greeted { connection, identity, .. } =
+            connect(self.address(), &self.login, self.timeout)?;
         if !self.identity.has_cluster() {
             self.identity = identity;
         } else if !self.identity.shares_cluster(&identity) {
@@ -132,6 +175,7 @@ impl Cluster {
         if let Some(text) = replies.iter().find_map(passing_error) {
             return Err(AttemptError::Transient(text.to_owned()));
         }
+        replies.iter().try_for_each(refuse_denial)?;
         self.connection = Some(connection);
         Ok(replies)
     }
@@ -143,7 +187,7 @@ impl Endpoint for Cluster {
         loop {
             match self.attempt(requests) {
                 Ok(replies) => return Ok(replies),
-                Err(reason) => self.pause(began, &reason)?,
+                Err(reason) => self.recover(began, &reason)?,
             }
         }
     }
@@ -166,20 +210,47 @@ impl Endpoint for Cluster {
 
 /// Connects, and checks that the server is a Warlock node: the source often has the default
 /// address.
-fn connect(address: &str, timeout: Duration) -> Result<(Connection, Json, Identity), AttemptError> {
-    let mut connection = Connection::open(address, timeout.min(REPLY_TIMEOUT))?;
+fn connect(address: &str, login: &Login, timeout: Duration) -> Result<Greeted, AttemptError> {
+    let mut connection = Connection::open(address, login.tls(), timeout.min(REPLY_TIMEOUT))?;
+    let user = log_in(&mut connection, login)?;
     let reply = connection.call(&[b"WARLOCK", b"STATUS"])?;
+    refuse_denial(&reply)?;
     let status = serde_json::from_slice(bytes(&reply)).map_err(|_| AttemptError::NotWarlock {
         reply: String::from_utf8_lossy(bytes(&reply)).into_owned(),
     })?;
-    // Otherwise a node that emulates Redis Cluster would redirect the import to the master.
-    let name: [&[u8]; 4] = [b"CLIENT", b"SETINFO", b"LIB-NAME", b"warlock-admin"];
-    connection.call(&name)?;
     let reply = connection.call(&[b"WARLOCK", b"MEMBERSHIP"])?;
+    refuse_denial(&reply)?;
     let identity = Identity::from_reply(&reply).ok_or_else(|| AttemptError::NotWarlock {
         reply: String::from_utf8_lossy(bytes(&reply)).into_owned(),
     })?;
-    Ok((connection, status, identity))
+    Ok(Greeted { connection, user, status, identity })
+}
+
+/// Logs in, and returns the name of the user. The name of the library keeps a node that emulates
+/// Redis Cluster from redirecting the import to the master.
+fn log_in(connection: &mut Connection, login: &Login) -> Result<Vec<u8>, AttemptError> {
+    if let Some([user, password]) = login.auth()
+        && let reply @ Value::Error(text) = &connection.call(&[b"AUTH", user, password])?
+    {
+        refuse_denial(reply)?;
+        return Err(AttemptError::Transient(login.censor(text)));
+    }
+    let reply = connection.call(&[b"HELLO", b"2", b"IDENTIFY", LIBRARY])?;
+    refuse_denial(&reply)?;
+    if let Value::Error(_) = reply {
+        // The node is of a release without users.
+        connection.call(&[b"CLIENT", b"SETINFO", b"LIB-NAME", LIBRARY])?;
+        return Ok(b"default".to_vec());
+    }
+    let user = named(&reply, "user");
+    login.confirm(user).map_err(AttemptError::Denied)?;
+    Ok(user.to_vec())
+}
+
+fn refuse_denial(reply: &Value) -> Result<(), AttemptError> {
+    let Value::Error(text) = reply else { return Ok(()) };
+    let is_denied = Error::Server(text.clone()).is_denied();
+    if is_denied { Err(AttemptError::Denied(text.clone())) } else { Ok(()) }
 }
 
 fn members(status: &Json) -> Vec<String> {

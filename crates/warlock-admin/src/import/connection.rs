@@ -1,18 +1,22 @@
 //! A blocking RESP2 connection to the source or to a node. The import cannot share a connection: it
 //! selects databases, watches a key, and acts as a replica.
 
+pub(super) mod stream;
+
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::str::FromStr;
 use std::time::Duration;
 
+use warlock_client::internal::Tls;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
-use super::limits::{CONNECT_TIMEOUT, READ_LENGTH};
+use self::stream::Stream;
+use super::limits::{CONNECT_TIMEOUT, READ_LENGTH, REPLY_TIMEOUT};
 
 /// A connection in RESP2.
 pub(super) struct Connection {
-    pub(super) stream: TcpStream,
+    pub(super) stream: Stream,
     parser: ReplyParser,
     input: Vec<u8>,
     /// Bytes of the input that have been parsed.
@@ -22,29 +26,36 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Connects; each later read and write may take `timeout`.
-    pub(super) fn open(address: &str, timeout: Duration) -> io::Result<Self> {
+    pub(super) fn open(address: &str, tls: Option<&Tls>, timeout: Duration) -> io::Result<Self> {
         let mut connected = Err(io::Error::other("the name has no address"));
         for address in address.to_socket_addrs()? {
             connected =
                 connected.or_else(|_| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
         }
-        let stream = connected?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(timeout))?;
-        stream.set_write_timeout(Some(timeout))?;
+        let socket = connected?;
+        socket.set_nodelay(true)?;
+        socket.set_write_timeout(Some(timeout))?;
+        // A server without TLS may wait for the rest of what it takes for a command.
+        socket.set_read_timeout(Some(timeout.min(REPLY_TIMEOUT)))?;
+        let stream = Stream::new(socket, address, tls)?;
+        stream.socket.set_read_timeout(Some(timeout))?;
         let parser = ReplyParser::new(ReplyLimits::DEFAULT);
         Ok(Self { stream, parser, input: Vec::new(), consumed: 0, chunk: vec![0; READ_LENGTH] })
     }
 
     /// Sends one command, and returns its reply.
     pub(super) fn call(&mut self, words: &[&[u8]]) -> io::Result<Value> {
-        self.stream.write_all(&Requests::of(words).bytes)?;
+        let sent = (&self.stream).write_all(&Requests::of(words).bytes);
+        if sent.as_ref().is_err_and(is_timeout) {
+            sent?;
+        }
+        // A server that has hung up may have said why.
         self.reply()
     }
 
     /// Sends all requests, and returns a reply for each.
     pub(super) fn exchange(&mut self, requests: &Requests) -> io::Result<Vec<Value>> {
-        self.stream.write_all(&requests.bytes)?;
+        (&self.stream).write_all(&requests.bytes)?;
         (0..requests.count).map(|_| self.reply()).collect()
     }
 
@@ -56,7 +67,7 @@ impl Connection {
                 return Ok(value);
             }
             self.input.drain(..std::mem::take(&mut self.consumed));
-            match self.stream.read(&mut self.chunk) {
+            match (&self.stream).read(&mut self.chunk) {
                 Ok(0) => return Err(io::Error::other("the connection was closed")),
                 Ok(length) => self.input.extend_from_slice(&self.chunk[..length]),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -1,10 +1,10 @@
 //! The steps of an import, for files and for running servers.
 
-use std::env;
 use std::io::{BufReader, Read};
-use std::os::unix::ffi::OsStringExt;
 use std::time::{Duration, Instant};
 
+use warlock_client::Credentials;
+use warlock_client::internal::Login;
 use warlock_errors::ErrorCode;
 use warlock_rdb::read_file;
 use warlock_resp::Value;
@@ -23,24 +23,26 @@ use super::progress::{Phase, Progress};
 use super::report::Report;
 use super::source::scan::scan;
 use super::source::servers::Servers;
+use super::source::users::Users;
 use super::source::{Replication, Source, line};
 use super::spool::Spool;
 use super::writer::Writer;
 use super::{now_ms, read_failed, refusal, unfit, verify};
 use crate::cli::Import;
+use crate::cluster::login::{password_in, with_files};
 use crate::output::failure::Failure;
 
 /// Runs the import. `report` records how far it got, even after a failure.
 pub(super) fn run(
     options: &Import,
-    addresses: &[String],
+    (addresses, login): (&[String], Login),
     timeout: Duration,
     progress: &Progress,
     report: &mut Report,
 ) -> Result<(), Failure> {
     let named = server(options, timeout)?;
     let mut files = named.is_none().then(|| Files::open(&options.source)).transpose()?;
-    let mut cluster = Cluster::find(addresses, timeout)?;
+    let mut cluster = Cluster::find(addresses, login, timeout)?;
     let mut servers = named.map(|named| servers(named, options, &cluster)).transpose()?;
     let name = servers.as_ref().map(Servers::name);
     report.source = name.or_else(|| Some(files.as_ref()?.name.clone())).unwrap_or_default();
@@ -48,10 +50,15 @@ pub(super) fn run(
     let ahead_ms = cluster.clock_ahead_ms()?.unwrap_or(0);
     let libraries = Libraries::of(&mut cluster, options.replace)?;
     let (writer, deadlines) = (Writer::new(cluster)?, HeldDeadlines::new(false, 0));
-    let mut job = Job { writer, deadlines, libraries, ahead_ms, progress, report };
+    let mut job = Job { writer, deadlines, libraries, users: None, ahead_ms, progress, report };
     if let Some(servers) = &mut servers {
         servers.confirm()?;
         servers.sources.iter_mut().try_for_each(|source| job.inspect(source))?;
+        if options.users {
+            let (users, warnings) = Users::prepare(&mut servers.sources, &mut job.writer.cluster)?;
+            job.users = Some(users);
+            warnings.into_iter().for_each(|text| job.warn(text));
+        }
     }
     if has_keys && options.follow {
         job.warn(
@@ -82,6 +89,7 @@ struct Job<'a> {
     writer: Writer,
     deadlines: HeldDeadlines,
     libraries: Libraries,
+    users: Option<Users>,
     /// The offset of the cluster's wall clock from this machine's.
     ahead_ms: i64,
     progress: &'a Progress,
@@ -142,9 +150,11 @@ impl Job<'_> {
         for source in sources.iter_mut() {
             streams.extend(self.take_server(source, options, keys)?.filter(|_| options.follow));
         }
+        self.copy_users(sources)?;
         if options.follow {
             let (progress, is_shared) = (self.progress, options.replace || sources.len() > 1);
             self.follower(is_shared).follow(&mut streams, sources, progress)?;
+            self.copy_users(sources)?;
             if began.elapsed() > Duration::from_millis(NEAR_MS) {
                 self.warn(
                     "it took more than an hour, so keys may have expired here before a write of \
@@ -153,6 +163,14 @@ impl Job<'_> {
                 );
             }
         }
+        Ok(())
+    }
+
+    /// Brings the users of the cluster up to date, if that is wanted.
+    fn copy_users(&mut self, sources: &mut [Source]) -> Result<(), Failure> {
+        let Writer { cluster, skipped, .. } = &mut self.writer;
+        let copied = self.users.as_mut().map(|users| users.copy(sources, cluster, skipped));
+        self.report.users = copied.transpose()?;
         Ok(())
     }
 
@@ -167,7 +185,7 @@ impl Job<'_> {
         let answer = if options.scan { None } else { Some(source.replicate(options.follow)?) };
         match answer {
             Some(Replication::Granted { stream, offset }) => {
-                let spool = Spool::start(stream, options.follow).map_err(|error| Failure {
+                let spool = Spool::start(*stream, options.follow).map_err(|error| Failure {
                     code: ErrorCode::ImportFailed,
                     message: format!("cannot make a temporary file: {error}"),
                     next: "Name a directory in TMPDIR that has space for the source's RDB file.",
@@ -309,8 +327,18 @@ impl Job<'_> {
 /// The server that `options` names, if it names no file.
 fn server(options: &Import, timeout: Duration) -> Result<Option<Source>, Failure> {
     if options.source.contains("://") {
-        let password = env::var_os("REDISCLI_AUTH").filter(|password| !password.is_empty());
-        return Source::at(&options.source, password.map(OsStringExt::into_vec), timeout).map(Some);
+        let certificate = options.source_cert.as_deref().zip(options.source_key.as_deref());
+        let trust = with_files(Credentials::default(), options.source_ca.as_deref(), certificate)?;
+        return Source::at(&options.source, &trust, password_in("REDISCLI_AUTH"), timeout)
+            .map(Some);
+    }
+    if options.users || options.source_ca.is_some() || options.source_cert.is_some() {
+        return Err(Failure {
+            code: ErrorCode::InvalidUsage,
+            message: "--users and the --source flags need a server, and the source is a file"
+                .into(),
+            next: "Name a server as redis://HOST:PORT. Load an ACL file with security.users_file.",
+        });
     }
     if options.follow || options.scan || options.verify || options.verify_only {
         return Err(Failure {

@@ -22,6 +22,8 @@ pub(super) struct Report {
     pub(super) copy_ms: u64,
     /// Writes behind the copy that were repeated.
     pub(super) writes: u64,
+    /// Users that were copied, if that was asked for.
+    pub(super) users: Option<u64>,
     pub(super) skipped: Tally,
     pub(super) warnings: Vec<String>,
     pub(super) verified: Option<Comparison>,
@@ -58,6 +60,10 @@ pub(super) enum Reason {
     LibraryKept,
     LibrariesKept,
     LibraryDiffers,
+    RuleLacking,
+    UserRefused,
+    UserInUse,
+    UserDiffers,
     Missing,
     Extra,
     OtherType,
@@ -86,6 +92,10 @@ impl Reason {
             Self::LibraryKept => "changes of the cluster's function libraries, without --replace",
             Self::LibrariesKept => "would have deleted unrelated function libraries",
             Self::LibraryDiffers => "function libraries that have other code in an earlier shard",
+            Self::RuleLacking => "users with a rule for a command or category that Warlock lacks",
+            Self::UserRefused => "users that the cluster refused",
+            Self::UserInUse => "user that the import itself is logged in as",
+            Self::UserDiffers => "users that have other rules in an earlier shard",
             Self::Missing => "only in the source",
             Self::Extra => "only in the cluster",
             Self::OtherType => "of another type",
@@ -103,6 +113,7 @@ impl Reason {
                 | Self::Producers
                 | Self::PendingDeleted
                 | Self::MessageRefused
+                | Self::RuleLacking
                 | Self::Extra
         )
     }
@@ -190,6 +201,9 @@ impl Report {
             );
             if *writes > 0 {
                 text += &format!("{} repeated\n", counted(*writes, "later write"));
+            }
+            if let Some(users) = self.users {
+                text += &format!("{} copied\n", counted(users, "user"));
             }
             text += match skipped.is_empty() {
                 true if !is_complete => "",

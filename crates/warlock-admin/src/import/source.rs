@@ -4,26 +4,32 @@ pub(super) mod scan;
 mod sentinel;
 pub(super) mod servers;
 mod shards;
+pub(super) mod users;
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use percent_encoding::percent_decode_str;
+use warlock_client::internal::Tls;
+use warlock_client::{ConnectFailure, Credentials};
 use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
 use self::sentinel::is_sentinel;
+use super::connection::stream::Stream;
 use super::connection::{Connection, Requests, bytes};
 use super::endpoint::Endpoint;
 use super::limits::{PAUSE, READ_LENGTH, SOURCE_TIMEOUT};
 use crate::cli::values::host_and_port;
+use crate::cluster::login::unusable;
 use crate::output::failure::Failure;
 
 /// The source server. It does not implement `Debug`, because it holds a password.
 pub(super) struct Source {
     pub(super) address: String,
+    /// Holds also for every server that this one names.
+    tls: Option<Tls>,
     user: Vec<u8>,
     password: Option<Vec<u8>>,
     /// The password from the environment. A Sentinel in the URL may have another than its master.
@@ -41,15 +47,17 @@ pub(super) struct Source {
 /// The source's answer to `PSYNC`.
 pub(super) enum Replication {
     /// A copy of everything follows, and then the writes behind this offset.
-    Granted { stream: TcpStream, offset: u64 },
+    Granted { stream: Box<Stream>, offset: u64 },
     /// The source's error reply.
     Refused(String),
 }
 
 impl Source {
-    /// Reads `redis://[[USER]:PASSWORD@]HOST[:PORT]`. No error repeats any of it.
+    /// Reads `redis[s]://[[USER]:PASSWORD@]HOST[:PORT]`. No error repeats any of it. A CA or a
+    /// certificate in `trust` turns TLS on, as `rediss://` does.
     pub(super) fn at(
         url: &str,
+        trust: &Credentials,
         password: Option<Vec<u8>>,
         timeout: Duration,
     ) -> Result<Self, Failure> {
@@ -59,13 +67,10 @@ impl Source {
             next,
         };
         let form = "Write it as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT.";
-        let rest = match url.split_once("://") {
-            Some(("redis" | "valkey", rest)) => rest,
-            Some(("rediss" | "valkeys", _)) => {
-                let next = "Reach it through a tunnel such as stunnel, or import its RDB file.";
-                return Err(wrong("asks for TLS, which import does not support", next));
-            }
-            _ => return Err(wrong("does not begin with redis://", form)),
+        let (has_tls, rest) = match url.split_once("://") {
+            Some(("redis" | "valkey", rest)) => (*trust != Credentials::default(), rest),
+            Some(("rediss" | "valkeys", rest)) => (true, rest),
+            _ => return Err(wrong("does not begin with redis:// or rediss://", form)),
         };
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
         let place = place.trim_end_matches('/');
@@ -83,6 +88,7 @@ impl Source {
         let own = if written.is_empty() { password.clone() } else { Some(decode(written)) };
         Ok(Self {
             address,
+            tls: has_tls.then(|| Tls::new(trust)).transpose().map_err(unusable)?,
             user: decode(user),
             password: own,
             master_password: password,
@@ -98,6 +104,7 @@ impl Source {
     fn peer_at(&self, address: &str) -> Self {
         Self {
             address: address.to_owned(),
+            tls: self.tls.clone(),
             user: self.user.clone(),
             password: self.password.clone(),
             master_password: None,
@@ -128,17 +135,18 @@ impl Source {
         }
         // A source may reject these options without harm.
         let answer = connection.exchange(&greeting).and_then(|_| {
-            connection.stream.set_read_timeout(Some(SOURCE_TIMEOUT))?;
-            connection.stream.write_all(b"*3\r\n$5\r\nPSYNC\r\n$1\r\n?\r\n$2\r\n-1\r\n")?;
-            line(&mut connection.stream)
+            connection.stream.socket.set_read_timeout(Some(SOURCE_TIMEOUT))?;
+            (&connection.stream).write_all(b"*3\r\n$5\r\nPSYNC\r\n$1\r\n?\r\n$2\r\n-1\r\n")?;
+            line(&mut &connection.stream)
         });
         // A proxy may hang up on what it does not know.
         let answer = answer.unwrap_or_else(|error| error.to_string());
         let granted = answer.strip_prefix("+FULLRESYNC ");
         Ok(match granted.and_then(|rest| rest.split(' ').nth(1)?.parse::<i64>().ok()) {
-            Some(offset @ 0..) => {
-                Replication::Granted { stream: connection.stream, offset: offset.cast_unsigned() }
-            }
+            Some(offset @ 0..) => Replication::Granted {
+                stream: Box::new(connection.stream),
+                offset: offset.cast_unsigned(),
+            },
             _ => Replication::Refused(answer.trim_start_matches('-').to_owned()),
         })
     }
@@ -175,8 +183,8 @@ impl Source {
     }
 
     fn connect(&self) -> Result<Connection, Failure> {
-        let mut connection =
-            Connection::open(&self.address, self.timeout).map_err(|error| self.lost(&error))?;
+        let mut connection = Connection::open(&self.address, self.tls.as_ref(), self.timeout)
+            .map_err(|error| self.lost(&error))?;
         let reply = match &self.password {
             Some(password) if self.user.is_empty() => connection.call(&[b"AUTH", password]),
             Some(password) => connection.call(&[b"AUTH", &self.user, password]),
@@ -212,11 +220,24 @@ impl Source {
     }
 
     fn lost(&self, error: &io::Error) -> Failure {
-        Failure {
-            code: ErrorCode::CannotConnect,
-            message: format!("cannot reach the source {}: {error}", self.address),
-            next: "Check that Redis runs there, and that this machine may connect.",
-        }
+        let failure = ConnectFailure { address: self.address.clone(), reason: Tls::reason(error) };
+        let (code, next) = match &failure {
+            it if it.is_certificate() => (
+                ErrorCode::CertificateRefused,
+                "Pass the source's CA with --source-ca, use an address that its certificate \
+                 names, and pass --source-cert and --source-key if it wants a client certificate.",
+            ),
+            it if it.is_tls() => {
+                (ErrorCode::TlsUnavailable, "Name the source's TLS port, or use redis://.")
+            }
+            _ => (
+                ErrorCode::CannotConnect,
+                "Check that Redis runs there, and that this machine may connect. A port with TLS \
+                 needs rediss://, and a port without it redis://.",
+            ),
+        };
+        let ConnectFailure { address, reason } = failure;
+        Failure { code, message: format!("cannot reach the source {address}: {reason}"), next }
     }
 }
 
@@ -260,12 +281,14 @@ pub(super) fn line(input: &mut impl Read) -> io::Result<String> {
 mod tests {
     use std::time::Duration;
 
-    use super::Source;
+    use super::{Credentials, Source};
 
     #[test]
     fn addresses_name_user_and_password() {
         let read = |url| {
-            let source = Source::at(url, Some(b"other".to_vec()), Duration::ZERO).unwrap();
+            let source =
+                Source::at(url, &Credentials::default(), Some(b"other".to_vec()), Duration::ZERO)
+                    .unwrap();
             let login = [source.user, source.password.unwrap()].join(&b' ');
             format!("{} {}", source.address, login.escape_ascii())
         };
@@ -277,9 +300,11 @@ mod tests {
 
     #[test]
     fn complaints_never_repeat_a_password() {
-        for url in ["rediss://:secret@h", "x://:secret@h", "redis://:secret@h/3", "redis://:secret"]
+        for url in
+            ["rediss://:secret@h:0", "x://:secret@h", "redis://:secret@h/3", "redis://:secret"]
         {
-            let failure = Source::at(url, None, Duration::ZERO).err().unwrap();
+            let failure =
+                Source::at(url, &Credentials::default(), None, Duration::ZERO).err().unwrap();
             assert!(!format!("{failure:?}").contains("secret"), "{failure:?}");
         }
     }

@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -15,13 +15,14 @@ use std::time::{Duration, Instant};
 use warlock_resp::encode_request;
 
 use super::connection::is_timeout;
+use super::connection::stream::Stream;
 use super::limits::{PAUSE, READ_LENGTH, SOURCE_TIMEOUT};
 
 /// The reading end of the buffer.
 pub(super) struct Spool(Arc<Shared>);
 
 struct Shared {
-    stream: TcpStream,
+    stream: Stream,
     file: File,
     state: Mutex<State>,
     changed: Condvar,
@@ -52,8 +53,8 @@ enum StreamEnd {
 
 impl Spool {
     /// Begins to read. Only one that `acknowledges` gets the writes behind the copy.
-    pub(super) fn start(stream: TcpStream, acknowledges: bool) -> io::Result<Self> {
-        stream.set_read_timeout(Some(PAUSE))?;
+    pub(super) fn start(stream: Stream, acknowledges: bool) -> io::Result<Self> {
+        stream.socket.set_read_timeout(Some(PAUSE))?;
         let shared = Arc::new(Shared {
             stream,
             file: tempfile::tempfile()?,
@@ -104,7 +105,7 @@ impl Read for Spool {
 
 impl Drop for Spool {
     fn drop(&mut self) {
-        let _closed = self.0.stream.shutdown(Shutdown::Both);
+        let _closed = self.0.stream.socket.shutdown(Shutdown::Both);
     }
 }
 

@@ -172,7 +172,7 @@ impl Writer {
             match self.cluster.attempt(&delete) {
                 Ok(replies) if matches!(replies.last(), Some(Value::Array(_))) => break,
                 Ok(_) => self.cluster.pause(began, "it does not delete the marker")?,
-                Err(reason) => self.cluster.pause(began, &reason)?,
+                Err(reason) => self.cluster.recover(began, &reason)?,
             }
         }
         Ok(())
@@ -209,7 +209,7 @@ impl Writer {
                     if matches!(reason, AttemptError::Unresponsive) {
                         self.silent.insert(address);
                     }
-                    self.cluster.pause(began, &reason)?;
+                    self.cluster.recover(began, &reason)?;
                 }
             }
         };
@@ -284,7 +284,7 @@ impl Writer {
             let mut queued = match self.cluster.attempt(&transaction) {
                 Ok(replies) => replies,
                 Err(reason) => {
-                    self.cluster.pause(began, &reason)?;
+                    self.cluster.recover(began, &reason)?;
                     continue;
                 }
             };

@@ -156,6 +156,9 @@ impl Job<'_> {
             };
             // A read that waits until the node has every acknowledged write.
             if let Err(error) = client.call_within(&warlock("READY"), REQUEST_MAX).await {
+                if error.is_denied() {
+                    return Err(error.into());
+                }
                 let is_refused = matches!(error, Error::Refused(_));
                 unconfirmed = unconfirmed.or(is_refused.then_some(client));
                 continue;

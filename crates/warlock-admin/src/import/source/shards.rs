@@ -36,10 +36,12 @@ impl Layout {
             return Err(refusal("CLUSTER NODES", text)
                 .advise("Allow the user this command, or import each shard with --shard."));
         }
-        Self::parse(&String::from_utf8_lossy(bytes(&reply))).ok_or_else(|| resharding(node))
+        let text = String::from_utf8_lossy(bytes(&reply));
+        Self::parse(&text, node.tls.is_some()).ok_or_else(|| resharding(node))
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    /// With TLS, a shard is reached by the host name that it announces: its certificate has that.
+    fn parse(text: &str, has_tls: bool) -> Option<Self> {
         let mut layout = Self::default();
         for line in text.lines() {
             let words: Vec<_> = line.split(' ').collect();
@@ -54,9 +56,10 @@ impl Layout {
                 return None;
             }
             if !slots.is_empty() {
+                let name = place.split(',').nth(1).filter(|name| has_tls && !name.is_empty());
                 let place = place.split(['@', ',']).next().unwrap_or(place);
                 let (host, port) = place.rsplit_once(':').unwrap_or_default();
-                let (id, address) = (id.to_owned(), address(host, port));
+                let (id, address) = (id.to_owned(), address(name.unwrap_or(host), port));
                 layout.shards.push(Shard { id, address, slots: slots.join(" ") });
             }
         }
@@ -123,10 +126,12 @@ mod tests {
                     r h:3@13 myself,slave a 0 0 1 connected\n\
                     e h:4@14 master - 0 0 0 connected\n\
                     a h:1@11,,shard-id=x master - 0 0 1 connected 0-2 4-8\n";
-        let layout = Layout::parse(text).unwrap();
+        let layout = Layout::parse(text, false).unwrap();
         assert_eq!([&layout.myself, &layout.master], ["r", "a"]);
         let shards = layout.shards.iter().map(|it| format!("{} {}", it.address, it.slots));
         assert_eq!(shards.collect::<Vec<_>>(), ["h:1 0-2 4-8", "[::1]:2 9-16383 3"]);
-        assert!(Layout::parse(&text.replace("4-8", "4-8 [4->-b]")).is_none());
+        assert!(Layout::parse(&text.replace("4-8", "4-8 [4->-b]"), false).is_none());
+        let shards = Layout::parse(text, true).unwrap().shards;
+        assert_eq!([&shards[0].address, &shards[1].address], ["h:1", "host:2"]);
     }
 }
