@@ -6,6 +6,7 @@ pub mod operations;
 pub(crate) mod replies;
 pub mod roles;
 pub(crate) mod secrets;
+pub mod security;
 pub mod shared;
 pub mod stalls;
 pub mod status;

@@ -94,6 +94,18 @@ impl OperatorError {
     }
 }
 
+impl Operation {
+    /// Whether the audit trail records its success.
+    pub(crate) const fn is_audited(&self) -> bool {
+        match self {
+            Self::Change(request) => !request.dry_run,
+            Self::Transfer(_) | Self::FinishUpgrade | Self::Reset | Self::Backup => true,
+            // The member that admits a node records that.
+            Self::Join { .. } | Self::Save | Self::BackupPart { .. } => false,
+        }
+    }
+}
+
 impl MembershipEdit {
     /// The corresponding change of `membership`, if the request was sent to `local`.
     pub(crate) fn change(

@@ -13,6 +13,7 @@ use warlock_wal::ClusterId;
 
 use crate::api::logins::Logins;
 use crate::api::secrets::Secrets;
+use crate::api::security::Exposure;
 use crate::api::stalls::Stalls;
 use crate::api::status::Status;
 
@@ -148,6 +149,8 @@ pub struct Shared {
     pub snapshots: Mutex<SnapshotHistory>,
     /// Set by a host that has a random source and private keys.
     pub secrets: OnceLock<Box<dyn Secrets>>,
+    /// Set by a host that listens on sockets.
+    pub exposure: OnceLock<Exposure>,
     /// Acts of this node that the core has not proposed yet.
     pub acts: Mutex<Vec<Act>>,
 }
@@ -224,6 +227,7 @@ impl Shared {
             counters: Counters::default(),
             snapshots: Mutex::default(),
             secrets: OnceLock::new(),
+            exposure: OnceLock::new(),
             acts: Mutex::default(),
         }
     }
@@ -235,6 +239,17 @@ impl Shared {
         if !acts.contains(&act) {
             acts.push(act);
         }
+    }
+
+    /// What a stranger on the network can do with this node. Empty if it is closed.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<&'static str> {
+        self.exposure.get().map(|it| it.warnings(&self.store.access())).unwrap_or_default()
+    }
+
+    /// Whether the node has a certificate of the operator's own.
+    pub(crate) fn has_own_certificate(&self) -> bool {
+        self.secrets.get().is_some_and(|it| it.has_own_certificate())
     }
 
     /// The secrets of the node, or the error reply.

@@ -23,7 +23,7 @@ pub struct Chunk {
     pub worker: usize,
     /// Encoded with `warlock_store::entry`, in the order of `calls`.
     pub entries: Vec<u8>,
-    /// One for each entry.
+    /// One for each entry that is answered.
     pub calls: Vec<Caller>,
     /// If this is one command that may delay others: its bytes plus those of its values. Else 0.
     pub weight: usize,

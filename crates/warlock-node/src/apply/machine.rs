@@ -308,7 +308,7 @@ impl Machine {
     fn hand_over(&mut self, out: &mut Answers) {
         let events = self.executor.applier.take_events();
         for event in events.iter().filter(|_| !self.is_repeating) {
-            if let Event::Logged(line) = event {
+            if let Event::Logged(line) | Event::Forced(line) = event {
                 tracing::warn!(slot = self.executor.applier.slot(), "{line}");
             }
         }

@@ -11,6 +11,8 @@ pub struct Act {
     /// The command that the entry's user must be allowed to run, such as `acl|setuser`. An act of
     /// a node itself has none, and is not judged.
     pub command: Option<String>,
+    /// Without a command: the user to record, whose command has been carried out elsewhere.
+    pub user: String,
     /// The address of the client; empty for an act of a node.
     pub address: String,
     /// What the audit trail shows. It must not contain a secret. If it is empty, or if the changes
@@ -38,11 +40,21 @@ pub enum Change {
     Trust(TrustChange),
 }
 
+impl UsersChange {
+    /// Lets a user do everything, and adds the password with this SHA-256 in hexadecimal.
+    #[must_use]
+    pub fn admin(name: String, hash: &str) -> Self {
+        let rules = ["on", &format!("#{hash}"), "allkeys", "allchannels", "+@all"];
+        Self::Set { name, rules: rules.map(|it| it.as_bytes().to_vec()).into() }
+    }
+}
+
 impl Act {
     /// An act of a node itself.
     #[must_use]
     pub fn of_node(text: impl Into<String>, changes: Vec<Change>) -> Self {
-        Self { command: None, address: String::new(), text: text.into(), changes }
+        let (user, address) = (String::new(), String::new());
+        Self { command: None, user, address, text: text.into(), changes }
     }
 
     /// Whether clients must log in once it is applied to these users.

@@ -71,7 +71,11 @@ impl PendingKeys {
     /// Tells these keys from all others that are ever announced.
     #[must_use]
     pub fn id(&self) -> Fingerprint {
-        self.secret.or(self.authority.as_ref().map(|it| it.fingerprint)).unwrap_or_default()
+        let authority = self.authority.as_ref().map(|it| it.fingerprint);
+        match (self.secret, authority) {
+            (Some(secret), Some(authority)) => std::array::from_fn(|i| secret[i] ^ authority[i]),
+            (secret, authority) => secret.or(authority).unwrap_or_default(),
+        }
     }
 }
 
@@ -148,13 +152,13 @@ mod tests {
         let mut trust = Trust::default();
         let first = Announce { authority: authority(1), secret: Some([2; 32]), after: None };
         trust.apply(first.clone()).unwrap();
-        for (keys, node) in [(2, 3), (2, 1), (2, 3), (9, 2)] {
+        for (keys, node) in [(3, 3), (3, 1), (3, 3), (9, 2)] {
             trust.apply(Hold { keys: [keys; 32], node }).unwrap();
         }
         assert_eq!(trust.pending.as_ref().unwrap().holders, [1, 3]);
         trust.apply(Activate([9; 32])).unwrap();
         assert_eq!((trust.bundle().as_str(), trust.secret), ("", None));
-        trust.apply(Activate([2; 32])).unwrap();
+        trust.apply(Activate([3; 32])).unwrap();
         assert_eq!((trust.bundle().as_str(), trust.secret), ("1\n", Some([2; 32])));
         assert_eq!(trust.apply(first), Err(CHANGED.to_owned()));
     }

@@ -50,9 +50,9 @@ fn try_apply(
     encoded: &[u8],
     exists: Exists<'_>,
 ) -> Result<Option<i64>, String> {
-    let Act { command, address, text, changes } = Act::decode(encoded).ok_or(DAMAGED)?;
+    let Act { command, user, address, text, changes } = Act::decode(encoded).ok_or(DAMAGED)?;
     let before = Arc::clone(&keyspace.state.access);
-    let mut user = "";
+    let mut user = user.as_str();
     if let Some(command) = &command {
         let account = before.users.acting(keyspace.state.user).map_err(|it| it.reply(""))?;
         user = account.name();

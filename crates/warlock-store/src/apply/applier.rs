@@ -20,7 +20,7 @@ use crate::features::clients::blocked::{self, BlockMode};
 use crate::features::clients::offers::{self, Living};
 use crate::features::clients::{self, queues, subscriptions};
 use crate::features::locks::{self, Delay, LockSummary};
-use crate::features::{eviction, parts, settings, watches};
+use crate::features::{audit, eviction, parts, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
@@ -51,6 +51,8 @@ pub struct Applier {
     /// Of the next batch.
     delay: Delay,
     batch: Option<Batch>,
+    /// Of the client of the next entry, if a directive has told it.
+    address: Vec<u8>,
     /// As of the end of the last batch.
     locks: LockSummary,
     /// The last batch has evicted keys, but too few.
@@ -79,6 +81,7 @@ impl Applier {
             has_new_master: false,
             delay: Delay::default(),
             batch: None,
+            address: Vec::new(),
             locks: LockSummary::default(),
             is_evicting: false,
             write_back: None,
@@ -244,6 +247,7 @@ impl Applier {
         (self.keyspace.state.caller, self.keyspace.state.user) = (head.caller, head.user);
         self.keyspace.state.locking.arrival = head.arrival;
         self.keyspace.state.author = self.keyspace.state.clients.own_caller(head.caller);
+        let events = self.keyspace.state.events.len();
         match head.kind {
             _ if head.user != User::ANONYMOUS && self.keyspace.state.access.version == 0 => {
                 reply.error("NOPERM there is no such user");
@@ -255,6 +259,12 @@ impl Applier {
                 transact(&mut scope, &mut self.executor, request, reply);
             }
             Kind::Directive => self.direct(self.directive(request), reply),
+        }
+        if self.keyspace.state.events.len() > events {
+            audit::note_forced_locks(&mut self.keyspace, events, &self.address);
+        }
+        if head.kind != Kind::Directive {
+            self.address.clear();
         }
         (self.keyspace.state.caller, self.keyspace.state.author) = (None, None);
         (self.keyspace.state.locking.arrival, self.keyspace.state.user) = (None, User::ANONYMOUS);
@@ -320,6 +330,7 @@ impl Applier {
                 admin::apply(keyspace, act, &exists, reply);
                 rights::revoke(keyspace, &before);
             }
+            (Directive::Address(address), _) => address.clone_into(&mut self.address),
             (Directive::Modules(it), _) => settings::name_module_commands(keyspace, it, &exists),
             (Directive::Track, Some(caller)) => {
                 subscriptions::subscribe(&mut keyspace.scope(CLIENTS), caller, Topic::Keys, b"");
@@ -386,6 +397,7 @@ impl Applier {
         self.locks = LockSummary::of(&self.keyspace);
         self.executor.pipeline.end_batch(&mut self.keyspace);
         self.batch = None;
+        self.address.clear();
         self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");
         self.keyspace.shared.publish_client_counts(self.keyspace.state.clients.client_counts());
         self.keyspace.shared.publish_checkpoint(self.keyspace.state.checkpoint(self.next_slot));

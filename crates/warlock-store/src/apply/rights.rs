@@ -50,6 +50,7 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
         | Directive::Relayed
         | Directive::Alive(_)
         | Directive::Absent(_)
+        | Directive::Address(_)
         | Directive::Nothing => Ok(()),
     }
 }

@@ -36,7 +36,7 @@ static EARLIER: &[Differences] = &[
     Differences {
         version: 1,
         missing_commands: &["client|close-reason", "warlock|upgrade"],
-        missing_directives: &["ADMIN", "ALIVE", "MODULES", "WATCH"],
+        missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "MODULES", "WATCH"],
         missing_settings: &["module-commands"],
         functions: &[],
     },

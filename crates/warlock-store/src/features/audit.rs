@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::settings::{get, put};
-use crate::access::AuditRecord;
+use crate::access::{Account, AuditRecord, FEATURE_VERSION};
 use crate::base::limits::{AUDIT_RECORDS, AUDIT_TEXT_LENGTH};
 use crate::keyspace::Keyspace;
 
@@ -26,6 +26,19 @@ pub(crate) fn append(keyspace: &mut Keyspace, user: &str, address: &str, text: &
         trail.pop_front();
     }
     trail.push_back(record);
+}
+
+/// Records the locks that the current entry has forced. They are found among its events, which
+/// follow the first `events`, because a script or a transaction that is undone leaves none.
+pub(crate) fn note_forced_locks(keyspace: &mut Keyspace, events: usize, address: &[u8]) {
+    if keyspace.shared.version() < FEATURE_VERSION {
+        return;
+    }
+    for line in keyspace.state.events.forced_after(events) {
+        let users = &keyspace.state.access.users;
+        let user = users.acting(keyspace.state.user).map_or("", Account::name).to_owned();
+        append(keyspace, &user, &String::from_utf8_lossy(address), &format!("LOCK.FORCE: {line}"));
+    }
 }
 
 /// Shows the stored records to readers.

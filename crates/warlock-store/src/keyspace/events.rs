@@ -61,6 +61,8 @@ pub enum Event {
     Logged(String),
     /// The user of a client lacks a right. The reply to its command says so.
     Denied(Box<Refusal>),
+    /// The same about a forced lock, which the audit trail records too.
+    Forced(String),
     /// A client would miss messages or changes from here on.
     Dismissed {
         /// The client; without one all that listen.
@@ -79,7 +81,7 @@ impl Event {
                 Self::Woken { reply: bytes, .. }
                 | Self::Message { push: bytes, .. }
                 | Self::Changed { key: bytes, .. } => bytes.capacity(),
-                Self::Logged(line) => line.capacity(),
+                Self::Logged(line) | Self::Forced(line) => line.capacity(),
                 Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
                 Self::Forgotten { .. }
                 | Self::Subscribed { .. }
@@ -160,6 +162,13 @@ impl Events {
 
     pub(crate) const fn len(&self) -> usize {
         self.list.len()
+    }
+
+    /// The lines about forced locks among the events after the first `length`.
+    pub(crate) fn forced_after(&self, length: usize) -> Vec<String> {
+        let line =
+            |it: &Event| if let Event::Forced(line) = it { Some(line.clone()) } else { None };
+        self.list.iter().skip(length).filter_map(line).collect()
     }
 
     /// Discards all events after the first `length`, except dismissals: their step was undone.

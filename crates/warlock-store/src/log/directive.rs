@@ -22,6 +22,8 @@ pub enum Directive<'a> {
     Configure(&'a [u8]),
     /// Carry out this encoded [`Act`](crate::access::Act).
     Admin(&'a [u8]),
+    /// The client of the next entry has this address, which the audit trail may need.
+    Address(&'a [u8]),
     /// The `*` in the setting `module-commands` stands for these names.
     Modules(&'a [u8]),
     /// Tell the node of the caller which keys change.
@@ -59,6 +61,7 @@ impl<'a> Directive<'a> {
             b"LIMIT" => Self::Limit(content),
             b"CONFIGURE" => Self::Configure(content),
             b"ADMIN" => Self::Admin(content),
+            b"ADDRESS" => Self::Address(content),
             b"MODULES" => Self::Modules(content),
             b"TRACK" => Self::Track,
             b"WATCH" => Self::Watch(content),
@@ -84,6 +87,7 @@ impl<'a> Directive<'a> {
             Self::Limit(content) => [b"LIMIT", content],
             Self::Configure(content) => [b"CONFIGURE", content],
             Self::Admin(content) => [b"ADMIN", content],
+            Self::Address(content) => [b"ADDRESS", content],
             Self::Modules(content) => [b"MODULES", content],
             Self::Track => [b"TRACK", b""],
             Self::Watch(content) => [b"WATCH", content],
@@ -134,8 +138,10 @@ mod tests {
 
     #[test]
     fn every_directive_comes_back() {
-        let with_content =
-            [Keep, Run, Drop, Reset, Limit, Configure, Admin, TimeOut, Unblock, Cancel, Watch];
+        let with_content = [
+            Keep, Run, Drop, Reset, Limit, Configure, Admin, Address, TimeOut, Unblock, Cancel,
+            Watch,
+        ];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];
         for directive in with_content.map(|of| of(b"content")).into_iter().chain(others) {

@@ -108,7 +108,7 @@ impl Trio {
             Event::Message { to, push } => {
                 to.iter().map(|to| format!("{} {}", to.0, show(&push))).collect()
             }
-            Event::Subscribed { .. } | Event::Logged { .. } => Vec::new(),
+            Event::Subscribed { .. } | Event::Logged { .. } | Event::Forced(_) => Vec::new(),
             Event::Changed { key, .. } => vec![format!("changed {}", key.escape_ascii())],
             Event::Denied(it) => {
                 vec![format!("{} denied {} {:?}", it.addressee.connection.0, it.user, it.context)]

@@ -105,6 +105,7 @@ impl Executor {
             Directive::Limit(_)
             | Directive::Configure(_)
             | Directive::Admin(_)
+            | Directive::Address(_)
             | Directive::Modules(_)
             | Directive::Track
             | Directive::Watch(_)

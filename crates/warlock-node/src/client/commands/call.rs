@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{ReplyWriter, Request, decimal};
-use warlock_store::access::{Act, Change};
+use warlock_store::access::{self, Account, Act, Change};
 use warlock_store::{Args, CommandError, CommandSpec, Transaction};
 
 use crate::api::operations::Operation;
@@ -52,7 +52,20 @@ impl Call<'_> {
     pub(super) fn act(&self, text: String, changes: Vec<Change>) -> Outcome {
         let command = Some(self.spec.specific(&self.request).unwrap_or(self.spec).name.to_owned());
         let address = self.connection.client.peer().to_string();
-        Ok(Next::Act(Box::new(Act { command, address, text, changes })))
+        Ok(Next::Act(Box::new(Act { command, address, ..Act::of_node(text, changes) })))
+    }
+
+    /// The entry of the audit trail for a command that does not go through the log.
+    pub(super) fn record(&self, text: String) -> Box<Act> {
+        let access = self.node.shared.store.access();
+        let user = access.users.acting(self.connection.login.user()).map_or("", Account::name).to_owned();
+        let address = self.connection.client.peer().to_string();
+        Box::new(Act { user, address, ..Act::of_node(text, Vec::new()) })
+    }
+
+    /// Ends a command that has replied, and puts it on record.
+    pub(super) fn recorded(&self, text: String) -> Next {
+        Next::Record(self.record(text))
     }
 
     /// Replies with a text for people.
@@ -93,14 +106,16 @@ pub(crate) enum Next {
     Configure(Vec<u8>),
     /// Carries out an administrative act. The log gives the reply.
     Act(Box<Act>),
+    /// Sends an entry to the audit trail. The reply is written.
+    Record(Box<Act>),
     /// Registers these encoded keys of a `WATCH`. The log gives the reply.
     Watch(Vec<u8>),
     /// Executes a transaction that may visit `value_bytes`. The log gives the reply.
     Execute { transaction: Transaction, value_bytes: usize },
     /// Waits until so many followers hold the writes, then replies.
     AwaitReplicas { replicas: u64, deadline: Option<Instant>, reply: ReplicasReply },
-    /// Has the host carry out an operation, then replies.
-    Operate { operation: Operation, reply: OperationReply },
+    /// Has the host carry out an operation, then replies. A success is put on `record`.
+    Operate { operation: Operation, reply: OperationReply, record: Option<Box<Act>> },
 }
 
 /// Writes the reply, given the number of followers that hold the writes.
@@ -130,6 +145,25 @@ impl<'a> NodeView<'a> {
     /// The cluster as the host last described it.
     pub(crate) fn status(self) -> Arc<Status> {
         Arc::clone(&self.shared.status.lock())
+    }
+
+    /// Fails, with the nodes that are too old, unless the cluster can have users.
+    pub(super) fn require_users(self) -> Result<(), String> {
+        let needed = access::FEATURE_VERSION;
+        if self.shared.store.feature_version() >= needed {
+            return Ok(());
+        }
+        let status = self.status();
+        let old = status.nodes.iter().filter(|it| it.feature_version_max < Some(needed));
+        let old: Vec<String> = old.map(|it| format!("n{}", it.id)).collect();
+        let lacking = match old.is_empty() {
+            true => "which is not in force yet".to_owned(),
+            false => format!("which {} must support first", old.join(", ")),
+        };
+        Err(format!(
+            "ERR users and TLS need feature version {needed}, {lacking}: see `warlock-admin \
+             upgrade status`"
+        ))
     }
 
     /// Whether clients are told that this node is the master.

@@ -1,12 +1,15 @@
 //! `CONFIG`: the parameters that clients and tools ask for, under their names in redis.conf.
 
+mod security;
+
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::Slot;
 use warlock_resp::{Request, decimal};
+use warlock_store::access;
 use warlock_store::{Pattern, Settings};
 
-use self::Change::{Cluster, Kept, Never, Setting};
+use self::Change::{Cluster, Kept, Never, Security, Setting};
 use super::call::{Call, DONE, Next, NodeView, Outcome, SYNTAX, shown};
 use super::row::{Needs, Row, family, help, subcommand};
 use crate::client::front::Front;
@@ -29,6 +32,7 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("config|rewrite", 2, rewrite, SETTINGS)
         .docs("2.8.0", "O(1)", "Refused: people write the settings file"),
     subcommand("config|set", -4, set, SETTINGS)
+        .needs_if(Needs::FreshState, security::is_named)
         .tips("request_policy:all_nodes response_policy:all_succeeded")
         .docs("2.0.0", "O(N) for N settings", "Change what a running node can change")
         .usage("parameter value [parameter value ...]"),
@@ -48,6 +52,8 @@ enum Change {
     Kept,
     /// Change one of the cluster's [`Settings`] through the log, on all nodes and durably.
     Cluster,
+    /// Change the security policy or the password of `default`, likewise.
+    Security,
     /// Change a number of this node at once.
     Number { least: i64, most: i64, apply: fn(&Front, i64) },
 }
@@ -75,8 +81,10 @@ const PARAMETERS: &[Parameter] = &[
     ("cluster-enabled", |_| "no".to_owned(), Never("every node has all keys")),
     ("databases", |_| DATABASES.to_string(), Never("the number of databases is fixed")),
     ("dir", |front| front.identity.data_dir.display().to_string(), Setting("data_dir")),
+    ("http-auth", |_| String::new(), Security),
     ("hz", |_| "10".to_owned(), Never("nothing runs at this rate")),
     ("io-threads", |front| front.workers.to_string(), Setting("client.workers")),
+    ("join-token", |_| String::new(), Security),
     (
         "latency-monitor-threshold",
         |_| "0".to_owned(),
@@ -99,13 +107,14 @@ const PARAMETERS: &[Parameter] = &[
     ("module-commands", |_| String::new(), Cluster),
     ("notify-keyspace-events", |_| String::new(), Cluster),
     ("port", |front| front.port.to_string(), Setting("client.listen")),
+    ("protected-mode", |_| String::new(), Security),
     (
         "proto-max-bulk-len",
         |front| front.limits.request.argument_length.to_string(),
         Setting("client.request_bytes_max"),
     ),
     ("replica-read-only", |_| "no".to_owned(), Never(EVERY_NODE)),
-    ("requirepass", |_| String::new(), Never("there are no passwords")),
+    ("requirepass", |_| String::new(), Security),
     ("save", |_| String::new(), Setting("wal.snapshot_after_bytes")),
     ("slave-read-only", |_| "no".to_owned(), Never(EVERY_NODE)),
     (
@@ -132,6 +141,10 @@ const PARAMETERS: &[Parameter] = &[
         |front| front.limits.idle.map_or(0, |idle| idle.millis() / 1000).to_string(),
         Setting("client.idle_timeout_ms"),
     ),
+    ("tls-auth-clients-user", |_| String::new(), Security),
+    ("tls-clients", |_| String::new(), Security),
+    ("tls-http", |_| String::new(), Security),
+    ("tls-peers", |_| String::new(), Security),
 ];
 
 fn get(call: &mut Call<'_>) -> Outcome {
@@ -145,7 +158,7 @@ fn get(call: &mut Call<'_>) -> Outcome {
 }
 
 fn names_cluster_setting(request: Request<'_>) -> bool {
-    matching(request).iter().any(|(.., change)| matches!(change, Cluster))
+    matching(request).iter().any(|(.., change)| matches!(change, Cluster | Security))
 }
 
 /// The parameters that match a pattern of `CONFIG GET`, in any case. Only `*` and `?` are special.
@@ -167,6 +180,9 @@ fn matching(request: Request<'_>) -> Vec<&'static Parameter> {
 fn current(node: NodeView<'_>, (name, value, change): &Parameter) -> String {
     if matches!(change, Cluster) {
         return node.shared.store.settings().get(name);
+    }
+    if matches!(change, Security) {
+        return node.shared.store.access().policy.get(name).to_owned();
     }
     let kept = node.front.kept.lock().get(name).cloned();
     kept.unwrap_or_else(|| value(node.front))
@@ -190,8 +206,12 @@ fn set(call: &mut Call<'_>) -> Outcome {
         found.push((parameter, value));
     }
     let (mut numbers, mut settings, mut named) = (Vec::new(), Settings::default(), Vec::new());
+    let (mut changes, text) = (Vec::new(), audit_text(&found));
     for (parameter, value) in &found {
         let (name, _, change) = parameter;
+        if matches!(change, Security) {
+            changes.extend(security::change(call.node, name, value)?);
+        }
         if matches!(change, Cluster) {
             let store = &call.node.shared.store;
             // The first batch of a new cluster puts the newest version into force.
@@ -216,10 +236,23 @@ fn set(call: &mut Call<'_>) -> Outcome {
             };
         }
     }
-    if named.is_empty() {
+    let settings = settings.encode(named.into_iter());
+    if settings.is_empty() && changes.is_empty() {
         return call.ok();
     }
-    Ok(Next::Configure(settings.encode(named.into_iter())))
+    if call.node.shared.store.feature_version() < access::FEATURE_VERSION {
+        return Ok(Next::Configure(settings));
+    }
+    changes.extend((!settings.is_empty()).then_some(access::Change::Settings(settings)));
+    call.act(text, changes)
+}
+
+fn audit_text(parameters: &[(&Parameter, &[u8])]) -> String {
+    let pairs = parameters.iter().map(|((name, ..), value)| match *name {
+        security::PASSWORD if !value.is_empty() => format!(" {name} (redacted)"),
+        _ => format!(" {name} \"{}\"", value.escape_ascii()),
+    });
+    format!("CONFIG SET{}", pairs.collect::<String>())
 }
 
 fn refusal(name: &str, why: &str) -> String {
@@ -238,7 +271,7 @@ impl Change {
                 }
                 Ok(Some(number))
             }
-            Self::Cluster => Ok(None),
+            Self::Cluster | Self::Security => Ok(None),
             _ if is_current => Ok(None),
             Self::Kept if matches!(current, "yes" | "no") => {
                 let is_word = [&b"yes"[..], b"no"].iter().any(|it| value.eq_ignore_ascii_case(it));

@@ -50,7 +50,11 @@ fn last_save_time(call: &mut Call<'_>) -> Outcome {
 }
 
 fn save(_: &mut Call<'_>) -> Outcome {
-    Ok(Next::Operate { operation: Operation::Save, reply: |_, reply| reply.simple("OK") })
+    Ok(Next::Operate {
+        operation: Operation::Save,
+        reply: |_, reply| reply.simple("OK"),
+        record: None,
+    })
 }
 
 fn save_in_background(call: &mut Call<'_>) -> Outcome {

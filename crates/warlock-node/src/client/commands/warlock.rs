@@ -1,14 +1,19 @@
 //! `WARLOCK`: inspects and changes the cluster. `warlock-admin` is built on it.
 
+mod cert;
+mod secure;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use serde::Serialize;
+use warlock_resp::decimal;
 
-use super::call::{Call, Next, Outcome, SYNTAX, integer};
+use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
 use super::row::{Function, Needs, Row, family, reply_help, subcommand};
 use super::server::request_snapshot;
 use crate::api::operations::{MembershipFacts, Operation};
+use crate::api::security::AuditLine;
 use crate::api::status::Status;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
@@ -44,6 +49,12 @@ pub(super) const COMMANDS: &[Row] = &[
     row("warlock|drain", 2, drain, "Ask the clients of this node to move, and count those told"),
     operation("warlock|upgrade", 3, "").usage("FINISH")
         .docs("0.2.0", "O(1)", "Put the newest feature version into force"),
+    security("warlock|secure", -3, secure::secure, "Set up, show or enforce TLS and users")
+        .usage("<STATUS | INIT password-hash [user] | ROTATE | ENFORCE [FORCE]>"),
+    security("warlock|cert", -3, cert::cert, "Use or replace the certificate authority")
+        .usage("<CA | ISSUE user [TTL seconds] | ROTATE-CA [FINISH]>"),
+    security("warlock|audit", -2, audit, "Return the newest administrative acts as JSON")
+        .usage("[count]"),
     row("warlock|version", 2, version, "Return the version of this node"),
     row("warlock|help", 2, reply_help, "Print this help"),
 ];
@@ -53,6 +64,12 @@ const fn row(name: &'static str, arity: i8, function: Function, summary: &'stati
     row.categories("admin dangerous").docs("0.1.0", "O(1)", summary)
 }
 
+/// A subcommand about the security state. It waits like a read (A2).
+const fn security(name: &'static str, arity: i8, function: Function, summary: &'static str) -> Row {
+    let row = subcommand(name, arity, function, "").categories("admin dangerous");
+    row.docs("0.2.0", "O(1)", summary).needs(Needs::Quorum)
+}
+
 /// A subcommand that the host carries out.
 const fn operation(name: &'static str, arity: i8, summary: &'static str) -> Row {
     row(name, arity, operate, summary).needs(Needs::Host)
@@ -60,13 +77,39 @@ const fn operation(name: &'static str, arity: i8, summary: &'static str) -> Row 
 
 fn operate(call: &mut Call<'_>) -> Outcome {
     let operation = Operation::parse(call.request).ok_or(SYNTAX)??;
-    Ok(Next::Operate { operation, reply: |content, reply| reply.bulk(content) })
+    let record = operation.is_audited().then(|| {
+        let words: Vec<String> = call.request.args().map(shown).collect();
+        call.record(words.join(" "))
+    });
+    Ok(Next::Operate { operation, reply: |content, reply| reply.bulk(content), record })
+}
+
+fn audit(call: &mut Call<'_>) -> Outcome {
+    let most = match call.args.rest().collect::<Vec<_>>()[..] {
+        [] => usize::MAX,
+        [count] => decimal::parse(count)
+            .and_then(|it| usize::try_from(it).ok())
+            .ok_or("ERR the count is not an integer or out of range")?,
+        _ => return Err(SYNTAX),
+    };
+    let records = call.node.shared.store.audit(0, most);
+    json(&records.iter().map(AuditLine::from).collect::<Vec<_>>(), call)
 }
 
 fn status(call: &mut Call<'_>) -> Outcome {
     // The rest may be a tick old, but a new cluster must never show an old version.
     let feature_version = call.node.shared.store.feature_version();
-    json(&Status { feature_version, ..Status::clone(&call.node.status()) }, call)
+    let status = Status { feature_version, ..Status::clone(&call.node.status()) };
+    json(&Warned { status, warnings: call.node.shared.warnings() }, call)
+}
+
+/// The reply to `WARLOCK STATUS`.
+#[derive(Serialize)]
+struct Warned {
+    #[serde(flatten)]
+    status: Status,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<&'static str>,
 }
 
 fn members(call: &mut Call<'_>) -> Outcome {

@@ -146,7 +146,7 @@ impl<C: Connections> Courier<'_, C> {
                 }
             }
             Event::Flushed => self.invalidate_all(),
-            Event::Logged(_) => {}
+            Event::Logged(_) | Event::Forced(_) => {}
             Event::Denied(refusal) => self.denied(refusal),
             Event::PatternsUntried => {
                 for id in self.turn.subscribers.bound().clone() {

@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use warlock_resp::{ReplyWriter, Request};
+use warlock_store::access::{self, Act};
 use warlock_store::{CommandSpec, Directive};
 
 use super::pipeline::Pipeline;
 use super::request::Step;
 use super::subscriptions::Pending;
 use super::wait::Awaiting;
-use crate::api::worker::WorkerRequest;
+use crate::api::worker::{Chunk, WorkerRequest};
 use crate::client::commands::{Command, Needs, Next};
 use crate::client::worker::Turn;
 
@@ -84,6 +85,7 @@ impl Pipeline {
             }
             Next::Configure(new) => self.submit_directive(spec, Directive::Configure(&new), turn),
             Next::Act(act) => self.submit_act(spec, &act, turn),
+            Next::Record(act) => record(&act, turn),
             Next::Watch(keys) => self.submit_directive(spec, Directive::Watch(&keys), turn),
             Next::Execute { transaction, value_bytes } => {
                 self.submit_transaction(spec, &transaction, value_bytes, turn);
@@ -98,7 +100,8 @@ impl Pipeline {
                 let has_deadline = deadline.is_some();
                 return self.await_host(spec, Awaiting::Replicas { has_deadline, reply }, turn);
             }
-            Next::Operate { operation, reply } => {
+            Next::Operate { operation, reply, record } => {
+                self.wait.record = record;
                 turn.batcher.ask(|worker| WorkerRequest::Operate { worker, connection, operation });
                 return self.await_host(spec, Awaiting::Operation(reply), turn);
             }
@@ -124,6 +127,9 @@ impl Pipeline {
     /// Takes the outcome of an operation.
     pub(crate) fn on_operated(&mut self, outcome: Result<Bytes, String>, turn: &mut Turn) {
         if let Some(Awaiting::Operation(reply)) = self.wait.awaiting() {
+            if let Some(act) = self.wait.record.take().filter(|_| outcome.is_ok()) {
+                record(&act, turn);
+            }
             self.end_host_wait(turn, |writer| match outcome {
                 Ok(content) => reply(&content, writer),
                 Err(text) => writer.error(&text),
@@ -144,5 +150,13 @@ impl Pipeline {
             deferred.pop();
         }
         self.advance(turn);
+    }
+}
+
+/// Sends an entry to the audit trail. It is lost without a master, so the node's log has it too.
+fn record(act: &Act, turn: &mut Turn) {
+    tracing::info!(user = ?act.user, address = act.address, act = ?act.text, "administrative act");
+    if turn.shared.store.feature_version() >= access::FEATURE_VERSION {
+        turn.batcher.ask(|_| WorkerRequest::Write(Chunk::of(Directive::Admin(&act.encode()))));
     }
 }

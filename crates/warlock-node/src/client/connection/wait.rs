@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use warlock_store::CommandSpec;
+use warlock_store::access::Act;
 
 use crate::client::commands::{OperationReply, ReplicasReply};
 use crate::client::front::Front;
@@ -20,31 +21,35 @@ pub(super) enum Awaiting {
 
 /// The wait of a connection, if it has one. It keeps the node's count of blocked clients.
 #[derive(Debug, Default)]
-pub(super) struct Wait(Option<Awaiting>);
+pub(super) struct Wait {
+    awaiting: Option<Awaiting>,
+    /// What the audit trail gets if the awaited operation succeeds.
+    pub(super) record: Option<Box<Act>>,
+}
 
 impl Wait {
     pub(super) fn begin(&mut self, awaiting: Awaiting, front: &Front) {
-        if self.0.replace(awaiting).is_none() {
+        if self.awaiting.replace(awaiting).is_none() {
             front.blocked.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     pub(super) fn end(&mut self, front: &Front) {
-        if self.0.take().is_some() {
+        if self.awaiting.take().is_some() {
             front.blocked.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
     pub(super) const fn awaiting(&self) -> Option<Awaiting> {
-        self.0
+        self.awaiting
     }
 
     pub(super) const fn is_waiting(&self) -> bool {
-        self.0.is_some()
+        self.awaiting.is_some()
     }
 
     pub(super) const fn is_blocked(&self) -> bool {
-        matches!(self.0, Some(Awaiting::Data(_)))
+        matches!(self.awaiting, Some(Awaiting::Data(_)))
     }
 
     pub(super) const fn is_for_host(&self) -> bool {
@@ -53,6 +58,7 @@ impl Wait {
 
     /// Whether the wait may never end, so that a client that hangs up must not be kept.
     pub(super) const fn is_unbounded(&self) -> bool {
-        self.is_blocked() || matches!(self.0, Some(Awaiting::Replicas { has_deadline: false, .. }))
+        self.is_blocked()
+            || matches!(self.awaiting, Some(Awaiting::Replicas { has_deadline: false, .. }))
     }
 }

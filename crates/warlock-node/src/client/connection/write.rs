@@ -96,6 +96,11 @@ impl Pipeline {
         }
         let weight = self.weight(spec, request, turn);
         self.in_flight.note_weight(weight);
+        // Both an arrival and the directive need feature version 2.
+        if head.arrival.is_some() && weight == 0 && spec.name == "lock.force" {
+            let address = self.state.client.peer().to_string();
+            turn.batcher.precede(Directive::Address(address.as_bytes()));
+        }
         turn.batcher.note_urgency(spec.is_unhurried);
         let length = turn.batcher.submit(self.caller(), head, request.args(), weight, turn.now);
         self.note_submitted(spec, length, spec.is_heavy(&request), turn);

@@ -5,6 +5,7 @@ use std::mem;
 
 use warlock_paxos::Instant;
 use warlock_paxos::limits::BATCH_BYTES;
+use warlock_store::Directive;
 use warlock_store::entry::{self, Head};
 
 use super::polling::Awaited;
@@ -90,6 +91,11 @@ impl Batcher {
             self.send_chunk(weight, now);
         }
         length
+    }
+
+    /// Puts a directive that has no reply before the next command.
+    pub(crate) fn precede(&mut self, directive: Directive<'_>) {
+        directive.encode(&mut self.entries);
     }
 
     /// Records whether the next command that is submitted may wait for others to share its slot.

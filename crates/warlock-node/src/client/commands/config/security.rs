@@ -1,0 +1,50 @@
+//! The parameters of `CONFIG SET` that decide who is let in.
+
+use sha2::{Digest, Sha256};
+use warlock_resp::Request;
+use warlock_store::access::{Change, Policy, UsersChange};
+
+use super::refusal;
+use crate::client::commands::call::{NodeView, shown};
+
+/// The password of `default`. Only its hash is kept, so `CONFIG GET` shows it as empty.
+pub(super) const PASSWORD: &str = "requirepass";
+
+/// Whether a `CONFIG SET` names one of these parameters.
+pub(super) fn is_named(request: Request<'_>) -> bool {
+    let names = || Policy::NAMES.into_iter().chain([PASSWORD]);
+    let mut words = request.args().skip(2).step_by(2);
+    words.any(|word| names().any(|name| word.eq_ignore_ascii_case(name.as_bytes())))
+}
+
+/// The change that sets a parameter; `None` if a cluster without users has this value anyway.
+pub(super) fn change(
+    node: NodeView<'_>,
+    name: &str,
+    value: &[u8],
+) -> Result<Option<Change>, String> {
+    let mut policy = Policy::default();
+    if name != PASSWORD {
+        policy.set(name, value).map_err(|why| refusal(name, why))?;
+    }
+    if let Err(error) = node.require_users() {
+        let is_default = policy == Policy::default() && (name != PASSWORD || value.is_empty());
+        return if is_default { Ok(None) } else { Err(error) };
+    }
+    if name == PASSWORD {
+        let hash = format!("#{}", hex::encode(Sha256::digest(value)));
+        let rules = ["resetpass", if value.is_empty() { "nopass" } else { &hash }];
+        let rules = rules.map(|it| it.as_bytes().to_vec()).into();
+        return Ok(Some(Change::Users(UsersChange::Set { name: "default".to_owned(), rules })));
+    }
+    let needs_tls = [policy.tls_clients, policy.tls_http, policy.tls_peers];
+    let has_tls =
+        node.shared.store.access().trust.authority.is_some() || node.shared.has_own_certificate();
+    if needs_tls.iter().any(|it| it.is_required()) && !has_tls {
+        return Err(refusal(name, NO_CERTIFICATE));
+    }
+    Ok(Some(Change::Policy { name: name.to_owned(), value: shown(value) }))
+}
+
+const NO_CERTIFICATE: &str = "this node has no certificate, so nobody could connect: run \
+                              `warlock-admin secure init`, or set tls.cert_file";
