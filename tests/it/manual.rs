@@ -6,5 +6,5 @@
 mod compatibility;
 mod machines;
 mod operating;
-mod page;
+pub(crate) mod page;
 mod sessions;

@@ -4,6 +4,7 @@
 mod admin;
 mod clients;
 mod feature_version;
+mod security;
 mod upgrade;
 
 use std::process::{Command, Output};

@@ -160,7 +160,10 @@ catalogue! {
         /// The election after a leadership transfer chose another node than the requested one.
         TransferFailed = "transfer-failed" => "Check with `warlock-admin status` that the node is \
             healthy, and retry.",
-        /// The backup file already exists.
+        /// `secure enforce` would lock out connected clients or peers, or cannot ask every node.
+        ClientsWouldBeLockedOut = "would-lock-out" => "Move those clients to TLS and users, this \
+            command too (--credentials), or pass --force." see "operating/security.md",
+        /// The file to write already exists.
         FileExists = "file-exists" => "Name another file, or pass --overwrite.",
         /// A file cannot be created or written.
         FileNotWritable = "file-not-writable" => "Use a writable directory with free space.",

@@ -8,6 +8,7 @@
 //! | `cli` | the command line, and the development cluster |
 //! | `daemon` | the lifecycle of a node: start, run, stop |
 //! | `cluster` | bootstrap, join, restore, recover, migrate, and the detection of rival clusters |
+//! | `security` | the audit file, `reset-admin`, and new keys for administrative commands |
 //! | `first_release` | a reader for the data directories of the first release |
 //! | `runtime` | the tasks of the roles, the router between them, and the disk threads |
 //! | `http` | metrics, health checks and the status page |
@@ -32,5 +33,6 @@ mod peer;
 mod process;
 mod resp;
 mod runtime;
+mod security;
 pub mod settings;
 mod tls;

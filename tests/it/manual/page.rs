@@ -16,14 +16,14 @@ struct Block {
 
 /// A page that knows which of its examples a test has taken.
 #[derive(Debug)]
-pub(super) struct Page {
+pub(crate) struct Page {
     path: &'static str,
     blocks: Vec<Block>,
 }
 
 impl Page {
     /// Reads the page at `path`, relative to the top of the project.
-    pub(super) fn read(path: &'static str) -> Self {
+    pub(crate) fn read(path: &'static str) -> Self {
         let location = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
         let text = fs::read_to_string(location).unwrap_or_else(|error| panic!("{path}: {error}"));
         let (mut lines, mut heading, mut blocks) = (text.lines(), "", Vec::new());
@@ -45,7 +45,7 @@ impl Page {
 
     /// All examples under `heading`, in order.
     #[track_caller]
-    pub(super) fn section(&self, heading: &str) -> Vec<&str> {
+    pub(crate) fn section(&self, heading: &str) -> Vec<&str> {
         let examples = self.examples().filter(|block| block.heading == heading);
         let examples: Vec<_> = examples.inspect(|block| block.is_used.set(true)).collect();
         assert!(!examples.is_empty(), "{} has no example under {heading:?}", self.path);
@@ -54,20 +54,20 @@ impl Page {
 
     /// The examples under `heading`, which must be exactly `N`.
     #[track_caller]
-    pub(super) fn take<const N: usize>(&self, heading: &str) -> [&str; N] {
+    pub(crate) fn take<const N: usize>(&self, heading: &str) -> [&str; N] {
         self.section(heading).try_into().unwrap_or_else(|found: Vec<_>| {
             panic!("{}: the test runs {N} examples under {heading:?}, not {found:#?}", self.path)
         })
     }
 
     /// All examples of the page, in order.
-    pub(super) fn all(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &str> {
         self.examples().map(|block| block.text.as_str())
     }
 
     /// Fails if the page has an example that the test has not taken.
     #[track_caller]
-    pub(super) fn assert_all_taken(&self) {
+    pub(crate) fn assert_all_taken(&self) {
         let left: Vec<_> = self.examples().filter(|block| !block.is_used.get()).collect();
         assert!(left.is_empty(), "{}: add these examples to the test: {left:#?}", self.path);
     }

@@ -4,6 +4,7 @@ mod help;
 mod host;
 #[path = "../../../warlock-server/src/cli/manual.rs"]
 pub(crate) mod manual;
+pub(crate) mod security;
 pub(crate) mod values;
 
 use std::ffi::OsString;
@@ -16,6 +17,7 @@ use warlock_client::internal::Address;
 
 use self::help::with_exits;
 pub(crate) use self::host::parse;
+use self::security::{CertAction, SecureAction};
 
 /// Inspect and operate a Warlock cluster.
 #[derive(Debug, Parser)]
@@ -103,6 +105,20 @@ pub(crate) enum Action {
     /// Show the progress of an upgrade, or make it final.
     #[command(subcommand)]
     Upgrade(UpgradeAction),
+    /// Set up TLS and users on a running cluster, and enforce them.
+    #[command(subcommand, after_help = security::SECURE)]
+    Secure(SecureAction),
+    /// Use or replace the cluster's certificate authority.
+    #[command(subcommand)]
+    Cert(CertAction),
+    /// List the administrative acts that are on record, oldest first.
+    ///
+    /// The cluster keeps the last 10,000. The setting audit.file writes them to a file as well.
+    Audit {
+        /// Only the newest N.
+        #[arg(long, value_name = "N")]
+        last: Option<u32>,
+    },
     /// Show the digest of the node's state, and its slot.
     Digest,
     /// Add the node to a cluster.
@@ -375,8 +391,13 @@ impl Arguments {
             | Action::Promote { .. }
             | Action::Readdress { .. }
             | Action::Upgrade(UpgradeAction::Finish)
+            | Action::Secure(SecureAction::Init { .. } | SecureAction::Rotate)
+            | Action::Cert(CertAction::RotateCa { .. })
             | Action::TransferMaster { .. } => 30,
             Action::Status
+            | Action::Secure(_)
+            | Action::Cert(_)
+            | Action::Audit { .. }
             | Action::Upgrade(UpgradeAction::Status)
             | Action::Check { .. }
             | Action::Members

@@ -59,7 +59,8 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         "s" | "" => 1000,
         "m" => 60_000,
         "h" => 3_600_000,
-        unit => return Err(format!("write a number with the unit ms, s, m or h, not {unit:?}")),
+        "d" => 86_400_000,
+        unit => return Err(format!("write a number with the unit ms, s, m, h or d, not {unit:?}")),
     };
     match digits.parse::<u32>() {
         Ok(0) => Err("the time must be greater than zero".to_owned()),
@@ -94,7 +95,7 @@ mod tests {
         assert_eq!(duration("7"), Ok(Duration::from_secs(7)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
         assert_eq!(duration("1h"), Ok(Duration::from_secs(3600)));
-        for wrong in ["", "s", "1d", "-1s", "1.5s", "0ms", "99999999999s"] {
+        for wrong in ["", "s", "1w", "-1s", "1.5s", "0ms", "99999999999s"] {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
     }

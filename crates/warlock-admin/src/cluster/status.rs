@@ -19,6 +19,9 @@ pub(crate) struct Status {
     /// Release 0.1.0 does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) feature_version: Option<u32>,
+    /// What strangers on the network can do with the node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
     #[serde(deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
 }

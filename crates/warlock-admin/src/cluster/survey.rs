@@ -58,7 +58,7 @@ async fn report(client: &Client) -> Result<(Membership, Status), Failure> {
 }
 
 /// A client of one node, with a backoff so long that it tries to connect only once.
-fn single_try(address: String, client: &Client) -> Client {
+pub(crate) fn single_try(address: String, client: &Client) -> Client {
     let (options, backoff) = (client.options(), 2 * ANSWER_MAX);
     client.with_options(Options {
         addresses: vec![address],

@@ -6,6 +6,7 @@ mod locks;
 mod membership;
 mod node;
 mod ready;
+mod security;
 mod signals;
 mod status;
 mod transfer;
@@ -82,6 +83,9 @@ async fn dispatch(
         Action::Members => status::members(&client, output).await?,
         Action::WaitReady => ready::wait_ready(&client, output).await?,
         Action::Upgrade(action) => upgrade::run(*action, &client, operator, output).await?,
+        Action::Secure(action) => security::secure(action, arguments, &operator, output).await?,
+        Action::Cert(action) => security::cert(action, arguments, &operator, output).await?,
+        Action::Audit { last } => security::audit(&client, *last, output).await?,
         Action::Join { member, observer } => {
             catch_up::join(&operator.of_one_node().await?, member, *observer, output).await?;
         }

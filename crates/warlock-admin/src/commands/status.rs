@@ -49,6 +49,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     let upgrade = Progress::of(&survey);
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));
+    text.extend(status.warnings.iter().map(|it| format!("\nwarning: {it}\n")));
     output.show(&Judged { health, verdict, status }, &text);
     Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())
 }

@@ -135,8 +135,9 @@ impl Credentials {
             }
             let _infallible = writeln!(text, "{name} = {value}");
         }
+        // In this order, other programs can use the file as their certificate, key and CA.
         for (name, pem) in
-            [("ca", &self.ca), ("certificate", &self.certificate), ("key", &self.key)]
+            [("certificate", &self.certificate), ("key", &self.key), ("ca", &self.ca)]
         {
             if let Some(pem) = pem {
                 let _infallible = writeln!(text, "\n[{name}]\n{}", pem.trim());

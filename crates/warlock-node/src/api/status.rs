@@ -40,6 +40,12 @@ impl Status {
         [USUAL].into_iter().chain(Some(self.cluster.as_str()).filter(|name| *name != USUAL))
     }
 
+    /// The members to which the reporting node has a connection without TLS.
+    pub(crate) fn plain_peers(&self) -> Vec<u16> {
+        let plain = self.nodes.iter().filter(|it| it.encrypted == Some(false));
+        plain.map(|it| it.id).filter(|id| *id != self.local).collect()
+    }
+
     /// What is wrong with the reporting node, if anything.
     #[must_use]
     pub fn own_trouble(&self) -> Option<&Trouble> {

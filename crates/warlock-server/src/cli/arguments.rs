@@ -109,6 +109,12 @@ pub(super) enum Action {
     /// Add --join and --yes on the others. The old files are kept in the subdirectory
     /// pre-migration.
     Migrate(MigrateArguments),
+    /// Make an administrator with a new password, when nobody can log in
+    ///
+    /// Run it on the machine of a running member, as root or as the user of the node. The cluster
+    /// needs a majority. It prints the password. An existing user of that name loses its other
+    /// passwords and rules, and gets all rights. The audit trail records it.
+    ResetAdmin(ResetAdminArguments),
     /// Print the completion script for a shell
     Completions {
         /// The shell
@@ -136,6 +142,17 @@ pub(super) struct RestoreArguments {
     /// Restore even if a node of the old cluster may be running
     #[arg(long, conflicts_with = "copy")]
     pub(super) force: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ResetAdminArguments {
+    /// Read the settings of the node from this TOML file
+    #[arg(id = "reset_admin_config", long = "config", value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+
+    /// The name of the administrator
+    #[arg(long, value_name = "NAME", default_value = "admin")]
+    pub(super) user: String,
 }
 
 #[derive(Debug, Args)]

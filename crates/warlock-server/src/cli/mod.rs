@@ -75,6 +75,7 @@ fn run() -> Result<(), Failure> {
         Some(Action::Restore(arguments)) => offline::restore(arguments, cli, flags),
         Some(Action::Recover(arguments)) => offline::recover(arguments, cli, flags),
         Some(Action::Migrate(arguments)) => offline::migrate(arguments, cli, flags),
+        Some(Action::ResetAdmin(arguments)) => offline::reset_admin(arguments, cli, flags),
         Some(Action::Completions { shell }) => print(&manual::completions(command(), shell)),
         Some(Action::Man { directory }) => manual::write_pages(command(), "8", &directory)
             .map_err(|error| format!("cannot write into {}: {error}", directory.display()).into()),

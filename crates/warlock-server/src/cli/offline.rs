@@ -1,12 +1,13 @@
-//! The dialogs of `restore`, `recover` and `migrate`.
+//! The dialogs of `restore`, `recover`, `migrate` and `reset-admin`.
 
 use std::io::{self, IsTerminal, Write};
 
-use super::arguments::{MigrateArguments, RecoverArguments, RestoreArguments};
+use super::arguments::{MigrateArguments, RecoverArguments, ResetAdminArguments, RestoreArguments};
 use super::{Cli, Failure, Flags, complain, config, print};
 use crate::cluster::migrate::Migration;
 use crate::cluster::recover::Survey;
 use crate::cluster::restore;
+use crate::security;
 
 /// Explains the pause of a few seconds that follows.
 const LOOKING: &str = "looking for running nodes ...";
@@ -76,4 +77,27 @@ pub(super) fn migrate(
         ));
     }
     print(inspected.convert(force, &complain)?.as_bytes())
+}
+
+/// Prints only the password on standard output, so that a script can take it.
+pub(super) fn reset_admin(
+    arguments: ResetAdminArguments,
+    cli: Cli,
+    flags: Flags,
+) -> Result<(), Failure> {
+    let ResetAdminArguments { config, user } = arguments;
+    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    let (directory, address) = (&settings.data_dir, &settings.client.advertise);
+    complain(&format!("asking the node of {} ...", directory.display()));
+    let password = security::reset_admin::request(directory, &user)?;
+    let ca = directory.join("ca.pem");
+    let login = match ca.exists() {
+        true => format!("rediss://{user}@{address} --tls-ca {}", ca.display()),
+        false => format!("redis://{user}@{address}"),
+    };
+    complain(&format!(
+        "{user} is an administrator. Put its password into WARLOCK_PASSWORD, and run\n  \
+         warlock-admin --addr {login} status"
+    ));
+    print(format!("{password}\n").as_bytes())
 }

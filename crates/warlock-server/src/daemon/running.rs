@@ -32,6 +32,7 @@ use crate::resp::{self, FrontHandle};
 use crate::runtime::applying::ApplyThread;
 use crate::runtime::router::{Outlets, Router};
 use crate::runtime::{VERSION, disk, local_identity, roles, tasks, timing};
+use crate::security;
 use crate::settings::Settings;
 
 /// How long a stopping node waits for each step of its leadership transfer.
@@ -75,6 +76,7 @@ impl Running {
         let shared = Arc::new(shared(&recovery, settings, &membership));
         let keyring = Arc::clone(credentials.keyring());
         listeners.certificates.follow(Arc::clone(&shared), move |it| keyring.authority_key(it));
+        security::start(settings, &shared, Arc::clone(credentials.keyring()))?;
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();

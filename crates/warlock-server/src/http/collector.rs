@@ -142,6 +142,8 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
         let labels = [("reason", kind.name())];
         ConstCounter::new(shared.logins.denied(kind)).encode(family.encode_family(&labels)?)?;
     }
+    let help = "1 if anybody who reaches this node over the network can use or join the cluster";
+    out.gauge("open_to_network", help, !shared.warnings().is_empty())?;
     let store = &shared.store;
     let keys: u64 = (0..DATABASES).map(|db| store.keys(db)).sum();
     out.gauge("keys", "Keys in all databases", keys)?;

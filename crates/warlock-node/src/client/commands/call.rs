@@ -58,7 +58,8 @@ impl Call<'_> {
     /// The entry of the audit trail for a command that does not go through the log.
     pub(super) fn record(&self, text: String) -> Box<Act> {
         let access = self.node.shared.store.access();
-        let user = access.users.acting(self.connection.login.user()).map_or("", Account::name).to_owned();
+        let user =
+            access.users.acting(self.connection.login.user()).map_or("", Account::name).to_owned();
         let address = self.connection.client.peer().to_string();
         Box::new(Act { user, address, ..Act::of_node(text, Vec::new()) })
     }

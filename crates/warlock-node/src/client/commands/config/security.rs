@@ -43,6 +43,9 @@ pub(super) fn change(
     if needs_tls.iter().any(|it| it.is_required()) && !has_tls {
         return Err(refusal(name, NO_CERTIFICATE));
     }
+    if policy.tls_peers.is_required() && !node.status().plain_peers().is_empty() {
+        return Err(refusal(name, "some peer links lack TLS: see `warlock-admin secure status`"));
+    }
     Ok(Some(Change::Policy { name: name.to_owned(), value: shown(value) }))
 }
 

@@ -46,7 +46,8 @@ fn issue(call: &mut Call<'_>, authority: &Authority, user: &[u8], seconds: u64) 
         let remedy = format!("run ACL SETUSER {name} resetpass first");
         return Err(format!("ERR anybody can log in as '{name}' (nopass): {remedy}").into());
     }
-    if !call.connection.origin.is_tls && !call.connection.origin.is_local {
+    let origin = call.connection.login.origin();
+    if !origin.is_tls && !origin.is_local {
         return Err("ERR the private key would cross the network in clear: connect with TLS".into());
     }
     let issued = call.node.shared.secrets()?.issue(authority, &name, Duration::from_secs(seconds));

@@ -1,5 +1,7 @@
 //! `WARLOCK SECURE`: takes a running cluster to TLS and users (A14).
 
+use std::net::SocketAddr;
+
 use warlock_store::access::{
     Access, Authority, Change, Fingerprint, Policy, TrustChange, UsersChange,
 };
@@ -48,17 +50,19 @@ fn status(node: NodeView<'_>) -> SecurityStatus {
             _ => "off",
         },
         own_certificate: node.shared.has_own_certificate(),
-        plain_clients: stragglers(Vec::new()),
-        anonymous_clients: stragglers(Vec::new()),
-        plain_peers: Vec::new(),
+        plain_clients: stragglers(&node.front.plain_clients()),
+        anonymous_clients: stragglers(&node.front.anonymous_clients()),
+        plain_peers: cluster.plain_peers(),
         warnings: node.shared.warnings(),
     }
 }
 
-fn stragglers(mut clients: Vec<String>) -> Stragglers {
-    let count = clients.len();
-    clients.truncate(EXAMPLES);
-    Stragglers { count, examples: clients }
+fn stragglers(clients: &[(SocketAddr, String)]) -> Stragglers {
+    let examples = clients.iter().take(EXAMPLES).map(|(address, name)| match name.is_empty() {
+        true => address.to_string(),
+        false => format!("{address} ({name})"),
+    });
+    Stragglers { count: clients.len(), examples: examples.collect() }
 }
 
 /// Makes the authority, a new secret, and an administrator whose password has this hash.

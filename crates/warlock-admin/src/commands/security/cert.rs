@@ -1,0 +1,156 @@
+//! `cert`: uses and replaces the built-in certificate authority.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::json;
+use warlock_client::{Client, Credentials};
+use warlock_errors::ErrorCode;
+
+use super::init::create;
+use super::report::Report;
+use super::{await_keys, require_all_up, text_of};
+use crate::cli::Arguments;
+use crate::cli::security::CertAction;
+use crate::cluster::login::{credentials, unusable};
+use crate::cluster::operator::Operator;
+use crate::cluster::query::warlock;
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+const END: &str = "-----END CERTIFICATE-----";
+
+pub(in crate::commands) async fn cert(
+    action: &CertAction,
+    arguments: &Arguments,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    match action {
+        CertAction::Ca => {
+            let ca = authorities(operator.client()).await?;
+            output.show(&json!({ "ca": ca }), &ca);
+            Ok(())
+        }
+        CertAction::Issue { user, ttl, out } => {
+            issue(user, *ttl, out.as_deref(), arguments, operator.client(), output).await
+        }
+        CertAction::RotateCa { finish } => rotate(*finish, arguments, operator, output).await,
+    }
+}
+
+async fn authorities(client: &Client) -> Result<String, Failure> {
+    text_of(client, &warlock("CERT").arg("CA")).await
+}
+
+async fn issue(
+    user: &str,
+    ttl: Duration,
+    file: Option<&Path>,
+    arguments: &Arguments,
+    client: &Client,
+    output: &Output,
+) -> Result<(), Failure> {
+    let (report, ca) = (Report::of(client).await?, authorities(client).await?);
+    let seconds = ttl.as_secs().to_string();
+    let pem =
+        text_of(client, &warlock("CERT").arg("ISSUE").arg(user).arg("TTL").arg(seconds)).await?;
+    let end = pem.rfind(END).ok_or_else(|| Failure::unexpected("CERT ISSUE"))? + END.len();
+    let (certificate, key) = (format!("{}\n", &pem[..end]), pem[end..].trim_start().to_owned());
+    if report.policy.get("tls-auth-clients-user").is_some_and(|it| it == "off") {
+        let text = "certificates log nobody in until `CONFIG SET tls-auth-clients-user CN`";
+        output.remark(&format!("note: {text}"), &json!({ "note": text }));
+    }
+    let Some(file) = file else {
+        let object = json!({ "user": user, "certificate": certificate, "key": key, "ca": ca });
+        output.show(&object, &pem);
+        return Ok(());
+    };
+    let mut issued = Credentials::default();
+    (issued.certificate, issued.key) = (Some(certificate), Some(key));
+    let own = credentials(&arguments.login)?.ca.filter(|_| report.own_certificate);
+    issued.ca = own.or(Some(ca).filter(|_| !report.own_certificate));
+    create(&issued, file)?;
+    let name = file.display().to_string();
+    let text = format!("the credentials of the user {user} are in {name}\n");
+    output.show(&json!({ "user": user, "credentials": name }), &text);
+    Ok(())
+}
+
+async fn rotate(
+    is_finishing: bool,
+    arguments: &Arguments,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let (client, command) = (operator.client(), warlock("CERT").arg("ROTATE-CA"));
+    let before = authorities(client).await?;
+    let report = if is_finishing {
+        // The first step may have been run with another copy of the file.
+        replace_trusted(arguments, "", &before)?;
+        operator.ask(&command.arg("FINISH")).await?;
+        Report::of(client).await?
+    } else {
+        require_all_up(operator).await?;
+        operator.ask(&command).await?;
+        await_keys(operator, output).await?
+    };
+    let ca = authorities(client).await?;
+    replace_trusted(arguments, &before, &ca)?;
+    let text = match is_finishing {
+        true => "the new certificate authority is the only one\n",
+        false => {
+            "The cluster trusts the old and the new certificate authority. Next:\n  \
+             1. give every client the output of `warlock-admin cert ca`\n  \
+             2. replace client certificates with `warlock-admin cert issue`\n  \
+             3. run `warlock-admin cert rotate-ca --finish`\n"
+        }
+    };
+    let Report { authority, next_authority, .. } = report;
+    output
+        .show(&json!({ "authority": authority, "next_authority": next_authority, "ca": ca }), text);
+    Ok(())
+}
+
+/// Has the file of `--credentials` trust the authorities of `new` in place of those of `old`.
+fn replace_trusted(arguments: &Arguments, old: &str, new: &str) -> Result<(), Failure> {
+    let Some(path) = arguments.login.credentials.as_ref().filter(|it| !it.is_empty()) else {
+        return Ok(());
+    };
+    let mut file = Credentials::read(path).map_err(unusable)?;
+    let Some(trusted) = file.ca.as_deref().map(certificates) else { return Ok(()) };
+    let updated = replaced(&trusted, &certificates(old), &certificates(new));
+    if updated == trusted {
+        return Ok(());
+    }
+    file.ca = Some(updated.concat());
+    file.write(path).map_err(|error| {
+        let failure = Failure::new(ErrorCode::FileNotWritable, error.to_string());
+        failure.advise("Put the output of `warlock-admin cert ca` into its section [ca].")
+    })
+}
+
+/// The certificates of a PEM text, each with the same line ends.
+fn certificates(pem: &str) -> Vec<String> {
+    let blocks = pem.split_inclusive(END).filter(|block| block.ends_with(END));
+    blocks.map(|block| block.trim().lines().flat_map(|it| [it.trim(), "\n"]).collect()).collect()
+}
+
+fn replaced(trusted: &[String], old: &[String], new: &[String]) -> Vec<String> {
+    let kept = trusted.iter().filter(|it| !old.contains(it) || new.contains(it));
+    kept.chain(new.iter().filter(|it| !trusted.contains(it))).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rotation_keeps_the_authorities_that_are_not_the_clusters() {
+        let pem = |names: &str| {
+            certificates(&names.chars().map(|it| format!("{it}\r\n{END}\r\n")).collect::<String>())
+        };
+        assert_eq!(replaced(&pem("xa"), &pem("a"), &pem("ab")), pem("xab"));
+        assert_eq!(replaced(&pem("xab"), &pem("ab"), &pem("b")), pem("xb"));
+    }
+}

@@ -1,0 +1,104 @@
+//! `secure init`: makes the certificate authority and the first administrator.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use warlock_client::{Client, Credentials};
+use warlock_errors::ErrorCode;
+
+use super::report::{Report, Reports};
+use super::{await_keys, printable, require_all_up, text_of};
+use crate::cli::Arguments;
+use crate::cluster::login::{credentials, unusable};
+use crate::cluster::operator::Operator;
+use crate::cluster::query::warlock;
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+pub(super) async fn init(
+    file: &Path,
+    user: &str,
+    arguments: &Arguments,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let has_own_certificate = Report::of(operator.client()).await?.own_certificate;
+    require_all_up(operator).await?;
+    let mut random = [0; 32];
+    getrandom::fill(&mut random).map_err(|it| unusable(format!("cannot draw a password: {it}")))?;
+    let password = hex::encode(random);
+    let hash = hex::encode(Sha256::digest(&password));
+    // The password is on disk before the cluster knows of it, and only its hash is sent.
+    let mut admin = Credentials::new(user, password);
+    create(&admin, file)?;
+    if let Err(failure) = operator.ask(&warlock("SECURE").arg("INIT").arg(hash).arg(user)).await {
+        if failure.code != ErrorCode::Unknown {
+            let _ = fs::remove_file(file);
+        }
+        return Err(failure);
+    }
+    let report = await_keys(operator, output).await.map_err(|it| it.advise(UNFINISHED))?;
+    let built_in = text_of(operator.client(), &warlock("CERT").arg("CA")).await?;
+    admin.ca = match credentials(&arguments.login)?.ca {
+        Some(own) => Some(format!("{}\n{built_in}", own.trim_end())),
+        // The authority of that certificate is unknown here, or one of the system's.
+        None if has_own_certificate => None,
+        None => Some(built_in),
+    };
+    admin.write(file).map_err(|it| Failure::new(ErrorCode::FileNotWritable, it.to_string()))?;
+    if admin.ca.is_some() {
+        await_links(&admin, operator, output).await?;
+    } else {
+        let text = "the node has its own certificate: add --tls-ca or rediss:// to --credentials";
+        output.remark(&format!("note: {text}"), &json!({ "note": text }));
+    }
+    let (fingerprint, name) = (printable(&report.authority.unwrap_or_default()), file.display());
+    let text = format!(
+        "The cluster has a certificate authority, and its peer links are encrypted.\n\
+         fingerprint: {fingerprint}\n\
+         Compare it with the fingerprint in the log of each node.\n\n\
+         The credentials of the user {user} are in {name}. Keep the file secret, and use it:\n  \
+         export WARLOCK_CREDENTIALS={name}\n\n\
+         Clients are served as before. Move them to TLS and users, then run\n  \
+         warlock-admin secure enforce\n"
+    );
+    let object =
+        json!({ "fingerprint": fingerprint, "user": user, "credentials": name.to_string() });
+    output.show(&object, &text);
+    Ok(())
+}
+
+/// Writes a new credentials file.
+pub(super) fn create(credentials: &Credentials, file: &Path) -> Result<(), Failure> {
+    if file.symlink_metadata().is_ok() {
+        let failure = Failure::new(ErrorCode::FileExists, format!("{} exists", file.display()));
+        return Err(failure.advise("It may hold the only copy of a password: name another file."));
+    }
+    credentials.create(file).map_err(|it| Failure::new(ErrorCode::FileNotWritable, it.to_string()))
+}
+
+/// Tries the new credentials, and waits until the members that they reach have no plain link.
+async fn await_links(
+    admin: &Credentials,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let client = Client::with_credentials(operator.client().options().clone(), admin);
+    let client = client.map_err(unusable)?;
+    loop {
+        let reports = Reports::gather(&client).await.map_err(|failure| Failure {
+            message: format!("the cluster is initialized, but: {}", failure.message),
+            ..failure
+        })?;
+        if reports.all.iter().all(|it| it.plain_peers.is_empty()) {
+            output.progress_end();
+            return Ok(());
+        }
+        operator.pause("encrypting the peer links").await?;
+    }
+}
+
+const UNFINISHED: &str = "It goes on by itself: see `warlock-admin secure status`. The file has the \
+                          password; append a line [ca] and the output of `warlock-admin cert ca`.";

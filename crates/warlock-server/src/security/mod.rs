@@ -1,0 +1,60 @@
+//! The duties of a node for users and the audit trail that need files or random numbers.
+
+mod audit_file;
+pub(crate) mod reset_admin;
+mod secrets;
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use std::{io, thread};
+
+use warlock_node::Shared;
+use warlock_node::api::security::Exposure;
+
+use self::audit_file::AuditFile;
+use self::reset_admin::Requests;
+use self::secrets::NodeSecrets;
+use crate::keyring::Keyring;
+use crate::process::clock;
+use crate::process::readiness::unready;
+use crate::settings::Settings;
+
+/// How often the thread looks for work.
+const PERIOD: Duration = Duration::from_millis(200);
+
+/// Gives the node its secrets, and starts the thread `security`, which ends with the node.
+pub(crate) fn start(
+    settings: &Settings,
+    shared: &Arc<Shared>,
+    keyring: Arc<Keyring>,
+) -> io::Result<()> {
+    let is_remote = |it: std::net::SocketAddr| !it.ip().to_canonical().is_loopback();
+    let (clients, peers) = (is_remote(settings.client.listen), is_remote(settings.peer.listen));
+    shared.exposure.get_or_init(|| Exposure { clients, peers });
+    shared.secrets.get_or_init(|| Box::new(NodeSecrets::new(settings, keyring)));
+    let audit = settings.audit.file.as_deref().map(AuditFile::open).transpose()?;
+    let (shared, requests) = (Arc::downgrade(shared), Requests::new(&settings.data_dir));
+    let thread = thread::Builder::new().name("security".to_owned());
+    thread.spawn(move || run(&shared, audit, requests)).map(drop)
+}
+
+fn run(shared: &Weak<Shared>, mut audit: Option<AuditFile>, mut requests: Requests) {
+    let mut warned = Vec::new();
+    while let Some(shared) = shared.upgrade().filter(|it| !it.stopping.load(Ordering::Acquire)) {
+        if let Some(audit) = &mut audit {
+            audit.follow(&shared.store);
+        }
+        // Before that, the state may be older than the users.
+        if unready(&shared, clock::now()).is_none() {
+            requests.serve(&shared);
+            let warnings = shared.warnings();
+            for warning in warnings.iter().filter(|it| !warned.contains(*it)) {
+                tracing::warn!("this node is open to the network: {warning}");
+            }
+            warned = warnings;
+        }
+        drop(shared);
+        thread::sleep(PERIOD);
+    }
+}

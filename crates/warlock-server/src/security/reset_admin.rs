@@ -1,0 +1,129 @@
+//! `warlockd reset-admin`: makes an administrator for whoever owns a member's data directory (A9).
+//!
+//! The command writes a request into the directory: a name and the hash of a new password. The
+//! running node proposes it, and removes the file when the log has applied it. The command holds a
+//! lock on the file, so a request whose password was lost with its command has no effect.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use sha2::{Digest, Sha256};
+use warlock_node::Shared;
+use warlock_store::access::{Act, Change, UsersChange};
+
+use super::secrets::random;
+
+/// The name of the request in the data directory.
+const FILE: &str = "reset-admin";
+const REQUEST_LENGTH_MAX: u64 = 1024;
+const NAME_LENGTH_MAX: usize = 128;
+
+/// How long the command waits, and the node between two proposals.
+const PATIENCE: Duration = Duration::from_secs(15);
+const REPETITION: Duration = Duration::from_secs(3);
+
+/// How many of the newest audit records are searched for that of a request.
+const RECORDS_SEARCHED: usize = 1000;
+
+/// Has the node of `directory` make `user` an administrator, and returns its new password.
+pub(crate) fn request(directory: &Path, user: &str) -> Result<String, String> {
+    if !(1..=NAME_LENGTH_MAX).contains(&user.len()) || !user.bytes().all(|it| it.is_ascii_graphic())
+    {
+        return Err(format!("a name has 1 to {NAME_LENGTH_MAX} ASCII characters, and no spaces"));
+    }
+    let (password, path) = (hex::encode(random()?), directory.join(FILE));
+    let content = format!("{user} {}", hex::encode(Sha256::digest(&password)));
+    let _locked = place(directory, &content).map_err(|error| {
+        let path = path.display();
+        format!("cannot write {path}: {error}. Run this as root or as the user of the node")
+    })?;
+    let began = Instant::now();
+    while began.elapsed() < PATIENCE {
+        if !path.try_exists().unwrap_or(true) {
+            return Ok(password);
+        }
+        thread::sleep(Duration::from_millis(20));
+    }
+    let _ = fs::remove_file(&path);
+    Err(format!(
+        "no node confirmed the request. The node of {} must be running, with a majority of its \
+         cluster and a finished upgrade: see its log, and try again",
+        directory.display()
+    ))
+}
+
+/// Puts a complete request into place, and returns the file that holds its lock.
+fn place(directory: &Path, content: &str) -> io::Result<File> {
+    if read_if_locked(&directory.join(FILE)).is_some() {
+        return Err(io::Error::other("another reset-admin is running"));
+    }
+    let mut draft = tempfile::NamedTempFile::new_in(directory)?;
+    draft.write_all(content.as_bytes())?;
+    // The command may run as root. The hash of 256 random bits is no secret.
+    draft.as_file().set_permissions(Permissions::from_mode(0o644))?;
+    draft.as_file().lock()?;
+    Ok(draft.persist(directory.join(FILE))?)
+}
+
+/// The content of a request whose command is still waiting.
+fn read_if_locked(path: &Path) -> Option<String> {
+    let (file, mut content) = (File::open(path).ok()?, String::new());
+    matches!(file.try_lock_shared(), Err(fs::TryLockError::WouldBlock)).then_some(())?;
+    file.take(REQUEST_LENGTH_MAX).read_to_string(&mut content).ok().map(|_| content)
+}
+
+/// The node's side.
+#[derive(Debug)]
+pub(super) struct Requests {
+    path: PathBuf,
+    proposed: Option<Instant>,
+}
+
+impl Requests {
+    pub(super) fn new(directory: &Path) -> Self {
+        Self { path: directory.join(FILE), proposed: None }
+    }
+
+    /// Proposes the request, if there is one, or confirms it.
+    pub(super) fn serve(&mut self, shared: &Shared) {
+        let Some(act) = read_if_locked(&self.path).as_deref().and_then(act) else { return };
+        if shared.store.audit(0, RECORDS_SEARCHED).iter().any(|it| it.text == act.text) {
+            tracing::warn!("{}", act.text);
+            let _ = fs::remove_file(&self.path);
+            self.proposed = None;
+        } else if self.proposed.is_none_or(|it| it.elapsed() > REPETITION) {
+            shared.propose(act);
+            self.proposed = Some(Instant::now());
+        }
+    }
+}
+
+fn act(request: &str) -> Option<Act> {
+    let (name, hash) = request.split_once(' ')?;
+    let id = hex::encode(&Sha256::digest(hash)[..8]);
+    let reset = UsersChange::Set { name: name.to_owned(), rules: vec![b"reset".to_vec()] };
+    let changes = [reset, UsersChange::admin(name.to_owned(), hash)].map(Change::Users);
+    Some(Act::of_node(format!("warlockd reset-admin: user {name}, request {id}"), changes.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_counts_only_while_its_command_waits() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE);
+        let waiting = place(directory.path(), "admin 00").unwrap();
+        assert_eq!(read_if_locked(&path).as_deref(), Some("admin 00"));
+        assert!(place(directory.path(), "other 11").is_err());
+        waiting.unlock().unwrap();
+        assert_eq!(read_if_locked(&path), None);
+        let _waiting = place(directory.path(), "other 11").unwrap();
+        assert_eq!(read_if_locked(&path).as_deref(), Some("other 11"));
+    }
+}

@@ -1,0 +1,84 @@
+//! The random source, keys and files that connection commands use.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use warlock_node::Secrets;
+use warlock_store::access::{Authority, Fingerprint};
+use warlock_wal::Secret;
+
+use crate::keyring::Keyring;
+use crate::settings::Settings;
+use crate::tls::authority;
+
+/// The longest `security.users_file`, in bytes.
+const USERS_FILE_LENGTH_MAX: u64 = 4 << 20;
+
+#[derive(Debug)]
+pub(super) struct NodeSecrets {
+    keyring: Arc<Keyring>,
+    users_file: Option<PathBuf>,
+    has_own_certificate: bool,
+}
+
+impl NodeSecrets {
+    pub(super) fn new(settings: &Settings, keyring: Arc<Keyring>) -> Self {
+        let users_file = settings.security.users_file.clone();
+        Self { keyring, users_file, has_own_certificate: settings.tls.own.is_some() }
+    }
+}
+
+impl Secrets for NodeSecrets {
+    fn random(&self) -> Result<[u8; 32], String> {
+        random()
+    }
+
+    fn users_file(&self) -> Result<Option<Vec<u8>>, String> {
+        let Some(path) = &self.users_file else { return Ok(None) };
+        let mut bytes = Vec::new();
+        let read = |file: File| file.take(USERS_FILE_LENGTH_MAX + 1).read_to_end(&mut bytes);
+        match File::open(path).and_then(read) {
+            Ok(length) if length as u64 <= USERS_FILE_LENGTH_MAX => Ok(Some(bytes)),
+            Ok(_) => Err(format!("{} is longer than 4 MiB", path.display())),
+            Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+        }
+    }
+
+    fn new_authority(&self) -> Result<Authority, String> {
+        let (authority, key) = authority::generate().map_err(|error| error.to_string())?;
+        self.keyring.add_authority(authority.fingerprint, &key).map_err(|it| not_stored(&it))?;
+        Ok(authority)
+    }
+
+    fn new_secret(&self) -> Result<Fingerprint, String> {
+        self.keyring.add_secret(Secret::new(random()?)).map_err(|it| not_stored(&it))
+    }
+
+    fn issue(
+        &self,
+        authority: &Authority,
+        user: &str,
+        lifetime: Duration,
+    ) -> Result<(String, String), String> {
+        let key = self.keyring.authority_key(&authority.fingerprint);
+        let key = key.ok_or("this node lacks the key of the authority: ask another node")?;
+        authority::issue_client(authority, &key, user, lifetime).map_err(|it| it.to_string())
+    }
+
+    fn has_own_certificate(&self) -> bool {
+        self.has_own_certificate
+    }
+}
+
+pub(super) fn random() -> Result<[u8; 32], String> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(|error| format!("cannot draw random bytes: {error}"))?;
+    Ok(bytes)
+}
+
+fn not_stored(error: &std::io::Error) -> String {
+    format!("cannot store the new key in the data directory: {error}")
+}
