@@ -4,25 +4,39 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use crate::link::{Access, Link};
 use crate::reply::{ReplyKind, reply_text, scan_reply};
 use crate::{Error, Result, error::Context as _};
 
 /// One connection, one request at a time.
 #[derive(Debug)]
 pub struct Client {
-    stream: TcpStream,
+    stream: Link<TcpStream>,
     input: Vec<u8>,
 }
 
 impl Client {
     /// Connects to `address`. Connecting and each reply may take `timeout`.
     pub fn connect(address: SocketAddr, timeout: Duration) -> Result<Self> {
+        Self::connect_with(address, timeout, &Access::default())
+    }
+
+    /// The same with TLS or a login.
+    pub fn connect_with(address: SocketAddr, timeout: Duration, access: &Access) -> Result<Self> {
         let stream = TcpStream::connect_timeout(&address, timeout)
             .context(format_args!("cannot connect to {address}"))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self { stream, input: Vec::new() })
+        let mut client = Self { stream: Link::open(stream, address, access)?, input: Vec::new() };
+        if let Some((user, password)) = &access.login {
+            client.request(&[b"AUTH", user.as_bytes(), password.as_bytes()])?;
+        }
+        Ok(client)
+    }
+
+    pub(crate) fn into_link(self) -> Link<TcpStream> {
+        self.stream
     }
 
     /// Sends one request; `None` if there is nothing, an error if the server says so.

@@ -13,6 +13,7 @@ pub mod client;
 pub mod crowd;
 pub mod environment;
 pub mod etcd_load;
+pub mod link;
 pub mod pairs;
 pub mod process;
 pub mod reply;

@@ -8,11 +8,13 @@ use std::time::{Duration, Instant};
 
 use mio::{Events, Interest, Poll, Token, net::TcpStream};
 
+use crate::client::Client;
+use crate::link::{Access, Link};
 use crate::reply::{ReplyKind, reply_text, scan_reply};
 use crate::workload::{
     Budget, KEY_LENGTH, Load, OperationSource, Outcome, Recorder, SCORE_LENGTH, Stop, Workload,
 };
-use crate::{Error, Result, error::Context as _};
+use crate::{Error, Result};
 
 /// How long the loop waits for any reply at all before it gives up on the server.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -28,16 +30,22 @@ pub struct RespLoad {
 impl RespLoad {
     /// Connects all connections of `workload` to `address`.
     pub fn connect(address: SocketAddr, workload: &Workload) -> Result<Self> {
+        Self::connect_with(address, workload, &Access::default())
+    }
+
+    /// The same with TLS or a login.
+    pub fn connect_with(address: SocketAddr, workload: &Workload, access: &Access) -> Result<Self> {
         let poll = Poll::new()?;
         let mut connections = Vec::with_capacity(workload.connections);
         for index in 0..workload.connections {
-            let stream = std::net::TcpStream::connect(address)
-                .context(format_args!("cannot connect to {address}"))?;
-            stream.set_nodelay(true)?;
-            stream.set_nonblocking(true)?;
-            let mut stream = TcpStream::from_std(stream);
-            let interest = Interest::READABLE | Interest::WRITABLE;
-            poll.registry().register(&mut stream, Token(index), interest)?;
+            let link = Client::connect_with(address, SILENCE_MAX, access)?.into_link();
+            let stream = link.convert(|socket| {
+                socket.set_nonblocking(true)?;
+                let mut socket = TcpStream::from_std(socket);
+                let interest = Interest::READABLE | Interest::WRITABLE;
+                poll.registry().register(&mut socket, Token(index), interest)?;
+                Ok(socket)
+            })?;
             connections.push(Connection::new(stream));
         }
         let encoder = Encoder::new(workload);
@@ -116,7 +124,7 @@ impl Clients {
 /// One connection and the batch it waits for.
 #[derive(Debug)]
 struct Connection {
-    stream: TcpStream,
+    stream: Link<TcpStream>,
     output: Vec<u8>,
     written: usize,
     input: Vec<u8>,
@@ -126,7 +134,7 @@ struct Connection {
 }
 
 impl Connection {
-    fn new(stream: TcpStream) -> Self {
+    fn new(stream: Link<TcpStream>) -> Self {
         Self {
             stream,
             output: Vec::new(),
@@ -151,11 +159,14 @@ impl Connection {
         }
         self.output.clear();
         self.written = 0;
-        Ok(())
+        match self.stream.flush() {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+            flushed => Ok(flushed?),
+        }
     }
 
-    /// Reads replies until the batch is answered or the socket is empty. A short read means an
-    /// empty socket, and bytes that come later raise a new event.
+    /// Reads replies until the batch is answered or the socket is empty. Without TLS, a short read
+    /// means an empty socket, and bytes that come later raise a new event.
     fn receive(&mut self, recorder: &mut Recorder) -> Result<()> {
         while self.outstanding > 0 {
             let room = self.input.len() - self.filled;
@@ -168,7 +179,7 @@ impl Connection {
             };
             self.filled += count;
             self.take_replies(recorder)?;
-            if count < room {
+            if count < room && self.stream.is_plain() {
                 return Ok(());
             }
         }

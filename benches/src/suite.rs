@@ -12,7 +12,7 @@ use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::{
     allocations, backends, counters, failover, footprint, large, listeners, locks, membership,
-    snapshots,
+    security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -89,6 +89,12 @@ pub enum Case {
     Disk,
     /// The back end `redis` against one such server alone.
     Redis,
+    /// A user with key patterns against no login.
+    Users,
+    /// TLS on all links against Valkey with TLS, and against no TLS.
+    Tls,
+    /// Time to the first write after the master was killed, with TLS on all links.
+    FailoverTls,
 }
 
 impl Case {
@@ -127,6 +133,9 @@ impl Case {
             Self::Ordered => "ordered",
             Self::Disk => "disk",
             Self::Redis => "redis",
+            Self::Users => "users",
+            Self::Tls => "tls",
+            Self::FailoverTls => "failover-tls",
         }
     }
 }
@@ -319,6 +328,9 @@ impl Suite {
             Case::Ordered => self.measure_ordered(),
             Case::Disk => self.measure_disk(),
             Case::Redis => self.measure_side(),
+            Case::Users => self.measure_users(),
+            Case::Tls => self.measure_tls(),
+            Case::FailoverTls => self.take_away_master_with_tls(),
         }
     }
 
@@ -480,8 +492,7 @@ impl Suite {
 
     fn import(&mut self) -> Result<()> {
         let (warlock, redis) = (self.fresh()?, Redis::start(&self.settings.data_root)?);
-        let admin = self.settings.warlockd.with_file_name("warlock-admin");
-        self.bars.extend(imported(&admin, &warlock, &redis, self.settings.snapshot_keys)?);
+        self.bars.extend(imported(&self.admin(), &warlock, &redis, self.settings.snapshot_keys)?);
         Ok(())
     }
 
@@ -505,6 +516,32 @@ impl Suite {
         let redis = Redis::start(&self.settings.data_root)?;
         self.bars.extend(backends::redis(&mut warlock, &redis, self.settings.plan)?);
         Ok(())
+    }
+
+    fn measure_users(&mut self) -> Result<()> {
+        let (mut secured, open) = (self.fresh()?, self.fresh()?);
+        self.bars.extend(security::users(&mut secured, &open, self.settings.plan)?);
+        Ok(())
+    }
+
+    fn measure_tls(&mut self) -> Result<()> {
+        let (mut warlock, plan) = (self.fresh()?, self.settings.plan);
+        let mut valkey = Redis::start_valkey(&self.settings.data_root)?;
+        self.bars.extend(security::against_valkey(&self.admin(), &mut warlock, &mut valkey, plan)?);
+        drop(valkey);
+        let open = self.fresh()?;
+        self.bars.extend(security::against_plain(&mut warlock, &open, plan)?);
+        Ok(())
+    }
+
+    fn take_away_master_with_tls(&mut self) -> Result<()> {
+        let (mut warlock, rounds) = (self.fresh()?, self.settings.failovers);
+        self.bars.extend(security::failover(&self.admin(), &mut warlock, rounds)?);
+        Ok(())
+    }
+
+    fn admin(&self) -> PathBuf {
+        self.settings.warlockd.with_file_name("warlock-admin")
     }
 
     fn shared(&mut self) -> Result<(&mut Warlock, &Redis)> {

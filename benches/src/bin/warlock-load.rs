@@ -2,15 +2,17 @@
 
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
-use warlock_benches::Result;
 use warlock_benches::etcd_load::EtcdLoad;
+use warlock_benches::link::{Access, trusting};
 use warlock_benches::process::cpu_time;
 use warlock_benches::resp::RespLoad;
 use warlock_benches::workload::{KeyOrder, Load, Stop, Workload};
+use warlock_benches::{Context as _, Result};
 
 /// Puts a closed loop of reads and writes on a server and prints throughput, latency and
 /// processor time.
@@ -22,6 +24,12 @@ struct Arguments {
     /// What the server speaks.
     #[arg(long, value_enum, default_value = "resp")]
     protocol: Protocol,
+    /// Use TLS, and trust the authorities in this PEM file. Only with the Redis protocol.
+    #[arg(long, value_name = "FILE", conflicts_with = "protocol")]
+    tls_ca: Option<PathBuf>,
+    /// Log in as this user, with the password in the variable `WARLOCK_PASSWORD`.
+    #[arg(long, conflicts_with = "protocol")]
+    user: Option<String>,
     /// Connections.
     #[arg(short, long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..))]
     connections: u16,
@@ -79,6 +87,13 @@ fn main() -> ExitCode {
     }
 }
 
+fn access(arguments: &Arguments) -> Result<Access> {
+    let trust = |path: &PathBuf| trusting(&std::fs::read(path).context(path.display())?);
+    let password = std::env::var("WARLOCK_PASSWORD").unwrap_or_default();
+    let login = arguments.user.clone().map(|user| (user, password));
+    Ok(Access { tls: arguments.tls_ca.as_ref().map(trust).transpose()?, login })
+}
+
 fn run(arguments: &Arguments) -> Result<()> {
     let workload = Workload {
         connections: usize::from(arguments.connections),
@@ -92,7 +107,9 @@ fn run(arguments: &Arguments) -> Result<()> {
         seed: arguments.seed,
     };
     let mut load: Box<dyn Load> = match arguments.protocol {
-        Protocol::Resp => Box::new(RespLoad::connect(arguments.address, &workload)?),
+        Protocol::Resp => {
+            Box::new(RespLoad::connect_with(arguments.address, &workload, &access(arguments)?)?)
+        }
         Protocol::Etcd => Box::new(EtcdLoad::connect(arguments.address, &workload)?),
     };
     let stop = match arguments.operations {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use crate::client::Client;
+use crate::link::Access;
 use crate::process::wait_for;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;
@@ -43,7 +44,7 @@ pub fn measure(warlock: &mut Warlock, departure: Departure, rounds: usize) -> Re
         let master = warlock.master()?;
         let others = warlock.nodes().iter().enumerate().filter(|&(index, _)| index != master);
         let others: Vec<SocketAddr> = others.map(|(_, node)| node.client).collect();
-        let mut writers = Writers::start(round, &others);
+        let mut writers = Writers::start(round, &others, warlock.access());
         let pause = match departure {
             Departure::Killed => kill(warlock, master, &mut writers)?,
             Departure::Asked => ask(warlock, master, &mut writers)?,
@@ -145,15 +146,15 @@ struct Writers {
 }
 
 impl Writers {
-    fn start(round: usize, addresses: &[SocketAddr]) -> Self {
+    fn start(round: usize, addresses: &[SocketAddr], access: &Access) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let (sender, arrivals) = channel();
         let mut threads = Vec::new();
         for (index, &address) in (0..WRITERS).zip(addresses.iter().cycle()) {
             let (stop, sender) = (Arc::clone(&stop), sender.clone());
-            let prefix = format!("{round}:{index}");
+            let (prefix, access) = (format!("{round}:{index}"), access.clone());
             threads.push(thread::spawn(move || {
-                write_on(address, index, &prefix, &stop, &sender);
+                write_on(address, &access, index, &prefix, &stop, &sender);
             }));
         }
         Self { threads, stop, arrivals, writes: Vec::new(), last_sent: [None; WRITERS] }
@@ -196,6 +197,7 @@ impl Drop for Writers {
 /// and its key is not used again.
 fn write_on(
     address: SocketAddr,
+    access: &Access,
     index: usize,
     prefix: &str,
     stop: &AtomicBool,
@@ -208,7 +210,7 @@ fn write_on(
         }
         let key = format!("failover:{prefix}:{number}");
         let sent = Instant::now();
-        match write_once(&mut client, address, &key) {
+        match write_once(&mut client, address, access, &key) {
             Ok(()) => {
                 let write = Write { key, sent, acknowledged: Instant::now() };
                 if sender.send((index, write)).is_err() {
@@ -221,10 +223,15 @@ fn write_on(
     }
 }
 
-fn write_once(client: &mut Option<Client>, address: SocketAddr, key: &str) -> Result<()> {
+fn write_once(
+    client: &mut Option<Client>,
+    address: SocketAddr,
+    access: &Access,
+    key: &str,
+) -> Result<()> {
     let client = match client {
         Some(client) => client,
-        None => client.insert(Client::connect(address, PATIENCE)?),
+        None => client.insert(Client::connect_with(address, PATIENCE, access)?),
     };
     match client.request(&[b"SET", key.as_bytes(), key.as_bytes()])? {
         Some(reply) if reply == "OK" => Ok(()),

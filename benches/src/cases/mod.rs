@@ -11,4 +11,5 @@ pub mod large;
 pub mod listeners;
 pub mod locks;
 pub mod membership;
+pub mod security;
 pub mod snapshots;

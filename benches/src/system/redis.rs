@@ -1,5 +1,6 @@
 //! One unreplicated `redis-server` that syncs its append-only file before it replies.
 
+use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
@@ -8,11 +9,12 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use super::{System, data_directory, utf8};
-use crate::Result;
 use crate::client::Client;
+use crate::link::{Access, trusting};
 use crate::process::{OwnedProcess, free_address, is_listening, version_line};
 use crate::resp::RespLoad;
 use crate::workload::{Load, Workload};
+use crate::{Result, error::Context as _};
 
 /// The server and its data.
 #[derive(Debug)]
@@ -20,6 +22,8 @@ pub struct Redis {
     process: OwnedProcess,
     address: SocketAddr,
     description: String,
+    /// Where and how load connects.
+    entrance: (SocketAddr, Access),
     directory: TempDir,
 }
 
@@ -29,24 +33,52 @@ impl Redis {
     /// The rewrite of the append-only file is off: at these data sizes its fork would fall into
     /// one run or another and slow it down.
     pub fn start(root: &Path) -> Result<Self> {
+        Self::start_program(root, "Redis", PROGRAM)
+    }
+
+    /// The same with Valkey: the program in the variable `VALKEY_SERVER`, or `valkey-server`.
+    pub fn start_valkey(root: &Path) -> Result<Self> {
+        let program = std::env::var("VALKEY_SERVER");
+        Self::start_program(root, "Valkey", program.as_deref().unwrap_or("valkey-server"))
+    }
+
+    fn start_program(root: &Path, name: &str, program: &str) -> Result<Self> {
         let directory = data_directory(root, "redis")?;
         let address = free_address()?;
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(program);
         command
             .args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"])
             .args(["--dir", utf8(directory.path())?, "--daemonize", "no"])
             .args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""])
             .args(["--auto-aof-rewrite-percentage", "0"]);
         let mut process =
-            OwnedProcess::spawn(&mut command, PROGRAM, &directory.path().join("redis.log"))?;
+            OwnedProcess::spawn(&mut command, program, &directory.path().join("redis.log"))?;
         process.wait_until(Duration::from_secs(30), || {
             let client = Client::connect(address, Duration::from_secs(1));
             Ok(client.and_then(|mut client| client.request(&[b"PING"])).ok())
         })?;
-        let version_line = version_line(Path::new(PROGRAM), "--version")?;
+        let version_line = version_line(Path::new(program), "--version")?;
         let version = redis_version(&version_line);
-        let description = format!("Redis {version}, 1 node, appendfsync always");
-        Ok(Self { process, address, description, directory })
+        let description = format!("{name} {version}, 1 node, appendfsync always");
+        let entrance = (address, Access::default());
+        Ok(Self { process, address, description, entrance, directory })
+    }
+
+    /// Opens a port for TLS, and sends all further load there. The key is of Warlock's kind.
+    pub fn use_tls(&mut self) -> Result<()> {
+        let address = free_address()?;
+        let made = rcgen::generate_simple_self_signed([address.ip().to_string()]).context("TLS")?;
+        let file = self.directory.path().join("server.pem");
+        fs::write(&file, made.cert.pem() + &made.signing_key.serialize_pem())?;
+        let (file, port) = (utf8(&file)?, address.port().to_string());
+        let words = ["CONFIG", "SET", "tls-cert-file", file, "tls-key-file", file];
+        let words = words.into_iter().chain(["tls-auth-clients", "no", "tls-port", &port]);
+        let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
+        Client::connect(self.address, PATIENCE)?.request(&words)?;
+        let tls = Some(trusting(made.cert.pem().as_bytes())?);
+        self.entrance = (address, Access { tls, login: None });
+        self.description += ", TLS";
+        Ok(())
     }
 
     /// Saves an RDB file and starts a server from that alone; says how long the start took.
@@ -94,7 +126,8 @@ impl System for Redis {
     }
 
     fn connect(&self, workload: &Workload) -> Result<Box<dyn Load>> {
-        Ok(Box::new(RespLoad::connect(self.address, workload)?))
+        let (address, access) = &self.entrance;
+        Ok(Box::new(RespLoad::connect_with(*address, workload, access)?))
     }
 }
 

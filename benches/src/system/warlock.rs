@@ -17,6 +17,7 @@ use tempfile::TempDir;
 
 use super::{System, data_directory};
 use crate::client::{Client, http_get, metric_sum};
+use crate::link::Access;
 use crate::process::{
     OwnedProcess, ProcessIdentity, free_base_port, is_listening, send_signal, version_line,
     wait_for,
@@ -56,6 +57,7 @@ pub struct Warlock {
     supervisor: OwnedProcess,
     nodes: Vec<Node>,
     description: String,
+    access: Access,
     directory: TempDir,
 }
 
@@ -124,9 +126,20 @@ impl Warlock {
         let version = version_line(&options.program, "--version")?;
         let version = version.rsplit(' ').next().unwrap_or_default();
         let description = format!("Warlock {version}, {} nodes, fsync", nodes.len());
-        let cluster = Self { supervisor, nodes, description, directory };
+        let cluster = Self { supervisor, nodes, description, access: Access::default(), directory };
         cluster.wait_healthy(options.patience)?;
         Ok(cluster)
+    }
+
+    /// Has all further load connect in this way. `name` says in the description what is new.
+    pub fn use_access(&mut self, access: Access, name: &str) {
+        self.access = access;
+        self.description = format!("{}, {name}", self.description);
+    }
+
+    /// How load connects.
+    pub const fn access(&self) -> &Access {
+        &self.access
     }
 
     /// Where the cluster keeps its data and logs.
@@ -311,7 +324,7 @@ impl System for Warlock {
         let master = master.ok_or_else(|| Error::new("the cluster has no master"))?;
         let node = self.nodes.get(usize::from(master).wrapping_sub(1));
         let node = node.ok_or_else(|| Error::new(format!("no node n{master}")))?;
-        Ok(Box::new(RespLoad::connect(node.client, workload)?))
+        Ok(Box::new(RespLoad::connect_with(node.client, workload, &self.access)?))
     }
 }
 
