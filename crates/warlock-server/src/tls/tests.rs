@@ -48,13 +48,14 @@ fn handshake(
 ) -> Result<Option<CertificateNames>, rustls::Error> {
     let mut client = client(bundle, identity, &TLS13);
     let mut server = ServerConnection::new(Arc::clone(&current.for_clients))?;
+    let broken = |error: std::io::Error| rustls::Error::General(error.to_string());
     while server.is_handshaking() {
         let (mut up, mut down) = (Vec::new(), Vec::new());
-        client.write_tls(&mut up).unwrap();
-        server.read_tls(&mut &up[..]).unwrap();
+        client.write_tls(&mut up).map_err(broken)?;
+        server.read_tls(&mut &up[..]).map_err(broken)?;
         server.process_new_packets()?;
-        if server.write_tls(&mut down).unwrap() > 0 {
-            client.read_tls(&mut &down[..]).unwrap();
+        if server.write_tls(&mut down).map_err(broken)? > 0 {
+            client.read_tls(&mut &down[..]).map_err(broken)?;
             client.process_new_packets()?;
         }
     }

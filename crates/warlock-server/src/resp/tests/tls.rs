@@ -131,7 +131,9 @@ fn damaged_and_unfinished_handshakes_disturb_nobody() {
 
 #[test]
 fn sessions_and_handshakes_count_as_memory() {
-    let (node, bundle) = secured(Limits { memory: 5 * SESSION_MEMORY, ..Limits::DEFAULT });
+    let mut limits = Limits { memory: 5 * SESSION_MEMORY, ..Limits::DEFAULT };
+    limits.request.request_length = 1024;
+    let (node, bundle) = secured(limits);
     let mut established = tls_client(&node, &bundle);
     established.send("PING\r\n").expect("+PONG\r\n");
     let mut unfinished = [node.client(), node.client()];
