@@ -8,6 +8,7 @@ mod disk;
 mod memory;
 mod partition;
 mod pause;
+mod peer_links;
 mod power;
 mod proven_death;
 mod repair;

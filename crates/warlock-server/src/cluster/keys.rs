@@ -1,8 +1,8 @@
 //! Keeps the keyring in step with the replicated state, and takes part in replacing keys (A11).
 //!
 //! Each member records an announcement, fetches the private keys from a peer, stores them, and only
-//! then says that it holds them. The master activates keys that all members hold. So whatever a node
-//! has missed, it has the secret that is in force.
+//! then says that it holds them. The master activates keys that all members hold. So whatever a
+//! node has missed, it has the secret that is in force.
 
 use std::io;
 use std::rc::Rc;
@@ -155,7 +155,7 @@ impl KeyKeeper {
         self.shared.propose(Act::of_node(text, vec![Change::Trust(change)]));
     }
 
-    /// Changes the keyring on its own thread: neither the core nor its shutdown may wait for a disk.
+    /// Changes the keyring on its own thread: neither the core nor its shutdown may wait for it.
     async fn write(
         &self,
         change: impl FnOnce(&Keyring) -> io::Result<()> + Send + 'static,

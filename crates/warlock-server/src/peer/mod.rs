@@ -14,8 +14,8 @@
 //! delivery from the previous one before it is accepted. Consensus resends what it needs.
 //!
 //! A connection that still works is *renewed* when it has to be encrypted or its secret is retired:
-//! the dialer opens another, goes on there after a whole frame, and closes the old one. The listener
-//! reads the old one to its end first, so nothing is lost.
+//! the dialer opens another, goes on there after a whole frame, and closes the old one. The
+//! listener reads the old one to its end first, so nothing is lost.
 
 mod admit;
 mod boots;

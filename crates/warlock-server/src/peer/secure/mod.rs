@@ -19,9 +19,7 @@ pub(super) use self::socket::{Incoming, Outgoing};
 pub(crate) use self::stream::{Session, Stream};
 pub(crate) use self::tls::Chains;
 use crate::keyring::{Fingerprint, Keyring, Keys, fingerprint};
-
-/// The first byte of a TLS handshake. The plain protocol begins with a letter.
-const TLS_FIRST_BYTE: u8 = 0x16;
+use crate::tls::FIRST_BYTE;
 
 /// What a node shows to its peers, and what it demands of them.
 #[derive(Clone)]
@@ -75,24 +73,24 @@ impl Credentials {
         self.verifies_peers || self.keyring.keys().standing().is_required
     }
 
-    /// Begins TLS on a connection that this node dialed. The caller limits the time.
+    /// Begins TLS on a connection that this node dialed. Has no time limit.
     pub(crate) async fn encrypt(&self, socket: TcpStream) -> io::Result<Stream> {
         let chains = Arc::clone(&self.chains);
         tls::aside(async move { tls::connect(chains(), socket).await }).await
     }
 
-    /// Takes an incoming connection, with TLS if its first byte says so. The caller limits the time.
+    /// Takes an incoming connection, with TLS if its first byte says so. Has no time limit.
     pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<Stream> {
         let mut first = [0];
-        if socket.peek(&mut first).await? == 0 || first != [TLS_FIRST_BYTE] {
+        if socket.peek(&mut first).await? == 0 || first != [FIRST_BYTE] {
             return Ok(Stream::Plain(socket));
         }
         let chains = Arc::clone(&self.chains);
         tls::aside(async move { tls::accept(chains(), socket).await }).await
     }
 
-    /// Returns when a connection with these `terms` should be replaced: its secret is retired, or it
-    /// is plain and this node `needs_tls`.
+    /// Returns when a connection with these `terms` should be replaced: its secret is retired, or
+    /// it is plain and this node `needs_tls`.
     pub(super) async fn outlived(
         &self,
         terms: Terms,

@@ -30,7 +30,7 @@ impl Outgoing {
         &self.socket
     }
 
-    /// Takes as many bytes as it can without blocking, and fails with `WouldBlock` if it takes none.
+    /// Takes all bytes that it can without blocking, and fails with `WouldBlock` if it takes none.
     /// Bytes that it took are sealed and cannot be dropped any more. While it
     /// [has some left](Self::has_unsent), it must be called again, if only with no bytes.
     pub(in crate::peer) fn try_write(&self, mut slices: &mut [IoSlice<'_>]) -> io::Result<usize> {
