@@ -1,5 +1,6 @@
 //! What clients see: the protocol, locks, blocking commands and client libraries.
 
+mod acl;
 mod actors;
 mod any_node;
 mod blocking;

@@ -146,6 +146,7 @@ impl Lifecycle {
             if let Err(differences) = expected.compare(&self.dump(address), self.tolerance()) {
                 panic!("the state of n{id} differs after {after}:\n{differences}");
             }
+            self.generator.check_users(address);
         }
         nodes.iter().for_each(|(_, address)| await_expiry(&mut Connection::new(*address)));
         // A write whose connection broke may still be applied.

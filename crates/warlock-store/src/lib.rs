@@ -55,8 +55,8 @@ pub use commands::legacy::FEATURE_VERSION;
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::table::{
-    Bond, CATEGORIES, COMMANDS, Class, CommandSpec, ConnectionCommand, authorize, authorize_name,
-    check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
+    Bond, COMMANDS, Class, CommandSpec, ConnectionCommand, acl_categories, authorize,
+    authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::events::{Event, LOST_REPLY};

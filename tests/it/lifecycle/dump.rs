@@ -32,13 +32,14 @@ impl Dump {
         reader.dump
     }
 
-    /// Adds settings, functions, locks, sessions, and the scripts with these names.
+    /// Adds settings, users, functions, locks, sessions, and the scripts with these names.
     pub(super) fn with_shared_state(self, node: &mut Connection, scripts: &[String]) -> Self {
         let mut reader = Reader { node, db: 0, has_side: false, dump: self };
         let settings = Settings::NAMES.map(|name| format!("CONFIG GET {name}"));
         let scripts = scripts.iter().map(|sha| format!("EVALSHA_RO {sha} 0"));
         let functions = ["FUNCTION LIST WITHCODE", "FCALL_RO constant 0"].map(str::to_owned);
-        let lines = settings.into_iter().chain(scripts).chain(functions);
+        let lines =
+            settings.into_iter().chain(scripts).chain(functions).chain(["ACL LIST".to_owned()]);
         reader.record(lines.map(|line| words(&line)).collect());
         let locks = elements(&reader.node.call("LOCK.LIST")).into_iter();
         let locks = locks.filter(|name| !name.starts_with(SHORT_LIVED.as_bytes()));

@@ -65,6 +65,7 @@ impl Generator {
         self.write_scripts();
         self.write_locks();
         self.write_settings();
+        self.write_users();
         let specs = drawable(|spec| spec.name != "flushall");
         for db in 0..RANDOM_DBS {
             self.node.select(db);

@@ -1,11 +1,12 @@
 //! State that random arguments do not produce. A new kind of state gets a sample here.
 
+use std::net::SocketAddr;
 use std::ops::Range;
 
 use warlock_resp::Value;
 use warlock_tests::text;
 
-use super::connection::{words, words_with};
+use super::connection::{Connection, words, words_with};
 use super::dump::bytes;
 use super::generator::{Generator, RANDOM_DBS};
 
@@ -152,6 +153,37 @@ impl Generator {
         let reply = self.node.pipeline(&[words(&format!("CONFIG SET module-commands {names}"))]);
         let reply = text(&reply[0]);
         assert!(reply == "OK" || reply.contains("redis has modules"), "{reply}");
+    }
+
+    /// Creates a user with every kind of rule, changes the last one, and deletes the one before.
+    pub(super) fn write_users(&mut self) {
+        let round = self.round;
+        self.run(&format!(
+            "ACL SETUSER user{round} reset on >password{round} >other ~round{round}:* %R~*:[0-9] \
+             &news:* db=0,{SAMPLE_DB} +@read -@hash +config|get +select|1 (+set %W~written)"
+        ));
+        if let Some(last) = round.checked_sub(1) {
+            self.run(&format!("ACL SETUSER user{last} off skip-sanitize-payload -get"));
+        }
+        if let Some(older) = round.checked_sub(2) {
+            self.run(&format!("ACL DELUSER user{older}"));
+        }
+    }
+
+    /// Checks that a node knows the password and the rights of the newest user, and of no other.
+    pub(super) fn check_users(&self, address: SocketAddr) {
+        let round = self.round - 1;
+        let lines = [
+            format!("AUTH user{round} password{round}"),
+            format!("GET round{round}:absent"),
+            "GET other".to_owned(),
+            format!("SET round{round}:absent value"),
+            format!("AUTH user{} other", round.wrapping_sub(1)),
+        ];
+        let replies = Connection::new(address).pipeline(&lines.map(|line| words(&line)));
+        let replies: Vec<String> = replies.iter().map(text).collect();
+        let kinds: Vec<_> = replies.iter().filter_map(|reply| reply.split(' ').next()).collect();
+        assert_eq!(kinds, ["OK", "nil", "-NOPERM", "-NOPERM", "-WRONGPASS"], "{replies:?}");
     }
 
     /// Checks that the locks and the session of an earlier round still work.

@@ -57,7 +57,13 @@ const REPEATED: &str = "Returns at most 2,097,152 elements per call.";
 
 /// The differences that a client can notice.
 const DIFFERENT: &[(&str, &str)] = &[
-    ("acl", "There is one user, `default`, with all permissions."),
+    (
+        "acl",
+        "Users belong to the whole cluster. Commands that can reach any key need all keys, and \
+         `LOAD` keeps `default` if the file does not list it. `CAT` has the categories that rules \
+         use; those in `COMMAND INFO` differ for a few commands. See [Users and \
+         permissions](../operating/users.md).",
+    ),
     ("append", LONGEST),
     ("asking", "Not needed, because slots never move."),
     ("bgrewriteaof", "The same as `BGSAVE`, because a snapshot replaces the log."),

@@ -14,6 +14,9 @@ pub trait Secrets: Debug + Send + Sync + 'static {
     /// Reads `security.users_file`; `None` if it is not set.
     fn users_file(&self) -> Result<Option<Vec<u8>>, String>;
 
+    /// Replaces `security.users_file` atomically and durably.
+    fn save_users_file(&self, content: &[u8]) -> Result<(), String>;
+
     /// Makes a certificate authority, and stores its private key durably.
     fn new_authority(&self) -> Result<Authority, String>;
 

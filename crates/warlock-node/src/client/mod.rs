@@ -26,7 +26,7 @@ pub mod limits;
 mod state;
 mod worker;
 
-pub use commands::command_table;
+pub use commands::{command_table, parse_users_file};
 pub use connection::{Connection, Connections};
 pub use front::registry::Client;
 pub use front::{Front, Identity, Pose, ProcessFacts, Surroundings};

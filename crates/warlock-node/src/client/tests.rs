@@ -1,5 +1,6 @@
 //! Connections without sockets, with a clock that a test sets.
 
+mod acl;
 mod arrivals;
 mod commands;
 mod dates;

@@ -1,8 +1,9 @@
 //! The random source, keys and files that connection commands use.
 
-use std::fs::File;
-use std::io::Read;
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::io::{self, Read, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::settings::Settings;
 use crate::tls::authority;
 
 /// The longest `security.users_file`, in bytes.
-const USERS_FILE_LENGTH_MAX: u64 = 4 << 20;
+const USERS_FILE_LENGTH_MAX: u64 = warlock_store::limits::USERS_LENGTH as u64;
 
 #[derive(Debug)]
 pub(super) struct NodeSecrets {
@@ -45,6 +46,14 @@ impl Secrets for NodeSecrets {
             Ok(_) => Err(format!("{} is longer than 4 MiB", path.display())),
             Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         }
+    }
+
+    fn save_users_file(&self, content: &[u8]) -> Result<(), String> {
+        let path = self.users_file.as_deref().ok_or("it is not set")?;
+        // Each I/O worker may be saving.
+        let suffix = u64::from_le_bytes(*random()?.first_chunk().expect("32 bytes"));
+        replace(path, content, suffix)
+            .map_err(|it| format!("cannot write {}: {it}", path.display()))
     }
 
     fn new_authority(&self) -> Result<Authority, String> {
@@ -79,6 +88,23 @@ pub(super) fn random() -> Result<[u8; 32], String> {
     Ok(bytes)
 }
 
-fn not_stored(error: &std::io::Error) -> String {
+/// Replaces a file, or the target of a link, by way of a temporary one. It keeps its mode.
+fn replace(path: &Path, content: &[u8], suffix: u64) -> io::Result<()> {
+    let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
+    let temporary = path.with_extension(format!("{suffix:016x}.tmp"));
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    let mut finish = || {
+        if let Ok(old) = fs::metadata(&path) {
+            file.set_permissions(old.permissions())?;
+        }
+        file.write_all(content)?;
+        file.sync_all()?;
+        fs::rename(&temporary, &path)
+    };
+    finish().inspect_err(|_| _ = fs::remove_file(&temporary))?;
+    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+}
+
+fn not_stored(error: &io::Error) -> String {
     format!("cannot store the new key in the data directory: {error}")
 }

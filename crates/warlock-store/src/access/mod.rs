@@ -20,7 +20,11 @@ pub use audit::AuditRecord;
 pub use policy::{CertificateField, Policy, Requirement};
 pub use tokens::Tokens;
 pub use trust::{Authority, Fingerprint, PendingKeys, Trust, TrustChange};
-pub use users::{Account, Denial, Users, UsersChange};
+pub(crate) use users::Rights;
+pub use users::{
+    Account, CATEGORIES, Catalog, CommandKind, Denial, Selector, Users, UsersChange,
+    without_secrets,
+};
 
 /// The first feature version that has users.
 pub const FEATURE_VERSION: u32 = 2;

@@ -265,6 +265,34 @@ pub(crate) const HEAVY_EXCHANGE_WORK: u64 = 4 * EXCHANGE_WORK;
 const _: () = assert!(SHARDS.is_power_of_two());
 const _: () = assert!(DATABASES <= u8::MAX as usize);
 
+/// Users of a cluster, `default` included.
+pub const USERS_MAX: usize = 10_000;
+
+/// Bytes of a users file, and so of all lines of `ACL LIST`. Each change stores all users again.
+pub const USERS_LENGTH: usize = 4 * 1024 * 1024;
+
+/// Bytes of a user's name.
+pub const USER_NAME_LENGTH: usize = 256;
+
+/// Bytes of a user's line in `ACL LIST`, and of the rules of one `ACL SETUSER`.
+pub const USER_LENGTH: usize = 64 * 1024;
+
+/// Words in the rules of one `ACL SETUSER`: more than the line of any user has.
+pub const USER_WORDS: usize = 4096;
+
+/// Passwords of a user.
+pub const USER_PASSWORDS: usize = 64;
+
+/// Selectors of a user, besides its own permissions.
+pub const USER_SELECTORS: usize = 64;
+
+/// Key and channel patterns of a user. One that looks at a byte of a name several times counts as
+/// several.
+pub const USER_PATTERNS: u64 = 1024;
+
+/// Rules of a user for commands and categories.
+pub const USER_COMMAND_RULES: usize = 1024;
+
 /// Records that the audit trail keeps.
 pub const AUDIT_RECORDS: u64 = 10_000;
 

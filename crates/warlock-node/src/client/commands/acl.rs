@@ -1,10 +1,20 @@
-//! `ACL`. There is one user, `default`, who needs no password and may do everything.
+//! `ACL`: shows and changes the users. The log applies a change, and a read waits like any other.
 
-use warlock_store::{CATEGORIES, CommandSpec};
+mod names;
+
+use std::sync::Arc;
+
+use warlock_resp::ReplyWriter;
+use warlock_store::access::{
+    Access, Account, CATEGORIES, Change, Selector, UsersChange, without_secrets,
+};
+use warlock_store::limits::{USERS_LENGTH, USERS_MAX};
+use warlock_store::{CommandError, CommandSpec, Reader, acl_categories, authorize};
 
 use super::call::{Call, DONE, Outcome, shown};
-use super::row::{Row, family, help, subcommand};
+use super::row::{Needs, Row, family, help, subcommand};
 use super::{command_table, find};
+use crate::client::worker::conditions::LOADING;
 
 const ANYBODY: &str = "noscript loading stale";
 const ADMIN: &str = "admin noscript loading stale";
@@ -16,46 +26,103 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("acl|cat", -2, categories, ANYBODY)
         .docs("6.0.0", "O(N) for N commands", "List the categories, or the commands of one")
         .usage("[category]"),
-    subcommand("acl|deluser", -3, delete_user, ADMIN)
-        .docs("6.0.0", "O(N) for N users", "Delete users; the only one stays")
+    subcommand("acl|deluser", -3, delete_users, ADMIN).needs(Needs::FreshState)
+        .docs("6.0.0", "O(N) for N users", "Delete users, and close their connections")
         .usage("username [username ...]"),
-    subcommand("acl|dryrun", -4, dry_run, ADMIN)
+    subcommand("acl|dryrun", -4, dry_run, ADMIN).needs(Needs::Quorum)
         .docs("7.0.0", "O(1)", "Tell whether a user may run a command")
         .usage("username command [arg [arg ...]]"),
-    subcommand("acl|genpass", -2, |_| Err(NO_PASSWORDS.into()), ANYBODY)
-        .docs("6.0.0", "O(1)", "Refused: there is no use for passwords").usage("[bits]"),
-    subcommand("acl|getuser", 3, describe_user, ADMIN)
+    subcommand("acl|genpass", -2, draw_password, ANYBODY)
+        .docs("6.0.0", "O(1)", "Draw a random password").usage("[bits]"),
+    subcommand("acl|getuser", 3, describe_user, ADMIN).needs(Needs::Quorum)
         .docs("6.0.0", "O(1)", "Get the rules of a user").usage("username"),
     help("acl|help", "6.0.0"),
-    subcommand("acl|list", 2, |call| list_one(call, RULES), ADMIN)
-        .docs("6.0.0", "O(1)", "List the users with their rules"),
-    subcommand("acl|load", 2, |_| Err(NO_FILE.into()), ADMIN)
-        .docs("6.0.0", "O(1)", "Refused: there is no file with users"),
-    subcommand("acl|save", 2, |_| Err(NO_FILE.into()), ADMIN)
-        .docs("6.0.0", "O(1)", "Refused: there is no file with users"),
-    subcommand("acl|setuser", -3, |_| Err(NO_USERS.into()), ADMIN)
-        .docs("6.0.0", "O(1)", "Refused: there is one user, who may do everything")
+    subcommand("acl|list", 2, |call| list(call, Account::line), ADMIN).needs(Needs::Quorum)
+        .docs("6.0.0", "O(N) for N users", "List the users with their rules"),
+    subcommand("acl|load", 2, load, ADMIN).needs(Needs::FreshState)
+        .docs("6.0.0", "O(N) for N users", "Replace all users by those in this node's file"),
+    subcommand("acl|save", 2, save, ADMIN).needs(Needs::Quorum)
+        .docs("6.0.0", "O(N) for N users", "Write all users to this node's file"),
+    subcommand("acl|setuser", -3, set_user, ADMIN).needs(Needs::FreshState)
+        .docs("6.0.0", "O(N) for N users", "Create or change a user on all nodes")
         .usage("username [rule [rule ...]]"),
-    subcommand("acl|users", 2, |call| list_one(call, DEFAULT), ADMIN)
-        .docs("6.0.0", "O(1)", "List the names of the users"),
+    subcommand("acl|users", 2, |call| list(call, |it| it.name().into()), ADMIN).needs(Needs::Quorum)
+        .docs("6.0.0", "O(N) for N users", "List the names of the users"),
 ];
 
-const DEFAULT: &[u8] = b"default";
-const RULES: &[u8] = b"user default on nopass ~* &* +@all";
-const NO_PASSWORDS: &str =
-    "ERR this node draws no passwords, as it has no use for them: try openssl rand -hex 32";
-const NO_FILE: &str =
-    "ERR This instance is not configured to use an ACL file: there is only the user 'default'";
-const NO_USERS: &str =
-    "ERR users cannot be added or changed: there is only 'default', who may do everything";
+const DEFAULT: &[u8] = Account::DEFAULT_NAME.as_bytes();
+const NO_FILE: &str = "ERR This instance is not configured to use an ACL file: set \
+                       security.users_file. Users are replicated and durable without it";
+
+/// The change that loads a users file. `store` knows the commands of a backing Redis' modules.
+///
+/// # Errors
+/// A sentence about the first line that is wrong. It holds no password.
+pub fn parse_users_file(bytes: &[u8], store: Option<&Reader>) -> Result<Change, String> {
+    UsersChange::of_file(bytes, &|name| names::kind(name, store)).map(Change::Users)
+}
+
+fn set_user(call: &mut Call<'_>) -> Outcome {
+    call.node.require_users()?;
+    let (name, store) = (call.args.next()?, &call.node.shared.store);
+    let words: Vec<&[u8]> = call.args.rest().collect();
+    let change = UsersChange::set(name, &words, &|name| names::kind(name, Some(store)))?;
+    let rules = words.iter().map(|word| without_secrets(word));
+    let text: Vec<String> =
+        ["ACL SETUSER".to_owned(), shown(name)].into_iter().chain(rules).collect();
+    call.act(text.join(" "), vec![Change::Users(change)])
+}
+
+fn delete_users(call: &mut Call<'_>) -> Outcome {
+    if call.args.rest().any(|name| name == DEFAULT) {
+        return Err("ERR The 'default' user cannot be removed".into());
+    }
+    if !call.node.has_users() {
+        return call.integer(0);
+    }
+    let length: usize = call.args.rest().map(<[u8]>::len).sum();
+    if call.args.len() > USERS_MAX || length > USERS_LENGTH {
+        return Err("ERR no cluster has so many users: delete fewer at once".into());
+    }
+    let names = call.args.rest().filter_map(|name| String::from_utf8(name.to_vec()).ok());
+    let names: Vec<String> = names.collect();
+    let text = format!("ACL DELUSER {}", names.join(" ").replace(char::is_control, " "));
+    call.act(text, vec![Change::Users(UsersChange::Delete(names))])
+}
+
+fn load(call: &mut Call<'_>) -> Outcome {
+    let refused = |why| format!("ERR security.users_file: {why}. No user was changed");
+    let secrets = call.node.shared.secrets().map_err(|_| NO_FILE)?;
+    let bytes = secrets.users_file().map_err(refused)?.ok_or(NO_FILE)?;
+    let change = parse_users_file(&bytes, Some(&call.node.shared.store)).map_err(refused)?;
+    call.node.require_users()?;
+    call.act("ACL LOAD".to_owned(), vec![change])
+}
+
+fn save(call: &mut Call<'_>) -> Outcome {
+    let secrets = call.node.shared.secrets().map_err(|_| NO_FILE)?;
+    if secrets.users_file() == Ok(None) {
+        return Err(NO_FILE.into());
+    }
+    // During an upgrade, the file must survive until it can be loaded.
+    call.node.require_users()?;
+    let saved = secrets.save_users_file(&access(call)?.users.to_file());
+    saved.map_err(|why| format!("ERR security.users_file: {why}"))?;
+    call.ok()
+}
 
 fn categories(call: &mut Call<'_>) -> Outcome {
-    let mut names: Vec<&str> = CATEGORIES.split_whitespace().collect();
+    let has_users = call.node.has_users();
+    let mut names: Vec<&str> = CATEGORIES.into();
+    names.retain(|name| has_users || *name != "lock");
     if let Ok(word) = call.args.next() {
         let wanted = names.iter().find(|name| word.eq_ignore_ascii_case(name.as_bytes()));
         let wanted = *wanted.ok_or_else(|| format!("ERR Unknown category '{}'", shown(word)))?;
         let specs = command_table().iter().flat_map(|it| [it].into_iter().chain(it.subcommands));
-        let is_in = |spec: &&CommandSpec| spec.all_categories().any(|it| it == wanted);
+        let is_in = |spec: &&CommandSpec| match has_users {
+            true => acl_categories(spec).any(|it| it == wanted),
+            false => spec.all_categories().any(|it| it == wanted),
+        };
         names = specs.filter(is_in).map(|spec| spec.name).collect();
     }
     call.reply.array(names.len());
@@ -63,44 +130,96 @@ fn categories(call: &mut Call<'_>) -> Outcome {
     DONE
 }
 
-fn delete_user(call: &mut Call<'_>) -> Outcome {
-    if call.args.rest().any(|name| name == DEFAULT) {
-        return Err("ERR The 'default' user cannot be removed".into());
+fn dry_run(call: &mut Call<'_>) -> Outcome {
+    let (access, request) = (access(call)?, call.request.skip(3));
+    let (user, name) = (call.args.next()?, request.name());
+    let account = access.users.named(user);
+    let account = account.ok_or_else(|| format!("ERR User '{}' not found", shown(user)))?;
+    let unknown = || format!("ERR Command '{}' not found", shown(name));
+    let spec = find(name).or_else(|| call.node.shared.store.lookup(name)).ok_or_else(unknown)?;
+    let specific = match spec.subcommands.is_empty() || request.len() == 1 {
+        true => spec,
+        false => spec.specific(&request).ok_or_else(unknown)?,
+    };
+    if !specific.accepts_length(request.len()) {
+        return Err(CommandError::Arity.text(specific.name).into());
     }
-    call.integer(0)
+    match authorize(account, spec, &request, call.connection.database) {
+        Ok(()) => call.ok(),
+        Err(denial) => call.bulk(denial.explanation(account.name())),
+    }
 }
 
-fn dry_run(call: &mut Call<'_>) -> Outcome {
-    let (user, name) = (call.args.next()?, call.args.next()?);
-    if user != DEFAULT {
-        return Err(format!("ERR User '{}' not found", shown(user)).into());
+fn draw_password(call: &mut Call<'_>) -> Outcome {
+    const BITS_MAX: usize = 4096;
+    let bits = match call.args.len() {
+        0 => 256,
+        1 => call.args.next_integer()?,
+        _ => return Err(too_many_arguments(call)),
+    };
+    let Some(bits) = usize::try_from(bits).ok().filter(|bits| (1..=BITS_MAX).contains(bits)) else {
+        return Err(format!(
+            "ERR ACL GENPASS argument must be the number of bits for the output password, a \
+             positive number up to {BITS_MAX}"
+        )
+        .into());
+    };
+    let (digits, mut password) = (bits.div_ceil(4), String::new());
+    while password.len() < digits {
+        let random = call.node.shared.secrets()?.random().map_err(|why| format!("ERR {why}"))?;
+        password.extend(random.iter().map(|byte| format!("{byte:02x}")));
     }
-    let spec = find(name).ok_or_else(|| format!("ERR Command '{}' not found", shown(name)))?;
-    if !spec.accepts_length(1 + call.args.len()) {
-        return Err(format!("ERR wrong number of arguments for '{}' command", spec.name).into());
-    }
-    call.ok()
+    call.bulk(&password[..digits])
 }
 
 fn describe_user(call: &mut Call<'_>) -> Outcome {
-    let reply = &mut call.reply;
-    if call.args.next()? != DEFAULT {
+    let access = access(call)?;
+    let (name, reply) = (call.args.next()?, &mut call.reply);
+    let Some(account) = access.users.named(name) else {
         reply.null();
         return DONE;
-    }
-    reply.map(6);
+    };
+    let (own, others) = account.selectors().split_first().expect("a user has its own permissions");
+    let (fields, flags) = (own.fields(), account.flags());
+    reply.map(3 + fields.len());
     reply.bulk(b"flags");
-    reply.set(2);
-    ["on", "nopass", "passwords"].iter().for_each(|word| reply.bulk(word.as_bytes()));
-    reply.array(0);
-    for word in ["commands", "+@all", "keys", "~*", "channels", "&*", "selectors"] {
-        reply.bulk(word.as_bytes());
+    reply.set(flags.len());
+    flags.iter().for_each(|flag| reply.bulk(flag.as_bytes()));
+    reply.bulk(b"passwords");
+    reply.array(account.hashes().len());
+    account.hashes().for_each(|hash| reply.bulk(hash.as_bytes()));
+    write_fields(&fields, reply);
+    reply.bulk(b"selectors");
+    reply.array(others.len());
+    for fields in others.iter().map(Selector::fields) {
+        reply.map(fields.len());
+        write_fields(&fields, reply);
     }
-    reply.array(0);
     DONE
 }
 
-fn list_one(call: &mut Call<'_>, element: &[u8]) -> Outcome {
-    call.reply.array(1);
-    call.bulk(element)
+fn write_fields(fields: &[(&str, Vec<u8>)], reply: &mut ReplyWriter<'_>) {
+    for (name, value) in fields {
+        reply.bulk(name.as_bytes());
+        reply.bulk(value);
+    }
+}
+
+fn list(call: &mut Call<'_>, show: fn(&Account) -> Vec<u8>) -> Outcome {
+    let access = access(call)?;
+    let accounts = access.users.sorted();
+    call.reply.array(accounts.len());
+    accounts.into_iter().for_each(|account| call.reply.bulk(&show(account)));
+    DONE
+}
+
+/// The users of a command that needs a quorum. A node that is loading has not waited for one.
+fn access(call: &Call<'_>) -> Result<Arc<Access>, &'static str> {
+    if call.node.is_loading { Err(LOADING) } else { Ok(call.node.shared.store.access()) }
+}
+
+fn too_many_arguments(call: &Call<'_>) -> CommandError {
+    let name = shown(&call.request[1]);
+    format!("ERR unknown subcommand or wrong number of arguments for '{name}'. Try ACL HELP.")
+        .into()
 }

@@ -148,10 +148,15 @@ impl<'a> NodeView<'a> {
         Arc::clone(&self.shared.status.lock())
     }
 
+    /// Whether the feature version in force has users.
+    pub(super) fn has_users(self) -> bool {
+        self.shared.store.feature_version() >= access::FEATURE_VERSION
+    }
+
     /// Fails, with the nodes that are too old, unless the cluster can have users.
     pub(super) fn require_users(self) -> Result<(), String> {
         let needed = access::FEATURE_VERSION;
-        if self.shared.store.feature_version() >= needed {
+        if self.has_users() {
             return Ok(());
         }
         let status = self.status();

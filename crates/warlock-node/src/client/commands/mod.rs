@@ -24,6 +24,7 @@ mod transactions;
 mod wait;
 mod warlock;
 
+pub use acl::parse_users_file;
 pub(super) use call::{Next, NodeView, OperationReply, ReplicasReply};
 pub(super) use discovery::master;
 pub(super) use maintenance::maintenance_notice;

@@ -175,32 +175,6 @@ fn waitaof_counts_disks() {
 }
 
 #[test]
-fn there_is_one_user_who_may_do_everything() {
-    let mut desk = Desk::new();
-    let user = bulk("default");
-    assert_eq!(desk.ask("ACL WHOAMI\r\nACL USERS"), format!("{user}*1\r\n{user}"));
-    let rules = bulk("user default on nopass ~* &* +@all");
-    assert_eq!(desk.ask("ACL LIST\r\nACL GETUSER x"), format!("*1\r\n{rules}$-1\r\n"));
-    let flags = format!("*12\r\n{}*2\r\n{}{}", bulk("flags"), bulk("on"), bulk("nopass"));
-    assert!(desk.ask("ACL GETUSER default").starts_with(&flags));
-    assert!(desk.ask("ACL CAT").starts_with("*21\r\n$8\r\nkeyspace\r\n"));
-    let transaction = desk.ask("ACL CAT Transaction");
-    assert!(transaction.starts_with("*5\r\n") && transaction.contains("watch"), "{transaction}");
-    assert_eq!(desk.ask("ACL CAT foo"), "-ERR Unknown category 'foo'\r\n");
-    for (words, reply) in [
-        ("DRYRUN default GET k", "+OK"),
-        ("DRYRUN default GET", "-ERR wrong number of arguments for 'get' command"),
-        ("DRYRUN default nosuch k", "-ERR Command 'nosuch' not found"),
-        ("DRYRUN foo GET k", "-ERR User 'foo' not found"),
-        ("DELUSER foo", ":0"),
-        ("DELUSER foo default", "-ERR The 'default' user cannot be removed"),
-    ] {
-        assert_eq!(desk.ask(&format!("ACL {words}")), format!("{reply}\r\n"), "{words}");
-    }
-    assert!(desk.ask("ACL SETUSER foo on").starts_with("-ERR users cannot be added"));
-}
-
-#[test]
 fn what_is_not_there_is_refused_so_that_clients_fall_back() {
     let mut desk = Desk::new();
     assert!(desk.ask("DEBUG SLEEP 0").starts_with("-ERR DEBUG command not allowed"));

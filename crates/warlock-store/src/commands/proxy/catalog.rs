@@ -146,8 +146,11 @@ fn of_module(name: &str, command: &[u8], place: usize) -> Option<CommandSpec> {
         return None;
     }
     let only_reads = has(FLAGS, "readonly") && !has(FLAGS, "write");
-    let flags =
-        [("denyoom", has(FLAGS, "denyoom")), ("random", has(TIPS, "nondeterministic_output"))];
+    let flags = [
+        ("denyoom", has(FLAGS, "denyoom")),
+        ("movablekeys", has(FLAGS, "movablekeys")),
+        ("random", has(TIPS, "nondeterministic_output")),
+    ];
     let flags: Vec<&str> = flags.into_iter().filter(|(_, is_so)| *is_so).map(|it| it.0).collect();
     let (name, flags) = (name.to_owned().leak(), flags.join(" ").leak());
     let spec = CommandSpec::of_module(name, number(1)?, only_reads, flags, place);

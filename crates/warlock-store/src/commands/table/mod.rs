@@ -20,12 +20,12 @@ use crate::keyspace::events::Notification;
 use crate::log::directive::Directive;
 use crate::log::entry::{Entries, Kind};
 
-pub use authorize::{authorize, authorize_name};
+pub use authorize::{acl_categories, authorize, authorize_name};
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};
 pub use key_slot::key_slot;
 pub(crate) use reply::help_in;
-pub use reply::{CATEGORIES, command_reply, help_reply};
+pub use reply::{command_reply, help_reply};
 
 /// What the state machine does with a connection command in a transaction or a script.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,6 +5,7 @@ use warlock_resp::{ReplyWriter, Request};
 
 use super::usage::{Argument, parse};
 use super::{Class, CommandSpec, KeySpec, Place};
+use crate::access::CATEGORIES;
 use crate::base::pattern::Pattern;
 use crate::commands::legacy::Version;
 
@@ -189,12 +190,13 @@ impl CommandSpec {
         own.split_whitespace().chain(self.flags.split_whitespace())
     }
 
-    /// Its ACL categories, in the order of Redis.
+    /// The categories that `COMMAND` shows. Rules go by [`acl_categories`](super::acl_categories).
     pub fn all_categories(&self) -> impl Iterator<Item = &'static str> {
         let of_group = match self.group {
             "generic" if self.keys[0].is_some() || self.class == Class::Read => "keyspace",
             "sorted-set" => "sortedset",
             "transactions" => "transaction",
+            "lock" => "",
             group => group,
         };
         let speed = if self.has_flag("fast") { "fast" } else { "slow" };
@@ -210,7 +212,7 @@ impl CommandSpec {
                 || *category == speed
                 || self.categories.split(' ').any(|own| own == *category)
         };
-        CATEGORIES.split_whitespace().filter(is_one)
+        CATEGORIES.into_iter().filter(is_one)
     }
 
     /// First and last key and their distance, for clients that know no more of keys.
@@ -293,11 +295,6 @@ impl CommandSpec {
         }
     }
 }
-
-/// All ACL categories that a command here can have, in the order of Redis.
-pub const CATEGORIES: &str = "keyspace read write set sortedset list hash string bitmap \
-                              hyperloglog geo stream pubsub admin fast slow blocking dangerous \
-                              connection transaction scripting";
 
 fn key_spec(keys: &KeySpec, reply: &mut ReplyWriter<'_>) {
     reply.map(3);
