@@ -5,6 +5,7 @@
 
 mod draw;
 mod engine;
+mod permissions;
 mod redis;
 mod redis_rules;
 mod state_kinds;
@@ -38,6 +39,7 @@ const SHARDS: usize = 4;
 pub fn check_all(backend: impl Fn() -> Backend) {
     let make = || with_backend(SHARDS, backend());
     watches::check(&make);
+    permissions::check(&make);
     if make().1.has_redis() {
         return redis::check(&make);
     }

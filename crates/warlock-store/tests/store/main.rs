@@ -15,6 +15,7 @@ mod offers;
 mod oracle;
 mod readers;
 mod replay;
+mod rights;
 mod scans;
 mod scripts;
 mod snapshots;

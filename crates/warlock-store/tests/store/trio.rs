@@ -1,9 +1,12 @@
 //! Three replicas that apply the same entries, each on another back end and for clients of its own.
 
+use std::collections::BTreeMap;
+
 use warlock_resp::{Protocol, ReplyWriter, Value};
+use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::conformance::{Replica, with_request};
-use warlock_store::entry::{Arrival, Caller, ConnectionId, Head, Kind};
-use warlock_store::{Directive, Event, Process, Transaction};
+use warlock_store::entry::{Arrival, Caller, ConnectionId, Head, Kind, User};
+use warlock_store::{Addressee, Directive, Event, Process, Transaction};
 
 use crate::oracle::parsed;
 
@@ -18,12 +21,14 @@ pub(crate) struct Trio {
     pub(crate) silent: Vec<u16>,
     /// The log time at which the next entry has reached its node, if that is not just now.
     arrived_us: Option<u64>,
+    /// The clients that have logged in.
+    users: BTreeMap<Who, User>,
 }
 
 impl Trio {
     pub(crate) fn new() -> Self {
         let replicas = std::array::from_fn(|turn| Replica::new(crate::small_on(turn)));
-        Self { replicas, starts: [1; 3], silent: Vec::new(), arrived_us: None }
+        Self { replicas, starts: [1; 3], silent: Vec::new(), arrived_us: None, users: BTreeMap::new() }
     }
 
     /// Has a client send a command. Gives the reply, which is empty if it is parked.
@@ -59,6 +64,28 @@ impl Trio {
 
     pub(crate) fn direct(&mut self, who: Who, directive: Directive<'_>) -> String {
         self.apply(who, Kind::Directive, &directive.words())
+    }
+
+    /// Applies the arguments of `ACL SETUSER`.
+    pub(crate) fn set_user(&mut self, line: &str) {
+        let (name, rules) = line.split_once(' ').unwrap();
+        let rules = rules.split(' ').map(|rule| rule.as_bytes().to_vec()).collect();
+        self.change(Change::Users(UsersChange::Set { name: name.to_owned(), rules }));
+    }
+
+    /// Has the first node make an administrative change.
+    pub(crate) fn change(&mut self, change: Change) {
+        let reply = self.direct(10, Directive::Admin(&Act::of_node("", vec![change]).encode()));
+        assert!(!reply.starts_with('-'), "{reply}");
+    }
+
+    pub(crate) fn log_in(&mut self, who: Who, name: &str) {
+        let access = self.replicas[0].reader.access();
+        self.users.insert(who, access.users.named(name.as_bytes()).unwrap().number());
+    }
+
+    pub(crate) fn user(&self, who: Who) -> User {
+        self.users.get(&who).copied().unwrap_or(User::ANONYMOUS)
     }
 
     /// Applies a batch without entries, so much later.
@@ -128,13 +155,15 @@ impl Trio {
         let caller = Caller { connection: ConnectionId(who.into()), protocol: Protocol::Resp2 };
         let log_time_us = self.arrived_us.take().unwrap_or(self.now_us());
         let arrival = Some(Arrival { log_time_us, is_guess: false, connection: caller.connection });
-        let head = Head { caller: Some(caller), arrival, ..Head::of(kind) };
+        let head = Head { kind, user: self.user(who), caller: Some(caller), arrival };
+        let addressee = Addressee { worker: 0, connection: caller.connection };
         let mut shown = String::new();
         for (number, replica) in (1..).zip(&mut self.replicas) {
             let mut out = Vec::new();
             let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
             reply.limit(if number == node { usize::MAX } else { 0 });
             replica.applier.begin_proposal(origin, number == node);
+            replica.applier.begin_entry(Some(addressee).filter(|_| number == node));
             replica.batch(|applier| with_request(words, |it| applier.apply(head, it, &mut reply)));
             if number == node && !out.is_empty() {
                 shown = show(&out);
