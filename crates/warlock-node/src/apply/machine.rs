@@ -328,11 +328,12 @@ fn process_of(origin: Origin) -> Process {
 mod tests {
     use warlock_paxos::{Incarnation, Stamp};
     use warlock_resp::Protocol;
+    use warlock_store::access::{Act, Change, UsersChange};
     use warlock_store::conformance::{Draw, with_request};
     use warlock_store::{COMMANDS, Class, Transaction, entry};
 
     use super::*;
-    use crate::api::worker::{Caller, ConnectionId};
+    use crate::api::worker::{Caller, ConnectionId, Delivery};
     use crate::apply::uploads::name_of;
 
     fn machine() -> (Machine, Reader) {
@@ -432,6 +433,39 @@ mod tests {
             local = *work.machine;
             assert_eq!(local_state.digest(), remote_state.digest(), "s{slot}");
         }
+    }
+
+    #[test]
+    fn a_command_in_parts_is_judged_for_its_user_and_its_denial_is_reported() {
+        let origin = Origin { node: NODE, incarnation: Incarnation::new(1), sequence: 1 };
+        let (mut whole, mut commands) = (Vec::new(), Vec::new());
+        let head = entry::Head { user: entry::User(2), ..entry::Head::command(0) };
+        entry::encode(head, ["SET", "b:1", "v"].map(str::as_bytes).into_iter(), &mut whole);
+        let rules = ["on", "+@all", "~a:*"].map(Vec::from).into();
+        let change = Change::Users(UsersChange::Set { name: "alice".to_owned(), rules });
+        let (act, name) = (Act::of_node("", vec![change]).encode(), name_of(origin));
+        for directive in [Directive::Admin(&act), Directive::Keep(&whole), Directive::Run(&name)] {
+            directive.encode(&mut commands);
+        }
+        let (log_time, feature_version) = (LogTime::from_micros(1), FeatureVersion::new(2));
+        let proposal = Proposal { origin, commands: commands.clone().into() };
+        let batch = Batch::new(Stamp { log_time, seed: 1, feature_version }, &[proposal]);
+        let caller = |id| Caller { connection: ConnectionId(id), protocol: Protocol::Resp2 };
+        let calls = vec![caller(1), caller(2)];
+        let chunk = Chunk { worker: 0, entries: commands, calls, weight: 0, cancelled: vec![] };
+        let (tickets, chunks) = (vec![(0, 1)], vec![chunk]);
+        let (machine, reader) = machine();
+        let mut work =
+            Work::new(Box::new(machine), Decided { slot: Slot::new(1), batch, tickets, chunks });
+        work.run();
+        let Some((_, Answer::Replies(replies))) = work.answers.pop() else { panic!("no replies") };
+        let mut delivered = Vec::new();
+        replies.deliver(|delivery| match delivery {
+            Delivery::Reply(id, bytes) => delivered.push((id.0, bytes[0])),
+            Delivery::Event(Event::Denied(it)) => delivered.push((it.addressee.connection.0, b'!')),
+            Delivery::Event(other) => panic!("{other:?}"),
+        });
+        assert_eq!((delivered, reader.keys(0)), (vec![(1, b'+'), (2, b'-'), (2, b'!')], 0));
     }
 
     /// A member may send anything, and what is decided is applied by all, at each start again.

@@ -3,6 +3,7 @@
 mod guessing;
 mod origins;
 mod revocations;
+mod tracking;
 
 use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::entry::Kind;
