@@ -33,12 +33,11 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
         Directive::Configure(_) => judge(0, &[b"config", b"set", b"", b""]),
         Directive::Track => judge(0, TRACKING),
         Directive::TimeOut(_) | Directive::Unblock(_) => judge(0, &[b"client", b"unblock", b""]),
-        Directive::Watch(content) if state.access.version > 0 => Registration::decode(content)
+        Directive::Watch(content) => Registration::decode(content)
             .map_or(Ok(()), |Registration { db, keys, .. }| {
                 judge(db, &[&[&b"watch"[..]], &keys[..]].concat())
             }),
-        Directive::Watch(_)
-        | Directive::Admin(_)
+        Directive::Admin(_)
         | Directive::Keep(_)
         | Directive::Run(_)
         | Directive::Drop(_)
@@ -65,7 +64,7 @@ pub(super) fn judge_transaction<'r>(
     mut commands: impl Iterator<Item = (u8, Request<'r>)>,
 ) -> Result<(), String> {
     let (shared, state) = (scope.shared, scope.state_mut());
-    if state.access.version == 0 {
+    if state.access.users.acting(state.user).is_ok_and(Account::is_unrestricted) {
         return Ok(());
     }
     judge_words(&state.access, (state.user, 0), &[b"exec"])
@@ -154,8 +153,7 @@ fn end_subscriptions(keyspace: &mut Keyspace, access: &Access) {
             Topic::ShardChannel => &[b"ssubscribe", name],
             Topic::Keys => TRACKING,
         };
-        access.users.acting(user).is_ok_and(Account::is_unrestricted)
-            || in_any_database(|db| judge_words(access, (user, db), words))
+        in_any_database(|db| judge_words(access, (user, db), words))
     };
     let all = keyspace.state.clients.topics.all();
     let lost = all.filter(|(_, topic, name, user)| !is_allowed(*user, *topic, name));

@@ -38,9 +38,10 @@ impl CommandSet {
         let db = u8::try_from(db).expect("commands run in the databases of clients");
         let account = state.access.users.acting(state.user)?;
         authorize(account, spec, request, db)?;
-        // It may be a command of a module, which the table does not have.
+        // That includes a guarded command, unless it is of a module.
         let guarded = spec.is_guard.then(|| request.skip(CommandSpec::GUARD_LENGTH));
-        let guarded = guarded.and_then(|it| Some((self.check_newest(&it).ok()?, it)));
+        let guarded = guarded.and_then(|it| Some((self.lookup(it.name())?, it)));
+        let guarded = guarded.filter(|(spec, _)| spec.is_of_module());
         guarded.map_or(Ok(()), |(spec, request)| authorize(account, spec, &request, db))
     }
 }
@@ -54,7 +55,8 @@ pub(crate) fn judge_words(
     (user, db): (User, u8),
     words: &[&[u8]],
 ) -> Result<(), Denial> {
-    if access.version == 0 {
+    let account = access.users.acting(user)?;
+    if account.is_unrestricted() {
         return Ok(());
     }
     let (bytes, mut spans, mut end) = (words.concat(), RequestSpans::default(), 0);
@@ -63,5 +65,5 @@ pub(crate) fn judge_words(
         end += word.len();
     }
     let spec = lookup(words[0]).expect("the state machine names commands of its table");
-    authorize(access.users.acting(user)?, spec, &spans.request(&bytes), db)
+    authorize(account, spec, &spans.request(&bytes), db)
 }

@@ -67,7 +67,8 @@ impl CommandSpec {
 }
 
 impl Listing {
-    /// One for a request that is valid, and too much work for a single step.
+    /// One for a request that is valid, and too much work for a single step. It lists the names
+    /// that `user` may read now, so its reply counts only if the users have not changed by then.
     pub(crate) fn of(
         shared: &Arc<Shared>,
         command @ (spec, ..): (&CommandSpec, usize, Request<'_>),
@@ -75,13 +76,16 @@ impl Listing {
         now_us: u64,
         (protocol, room): (Protocol, usize),
     ) -> Option<Self> {
+        let asker = (shared.security.access(), user);
         let reply = (protocol, room.min(shared.reply_max()));
         Some(Self(match spec.lists_fields() {
             _ if spec.lists_locks() => {
-                Subject::Locks(Box::new(LockListing::of(shared, command, user, now_us, reply)?))
+                Subject::Locks(Box::new(LockListing::of(shared, command, asker, now_us, reply)?))
             }
             true => Subject::Fields(Box::new(FieldListing::of(shared, command, now_us, reply)?)),
-            false => Subject::Keys(Box::new(KeyListing::of(shared, command, user, now_us, reply)?)),
+            false => {
+                Subject::Keys(Box::new(KeyListing::of(shared, command, asker, now_us, reply)?))
+            }
         }))
     }
 

@@ -359,7 +359,8 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
     let pattern = Pattern::parse(args.next().unwrap_or(b"*")).ok_or(SYNTAX)?;
     args.end()?;
-    let (sight, mut names) = (step.scope.sight(), Locks::with(step.scope, |locks| locks.names())?);
+    let sight = Sight::of_locks(step.scope.asker());
+    let mut names = Locks::with(step.scope, |locks| locks.names())?;
     names.retain(|name| sight.shows(name));
     step.reply_matching(names, &pattern)
 }
@@ -415,7 +416,7 @@ pub(super) fn lasting(locks: &mut Locks<'_, '_>, numbers: Vec<u64>) -> Outcome<V
 }
 
 pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> Outcome {
-    let sight = step.scope.sight();
+    let sight = Sight::of_locks(step.scope.asker());
     let claims = claims.iter().filter_map(|(number, claim)| Some((number, shown(claim, &sight)?)));
     let claims: Vec<_> = claims.collect();
     step.reply.array(claims.len());

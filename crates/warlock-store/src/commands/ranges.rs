@@ -11,8 +11,9 @@ use super::args::Args;
 use super::listing::query::{Form, Query};
 use super::strings::reply_if_string;
 use super::{Outcome, SYNTAX, Step, refuse, to_usize};
-use crate::commands::table::{CommandSpec, read};
+use crate::commands::table::{CommandSpec, is_allowed_by, lookup, read};
 use crate::keyspace::scope::Scope;
+use crate::keyspace::sight::{Asker, Sight};
 use crate::value::tree::Tree;
 
 const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered, else O(N)";
@@ -115,15 +116,19 @@ fn query(mut span: Span, mut args: Args<'_>) -> Outcome<Query> {
 
 fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
     let (span, limit, is_reversed) = (&query.span, query.limit, query.is_reversed());
+    let sight = match query.has_values {
+        true => sight_of_values(step.scope.asker(), step.scope.db, step.request),
+        false => step.scope.sight(),
+    };
     let index = match step.scope.index()? {
         Some(index) => index,
-        None => index_of(step.scope, span, is_reversed, limit)?,
+        None => index_of(step.scope, query, &sight)?,
     };
     let positions = span.positions(&index);
     let count = to_usize(positions.end - positions.start);
     let keys = match is_reversed {
-        true => present(step.scope, index.iter_back(positions.end).take(count), limit)?,
-        false => present(step.scope, index.iter_from(positions.start).take(count), limit)?,
+        true => present(step.scope, &sight, index.iter_back(positions.end).take(count), limit)?,
+        false => present(step.scope, &sight, index.iter_from(positions.start).take(count), limit)?,
     };
     step.reply.array(keys.len() * (1 + usize::from(query.has_values)));
     for key in keys {
@@ -135,11 +140,21 @@ fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
     Ok(())
 }
 
+/// The keys whose values `request` may list. A selector that allows only other commands on a key,
+/// such as `EXISTS`, reveals its name but not its value.
+pub(super) fn sight_of_values(asker: Asker, db: usize, request: Request<'_>) -> Sight {
+    let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
+    Sight::of(asker, |selector| {
+        spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
+    })
+}
+
 /// For a backend that has no index, as much of one as leads to the first keys of a span, or the
 /// last. Keys that are due or hidden stay in it, so that the work is the same on all backends.
-fn index_of(scope: &mut Scope<'_>, span: &Span, is_reversed: bool, most: usize) -> Outcome<Tree> {
+fn index_of(scope: &mut Scope<'_>, query: &Query, sight: &Sight) -> Outcome<Tree> {
+    let (span, most, is_reversed) = (&query.span, query.limit, query.is_reversed());
     scope.lock_all()?;
-    let (sight, mut keys, mut seen) = (scope.sight(), BTreeMap::new(), 0);
+    let (mut keys, mut seen) = (BTreeMap::new(), 0);
     for item in scope.all_items().filter(|item| span.contains(item.key())) {
         let is_seen = sight.shows(item.key()) && scope.sees(item.deadline())?;
         keys.insert(item.key().to_vec(), is_seen);
@@ -152,14 +167,14 @@ fn index_of(scope: &mut Scope<'_>, span: &Span, is_reversed: bool, most: usize) 
     Ok(Tree::sorted(keys.into_keys().collect()))
 }
 
-/// The first of these keys of an index that the user may read and that have not expired, so many at
-/// most.
+/// The first of these keys of an index that are in sight and have not expired, so many at most.
 pub(super) fn present<'k>(
     scope: &mut Scope<'_>,
+    sight: &Sight,
     mut keys: impl Iterator<Item = &'k [u8]>,
     most: usize,
 ) -> Outcome<Vec<&'k [u8]>> {
-    let (mut found, is_any_due, sight) = (Vec::new(), scope.is_any_due(), scope.sight());
+    let (mut found, is_any_due) = (Vec::new(), scope.is_any_due());
     while found.len() < most
         && let Some(key) = keys.next()
     {

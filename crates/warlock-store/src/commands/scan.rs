@@ -53,14 +53,15 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 /// With every shard locked: what it lists was there at one moment.
 fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     let wanted = Pattern::parse(step.arg(1)).ok_or(PATTERN_TOO_LONG)?;
+    let sight = step.scope.sight();
     if let Some(candidates) = Candidates::of(step.scope, &wanted)? {
         step.scope.work(candidates.count)?;
-        let found =
-            present(step.scope, candidates.keys().filter(|it| wanted.matches(it)), usize::MAX)?;
+        let matching = candidates.keys().filter(|it| wanted.matches(it));
+        let found = present(step.scope, &sight, matching, usize::MAX)?;
         return step.reply_array(&found);
     }
     step.scope.lock_all()?;
-    let (sight, mut found, mut looked_at) = (step.scope.sight(), Vec::new(), 0);
+    let (mut found, mut looked_at) = (Vec::new(), 0);
     for item in step.scope.all_items() {
         looked_at += 1 + wanted.cost(item.key());
         if step.scope.stops_script(looked_at) {
@@ -143,8 +144,8 @@ impl Candidates {
             next = if last == CURSOR_MAX { CURSOR_END } else { last + 1 };
         }
         let matching = rest.into_iter().map(|(_, key)| key).filter(|key| options.matches(key));
-        let mut found = Vec::new();
-        for key in present(step.scope, matching, usize::MAX)? {
+        let (sight, mut found) = (step.scope.sight(), Vec::new());
+        for key in present(step.scope, &sight, matching, usize::MAX)? {
             let is_wanted = options.kind.is_none()
                 || step.scope.get(step.scope.key(key))?.is_some_and(|item| options.wants(item));
             found.extend(is_wanted.then_some(key));

@@ -49,7 +49,8 @@ fn no_command_reaches_a_foreign_key(make: &impl Fn() -> (Applier, Reader)) {
     });
     for spec in leaves.filter(is_on_data).filter(|spec| spec.short_name() != "help") {
         let requests = requests(spec);
-        let foreign: BTreeSet<_> = requests.iter().flat_map(|it| with_foreign_key(spec, it)).collect();
+        let foreign: BTreeSet<_> =
+            requests.iter().flat_map(|it| with_foreign_key(spec, it)).collect();
         let is_harmless = is_in(LISTING, spec) || is_in(WITHOUT_KEYS, spec);
         assert!(
             foreign.is_empty() == is_harmless,
@@ -68,7 +69,10 @@ fn no_command_reaches_a_foreign_key(make: &impl Fn() -> (Applier, Reader)) {
         let shortest = requests.iter().min_by_key(|words| words.len()).expect("it has a syntax");
         if !is_in(ON_ALL_KEYS, spec) && spec.group != "scripting" {
             let [reply, _] = [&mut bench, &mut twin].map(|it| it.send(Way::Alone, shortest));
-            assert!(!reply.starts_with("-NOPERM") && !reply.contains(SECRET), "{shortest:?}: {reply}");
+            assert!(
+                !reply.starts_with("-NOPERM") && !reply.contains(SECRET),
+                "{shortest:?}: {reply}"
+            );
         }
     }
     assert_eq!(bench.replica.text("GET secret:string"), "$6\r\nsecret\r\n");
@@ -125,7 +129,8 @@ fn a_revocation_holds_for_the_rest_of_its_batch(make: &impl Fn() -> (Applier, Re
             }
         }
     }
-    let (mut entries, mut spans, mut out) = (Entries::new(&bytes), RequestSpans::default(), Vec::new());
+    let (mut entries, mut spans, mut out) =
+        (Entries::new(&bytes), RequestSpans::default(), Vec::new());
     replica.batch(|applier| {
         while !entries.is_empty() {
             if applier.may_send_ahead() {
@@ -169,7 +174,8 @@ impl Bench {
     fn new(backend: (Applier, Reader)) -> Self {
         let mut replica = Replica::new(backend);
         let created = rules("on nopass +@all ~a:* &*");
-        let reply = replica.apply_entry(Head::of(Kind::Directive), &Directive::Admin(&created).words());
+        let reply =
+            replica.apply_entry(Head::of(Kind::Directive), &Directive::Admin(&created).words());
         assert_eq!(reply, b"+OK\r\n");
         for line in [
             "SET a:own 1",
@@ -235,12 +241,17 @@ impl Bench {
 
     /// Has Alice read beside the log.
     fn read(&self, words: &[String]) -> String {
-        let (reader, now_us, mut out) = (&self.replica.reader, self.replica.log_time_us, Vec::new());
+        let (reader, now_us, mut out) =
+            (&self.replica.reader, self.replica.log_time_us, Vec::new());
         with_request(&bytes(words), |request| {
             let spec = reader.check(request).expect("a valid request");
             if reader.proxies(spec, 0, now_us) {
                 let mut entries = Vec::new();
-                entry::encode(Head { user: ALICE, ..Head::command(0) }, request.args(), &mut entries);
+                entry::encode(
+                    Head { user: ALICE, ..Head::command(0) },
+                    request.args(),
+                    &mut entries,
+                );
                 return reader.proxy(&entries, now_us, |reply| out.extend_from_slice(reply));
             }
             let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
@@ -308,7 +319,8 @@ impl Speller<'_> {
         let (repetitions, mut numkeys) = (1 + self.draw.below(2), None);
         for argument in arguments {
             let is_given = !argument.is_optional || self.options.unwrap_or(self.draw.below(2) == 0);
-            let (start, count) = (self.words.len(), if argument.is_multiple { repetitions } else { 1 });
+            let (start, count) =
+                (self.words.len(), if argument.is_multiple { repetitions } else { 1 });
             for round in (0..count).filter(|_| is_given) {
                 self.words.extend(argument.token.filter(|_| round == 0).map(str::to_owned));
                 self.argument(argument);
@@ -329,7 +341,11 @@ impl Speller<'_> {
                 let chosen = self.draw.below(argument.members.len());
                 return self.arguments(&argument.members[chosen..=chosen]);
             }
-            Shape::Value if argument.kind() == "key" || argument.name.ends_with("key") || is_lock => OWN,
+            Shape::Value
+                if argument.kind() == "key" || argument.name.ends_with("key") || is_lock =>
+            {
+                OWN
+            }
             Shape::Value if argument.kind() == "pattern" => NO_PATTERN,
             Shape::Value => "1",
         };

@@ -12,6 +12,7 @@ mod guard;
 
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use smallvec::SmallVec;
@@ -25,7 +26,7 @@ use crate::base::placement::{Hasher, Key, ODD, Order};
 use crate::keyspace::events::Notification;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::Sight;
+use crate::keyspace::sight::{Asker, Sight};
 use crate::keyspace::state::State;
 use crate::log::entry::User;
 use crate::storage::Holder;
@@ -213,14 +214,19 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The names that the user of the command may read in its database.
-    pub(crate) fn sight(&self) -> Sight {
+    /// The users, and the one for whom the command is executed.
+    pub(crate) fn asker(&self) -> Asker {
         match self.role {
-            Role::Reader(user) => Sight::of(&self.shared.security.access(), user, self.db),
+            Role::Reader(user) => (self.shared.security.access(), user),
             Role::LogReader(_) | Role::Writer(_) => {
-                Sight::of(&self.state().access, self.state().user, self.db)
+                (Arc::clone(&self.state().access), self.state().user)
             }
         }
+    }
+
+    /// The keys of its database that this user may read.
+    pub(crate) fn sight(&self) -> Sight {
+        Sight::of_keys(self.asker(), self.db)
     }
 
     /// The item of `key`, if it is there.

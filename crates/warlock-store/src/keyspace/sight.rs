@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::access::{Access, Account};
-use crate::base::limits::DATABASES;
+use crate::access::{Access, Account, Rights, Selector};
 use crate::log::entry::User;
 
-/// The names that one user may read in one database, by the users of one moment.
+/// The users of one moment, and the one of them who asks.
+pub(crate) type Asker = (Arc<Access>, User);
+
+/// The names that one user may read, by the users of one moment. The default has all names.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sight(Option<Restriction>);
 
@@ -14,16 +16,29 @@ pub(crate) struct Sight(Option<Restriction>);
 struct Restriction {
     access: Arc<Access>,
     user: User,
-    db: u8,
+    /// The places of the user's selectors that count.
+    selectors: Vec<usize>,
 }
 
 impl Sight {
-    /// # Panics
-    /// If `db` is no database that a client can select.
-    pub(crate) fn of(access: &Arc<Access>, user: User, db: usize) -> Self {
-        let db = u8::try_from(db).ok().filter(|_| db < DATABASES).expect("a database of clients");
-        let sees_all = access.users.acting(user).is_ok_and(Account::has_all_keys);
-        Self((!sees_all).then(|| Restriction { access: Arc::clone(access), user, db }))
+    /// Of the keys in database `db`.
+    pub(crate) fn of_keys(asker: Asker, db: usize) -> Self {
+        Self::of(asker, |it| u8::try_from(db).is_ok_and(|db| it.allows_database(db)))
+    }
+
+    /// Of the locks, which belong to no database.
+    pub(crate) fn of_locks(asker: Asker) -> Self {
+        Self::of(asker, |_| true)
+    }
+
+    /// By those selectors of the user that `count`.
+    pub(crate) fn of((access, user): Asker, count: impl Fn(&Selector) -> bool) -> Self {
+        let all = selectors_of(&access, user);
+        if all.iter().any(|it| it.allows_all_keys(Rights::READ) && count(it)) {
+            return Self(None);
+        }
+        let selectors = (0..all.len()).filter(|place| count(&all[*place])).collect();
+        Self(Some(Restriction { access, user, selectors }))
     }
 
     /// Whether any name may be hidden.
@@ -33,8 +48,15 @@ impl Sight {
 
     #[inline]
     pub(crate) fn shows(&self, name: &[u8]) -> bool {
-        self.0.as_ref().is_none_or(|it| Named::Key(it.db, name).is_shown(&it.access, it.user))
+        self.0.as_ref().is_none_or(|Restriction { access, user, selectors }| {
+            let all = selectors_of(access, *user);
+            selectors.iter().any(|place| all[*place].allows_key(name, Rights::READ))
+        })
     }
+}
+
+fn selectors_of(access: &Access, user: User) -> &[Selector] {
+    access.users.acting(user).map_or(&[], Account::selectors)
 }
 
 /// What a notification is about.
@@ -42,7 +64,6 @@ impl Sight {
 pub(crate) enum Named<'a> {
     /// A key in this database.
     Key(u8, &'a [u8]),
-    /// A lock. It is the same in all databases, so a right in one of them is enough.
     Lock(&'a [u8]),
 }
 
@@ -61,7 +82,7 @@ impl<'a> Named<'a> {
     pub(crate) fn is_shown(self, access: &Access, user: User) -> bool {
         access.users.acting(user).is_ok_and(|account| match self {
             Self::Key(db, key) => account.may_read_key(db, key),
-            Self::Lock(name) => (0..).take(DATABASES).any(|db| account.may_read_key(db, name)),
+            Self::Lock(name) => account.may_read_lock(name),
         })
     }
 }

@@ -28,7 +28,13 @@ pub(crate) struct Trio {
 impl Trio {
     pub(crate) fn new() -> Self {
         let replicas = std::array::from_fn(|turn| Replica::new(crate::small_on(turn)));
-        Self { replicas, starts: [1; 3], silent: Vec::new(), arrived_us: None, users: BTreeMap::new() }
+        Self {
+            replicas,
+            starts: [1; 3],
+            silent: Vec::new(),
+            arrived_us: None,
+            users: BTreeMap::new(),
+        }
     }
 
     /// Has a client send a command. Gives the reply, which is empty if it is parked.

@@ -169,11 +169,10 @@ impl Pipeline {
         hash: u64,
         turn: &mut Turn,
     ) -> Disclosure {
-        let Some(tracking) = &mut self.state.tracking else { return Disclosure::Nothing };
-        if turn.shared.store.access_version() == 0 {
-            return Disclosure::Name;
-        }
-        let (access, user) = (turn.shared.store.access(), self.state.login.user());
+        let is_let_in = self.follow_users(turn);
+        let tracking = self.state.tracking.as_mut().filter(|_| is_let_in);
+        let Some(tracking) = tracking else { return Disclosure::Nothing };
+        let (access, user) = (self.state.login.access(), self.state.login.user());
         if access.users.acting(user).is_ok_and(|account| account.may_read_key(db, key)) {
             return Disclosure::Name;
         }

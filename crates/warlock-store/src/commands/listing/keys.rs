@@ -14,8 +14,7 @@ use crate::commands::table::CommandSpec;
 use crate::commands::{ranges, scan, to_usize};
 use crate::keyspace::read_view::{Lost, Opened, ReadView};
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::Sight;
-use crate::log::entry::User;
+use crate::keyspace::sight::{Asker, Sight};
 use crate::value::tree::Tree;
 
 /// A `KEYS`, `SCAN`, `RANDOMKEY`, `KEY.PREFIX` or `KEY.RANGE` that is under way.
@@ -23,7 +22,6 @@ use crate::value::tree::Tree;
 pub(super) struct KeyListing {
     query: Query,
     db: usize,
-    user: User,
     /// The estimate of log time when the command arrived.
     asked_us: u64,
     view: ReadView,
@@ -55,7 +53,7 @@ impl KeyListing {
     pub(super) fn of(
         shared: &Arc<Shared>,
         (spec, db, request): (&CommandSpec, usize, Request<'_>),
-        user: User,
+        asker: Asker,
         now_us: u64,
         (protocol, room): (Protocol, usize),
     ) -> Option<Self> {
@@ -65,23 +63,27 @@ impl KeyListing {
             return None;
         }
         let is_any_due = shared.volatile(table) > 0 && shared.first_due_us(table) <= now_us;
-        let hides = Sight::of(&shared.security.access(), user, db).is_restricted();
-        let query = match spec.name {
+        let sight = Sight::of_keys(asker.clone(), db);
+        let mut query = match spec.name {
             "keys" => scan::keys_query(request)?,
             "scan" => scan::scan_query(request).filter(|query| query.count > short)?,
             // It has to look past the keys that are due, or hidden.
-            "randomkey" if hides || (is_any_due && shared.volatile(table) > short) => {
+            "randomkey"
+                if sight.is_restricted() || (is_any_due && shared.volatile(table) > short) =>
+            {
                 scan::any_query(shared)
             }
             "key.prefix" => ranges::prefix_query(request).ok()?,
             "key.range" => ranges::range_query(request).ok()?,
             _ => return None,
         };
+        query.sight =
+            if query.has_values { ranges::sight_of_values(asker, db, request) } else { sight };
         let index = shared.has_index.then(|| shared.read(0).tables[table].index().cloned());
         let is_long = match index.flatten().and_then(|index| query.positions(&index)) {
             None => true,
             Some(Range { start, end }) if query.is_sorted() => {
-                end - start > short && (hides || query.limit as u64 > short)
+                end - start > short && (query.sight.is_restricted() || query.limit as u64 > short)
             }
             // A key that is due would send the command to the log, where it may use no index.
             Some(Range { start, end }) => {
@@ -91,7 +93,6 @@ impl KeyListing {
         is_long.then(|| Self {
             query,
             db,
-            user,
             // Without an estimate there is no time to wait for.
             asked_us: if now_us == u64::MAX { 0 } else { now_us },
             view: ReadView::new(Arc::clone(shared)),
@@ -135,11 +136,9 @@ impl KeyListing {
         if self.awaits_expiry(now_us) {
             return None;
         }
-        let query = &mut self.query;
+        let query = &self.query;
         let Opened { clock, is_any_due, index } =
             self.view.open(self.db, query.from, query.has_values)?;
-        // The users are read after the view is fixed, so they are no older than its keys.
-        query.sight = Sight::of(&self.view.shared.security.access(), self.user, self.db);
         self.clock = clock;
         self.found.clear();
         let positions = index.as_ref().and_then(|index| query.positions(index));

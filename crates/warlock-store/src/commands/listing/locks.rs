@@ -18,15 +18,13 @@ use crate::commands::table::CommandSpec;
 use crate::features::locks::{LINE, Locks, SESSION, Session};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::Sight;
-use crate::log::entry::User;
+use crate::keyspace::sight::{Asker, Sight};
 
 /// A `LOCK.LIST`, `SESSION.LIST` or `SESSION.INFO` that is under way.
 #[derive(Debug)]
 pub(super) struct LockListing {
     shared: Arc<Shared>,
-    /// Who asks, and in which database.
-    asker: (User, usize),
+    sight: Sight,
     subject: Subject,
     /// The first shard that has not been searched.
     shard: usize,
@@ -57,8 +55,8 @@ impl LockListing {
     /// One for a request that is valid, and has many records to look at.
     pub(super) fn of(
         shared: &Arc<Shared>,
-        (spec, db, request): (&CommandSpec, usize, Request<'_>),
-        user: User,
+        (spec, _, request): (&CommandSpec, usize, Request<'_>),
+        asker: Asker,
         now_us: u64,
         (protocol, room): (Protocol, usize),
     ) -> Option<Self> {
@@ -74,10 +72,10 @@ impl LockListing {
             _ => return None,
         };
         let (shared, (found, encoded)) = (Arc::clone(shared), Default::default());
-        let (asker, shard, found_bytes, count) = ((user, db), 0, 0, 0);
+        let (sight, shard, found_bytes, count) = (Sight::of_locks(asker), 0, 0, 0);
         Some(Self {
             shared,
-            asker,
+            sight,
             subject,
             shard,
             found,
@@ -120,7 +118,7 @@ impl LockListing {
     fn search_shard(&mut self) -> Outcome {
         let mut scope = Scope::of_reader(&self.shared, LOCKS, 0, None);
         scope.lock(self.shard)?;
-        let sight = sight(&self.shared, self.asker);
+        let sight = &self.sight;
         for (_, item) in scope.items(self.shard, 0) {
             let word = match (&self.subject, item.key().split_first()) {
                 (Subject::Names(pattern), Some((&LINE, name)))
@@ -163,8 +161,8 @@ impl LockListing {
             Ok(unless_ended(lasts)?.then_some((claim, left_ms)))
         })?;
         numbers.pop();
-        let sight = sight(&self.shared, self.asker);
-        let found = found.and_then(|(claim, left_ms)| Some((shown(&claim, &sight)?, left_ms)));
+        let sight = &self.sight;
+        let found = found.and_then(|(claim, left_ms)| Some((shown(&claim, sight)?, left_ms)));
         if let Some((claim, left_ms)) = found {
             let mut writer = ReplyWriter::new(&mut self.encoded, self.protocol);
             begin_claim((number, &claim), left_ms, scope.moment.now_ms(), &mut writer);
@@ -194,11 +192,6 @@ fn claims_of(shared: &Shared, id: u64, now_us: u64) -> Option<Subject> {
         unless_ended(locks.lasts_until(session.deadline_ms)).ok()?.then_some(session)
     })?;
     Some(Subject::Claims { session, now_ms: scope.moment.now_ms(), numbers })
-}
-
-/// Called after each look at the locks, so that the users are no older than what was seen.
-fn sight(shared: &Shared, (user, db): (User, usize)) -> Sight {
-    Sight::of(&shared.security.access(), user, db)
 }
 
 /// Without an estimate of log time, it reads at that of the last batch.

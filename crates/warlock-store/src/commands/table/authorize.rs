@@ -50,6 +50,16 @@ pub fn authorize_name(account: &Account, name: &str) -> Result<(), Denial> {
     is_allowed.then_some(()).ok_or_else(|| Denial::Command(profile::lasting_name(name)))
 }
 
+/// Whether one selector allows a request for a command without subcommands.
+pub(crate) fn is_allowed_by(
+    selector: &Selector,
+    spec: &CommandSpec,
+    request: Request<'_>,
+    db: u8,
+) -> bool {
+    Trial { selector, request }.run(&Profile::of(spec), db).is_ok()
+}
+
 /// What a selector does not allow. Like Redis, a denial names the greatest of all selectors.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Lack {

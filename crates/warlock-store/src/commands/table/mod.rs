@@ -20,6 +20,7 @@ use crate::keyspace::events::Notification;
 use crate::log::directive::Directive;
 use crate::log::entry::{Entries, Kind};
 
+pub(crate) use authorize::is_allowed_by;
 pub use authorize::{acl_categories, authorize, authorize_name};
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};

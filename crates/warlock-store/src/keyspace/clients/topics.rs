@@ -64,9 +64,12 @@ struct Subscribers {
 impl Subscribers {
     /// Those of this process who get a message. If it is `about` a name, they may read that (A5).
     fn audience(&self, about: Option<(Named<'_>, &Access)>) -> Arc<Vec<ConnectionId>> {
-        let Some((named, access)) = about else { return Arc::clone(&self.own) };
+        let hears = |user: &User| about.is_none_or(|(named, access)| named.is_shown(access, *user));
+        if about.is_none() || self.users.iter().all(hears) {
+            return Arc::clone(&self.own);
+        }
         let all = self.own.iter().zip(&self.users);
-        Arc::new(all.filter(|(_, user)| named.is_shown(access, **user)).map(|it| *it.0).collect())
+        Arc::new(all.filter(|(_, user)| hears(user)).map(|(id, _)| *id).collect())
     }
 }
 

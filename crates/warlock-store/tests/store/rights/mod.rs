@@ -251,12 +251,14 @@ fn listings_in_steps_omit_foreign_names() {
     trio.ask(12, &format!("MSET a:1 v{pairs}"));
     let session = trio.ask(12, "SESSION.OPEN 9000");
     trio.ask(12, &format!("LOCK.ACQUIRE a:1 o SESSION {session} ALSO b:also"));
-    let locks = (0..=LOCK_RECORDS_AT_ONCE).map(|it| format!("LOCK.ACQUIRE b:{it} o SESSION {session}"));
+    let locks =
+        (0..=LOCK_RECORDS_AT_ONCE).map(|it| format!("LOCK.ACQUIRE b:{it} o SESSION {session}"));
     for part in locks.collect::<Vec<_>>().chunks(100) {
         trio.transact(12, &part.iter().map(String::as_str).collect::<Vec<_>>());
     }
     let info = format!("SESSION.INFO {session}");
-    let lines = ["KEYS *", "SCAN 0 COUNT 9000", "RANDOMKEY", "KEY.RANGE - + REV LIMIT 1 WITHVALUES"];
+    let lines =
+        ["KEYS *", "SCAN 0 COUNT 9000", "RANDOMKEY", "KEY.RANGE - + REV LIMIT 1 WITHVALUES"];
     for line in lines.into_iter().chain(["LOCK.LIST", &info]) {
         for replica in &trio.replicas {
             let (reader, now_us, mut out) = (&replica.reader, replica.log_time_us, Vec::new());
