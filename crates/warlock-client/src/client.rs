@@ -209,10 +209,15 @@ impl Client {
         Self { shared: Arc::new(shared) }
     }
 
-    /// The cluster that this client belongs to, once it has reached one.
-    #[must_use]
-    pub fn identity(&self) -> Option<Identity> {
-        self.shared.expected.home.identity()
+    /// Connects and logs in, which needs no right. Returns the cluster that the client belongs to;
+    /// `None` if the server is not Warlock, or is in no cluster yet.
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call).
+    pub async fn identify(&self) -> Result<Option<Identity>, Error> {
+        let (hello, timeout) = ([Command::new("HELLO").arg("3")], self.options().call_timeout);
+        self.execute(&hello, timeout).await.into_iter().try_for_each(|reply| reply.map(drop))?;
+        Ok(self.shared.expected.home.identity())
     }
 
     /// The options this client was made with.
@@ -268,6 +273,11 @@ impl Client {
             let reason = "the command changes a connection that other callers share";
             return all(commands, &Error::Usage(reason));
         }
+        self.execute(commands, timeout).await
+    }
+
+    /// Tries until a command was executed or may have been, or `timeout` has passed.
+    async fn execute(&self, commands: &[Command], timeout: Duration) -> Vec<Result<Value, Error>> {
         let deadline = Instant::now() + timeout;
         let mut wait = self.shared.options.backoff_min;
         let mut earlier = None;

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use warlock_client::internal::Login;
-use warlock_client::{Client, Identity, Options};
+use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 
-use super::query::warlock;
 use crate::output::failure::Failure;
 
 /// Asks all listed nodes at once, and fails if two belong to different clusters. A node that does
@@ -21,13 +20,7 @@ pub(crate) async fn require_one_cluster(options: &Options, login: &Login) -> Res
     let mut answers = JoinSet::new();
     for (index, address) in options.addresses.iter().enumerate() {
         let client = Client::with_login(single_try(address, options, patience), login.clone());
-        answers.spawn(async move {
-            let reply = match client.call(&warlock("MEMBERSHIP")).await {
-                Err(error) if error.is_denied() => return Some((index, client.identity()?)),
-                reply => reply.ok()?,
-            };
-            Some((index, Identity::from_reply(&reply).filter(Identity::has_cluster)?))
-        });
+        answers.spawn(async move { Some((index, client.identify().await.ok()??)) });
     }
     let mut found = Vec::from_iter(answers.join_all().await.into_iter().flatten());
     found.sort_by_key(|(index, _)| *index);

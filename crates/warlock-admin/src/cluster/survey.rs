@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Options};
+use warlock_errors::ErrorCode;
 
 use super::health::Survey;
 use super::query::describe;
@@ -41,8 +42,14 @@ pub(crate) async fn survey(
 pub(crate) async fn ready_node(client: &Client) -> Result<Client, Failure> {
     let options = client.options();
     let is_ready = |status: Status| status.unready.is_none();
-    if options.addresses.len() == 1 || is_ready(describe(client, "STATUS").await?) {
+    if options.addresses.len() == 1 {
         return Ok(client.clone());
+    }
+    match describe(client, "STATUS").await.map(is_ready) {
+        Ok(false) => {}
+        // The command itself may need no right to the status.
+        Err(failure) if failure.code != ErrorCode::NoPerm => return Err(failure),
+        Ok(true) | Err(_) => return Ok(client.clone()),
     }
     for address in &options.addresses {
         if describe(&single_try(address.clone(), client), "STATUS").await.is_ok_and(is_ready) {

@@ -42,7 +42,12 @@ pub(super) async fn exec(
 ) -> Result<(), Failure> {
     let (name, arguments) = words.split_first().expect("clap requires a command");
     // The default address is also that of Redis, which has no code for an unknown command.
-    if let Err(Error::Server(text)) = client.call(&warlock("HELP")).await
+    let is_stranger = match client.identify().await {
+        Err(error) if !error.is_unknown() => return Err(error.into()),
+        identity => !matches!(identity, Ok(Some(_))),
+    };
+    if is_stranger
+        && let Err(Error::Server(text)) = client.call(&warlock("HELP")).await
         && text.contains("unknown command")
     {
         let message = "the server at this address is not Warlock; the command was not sent";
