@@ -14,4 +14,5 @@ mod libraries;
 mod locking;
 mod moving;
 mod protocol;
+mod secured;
 mod supervision;

@@ -7,6 +7,7 @@ mod backing_redis;
 mod dev;
 mod http;
 mod import;
+mod login;
 mod membership;
 mod migrate;
 mod program;

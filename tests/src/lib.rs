@@ -25,6 +25,7 @@ mod process;
 mod programs;
 mod redis;
 pub mod releases;
+mod secured;
 mod wait;
 
 pub use audience::Audience;
@@ -46,4 +47,5 @@ pub use operator::{done, operate, refused};
 pub use process::{Finished, Process};
 pub use programs::{Programs, admin, clients_directory, use_programs, warlockd};
 pub use redis::Redis;
+pub use secured::Secured;
 pub use wait::{PATIENCE, eventually, within};

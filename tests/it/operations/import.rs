@@ -1,5 +1,6 @@
 //! Moving in from a real Redis.
 
+mod secured;
 mod sources;
 
 use std::fs;

@@ -10,7 +10,7 @@ use super::{import, level, reasons};
 
 const LIBRARY: &str = "#!lua name=mine\nredis.register_function('f', function() return 1 end)";
 
-fn await_reply(redis: &mut Redis, command: &str, part: &str) {
+pub(super) fn await_reply(redis: &mut Redis, command: &str, part: &str) {
     eventually(&format!("{command} shows {part}"), || {
         let text = redis.client.text(&command.split(' ').collect::<Vec<_>>());
         if text.contains(part) { Ok(()) } else { Err(text) }
