@@ -29,6 +29,8 @@ pub(super) fn abridged(command: &Words) -> String {
 pub(super) struct Connection {
     address: SocketAddr,
     db: usize,
+    /// The name and password of its user.
+    login: Option<&'static str>,
     client: Option<Client>,
     /// Whether the last request was sent more than once, and so may have been executed twice.
     pub(super) was_retried: bool,
@@ -37,7 +39,12 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects on first use.
     pub(super) const fn new(address: SocketAddr) -> Self {
-        Self { address, db: 0, client: None, was_retried: false }
+        Self { address, db: 0, login: None, client: None, was_retried: false }
+    }
+
+    /// Another connection to the same node, of the user with this name and password.
+    pub(super) fn logged_in(&self, login: &'static str) -> Self {
+        Self { login: Some(login), ..Self::new(self.address) }
     }
 
     pub(super) fn select(&mut self, db: usize) {
@@ -76,7 +83,8 @@ impl Connection {
     fn connect(&self) -> Result<Client, String> {
         let mut client = Client::connect(self.address).map_err(|error| error.to_string())?;
         client.set_timeout(PATIENCE);
-        exchange(&mut client, &[words("HELLO 3"), words(&format!("SELECT {}", self.db))])?;
+        let hello = self.login.map_or("HELLO 3".to_owned(), |it| format!("HELLO 3 AUTH {it}"));
+        exchange(&mut client, &[words(&hello), words(&format!("SELECT {}", self.db))])?;
         Ok(client)
     }
 }

@@ -21,6 +21,8 @@ const DAY_MS: usize = 24 * 60 * 60 * 1000;
 pub(super) struct Holdings {
     /// The session, and the token of the lock `held:ROUND`.
     last: Option<(i64, i64)>,
+    /// The same of the user `holder`, and its lock `owned:ROUND`.
+    owned: Option<(i64, i64)>,
     /// Every later token must be greater.
     highest_token: i64,
 }
@@ -139,6 +141,27 @@ impl Generator {
         });
         let claims: Vec<_> = claims.collect();
         self.run_all(&claims);
+        self.write_locks_of_user(ttl);
+    }
+
+    /// Takes a lock as a user, and checks that only this user can end what it took a round ago.
+    fn write_locks_of_user(&mut self, ttl: usize) {
+        self.run("ACL SETUSER holder on >holds ~owned:* +@all -@admin");
+        let (round, mut holder) = (self.round, self.node.logged_in("holder holds"));
+        if let Some((session, token)) = self.holdings.owned {
+            let release = format!("LOCK.RELEASE owned:{} {token}", round - 1);
+            for line in [format!("SESSION.RENEW {session}"), release] {
+                let refusal = text(&self.node.pipeline(&[words(&line)])[0]);
+                assert!(refusal.contains("belongs to another user"), "{line}: {refusal}");
+                let reply = text(&holder.pipeline(&[words(&line)])[0]);
+                assert!(reply == "OK" || holder.was_retried, "{line}: {reply}");
+            }
+        }
+        let anonymous = std::mem::replace(&mut self.node, holder);
+        let session = self.new_token(&format!("SESSION.OPEN {ttl} NAME holder{round}"));
+        let token = self.new_token(&format!("LOCK.ACQUIRE owned:{round} first SESSION {session}"));
+        self.run(&format!("LOCK.ACQUIRE owned:{round} second PX {ttl} QUEUE 0"));
+        (self.node, self.holdings.owned) = (anonymous, Some((session, token)));
     }
 
     /// Changes the settings that are part of the state. The data is far too small to be evicted.

@@ -13,7 +13,7 @@ use crate::commands::executor::CommandSet;
 use crate::commands::judge::judge_words;
 use crate::features::clients::blocked::end_wait;
 use crate::features::clients::subscriptions;
-use crate::features::locks::{Claim, Locks, WHOLE};
+use crate::features::locks::{Claim, Locks, WHOLE, withdraw_queued};
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
 use crate::keyspace::clients::blocked::{Waiter, Wanted};
@@ -93,6 +93,8 @@ pub(super) fn revoke(keyspace: &mut Keyspace, before: &Access) {
     if access.users == before.users {
         return;
     }
+    // These first, or the end of a wait could grant one of them its lock.
+    withdraw_queued(keyspace, |it| in_any_database(|db| judge_claim(&access, (it.user, db), it)));
     if !mutant!(WaitSurvivesRevocation) {
         end_waits(keyspace, &access);
     }

@@ -18,6 +18,7 @@ use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED
 use crate::keyspace::clients::Client;
 use crate::keyspace::events::Event;
 use crate::keyspace::sight::Sight;
+use crate::log::entry::User;
 
 pub(super) const SINCE: &str = "0.1.0";
 pub(super) const LOGARITHMIC: &str = "O(log(N)) for N locks and sessions";
@@ -86,7 +87,7 @@ enum Acquired {
 fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut claim, mut waiting) = parse_claim(step.args(1))?;
     step.scope.work(WORK_PER_NAME * claim.names.len() as u64)?;
-    claim.since_ms = step.scope.now_ms();
+    (claim.since_ms, claim.user) = (step.scope.now_ms(), step.scope.state().user);
     match (waiting, step.caller()) {
         (Waiting::Block(_), Some(caller)) => claim.client = Some(make_ready(step.scope, caller)),
         (Waiting::Block(_), None) => waiting = Waiting::None,
@@ -107,7 +108,7 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acquired> {
     if let Some(id) = claim.session {
-        locks.session(id)?.ok_or(NO_SESSION)?;
+        locks.own_session(id)?.ok_or(NO_SESSION)?;
     }
     if let [name] = &claim.names[..]
         && !locks.has_line(name)?
@@ -148,6 +149,7 @@ fn repeat(
     new: Claim,
     may_wait: bool,
 ) -> Outcome<Acquired> {
+    locks.require_own_claim(&old)?;
     let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
     if old.names != new.names || terms(&old) != terms(&new) {
         return refuse(
@@ -164,7 +166,7 @@ fn repeat(
         return Ok(Acquired::Nothing);
     }
     locks.call(client.filter(|client: &Client| Some(*client) != new.client));
-    let claim = Claim { missing, since_ms, ..new };
+    let claim = Claim { missing, since_ms, user: old.user, ..new };
     match missing {
         Some(0) => locks.grant(Some(number), claim).map(Acquired::Token),
         _ => locks.put_claim(number, &claim).map(|()| Acquired::Waits(number)),
@@ -236,6 +238,7 @@ fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
             deadline_ms: None,
             missing: None,
             client: None,
+            user: User::ANONYMOUS,
         };
         return Ok((claim, waiting.unwrap_or(Waiting::None)));
     };
@@ -244,13 +247,17 @@ fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
 
 fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (ms, (token, claim)) = (parse_ttl(step.arg(3))?, held(step)?);
-    Locks::with(step.scope, |locks| locks.extend(token, claim, ms))?;
+    Locks::with(step.scope, |locks| {
+        locks.require_own_claim(&claim)?;
+        locks.extend(token, claim, ms)
+    })?;
     step.ok()
 }
 
 fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (token, claim) = held(step)?;
     Locks::with(step.scope, |locks| {
+        locks.require_own_claim(&claim)?;
         locks.note_ending(&claim.names[0], &claim.owner)?;
         locks.end(token, &claim, RELEASED)
     })?;
@@ -261,6 +268,9 @@ fn cancel(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (name, owner) = (step.arg(1), step.arg(2));
     let token = Locks::with(step.scope, |locks| -> Outcome<Option<u64>> {
         if let Some((number, claim)) = locks.claim_of(name, owner)? {
+            if claim.user != User::ANONYMOUS && locks.lasts(number, &claim)? {
+                locks.require_own_claim(&claim)?;
+            }
             if claim.missing.is_none() && locks.lasts(number, &claim)? {
                 return Ok(Some(number));
             }

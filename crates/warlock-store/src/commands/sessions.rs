@@ -55,7 +55,7 @@ fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
     let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
-        let was_open = locks.session(id)?.is_some();
+        let was_open = locks.own_session(id)?.is_some();
         let is_done = !was_open || locks.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })?;
         Ok((was_open, is_done || locks.is_first_version()))
     })?;
@@ -63,7 +63,8 @@ fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (id, session) = named(step, step.arg(1))?;
+    let id = parse_number(step.arg(1))?;
+    let session = Locks::with(step.scope, |locks| locks.session(id))?.ok_or(NO_SESSION)?;
     let claims = Locks::with(step.scope, |locks| {
         locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it))
     })?;
@@ -89,9 +90,9 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     Ok(())
 }
 
-/// The session that a word names, with its number, unless it is over.
+/// The session that a word of a write names, with its number, unless it is over or foreign.
 pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, Session)> {
     let id = parse_number(word)?;
-    let session = Locks::with(step.scope, |locks| locks.session(id))?;
+    let session = Locks::with(step.scope, |locks| locks.own_session(id))?;
     Ok((id, session.ok_or(NO_SESSION)?))
 }

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use wincode::deserialize_exact;
+
 use crate::base::limits::DATABASES;
 use crate::base::placement::{Hasher, Order};
-use crate::features::locks::Session;
+use crate::features::locks::{Claim, Session};
 use crate::keyspace::clients::blocked::{Waiter, Wanted};
 use crate::keyspace::clients::topics::Topic;
-use crate::keyspace::records::{RECORDS, REDIS_REPLIES, SUBSCRIPTION, WAITER, record};
+use crate::keyspace::records::{
+    LOCK_CLAIM, RECORDS, REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, record,
+};
 use crate::snapshot::restore::Restore;
 use crate::storage::memory::Memory;
 use crate::storage::saved::RestoreError;
@@ -21,6 +25,8 @@ const TTL: &str = "key with a TTL";
 const DATE: &str = "key with an expiry date";
 const FIELD_DATE: &str = "hash field with an expiry date";
 const SESSION_KEY: &str = "key of a session";
+const USER_CLAIM: &str = "lock claim of a user";
+const USER_SESSION: &str = "session of a user";
 const PINNED: &str = "pinned key";
 const LONG_KEY: &str = "key longer than 255 bytes";
 
@@ -29,7 +35,9 @@ const LONG_KEY: &str = "key longer than 255 bytes";
 pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     let records = RECORDS.iter().map(|(.., name)| *name).filter(|name| *name != REDIS_REPLIES);
     let of_backend = if has_redis { [REDIS_DATA, REDIS_REPLIES] } else { [PINNED, SWAPPED] };
-    let names = records.chain([TTL, DATE, SESSION_KEY, LONG_KEY]).chain(of_backend);
+    let names = records
+        .chain([TTL, DATE, SESSION_KEY, LONG_KEY, USER_CLAIM, USER_SESSION])
+        .chain(of_backend);
     let mut kinds: BTreeSet<String> = names.map(str::to_owned).collect();
     kinds.extend((!has_redis).then(|| FIELD_DATE.to_owned()));
     kinds.extend(Topic::ALL.map(subscription));
@@ -78,9 +86,12 @@ fn kinds_of_record(db: usize, item: &Item, hasher: Hasher) -> Vec<String> {
     /// A subscription has its topic behind the tag, the node and the connection.
     const TOPIC_AT: usize = 1 + 2 + 8;
     let name = record(db, item).expect("every record is of a listed kind");
+    let value = || Text::of(item.encoding(), item.value(), hasher).bytes().to_vec();
     let detail = match name {
-        WAITER => Waiter::decode(&Text::of(item.encoding(), item.value(), hasher).bytes())
-            .map(|it| waiter(it.wanted)),
+        WAITER => Waiter::decode(&value()).map(|it| waiter(it.wanted)),
+        // The user follows the record.
+        LOCK_CLAIM => deserialize_exact::<Claim>(&value()).err().map(|_| USER_CLAIM.to_owned()),
+        SESSION => deserialize_exact::<Session>(&value()).err().map(|_| USER_SESSION.to_owned()),
         SUBSCRIPTION => Some(subscription(Topic::ALL[usize::from(item.key()[TOPIC_AT])])),
         _ => None,
     };

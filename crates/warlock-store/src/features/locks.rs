@@ -17,8 +17,9 @@
 //! 'F'          sorted set: forced names, by the number below which their holders are over
 //! 'L' name     sorted set: owners, by the number of their claim; negative once it is admitted
 //! 'N'          sorted set: names at which somebody may be next, by the log time since when
-//! 'R' number   a `Claim`
-//! 'S' number   a `Session`
+//! 'Q'          sorted set: the claims that wait, of users other than 0, by their number
+//! 'R' number   a `Claim`, and its user
+//! 'S' number   a `Session`, and its user
 //! 'B' number   sorted set: the claims of that session
 //! 'T'          the `Reprieve`
 //! 'W' number   sorted set: the clients that wait for the end of that sweep
@@ -29,6 +30,7 @@ mod records;
 mod reprieve;
 mod sessions;
 mod sweeps;
+mod users;
 
 use std::collections::BTreeSet;
 
@@ -41,6 +43,7 @@ use self::reprieve::Reprieve;
 pub(crate) use self::reprieve::{Delay, weigh_delay};
 pub(crate) use self::sessions::{NO_SESSION, SESSION, Session};
 use self::sweeps::FORCED;
+pub(crate) use self::users::withdraw_queued;
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
 use crate::base::limits::{
@@ -52,6 +55,7 @@ use crate::keyspace::clients::Client;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::FIRST_VERSION;
 use crate::keyspace::sight::{LOCK_CHANNEL, Named};
+use crate::log::entry::User;
 use crate::value::sorted::SortedSet;
 
 /// An owner's request for some locks.
@@ -76,6 +80,9 @@ pub(crate) struct Claim {
     pub(crate) missing: Option<u8>,
     /// Who is blocked until it is granted.
     pub(crate) client: Option<Client>,
+    /// Who made it. It is stored [behind the record](users).
+    #[wincode(skip(default_val = User::ANONYMOUS))]
+    pub(crate) user: User,
 }
 
 /// An owner or a name. Most need no allocation, which would be a third of what a lock costs.
@@ -185,6 +192,7 @@ impl<'a> Locks<'_, 'a> {
         }
         claim.missing = Some(missing);
         self.count_waiting(claim.names.len(), 0)?;
+        self.note_waiting(&claim, number, true)?;
         self.belong(&claim, number, true)?;
         self.put_claim(number, &claim).map(|()| number)
     }
@@ -224,7 +232,7 @@ impl<'a> Locks<'_, 'a> {
 
     pub(crate) fn put_claim(&mut self, number: u64, claim: &Claim) -> Outcome {
         let key = numbered(CLAIM, number);
-        self.put(&key, claim);
+        self.put_with_user(&key, claim, claim.user);
         self.schedule(&key, claim.deadline_ms)
     }
 
@@ -240,7 +248,8 @@ impl<'a> Locks<'_, 'a> {
     }
 
     pub(crate) fn claim(&mut self, number: u64) -> Outcome<Option<Claim>> {
-        self.get(&numbered(CLAIM, number))
+        let found = self.get_with_user(&numbered(CLAIM, number))?;
+        Ok(found.map(|(claim, user)| Claim { user, ..claim }))
     }
 
     /// Whether anybody holds a name, or waits for it.
@@ -393,6 +402,7 @@ impl<'a> Locks<'_, 'a> {
         self.scope.remove(self.scope.key(&key));
         if claim.missing.is_some() {
             self.count_waiting(0, claim.names.len())?;
+            self.note_waiting(claim, number, false)?;
         }
         self.schedule(&key, None)?;
         self.belong(claim, number, false)

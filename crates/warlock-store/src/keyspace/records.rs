@@ -41,14 +41,17 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (LOCKS, Keys::Tagged(b'D'), "lock deadlines"),
     (LOCKS, Keys::Tagged(b'L'), "lock queue"),
     (LOCKS, Keys::Tagged(b'N'), "postponed lock queues"),
-    (LOCKS, Keys::Tagged(b'R'), "lock claim"),
-    (LOCKS, Keys::Tagged(b'S'), "session"),
+    (LOCKS, Keys::Tagged(b'Q'), "waiting claims of users"),
+    (LOCKS, Keys::Tagged(b'R'), LOCK_CLAIM),
+    (LOCKS, Keys::Tagged(b'S'), SESSION),
     (LOCKS, Keys::Tagged(b'B'), "session claims"),
     (LOCKS, Keys::Tagged(b'F'), "forced locks"),
     (LOCKS, Keys::Tagged(b'T'), "reprieve of leases"),
     (LOCKS, Keys::Tagged(b'W'), "clients of a sweep"),
 ];
 
+pub(crate) const LOCK_CLAIM: &str = "lock claim";
+pub(crate) const SESSION: &str = "session";
 pub(crate) const WAITER: &str = "client: blocked";
 pub(crate) const SUBSCRIPTION: &str = "client: subscribed";
 pub(crate) const REDIS_REPLIES: &str = "checksum of backing Redis replies";

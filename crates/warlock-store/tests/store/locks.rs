@@ -2,6 +2,7 @@
 
 mod delays;
 mod sweeps;
+mod users;
 
 use warlock_store::Directive;
 use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH, NAMES_PER_CLAIM};

@@ -67,20 +67,28 @@ impl Locks<'_, '_> {
     where
         T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
     {
+        self.decode(key, |bytes| wincode::deserialize_exact(bytes).ok())
+    }
+
+    pub(super) fn decode<T>(
+        &mut self,
+        key: &[u8],
+        read: impl FnOnce(&[u8]) -> Option<T>,
+    ) -> Outcome<Option<T>> {
         let text = self.scope.string(self.scope.key(key))?;
-        let decode = |bytes: &[u8]| (bytes.len(), wincode::deserialize_exact(bytes).ok());
+        let decode = |bytes: &[u8]| (bytes.len(), read(bytes));
         let (length, record) = text.map_or((0, None), |text| decode(&text.bytes()));
         self.note_item(length);
         Ok(record)
     }
 
     pub(super) fn put<T: SchemaWrite<DefaultConfig, Src = T>>(&mut self, key: &[u8], record: &T) {
-        const SMALL: &str = "limits keep records small";
-        let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
-        let mut bytes: SmallVec<[u8; 256]> = smallvec![0; length.expect(SMALL)];
-        wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
+        self.put_bytes(key, &encoded(record));
+    }
+
+    pub(super) fn put_bytes(&mut self, key: &[u8], bytes: &[u8]) {
         self.note_item(bytes.len());
-        self.scope.put_string(self.scope.key(key), &bytes, None);
+        self.scope.put_string(self.scope.key(key), bytes, None);
     }
 
     /// Counts the work on an item of so many bytes.
@@ -89,6 +97,14 @@ impl Locks<'_, '_> {
         self.work += work;
         self.scope.note_work(work);
     }
+}
+
+pub(super) fn encoded<T: SchemaWrite<DefaultConfig, Src = T>>(record: &T) -> SmallVec<[u8; 256]> {
+    const SMALL: &str = "limits keep records small";
+    let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
+    let mut bytes = smallvec![0; length.expect(SMALL)];
+    wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
+    bytes
 }
 
 pub(super) fn line_of(name: &[u8]) -> SmallVec<[u8; 64]> {

@@ -15,6 +15,7 @@ use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOC
 use crate::features::shadows;
 use crate::keyspace::events::Notification;
 use crate::keyspace::stats::Deadlines;
+use crate::log::entry::User;
 
 #[derive(Debug, SchemaRead, SchemaWrite)]
 pub(crate) struct Session {
@@ -25,6 +26,9 @@ pub(crate) struct Session {
     /// The log times at which it began, and at which it ends unless it is renewed.
     pub(crate) since_ms: u64,
     pub(crate) deadline_ms: u64,
+    /// Who opened it. It is stored [behind the record](super::users).
+    #[wincode(skip(default_val = User::ANONYMOUS))]
+    pub(crate) user: User,
 }
 
 impl Session {
@@ -42,15 +46,15 @@ impl Session {
 impl Locks<'_, '_> {
     /// Begins a session; returns its number.
     pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Outcome<u64> {
-        let (id, since_ms) = (self.next_number()?, self.scope.now_ms());
-        let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0 };
+        let (id, since_ms, user) = (self.next_number()?, self.scope.now_ms(), self.user());
+        let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0, user };
         self.renew(id, session).map(|()| id)
     }
 
     /// Has a session last for its whole time to live from now.
     pub(crate) fn renew(&mut self, id: u64, mut session: Session) -> Outcome {
         session.deadline_ms = self.scope.now_ms() + session.ttl_ms;
-        self.put(&numbered(SESSION, id), &session);
+        self.put_with_user(&numbered(SESSION, id), &session, session.user);
         self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
     }
 
@@ -63,7 +67,8 @@ impl Locks<'_, '_> {
                 (session.ttl_ms, word) = (0, RELEASED);
             }
             // None of its claims is granted from here on.
-            self.put(&key, &Session { deadline_ms: 0, ..session });
+            session.deadline_ms = 0;
+            self.put_with_user(&key, &session, session.user);
         }
         let key_work = if is_first { 0 } else { KEY_WORK };
         if self.scope.shared.redis.is_some() {
@@ -120,7 +125,8 @@ impl Locks<'_, '_> {
     }
 
     pub(crate) fn session_record(&mut self, id: u64) -> Outcome<Option<Session>> {
-        self.get(&numbered(SESSION, id))
+        let found = self.get_with_user(&numbered(SESSION, id))?;
+        Ok(found.map(|(session, user)| Session { user, ..session }))
     }
 
     /// Has the session of a claim know of it under this number, or no more.

@@ -1,0 +1,105 @@
+//! Ties claims and sessions to the user who made them (A6).
+//!
+//! The record of a claim or session is followed by the number of its user, unless that is user 0.
+//! Records of user 0 thus have the released layout, and feature version 1 has no other users.
+
+use warlock_resp::mutant;
+use wincode::config::DefaultConfig;
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::records::{encoded, number_of};
+use super::{Claim, Locks, Session, WHOLE};
+use crate::base::error::{CommandError, Outcome};
+use crate::base::limits::LOCKS;
+use crate::keyspace::Keyspace;
+use crate::log::entry::User;
+
+/// Ends the claims that wait without a client and that are no longer `allowed` (A4). They are over
+/// at once, so that none of them is granted, and the next batches remove them.
+pub(crate) fn withdraw_queued(keyspace: &mut Keyspace, is_allowed: impl Fn(&Claim) -> bool) {
+    let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| -> Outcome {
+        let numbers: Option<Vec<u64>> = locks.ranking(&[WAITING], |all| {
+            Some(all.iter_from(0).map(|(_, score)| number_of(score)).collect())
+        })?;
+        for number in numbers.unwrap_or_default() {
+            let claim = locks.claim(number)?.filter(|it| it.client.is_none() && !is_allowed(it));
+            if let Some(claim) = claim.filter(|_| !mutant!(RevokedClaimQueued)) {
+                locks.put_claim(number, &Claim { deadline_ms: Some(0), ..claim })?;
+            }
+        }
+        Ok(())
+    });
+    done.expect(WHOLE);
+}
+
+impl Locks<'_, '_> {
+    /// The user of the current step, which is a write.
+    pub(crate) fn user(&self) -> User {
+        self.scope.state().user
+    }
+
+    /// Refuses a write to the claim of another user.
+    pub(crate) fn require_own_claim(&self, claim: &Claim) -> Outcome {
+        if self.may_act_for(claim.user) { Ok(()) } else { Err(FOREIGN_CLAIM) }
+    }
+
+    /// The session with this number for a write, unless it is over. Refuses that of another user.
+    pub(crate) fn own_session(&mut self, id: u64) -> Outcome<Option<Session>> {
+        match self.session(id)? {
+            Some(session) if !self.may_act_for(session.user) => Err(FOREIGN_SESSION),
+            session => Ok(session),
+        }
+    }
+
+    /// User 0 acts as `default`, whose password may have been removed since it took a lock.
+    fn may_act_for(&self, maker: User) -> bool {
+        let user = if self.user() == User::ANONYMOUS { User::DEFAULT } else { self.user() };
+        maker == User::ANONYMOUS || maker == user || mutant!(AnyUserReleases)
+    }
+
+    /// Lists a claim as waiting, or no more, if a change of its user can end it.
+    pub(super) fn note_waiting(&mut self, claim: &Claim, number: u64, does: bool) -> Outcome {
+        if claim.user == User::ANONYMOUS {
+            return Ok(());
+        }
+        self.rank(&[WAITING], &number.to_be_bytes(), does.then_some(number as f64))
+    }
+
+    /// Reads a record, and the user behind it.
+    pub(super) fn get_with_user<T>(&mut self, key: &[u8]) -> Outcome<Option<(T, User)>>
+    where
+        T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
+    {
+        self.decode(key, |mut bytes| {
+            let record = wincode::deserialize_from(&mut bytes).ok()?;
+            let user = match bytes {
+                [] => User::ANONYMOUS,
+                number => User(u64::from_le_bytes(number.try_into().ok()?).try_into().ok()?),
+            };
+            Some((record, user))
+        })
+    }
+
+    pub(super) fn put_with_user<T>(&mut self, key: &[u8], record: &T, user: User)
+    where
+        T: SchemaWrite<DefaultConfig, Src = T>,
+    {
+        let mut bytes = encoded(record);
+        if user != User::ANONYMOUS {
+            bytes.extend_from_slice(&(user.0 as u64).to_le_bytes());
+        }
+        self.put_bytes(key, &bytes);
+    }
+}
+
+/// A kind of item.
+const WAITING: u8 = b'Q';
+
+const FOREIGN_CLAIM: CommandError = CommandError::refused(
+    "NOPERM this token or owner belongs to another user: log in as that user, or take the lock \
+     with an owner of your own",
+);
+const FOREIGN_SESSION: CommandError = CommandError::refused(
+    "NOPERM this session belongs to another user: log in as that user, or open a session of your \
+     own",
+);
