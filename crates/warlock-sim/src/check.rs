@@ -37,14 +37,16 @@
 //! | [`linearizability`] | each key behaves as if one operation came after the other |
 //!
 //! [`judge_history`] asks them all. [`judge_journal`] does the same for clients that wait, listen
-//! and cache.
+//! and cache, and `judge_ledger` for those that log in while their users change.
 
 mod actors;
 mod history;
 mod protocol;
+mod users;
 mod violation;
 
 pub use actors::judge_journal;
 pub use history::*;
 pub use protocol::*;
+pub(crate) use users::judge_ledger;
 pub use violation::{Severity, Violation};

@@ -15,6 +15,7 @@ mod judge;
 mod random;
 pub mod report;
 mod run;
+mod users;
 mod world;
 
 pub use run::{Options, Outcome, Scene, Verdict, run_seed};

@@ -16,6 +16,7 @@ mod node;
 mod observe;
 mod observe_views;
 mod operator;
+mod players;
 mod profile;
 mod queue;
 mod second_copies;

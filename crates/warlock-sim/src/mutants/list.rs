@@ -67,7 +67,6 @@ const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
 const OFFERS: &[&str] = &["--test", "store", "offers::"];
 const WATCHES: &[&str] = &["--test", "store", "transactions::watches::"];
-const RIGHTS: &[&str] = &["--test", "store", "rights::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
 
 /// All mutants, by the part that they sit in. A site and its line here belong together: the tidy
@@ -230,9 +229,13 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("front end", "StateKeptAfterEmpty", "an empty request leaves parser state"),
     simulated("front end", "LineEndInError", "an error text keeps its line breaks"),
     simulated("front end", "RepliesOutOfOrder", "reads overtake writes of their connection"),
-    logins("ReadJudgedByStaleUsers", "a read is judged by the users that its client last saw"),
+    simulated(
+        "A2",
+        "ReadJudgedByStaleUsers",
+        "a read is judged by the users that its client last saw",
+    ),
     logins("UsersNotComparedAfterRead", "a read shows data that is newer than its users"),
-    logins("LoginJudgedByStaleUsers", "logins and refusals do not wait for a read index"),
+    simulated("A2", "LoginJudgedByStaleUsers", "logins and refusals do not wait for a read index"),
     tested(
         "front end",
         "OutputUnbounded",
@@ -434,6 +437,8 @@ pub const MUTANTS: &[Mutant] = &[
     stored("locks", "ReprieveRevives", "an old renewal revives a session that was over", LOCKS),
     stored("locks", "ForceAtOnce", "one step removes any number of forced holders", LOCKS),
     stored("locks", "ForcedHolderLasts", "a forced token holds until it is removed", LOCKS),
+    stored("A4", "RevokedClaimQueued", "a lock request stays queued without the right", LOCKS),
+    stored("A6", "AnyUserReleases", "a user may end the locks and sessions of another", LOCKS),
     stored("locks", "DeadWaiterGranted", "a waiter with an expired session is granted", LOCKS),
     stored("back ends", "RemovedKeyStaysListed", "the index keeps a deleted key", BACKENDS),
     stored("back ends", "OldDeadlineStays", "an engine keeps a removed deadline", BACKENDS),
@@ -447,9 +452,9 @@ pub const MUTANTS: &[Mutant] = &[
         "warlock-node",
         &["--test", "it", "backends::"],
     ),
-    stored("A2", "WriteJudgedByFrontEnd", "the log does not judge commands", RIGHTS),
-    stored("A4", "WaitSurvivesRevocation", "a client waits without the right", RIGHTS),
-    stored("A4", "SubscriptionSurvivesRevocation", "a client listens without the right", RIGHTS),
+    simulated("A2", "WriteJudgedByFrontEnd", "the log does not judge commands"),
+    simulated("A4", "WaitSurvivesRevocation", "a client waits without the right"),
+    simulated("A4", "SubscriptionSurvivesRevocation", "a client listens without the right"),
     simulated("L6", "PausedIsDead", "the watcher reports a paused process as dead"),
     simulated("L6", "ClosedIsDead", "a closed connection ends the lease"),
     simulated("L6", "AnyStartDies", "a death notice ends the lease of the next boot"),

@@ -1,15 +1,18 @@
-//! Connects the [client actors](crate::actors) to the nodes, in the runs that have any.
+//! Connects [client actors](crate::actors) and [people](crate::users) to the nodes, in the runs
+//! that have any.
 //!
 //! To a node they are ordinary clients, numbered after the others.
 
 use bytes::Bytes;
 
 use super::World;
+use super::players::Player;
 use super::profile::{FaultProfile, LONG_COMMAND, MICROSECOND, MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
 use crate::actors::{Actor, Journal, Pace, Phase, Role, Step};
 use crate::check::Violation;
 use crate::random::Random;
+use crate::users::{Act, Answer, Duty, Ledger, Person, Request};
 
 /// Tells the source that all of this is drawn from apart.
 const SALT: u64 = 0xa0d1_e9ce;
@@ -30,6 +33,7 @@ pub(super) struct Cast {
     pub(super) has_queues: bool,
     has_messages: bool,
     has_locks: bool,
+    has_users: bool,
     pub(super) has_eviction: bool,
     /// A node that lags needs a snapshot, and has it before it gives its clients up.
     pub(super) has_short_log: bool,
@@ -45,10 +49,11 @@ pub(super) struct ClientActors {
     /// Every connection that there has been: a node may hear late of the end of one.
     lines: Vec<Line>,
     pub(super) journal: Journal,
+    ledger: Ledger,
 }
 
 struct Seat {
-    actor: Actor,
+    actor: Player,
     line: Option<u32>,
     /// When it is woken next.
     woken_at: u64,
@@ -72,11 +77,12 @@ impl Cast {
             has_queues: kind < 6,
             has_messages: (4..10).contains(&kind),
             has_locks: (10..22).contains(&kind),
+            has_users: (22..34).contains(&kind),
             has_eviction: (8..10).contains(&kind),
             quiet_per_mille,
             think: random.pick(&[60, 150, 150, 400]) * MILLISECOND,
             stay: random.pick(&[1, 4, 60]) * SECOND,
-            has_short_log: kind < 22 && !random.chance(600),
+            has_short_log: kind < 34 && !random.chance(600),
         }
     }
 
@@ -109,14 +115,20 @@ impl ClientActors {
     pub(super) fn new(seed: u64, profile: &FaultProfile) -> Self {
         let Cast { think, stay, .. } = profile.cast;
         let patience_ns = profile.request_timeout + 1500 * MILLISECOND;
-        let seat = |(number, role)| {
+        let actor = |(number, role)| {
             let think_ns = if role == Role::Closer { 50 * MILLISECOND } else { think };
             let pace = Pace { think_ns, stay_ns: stay, patience_ns };
-            Seat { actor: Actor::new(number, role, pace, seed), line: None, woken_at: u64::MAX }
+            Player::Actor(Actor::new(number, role, pace, seed))
         };
+        let pace = Pace { think_ns: think, stay_ns: stay.min(3 * SECOND), patience_ns };
+        let person = |(number, duty)| Player::Person(Person::new(number, duty, pace, seed));
+        let duties = if profile.cast.has_users { Duty::all() } else { Vec::new() };
+        let actors = profile.cast.roles().into_iter().enumerate().map(actor);
+        let players = actors.chain(duties.into_iter().enumerate().map(person));
         Self {
             random: Random::new(!seed ^ SALT),
-            seats: profile.cast.roles().into_iter().enumerate().map(seat).collect(),
+            seats: players.map(|actor| Seat { actor, line: None, woken_at: u64::MAX }).collect(),
+            ledger: Ledger::default(),
             lines: Vec::new(),
             journal: Journal {
                 hides_places: profile.slow.long_command < LONG_COMMAND,
@@ -146,10 +158,10 @@ impl World {
 
     /// Something may be due for an actor.
     pub(super) fn wake_actor(&mut self, actor: usize) {
-        let ClientActors { seats, journal, .. } = &mut self.actors;
+        let ClientActors { seats, journal, ledger, .. } = &mut self.actors;
         if seats[actor].woken_at == self.time {
             seats[actor].woken_at = u64::MAX;
-            let step = seats[actor].actor.step(self.time, journal);
+            let step = seats[actor].actor.step(self.time, journal, ledger);
             self.follow(actor, step);
         }
     }
@@ -192,7 +204,7 @@ impl World {
         if sim_node.process.is_none() || !(is_member || is_astray) {
             return self.follow(actor, Step::Rest);
         }
-        let ClientActors { seats, lines, journal, .. } = &mut self.actors;
+        let ClientActors { seats, lines, journal, ledger, .. } = &mut self.actors;
         seats[actor].line = Some(u32::try_from(lines.len()).expect("few connections"));
         lines.push(Line {
             node,
@@ -201,7 +213,7 @@ impl World {
             last_to_actor: time,
         });
         self.trace.line(time, "actor", || format!("a{actor} connects with {}", sim_node.id));
-        let step = seats[actor].actor.connected(sim_node.id.number(), time, journal);
+        let step = seats[actor].actor.connected(sim_node.id.number(), time, journal, ledger);
         self.follow(actor, step);
     }
 
@@ -213,7 +225,11 @@ impl World {
 
     /// A node sends bytes to an actor.
     pub(super) fn send_to_actor(&mut self, client: usize, connection: u32, bytes: &[u8]) {
-        let ClientActors { lines, random, .. } = &mut self.actors;
+        let ClientActors { lines, random, ledger, .. } = &mut self.actors;
+        let node = &self.nodes[lines[connection as usize].node];
+        if node.process.as_ref().is_some_and(|it| it.shared.status.lock().master.is_none()) {
+            ledger.masterless.push((node.id.number(), self.time));
+        }
         let at =
             ClientActors::arrival(random, self.time, &mut lines[connection as usize].last_to_actor);
         let bytes = Bytes::copy_from_slice(bytes);
@@ -229,12 +245,26 @@ impl World {
 
     /// Bytes of its node reach an actor.
     pub(super) fn reach_actor(&mut self, actor: usize, connection: u32, bytes: &[u8]) {
-        let ClientActors { seats, journal, .. } = &mut self.actors;
+        let ClientActors { seats, journal, ledger, .. } = &mut self.actors;
         if seats[actor].line == Some(connection) {
             self.trace.mix_bytes(bytes);
             self.trace.line(self.time, "actor", || format!("a{actor} gets {}", shown(bytes)));
-            let step = seats[actor].actor.receive(bytes, self.time, journal);
+            let acknowledged = ledger.acknowledged;
+            let step = seats[actor].actor.receive(bytes, self.time, journal, ledger);
             self.follow(actor, step);
+            if self.actors.ledger.acknowledged > acknowledged {
+                self.prompt_people();
+            }
+        }
+    }
+
+    /// Has people act at once on a change of a user.
+    fn prompt_people(&mut self) {
+        for seat in 0..self.actors.seats.len() {
+            if let Player::Person(person) = &mut self.actors.seats[seat].actor {
+                person.prompt(self.time);
+                self.follow(seat, Step::Rest);
+            }
         }
     }
 
@@ -268,13 +298,34 @@ impl World {
         self.actors.journal.note_settled(healthy, self.time);
         self.actors.journal.phase = Phase::Closing;
         let end = self.time + CLOSE;
-        while self.time < end && !self.actors.journal.is_complete() {
+        let has_users = self.profile.cast.has_users;
+        let is_complete = |it: &ClientActors| match has_users {
+            true => it.ledger.effects.is_some(),
+            false => it.journal.is_complete(),
+        };
+        while self.time < end && !is_complete(&self.actors) {
             self.run_until(self.time + 50 * MILLISECOND, |_| false)?;
+        }
+        let bound = crate::judge::ttl_bound(&self.time_losses, Self::RHO_PER_MILLE);
+        if has_users {
+            self.count_people();
+            return crate::check::judge_ledger(&self.actors.ledger, &bound);
         }
         self.count_actors();
         self.actors.journal.refuses_late = !self.has_frozen && self.profile.weights.upgrade == 0;
-        let bound = crate::judge::ttl_bound(&self.time_losses, Self::RHO_PER_MILLE);
         crate::check::judge_journal(&self.actors.journal, &bound)
+    }
+
+    fn count_people(&mut self) {
+        let (ledger, counters) = (&self.actors.ledger, &mut self.counters);
+        counters.users_changed = ledger.acknowledged;
+        for request @ Request { act, answer, .. } in &ledger.requests {
+            let (is_login, is_denied) = (matches!(act, Act::LogIn(_)), *answer == Answer::Denied);
+            let has_user = ledger.login_of(request).is_some();
+            counters.served_to_users += u64::from(has_user && *answer == Answer::Served);
+            counters.logins_denied += u64::from(is_denied && is_login);
+            counters.requests_denied += u64::from(is_denied && !is_login);
+        }
     }
 
     fn count_actors(&mut self) {

@@ -279,6 +279,14 @@ counters! {
     scripts,
     /// Scripts that ran out of their budget.
     scripts_undone,
+    /// Changes of users that were acknowledged.
+    users_changed,
+    /// Requests and messages that were served to clients that had logged in.
+    served_to_users,
+    /// Logins that were denied.
+    logins_denied,
+    /// Other requests that were denied.
+    requests_denied,
     /// Events of the simulation.
     events,
 }

@@ -1,0 +1,59 @@
+//! Lets the world drive [actors](crate::actors) and [people](crate::users) alike.
+
+use crate::actors::{Actor, Journal, Step};
+use crate::users::{Ledger, Person};
+
+/// Who sits at a connection.
+pub(super) enum Player {
+    Actor(Actor),
+    Person(Person),
+}
+
+impl Player {
+    pub(super) fn step(&mut self, now: u64, journal: &mut Journal, ledger: &mut Ledger) -> Step {
+        match self {
+            Self::Actor(actor) => actor.step(now, journal),
+            Self::Person(person) => person.step(now, journal.phase, ledger),
+        }
+    }
+
+    pub(super) fn connected(
+        &mut self,
+        node: u16,
+        now: u64,
+        journal: &Journal,
+        ledger: &mut Ledger,
+    ) -> Step {
+        match self {
+            Self::Actor(actor) => actor.connected(node, now, journal),
+            Self::Person(person) => person.connected(node, now, ledger),
+        }
+    }
+
+    pub(super) fn receive(
+        &mut self,
+        bytes: &[u8],
+        now: u64,
+        journal: &mut Journal,
+        ledger: &mut Ledger,
+    ) -> Step {
+        match self {
+            Self::Actor(actor) => actor.receive(bytes, now, journal),
+            Self::Person(person) => person.receive(bytes, now, ledger),
+        }
+    }
+
+    pub(super) fn closed(&mut self, now: u64, journal: &mut Journal) {
+        match self {
+            Self::Actor(actor) => actor.closed(now, journal),
+            Self::Person(person) => person.closed(now),
+        }
+    }
+
+    pub(super) fn due_ns(&self) -> u64 {
+        match self {
+            Self::Actor(actor) => actor.due_ns(),
+            Self::Person(person) => person.due_ns(),
+        }
+    }
+}
