@@ -12,6 +12,7 @@ mod hostile;
 mod largest;
 mod libraries;
 mod locking;
+mod logins;
 mod moving;
 mod protocol;
 mod secured;
