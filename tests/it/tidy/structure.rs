@@ -23,7 +23,8 @@ const LAYERS: &[(&str, &str)] = &[
 const FOLDER_FILES_MAX: usize = 20;
 
 /// Folders with one file for each family of commands.
-const COMMAND_FOLDERS: &[&str] = &["crates/warlock-store/src/commands"];
+const COMMAND_FOLDERS: &[&str] =
+    &["crates/warlock-node/src/client/commands", "crates/warlock-store/src/commands"];
 
 const STRUCT_FIELDS_MAX: usize = 24;
 

@@ -96,7 +96,8 @@ impl Users {
             Some(place) => Account::clone(&self.accounts[place]),
             None => self.create(name, None)?,
         };
-        let account = Arc::new(account.with_rules(rules).map_err(|error| error.reply())?);
+        let account = account.with_rules(rules).map_err(|error| error.reply())?;
+        let account = Arc::new(account.succeeding(place.map(|place| &*self.accounts[place])));
         match place {
             Some(place) => self.accounts[place] = account,
             None => self.accounts.push(account),
@@ -116,12 +117,13 @@ impl Users {
 
     fn replace(&mut self, users: &[(String, Vec<Vec<u8>>)]) -> Result<(), String> {
         let old = std::mem::take(&mut self.accounts);
-        let numbers: BTreeMap<&str, User> = old.iter().map(|it| (it.name(), it.number())).collect();
+        let by_name: BTreeMap<&str, &Account> = old.iter().map(|it| (it.name(), &**it)).collect();
         let mut new = BTreeMap::from([(Account::DEFAULT_NAME, Arc::clone(&old[0]))]);
         for (name, rules) in users {
-            let account = self.create(name, numbers.get(name.as_str()).copied())?;
+            let before = by_name.get(name.as_str()).copied();
+            let account = self.create(name, before.map(Account::number))?;
             let account = account.with_rules(rules).map_err(|error| error.reply())?;
-            new.insert(name.as_str(), Arc::new(account));
+            new.insert(name.as_str(), Arc::new(account.succeeding(before)));
         }
         self.accounts = new.into_values().collect();
         self.accounts.sort_unstable_by_key(|it| it.number());
@@ -146,6 +148,14 @@ impl Users {
             user => self.numbered(user),
         };
         account.filter(|it| it.is_enabled()).ok_or(Denial::NoLogin)
+    }
+
+    /// The same account, for a connection to keep until the users change.
+    #[must_use]
+    pub fn share(&self, user: User) -> Option<Arc<Account>> {
+        let number = self.acting(user).ok()?.number();
+        let place = self.accounts.binary_search_by_key(&number, |it| it.number()).ok()?;
+        Some(Arc::clone(&self.accounts[place]))
     }
 
     /// The user with this number, enabled or not.

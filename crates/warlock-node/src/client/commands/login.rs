@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use warlock_paxos::Instant;
+use warlock_store::access::Account;
 use warlock_store::{CommandError, Context};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
@@ -22,7 +23,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("6.0.0", "O(1)", "Get the name of the user of this connection"),
 ];
 
-const DEFAULT: &[u8] = b"default";
+const DEFAULT: &[u8] = Account::DEFAULT_NAME.as_bytes();
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 const NEEDLESS: &str = "ERR AUTH <password> called without any password configured for the \
                         default user. Are you sure your configuration is correct?";

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use warlock_paxos::Instant;
 use warlock_resp::Protocol;
+use warlock_store::access::Account;
 
 use crate::api::worker::ConnectionId;
 
@@ -54,7 +55,7 @@ pub(crate) struct Names {
 impl Names {
     /// The user whose rights the client has.
     pub(crate) fn user(&self) -> &str {
-        self.user.as_deref().unwrap_or("default")
+        self.user.as_deref().unwrap_or(Account::DEFAULT_NAME)
     }
 }
 

@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use warlock_paxos::Instant;
-use warlock_resp::Request;
+use warlock_resp::{Request, RequestSpans};
 use warlock_store::access::{Access, Account, CertificateField, Denial};
 use warlock_store::entry::User;
-use warlock_store::{Class, CommandSpec, Reader, authorize, authorize_name};
+use warlock_store::{Class, CommandSpec, Reader, authorize, lookup};
 
 use super::origin::Origin;
 use crate::client::limits::LOGIN_MAX;
@@ -19,6 +19,8 @@ pub(crate) struct Login {
     origin: Origin,
     user: User,
     access: Arc<Access>,
+    /// The account in `access` whose rights it has.
+    account: Option<Arc<Account>>,
     standing: Standing,
     /// What the user was found by, while that rests on a state that no master has confirmed (A2).
     unconfirmed: Option<Box<Credential>>,
@@ -71,6 +73,7 @@ impl Login {
             origin,
             user: User::ANONYMOUS,
             access,
+            account: None,
             standing: Standing::Open,
             unconfirmed: None,
             barred_since: None,
@@ -107,6 +110,10 @@ impl Login {
 
     /// Judges the connection by newer users.
     pub(crate) fn follow(&mut self, access: Arc<Access>, now: Instant) {
+        let was_off = |it: &Account| self.account.as_ref().is_some_and(|old| it.was_off_since(old));
+        if self.is_confirmed() && access.users.numbered(self.user).is_some_and(was_off) {
+            self.revoke();
+        }
         self.access = access;
         self.assess(now);
     }
@@ -154,9 +161,10 @@ impl Login {
             _ if is_greeting() => Ok(()),
             Standing::Barred(bar) => Err(Refusal::Barred(bar)),
             Standing::Revoked => Err(Refusal::Barred(Bar::NoLogin)),
-            Standing::Restricted => (self.access.users.acting(self.user))
-                .and_then(|account| authorize(account, spec, &request, db))
-                .map_err(Refusal::Denied),
+            Standing::Restricted => {
+                let account = self.account.as_ref().ok_or(Refusal::Barred(Bar::NoLogin))?;
+                authorize(account, spec, &request, db).map_err(Refusal::Denied)
+            }
         }
     }
 
@@ -185,12 +193,14 @@ impl Login {
 
     /// The name of its user, which is `default` without a login.
     pub(crate) fn name(&self) -> &str {
-        self.access.users.acting(self.user).map_or("default", Account::name)
+        self.account.as_deref().map_or(Account::DEFAULT_NAME, Account::name)
     }
 
     pub(crate) fn may_monitor(&self) -> bool {
-        let may = |it: &Account| it.has_all_keys() && authorize_name(it, "monitor").is_ok();
-        self.bar().is_none() && self.access.users.acting(self.user).is_ok_and(may)
+        const MONITOR: &[u8] = b"monitor";
+        let mut spans = RequestSpans::default();
+        spans.push(0..MONITOR.len());
+        lookup(MONITOR).is_some_and(|spec| self.judge(spec, spans.request(MONITOR), 0).is_ok())
     }
 
     pub(crate) const fn bar(&self) -> Option<Bar> {
@@ -242,21 +252,21 @@ impl Login {
             }
             None => true,
         };
-        let Access { users, policy, .. } = &*self.access;
-        let is_anonymous = self.is_anonymous();
-        self.standing = match users.acting(self.user) {
+        let (policy, is_anonymous) = (&self.access.policy, self.is_anonymous());
+        self.account = self.access.users.share(self.user);
+        self.standing = match &self.account {
             _ if !is_valid => Standing::Revoked,
-            Err(_) if !is_anonymous => Standing::Revoked,
+            None if !is_anonymous => Standing::Revoked,
             _ if policy.tls_clients.is_required() && !self.origin.is_tls => {
                 Standing::Barred(Bar::NoTls)
             }
-            Err(_) => Standing::Barred(Bar::NoLogin),
-            Ok(_) if policy.is_protected && is_anonymous && !self.origin.is_local => {
+            None => Standing::Barred(Bar::NoLogin),
+            Some(_) if policy.is_protected && is_anonymous && !self.origin.is_local => {
                 Standing::Barred(Bar::Protected)
             }
-            Ok(_) if !self.access.has_users() => Standing::Open,
-            Ok(account) if account.is_unrestricted() => Standing::Unrestricted,
-            Ok(_) => Standing::Restricted,
+            Some(_) if !self.access.has_users() => Standing::Open,
+            Some(account) if account.is_unrestricted() => Standing::Unrestricted,
+            Some(_) => Standing::Restricted,
         };
         self.barred_since = self.bar().map(|_| self.barred_since.unwrap_or(now));
     }

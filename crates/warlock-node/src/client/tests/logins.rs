@@ -164,18 +164,10 @@ fn whoever_makes_a_login_necessary_stays_logged_in_and_nobody_else() {
     }
     let mut desk = Desk::with_users(&[]);
     assert_eq!(desk.ask("AUTH default any\r\nACL SETUSER eve on"), OK);
-    desk.execute_after(|desk| desk.set_user("default >pass"));
+    // Somebody else sets a password before the worker has the reply.
+    desk.set_user("default >pass");
+    desk.connection.pipeline.on_reply(OK.as_bytes(), &mut desk.turn);
     assert_eq!(desk.ask("GET k"), [OK, NOAUTH].concat());
-}
-
-impl Desk {
-    /// Applies what was sent to the log, and `meanwhile` before the worker has the reply.
-    fn execute_after(&mut self, meanwhile: impl FnOnce(&mut Self)) {
-        self.finish();
-        meanwhile(self);
-        self.turn.batcher.answered(1, self.turn.now);
-        self.connection.pipeline.on_reply(OK.as_bytes(), &mut self.turn);
-    }
 }
 
 #[test]

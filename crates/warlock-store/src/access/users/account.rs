@@ -18,6 +18,8 @@ pub struct Account {
     number: User,
     name: String,
     is_enabled: bool,
+    /// How often it was turned off. A node that skips versions must still close connections (A4).
+    times_off: u64,
     has_no_password: bool,
     /// Only shown: `RESTORE` checks every payload. The first `default` has neither flag.
     sanitizes_payload: Option<bool>,
@@ -38,6 +40,7 @@ impl Account {
             number,
             name: name.to_owned(),
             is_enabled: false,
+            times_off: 0,
             has_no_password: false,
             sanitizes_payload: Some(true),
             passwords: Vec::new(),
@@ -70,6 +73,14 @@ impl Account {
             && selectors.map(Selector::command_rules).sum::<usize>() <= USER_COMMAND_RULES
             && self.line_length() <= USER_LENGTH;
         is_within_limits.then_some(self).ok_or(RuleError::TOO_MUCH)
+    }
+
+    /// The same account as the next version of `old`, if there is one.
+    pub(super) fn succeeding(mut self, old: Option<&Self>) -> Self {
+        if let Some(old) = old {
+            self.times_off = old.times_off + u64::from(old.is_enabled && !self.is_enabled);
+        }
+        self
     }
 
     fn apply(&mut self, rule: Rule<'_>) -> Result<(), Fault> {
@@ -118,6 +129,12 @@ impl Account {
     #[must_use]
     pub const fn is_enabled(&self) -> bool {
         self.is_enabled
+    }
+
+    /// Whether it is a later version of `earlier`, and was turned off in between.
+    #[must_use]
+    pub fn was_off_since(&self, earlier: &Self) -> bool {
+        self.number == earlier.number && self.times_off != earlier.times_off
     }
 
     /// Whether it is `nopass`: any password logs it in.

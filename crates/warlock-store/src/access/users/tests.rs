@@ -229,3 +229,17 @@ fn the_limits_of_all_users_are_reached_and_not_passed() {
     assert_eq!(fitting, USERS_LENGTH / USER_LENGTH);
     assert!(users.to_file().len() <= USERS_LENGTH);
 }
+
+#[test]
+fn an_account_remembers_that_it_was_off_whatever_replaces_its_rules() {
+    let mut users = Users::default();
+    set(&mut users, "u", "on").unwrap();
+    let first = users.named(b"u").unwrap().clone();
+    set(&mut users, "u", "reset on").unwrap();
+    load(&mut users, "user u on").unwrap();
+    assert!(!users.named(b"u").unwrap().was_off_since(&first));
+    load(&mut users, "user u off").unwrap();
+    set(&mut users, "u", "reset on").unwrap();
+    load(&mut users, "user u on").unwrap();
+    assert!(users.named(b"u").unwrap().was_off_since(&first));
+}
