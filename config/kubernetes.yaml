@@ -68,6 +68,7 @@ spec:
           # Pod addresses change, pod names do not. warlock-0 is node 1. The list of initial members
           # is only used to bootstrap the cluster; further nodes join. Peers share a namespace and
           # use short names. Clients may run in any namespace and are given the full name.
+          # A new cluster is protected: clients outside its pods must log in.
           command:
             - sh
             - -c
@@ -79,6 +80,7 @@ spec:
               --client.advertise $HOSTNAME.warlock-nodes.$NAMESPACE.svc.cluster.local:6379
               --peer.listen 0.0.0.0:7379
               --http.listen 0.0.0.0:9379
+              --security.protected on
               --data_dir /var/lib/warlock/data
           ports:
             - { name: clients, containerPort: 6379 }

@@ -58,13 +58,22 @@ stop() {
     wait "${nodes[$1]}"
 }
 
-admin() { "$programs/warlock-admin" --timeout 60s --addr "$NETWORK.$1:6379" "${@:2}"; }
+# Runs warlock-admin in pod $1, as kubectl exec does.
+inside() {
+    nsenter --target "${nodes[$1]}" --net --mount /mnt/warlock-admin --timeout 60s "${@:2}"
+}
+
+# Runs it outside the pods, as the user of an application, against the address that ends with $1.
+admin() {
+    WARLOCK_PASSWORD=swordfish "$programs/warlock-admin" --timeout 60s \
+        --addr "redis://app@$NETWORK.$1:6379" "${@:2}"
+}
 
 ip link add "$BRIDGE" type bridge
 ip address add "$NETWORK.1/24" dev "$BRIDGE"
 ip link set "$BRIDGE" up
 # The user of the pods may not see where the project is.
-install -D --mode=755 "$programs/warlockd" "$place/bin/warlockd"
+install -D --mode=755 --target-directory="$place/bin" "$programs"/{warlockd,warlock-admin}
 echo '127.0.0.1 localhost' >"$place/hosts"
 for pod in 0 1 2; do
     ip netns add "$BRIDGE-$pod"
@@ -78,7 +87,17 @@ done
 
 echo "pods: founding"
 for pod in 0 1 2; do start "$pod"; done
-admin 10 wait-ready
+# The pod has its namespaces once its command has written something.
+until [[ -s $place/log-0 ]]; do sleep 0.1; done
+inside 0 wait-ready
+echo "pods: a client is denied until it has a user"
+status=0
+"$programs/warlock-admin" --addr "$NETWORK.10:6379" exec SET lock stranger || status=$?
+((status == 13))
+credentials=/var/lib/warlock/admin.credentials
+inside 0 secure init --out "$credentials"
+inside 0 --credentials "$credentials" exec ACL SETUSER app on '>swordfish' '~*' '&*' +@all
+admin 11 wait-ready
 admin 11 exec SET lock holder NX PX 3600000
 [[ $(admin 10 --json status) == *"warlock-0.warlock-nodes.$DOMAIN:6379"* ]]
 echo "pods: all of them move"

@@ -1,6 +1,7 @@
 //! What operators do: settings, membership changes, backups, upgrades and monitoring.
 
 mod admin;
+mod admission;
 mod audit;
 mod backends;
 mod backing_redis;

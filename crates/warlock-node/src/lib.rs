@@ -42,14 +42,16 @@ pub use api::shared::{
 };
 pub use apply::machine::{Machine, ReplyLimits, Work};
 pub use apply::runner::outdated;
-pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement};
+pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement, Terms};
 pub use cluster::disaster::{Survivor, lineage_after, restore};
 pub use cluster::error::RecoveryError;
+pub use cluster::operator::admission::Credential;
 pub use cluster::operator::changes::{JoinReply, JoinRequest};
 pub use cluster::proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
 pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates};
 pub use cluster::rejection::{Rejection, StartRejection};
 pub use cluster::starts::StartRegister;
+pub use cluster::token::{JoinToken, TokenError, TokenFile};
 pub use health::overview::{Overview, PeerFacts};
 pub use host::{Control, Effect, Fatal, Host, HostOptions, TICK};
 pub use snapshot::backup::{Backup, BackupError};

@@ -4,6 +4,8 @@ use warlock_paxos::Slot;
 
 /// The name of the identity file.
 pub const IDENTITY_FILE: &str = "identity";
+/// The name of the file that keeps a node closed until its cluster is protected.
+pub const CHARTER_FILE: &str = "charter";
 pub(crate) const MEMBERSHIP_FILE: &str = "membership";
 pub(crate) const LOG_END_FILE: &str = "log-end";
 /// The initial state of a new cluster, until it is installed as a snapshot.

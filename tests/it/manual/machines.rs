@@ -66,6 +66,11 @@ impl Machines {
         self.write_settings(number, &format!("{before}\n[{after}"));
     }
 
+    /// Copies a file from one machine to another.
+    pub(super) fn copy(&self, path: &str, from: u16, to: u16) {
+        fs::copy(self.localize(from, path), self.localize(to, path)).expect("it is there");
+    }
+
     /// Puts a program that succeeds into a machine's working directory, which is on its `PATH`.
     pub(super) fn add_program(&self, number: u16, name: &str) {
         let path = self.home(number).join(name);
@@ -160,6 +165,8 @@ impl Machines {
         command.args(["-c", r#"echo "$1" | script --quiet --return --command "$0" /dev/null"#]);
         command.args([line, answer]).current_dir(self.home(number));
         command.env("PATH", format!("{programs}:.:{inherited}")).env("NO_COLOR", "1");
+        // The stand-in for the default address.
+        command.env("WARLOCK_ADDR", address(number, 6379).to_string());
         let finished = Process::run(command.env("SHELL", "/bin/sh"));
         match finished.code {
             Some(0) => Ok(finished.log),
@@ -172,6 +179,8 @@ impl Machines {
         let mut text = text.to_owned();
         for port in PORTS {
             text = text.replace(&format!("127.0.0.1:{port}"), &address(number, port).to_string());
+            text =
+                text.replace(&format!("\"0.0.0.0:{port}"), &format!("\"{}", address(number, port)));
             for other in 1..=9 {
                 let shown = format!("10.0.0.{other}:{port}");
                 text = text.replace(&shown, &address(other, port).to_string());

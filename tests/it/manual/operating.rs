@@ -10,6 +10,15 @@ const HEALTHY: &str = "healthy, survives 1 failure";
 /// Follows "Three machines with systemd", and stores one key.
 fn three_machines() -> Machines {
     let page = Page::read("docs/operating/install.md");
+    let [_, open] = page.take("Let clients in");
+    let mut machines = three_protected_machines();
+    machines.run(1, open);
+    machines
+}
+
+/// The same up to "Let clients in". The stand-ins for all machines are on loopback.
+fn three_protected_machines() -> Machines {
+    let page = Page::read("docs/operating/install.md");
     let [settings] = page.take("Configure the nodes");
     let [start, check] = page.take("Start the nodes");
     let [join] = page.take("Prevent a second bootstrap");
@@ -33,6 +42,10 @@ fn for_machine(settings: &str, shown: u16, number: u16) -> String {
     settings
         .replace(&format!("node_id = {shown}"), &format!("node_id = {number}"))
         .replace(&format!("listen = \"10.0.0.{shown}"), &format!("listen = \"10.0.0.{number}"))
+        .replace(
+            &format!("advertise = \"10.0.0.{shown}"),
+            &format!("advertise = \"10.0.0.{number}"),
+        )
 }
 
 #[track_caller]
@@ -73,8 +86,54 @@ fn a_cluster_is_installed_and_maintained() {
 }
 
 #[test]
+fn a_protected_cluster_gets_a_user_and_a_node_with_a_token() {
+    let mut machines = three_protected_machines();
+    let install = Page::read("docs/operating/install.md");
+    let [secure, _] = install.take("Let clients in");
+    machines.run(1, secure);
+    let password = machines.run(1, "cat app.pass");
+    let password = password.lines().last().expect("the file is not empty").trim();
+    machines.connect(2).ok(&["AUTH", "app", password]);
+
+    let page = Page::read("docs/operating/membership.md");
+    let [settings, start] = page.take("Add a node");
+    let [create, token_file, manage] = page.take("Join tokens");
+    machines.run(1, create);
+    machines.copy("/etc/warlock/token", 1, 4);
+    machines.delete_initial_members(4);
+    machines.configure(4, settings);
+    machines.configure(4, token_file);
+    machines.run(4, &start.replace("warlock-admin members", ""));
+    await_nodes(&mut machines, &["n1", "n2", "n3", "n4"]);
+    let (list, revoke) = manage.split_once('\n').expect("the example has two commands");
+    let listed = machines.run(1, list);
+    let id = listed.lines().find(|it| it.contains("used")).and_then(|it| it.split(' ').next());
+    machines.run(1, &revoke.replace("5f0c2a9e41d7", id.expect("the token is listed")));
+}
+
+#[test]
+fn a_cluster_begins_with_tls_and_users() {
+    let page = Page::read("docs/operating/install.md");
+    let [settings] = page.take("Configure the nodes");
+    let [start, _] = page.take("Start the nodes");
+    let [create, files, check] = page.take("Begin with TLS and users");
+    let mut machines = Machines::new();
+    machines.run(1, create);
+    for number in [3, 2, 1] {
+        for file in ["/etc/warlock/token", "/etc/warlock/users.acl"].iter().filter(|_| number > 1) {
+            machines.copy(file, 1, number);
+        }
+        machines.configure(number, &for_machine(settings, 1, number));
+        machines.configure(number, files);
+        machines.run(number, start);
+    }
+    // It reads the file with the certificate only once.
+    eventually("the node serves", || machines.try_run(1, check, ""));
+}
+
+#[test]
 fn a_backup_is_restored() {
-    let mut machines = three_machines();
+    let mut machines = three_protected_machines();
     let page = Page::read("docs/operating/backup.md");
     let [backup] = page.take("Create a backup");
     let [piped_backup, piped_restore] = page.take("Back up through a pipe");
@@ -144,6 +203,7 @@ fn nodes_are_added_replaced_and_removed() {
     let mut machines = three_machines();
     let page = Page::read("docs/operating/membership.md");
     let [settings, start] = page.take("Add a node");
+    let [_, _, _] = page.take("Join tokens");
     let [promote] = page.take("Add an observer");
     let [replace] = page.take("Replace a node");
     let [remove] = page.take("Remove a node");

@@ -124,7 +124,8 @@ pub(crate) enum Action {
     /// Add the node to a cluster.
     ///
     /// The node at --addr must run with an empty data directory and cluster.start = "join". It
-    /// copies the data first, and becomes a voter when it has caught up.
+    /// copies the data first, and becomes a voter when it has caught up. A protected or secured
+    /// cluster wants a token from `token create` in the node's cluster.token_file.
     Join {
         /// Peer address of any member, such as node1:7379.
         #[arg(value_name = "HOST:PORT", value_parser = values::peer_address)]
@@ -133,6 +134,9 @@ pub(crate) enum Action {
         #[arg(long)]
         observer: bool,
     },
+    /// Create, list or revoke the tokens with which new nodes join.
+    #[command(subcommand)]
+    Token(TokenAction),
     /// Remove the node at --addr from the cluster.
     ///
     /// A master transfers the leadership first. The node stops when it is no longer a member.
@@ -261,6 +265,26 @@ pub(crate) enum UpgradeAction {
     /// Every member must be up and run the new program. Afterwards no node can go back to the
     /// earlier release.
     Finish,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TokenAction {
+    /// Print a token that lets one node join.
+    ///
+    /// Put it into the file that cluster.token_file names on the new node. It is shown only once,
+    /// because the cluster keeps only its hash. The cluster needs a CA: see `secure init`.
+    Create {
+        /// How long the token is valid, such as 10m or 24h. The limit is 30d.
+        #[arg(long, value_name = "TIME", default_value = "1h", value_parser = values::duration)]
+        ttl: Duration,
+    },
+    /// List the tokens, with their expiry and the node that has used each.
+    List,
+    /// Revoke a token. A node that has joined with it stays a member.
+    Revoke {
+        /// The id that `token list` shows.
+        id: String,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -401,6 +425,7 @@ impl Arguments {
             | Action::Upgrade(UpgradeAction::Status)
             | Action::Check { .. }
             | Action::Members
+            | Action::Token(_)
             | Action::Digest
             | Action::Snapshot
             | Action::Verify { .. }

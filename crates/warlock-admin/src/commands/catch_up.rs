@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use warlock_client::Command;
+use warlock_errors::{ErrorCode, split_reply};
 
 use crate::cluster::operator::Operator;
 use crate::cluster::query::warlock;
@@ -28,6 +29,12 @@ pub(super) async fn join(
             return Ok(());
         }
         let status = operator.status().await.ok();
+        let unready = status.as_ref().and_then(|it| it.unready.as_deref());
+        if let Some(("REFUSED", reason, Some(_))) = unready.map(split_reply) {
+            output.progress_end();
+            let next = "Follow the advice in the message, and run this command again.";
+            return Err(Failure::new(ErrorCode::NotAdmitted, reason).advise(next));
+        }
         let progress = status.and_then(|it| it.node(node).map(Node::progress).or(it.unready));
         let progress = progress.as_deref().unwrap_or("asking to join");
         operator.pause(&format!("n{node}: {progress}")).await?;

@@ -9,6 +9,7 @@ mod ready;
 mod security;
 mod signals;
 mod status;
+mod token;
 mod transfer;
 mod upgrade;
 
@@ -89,6 +90,7 @@ async fn dispatch(
         Action::Join { member, observer } => {
             catch_up::join(&operator.of_one_node().await?, member, *observer, output).await?;
         }
+        Action::Token(action) => token::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,
         Action::Leave(consent) => change(operator, consent).leave().await?,
         Action::Remove { node, consent } => {

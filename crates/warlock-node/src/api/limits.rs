@@ -92,5 +92,14 @@ pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// A reply of up to this many bytes is started however much memory other connections hold.
 pub const REPLY_ALWAYS: usize = 1024 * 1024;
 
+/// Bytes of `cluster.token_file`: far more than any token takes, also in UTF-16 and with comments.
+pub const TOKEN_FILE_BYTES_MAX: usize = 4096;
+
+/// Seconds for which a join token is valid, unless its creator says otherwise.
+pub const TOKEN_TTL_DEFAULT_S: u64 = 3600;
+
+/// Most seconds for which a join token is valid: 30 days.
+pub const TOKEN_TTL_MAX_S: u64 = 30 * 86_400;
+
 /// Bits of a proposal's sequence number that count within one boot: far more than a process uses.
 pub(crate) const SEQUENCE_BITS: u32 = 40;

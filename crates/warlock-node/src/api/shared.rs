@@ -12,6 +12,7 @@ use warlock_store::entry::{Arrival, ConnectionId};
 use warlock_wal::ClusterId;
 
 use crate::api::logins::Logins;
+use crate::api::opening::{Closure, Opening};
 use crate::api::secrets::Secrets;
 use crate::api::security::Exposure;
 use crate::api::stalls::Stalls;
@@ -147,6 +148,8 @@ pub struct Shared {
     pub counters: Counters,
     /// The snapshots that this node took.
     pub snapshots: Mutex<SnapshotHistory>,
+    /// Keeps the node closed until its state says who may use the cluster.
+    pub opening: Opening,
     /// Set by a host that has a random source and private keys.
     pub secrets: OnceLock<Box<dyn Secrets>>,
     /// Set by a host that listens on sockets.
@@ -226,6 +229,7 @@ impl Shared {
             logins: Logins::default(),
             counters: Counters::default(),
             snapshots: Mutex::default(),
+            opening: Opening::default(),
             secrets: OnceLock::new(),
             exposure: OnceLock::new(),
             acts: Mutex::default(),
@@ -250,6 +254,13 @@ impl Shared {
     /// Whether the node has a certificate of the operator's own.
     pub(crate) fn has_own_certificate(&self) -> bool {
         self.secrets.get().is_some_and(|it| it.has_own_certificate())
+    }
+
+    /// Whom the node refuses because its state does not yet say who may use the cluster.
+    #[inline]
+    #[must_use]
+    pub fn closure(&self) -> Option<Closure> {
+        self.opening.closure(&self.store)
     }
 
     /// The secrets of the node, or the error reply.

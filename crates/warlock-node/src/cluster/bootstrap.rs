@@ -25,6 +25,36 @@ pub struct Statement {
     pub share: Secret,
     /// The cluster whose first membership it has persisted.
     pub recorded: Option<ClusterId>,
+    /// How it wants the cluster to be protected.
+    pub terms: Terms,
+}
+
+/// The security settings on which all initial members must agree (A15). An older program states
+/// none, so it cannot become a founder of a cluster that it would leave open.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Terms {
+    /// `security.protected`.
+    pub is_protected: bool,
+    /// The statement came with a proof of the token that the founders share.
+    pub has_token: bool,
+    /// The SHA-256 of the users in `security.users_file`.
+    pub users: Option<[u8; 32]>,
+}
+
+impl Terms {
+    /// Appends them to `out`.
+    pub fn encode(self, out: &mut Vec<u8>) {
+        out.extend([self.is_protected, self.has_token, self.users.is_some()].map(u8::from));
+        out.extend(self.users.into_iter().flatten());
+    }
+
+    /// Takes what [`encode`](Self::encode) wrote from the front of `from`.
+    pub fn decode(from: &mut &[u8]) -> Option<Self> {
+        let flags: [u8; 3] = from.split_off(..3)?.try_into().ok()?;
+        let [is_protected, has_token, has_users] = flags.map(|flag| flag != 0);
+        let users = if has_users { Some(from.split_off(..32)?.try_into().ok()?) } else { None };
+        Some(Self { is_protected, has_token, users })
+    }
 }
 
 /// The reply to a [`Statement`].
@@ -106,9 +136,16 @@ impl Bootstrap {
     #[must_use]
     pub fn new(node: NodeId, founders: BTreeMap<NodeId, String>, seed: &Secret) -> Self {
         let share = Secret::new(derived(b"share", [&seed.expose()[..]]));
-        let own =
-            Statement { node, incarnation: incarnation_of(seed), founders, share, recorded: None };
+        let (incarnation, terms) = (incarnation_of(seed), Terms::default());
+        let own = Statement { node, incarnation, founders, share, recorded: None, terms };
         Self { own: Some(own), ..Self::none() }
+    }
+
+    /// Sets the terms that this node states.
+    #[must_use]
+    pub fn with_terms(mut self, terms: Terms) -> Self {
+        self.own.iter_mut().for_each(|own| own.terms = terms);
+        self
     }
 
     /// The state of a node that bootstraps nothing and belongs to no cluster yet.
@@ -151,7 +188,8 @@ impl Bootstrap {
         if let Some(why) = self.mistaken(own, &said) {
             return BootstrapReply::Differs(why);
         }
-        let differs = difference(own, &said).or_else(|| self.has_changed(&said));
+        let differs = difference(own, &said).or_else(|| other_terms(own, &said));
+        let differs = differs.or_else(|| self.has_changed(&said));
         let heard = BootstrapReply::Heard(own.incarnation);
         let (node, answer) = (said.node, differs.clone().map_or(heard, BootstrapReply::Differs));
         self.heard.insert(node, differs.map_or(Ok(said), Err));
@@ -399,6 +437,29 @@ fn difference(own: &Statement, said: &Statement) -> Option<String> {
         place(said, node),
         said.node
     ))
+}
+
+/// In what the security settings of two founders differ.
+fn other_terms(own: &Statement, said: &Statement) -> Option<String> {
+    let (here, there) = (own.terms, said.terms);
+    let (key, is_set_here, is_set_there) = match () {
+        () if here.has_token != there.has_token => {
+            ("cluster.token_file", here.has_token, there.has_token)
+        }
+        () if here.is_protected != there.is_protected => {
+            ("security.protected", here.is_protected, there.is_protected)
+        }
+        () if here.users != there.users => {
+            ("security.users_file", here.users.is_some(), there.users.is_some())
+        }
+        () => return None,
+    };
+    let (with, without) = if is_set_here { (own.node, said.node) } else { (said.node, own.node) };
+    let how = match is_set_here && is_set_there {
+        true => format!("{with} and {without} have different users"),
+        false => format!("it is set on {with}, but not on {without}, or {without} is older"),
+    };
+    Some(format!("{key} differs: {how}; make it the same on all founders, and start them again"))
 }
 
 #[cfg(test)]

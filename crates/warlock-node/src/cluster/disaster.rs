@@ -12,8 +12,9 @@ use warlock_paxos::{
     Ballot, Batch, FeatureVersion, LogTime, Membership, NodeId, Run, Slot, Stamp, decode_membership,
 };
 use warlock_store::Audit;
+use warlock_store::access::Access;
 use warlock_wal::{
-    Claim, Disk, DiskFile, Identity, InitialState, Lineage, Recovered, SnapshotMeta,
+    CHARTER_FILE, Claim, Disk, DiskFile, Identity, InitialState, Lineage, Recovered, SnapshotMeta,
     SnapshotReader, Snapshots, WalOptions,
 };
 
@@ -62,7 +63,9 @@ pub fn lineage_after<F: DiskFile>(
 /// Refuses a directory that holds anything but the remains of an interrupted restore.
 fn refuse_used(disk: &impl Disk) -> Result<(), RecoveryError> {
     let names = disk.list()?;
-    let is_nothing = |name: &&String| name.ends_with(".tmp") || *name == "lost+found";
+    let is_nothing = |name: &&String| {
+        name.ends_with(".tmp") || ["lost+found", CHARTER_FILE].contains(&name.as_str())
+    };
     let used = names.iter().find(|name| !is_nothing(name));
     used.map_or(Ok(()), |name| Err(RecoveryError::NotEmpty(name.clone())))
 }
@@ -216,6 +219,11 @@ impl<D: Disk> Survivor<D> {
     #[must_use]
     pub fn date_micros(&self) -> u64 {
         self.machine.log_time().date_micros()
+    }
+
+    /// Its users, policy and public keys.
+    pub fn access(&mut self) -> &Access {
+        self.machine.applier().access()
     }
 
     /// How many keys have expired at this time, in microseconds since the Unix epoch.

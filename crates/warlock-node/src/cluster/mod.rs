@@ -11,3 +11,4 @@ pub(crate) mod recovery;
 pub(crate) mod rejection;
 pub(crate) mod starts;
 pub(crate) mod succession;
+pub(crate) mod token;

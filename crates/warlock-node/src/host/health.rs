@@ -270,6 +270,7 @@ impl Host {
         if status.unready.is_none() && status.nodes.iter().any(is_level) {
             self.shared.logins.note_users_known();
         }
+        status.unready = status.unready.or_else(|| Some(self.shared.closure()?.reason().into()));
         *self.shared.status.lock() = Arc::new(status);
     }
 }

@@ -11,7 +11,8 @@ use super::{Control, Effect, Fatal, Host};
 use crate::api::operations::{Client, MembershipRequest, Operation, OperatorError};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::worker::{Answer, Chunk};
-use crate::cluster::operator::changes::{ChangeReply, JoinRequest};
+use crate::cluster::operator::admission::{judge_token, needs_no_token};
+use crate::cluster::operator::changes::{ChangeReply, JoinReply, JoinRequest};
 use crate::cluster::operator::checks::Checks;
 
 impl Host {
@@ -45,6 +46,38 @@ impl Host {
         deliver(self.changes.judged(&checks, ticket, judged), out);
     }
 
+    /// Checks that a node may join (A11). Only the master judges a token, and only under its lease,
+    /// because another node may not have the newest ones.
+    ///
+    /// # Errors
+    /// The reply, if the node is refused or has to ask again.
+    pub fn vet_join(
+        &mut self,
+        now: Instant,
+        request: &JoinRequest,
+        out: &mut Vec<Effect>,
+    ) -> Result<(), JoinReply> {
+        let later = |why: &str| JoinReply::Later(why.to_owned(), None);
+        let is_open = self.shared.closure().is_none() && self.runner.recovered().is_some();
+        let is_current = self.shared.lease.held(|| now).is_some();
+        let access = self.shared.store.access();
+        let is_member = self.overview.membership().node_of(request.incarnation).is_some();
+        if !is_open {
+            return Err(later("the node there is starting"));
+        } else if needs_no_token(&access, request.credential, is_member) {
+            return Ok(());
+        }
+        let Some(date_us) = self.working_date(now).filter(|_| is_current) else {
+            let master = self.overview.master().map(|ballot| self.overview.peer_addr(ballot.node));
+            return Err(JoinReply::Elsewhere(master.unwrap_or_default().to_owned()));
+        };
+        let due = judge_token(&access, request, is_member, date_us).map_err(JoinReply::Refused)?;
+        let Some(act) = due else { return Ok(()) };
+        self.shared.propose(act);
+        self.propose_acts(now, out);
+        Err(later("the use of the token is being recorded"))
+    }
+
     /// Handles a node's request to join. The reply is a [`Control::Joined`] that repeats
     /// `question`, now or later.
     pub fn handle_join(
@@ -54,8 +87,9 @@ impl Host {
         request: JoinRequest,
         out: &mut Vec<Effect>,
     ) {
+        let vetted = self.vet_join(now, &request, out);
         let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
-        match self.changes.join(&checks, question, request) {
+        match vetted.and_then(|()| self.changes.join(&checks, question, request)) {
             Ok((ticket, request)) => {
                 out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run: false }));
             }
@@ -128,6 +162,8 @@ impl Host {
             }
             Operation::Join { address, observer } => {
                 checks.join()?;
+                // The caller must not take the refusal of an earlier request for its own.
+                self.note_obstacle(now, None);
                 out.push(Effect::Control(Control::Join { address, observer }));
                 return Ok(Some(r#"{"join":"begun"}"#));
             }

@@ -13,6 +13,7 @@ use warlock_node::{Bootstrap, BootstrapReply, Fatal, Statement};
 use warlock_paxos::{InForce, Membership, Message, NodeId};
 use warlock_wal::{FsDisk, Identity};
 
+use super::charter::Charters;
 use super::join::AdmissionError;
 use crate::peer::{self, HandshakeError, LocalIdentity};
 use crate::runtime::local_identity;
@@ -33,6 +34,7 @@ pub(crate) struct Bootstrapper {
     local: LocalIdentity,
     identity: Arc<Mutex<Identity<FsDisk>>>,
     router: Rc<Router>,
+    charters: Rc<Charters>,
     /// Initial members with a request in flight.
     asked: BTreeSet<NodeId>,
     /// The last reported reason for waiting.
@@ -45,11 +47,12 @@ impl Bootstrapper {
         settings: &Settings,
         bootstrap: Bootstrap,
         identity: Arc<Mutex<Identity<FsDisk>>>,
-        router: Rc<Router>,
+        charters: Rc<Charters>,
     ) -> Self {
+        let (bootstrap, router) = (bootstrap.with_terms(charters.terms()), charters.router());
         let local = local_identity(settings, identity.lock().incarnation());
         let (asked, began) = (BTreeSet::new(), Instant::now());
-        Self { bootstrap, local, identity, router, asked, obstacle: None, began }
+        Self { bootstrap, local, identity, router, charters, asked, obstacle: None, began }
     }
 
     /// Bootstraps the cluster if necessary, and answers statements for as long as the node runs.
@@ -108,6 +111,7 @@ impl Bootstrapper {
             let membership = Membership::from_record(first.clone())
                 .map_err(|error| AdmissionError::Refused(error.to_string()))?;
             // Nothing else waits for the disk before there is a cluster.
+            self.charters.record_founding(key.id.bits())?;
             self.identity.lock().record_founding(key.clone(), first)?;
             self.router.set_key(key.clone());
             self.bootstrap.recorded(key, membership);
@@ -136,8 +140,10 @@ impl Bootstrapper {
             }
             let (local, statement) = (self.local.clone(), statement.clone());
             let (address, answered) = (address.to_owned(), answered.clone());
+            let credentials = self.router.transport.credentials().clone();
             tokio::task::spawn_local(async move {
-                let answer = peer::request::bootstrap(&address, &local, statement).await;
+                let answer =
+                    peer::newcomer::bootstrap(&address, (&local, &credentials), statement).await;
                 // Nobody waits for it if the node is stopping.
                 let _ = answered.send((node, answer));
             });

@@ -68,6 +68,8 @@ pub(crate) enum DirectoryError {
     Redis(#[from] redis::OpenError),
     #[error(transparent)]
     Contested(#[from] super::rivals::Contest),
+    #[error("a new cluster cannot begin in it with {0}")]
+    SecurityFile(#[from] super::charter::SecurityFileError),
 }
 
 /// Reports how much has been read to the service manager, until the result is dropped.

@@ -1,17 +1,22 @@
 //! Joins an existing cluster, as the settings or `warlock-admin join` request.
 
 use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
-use warlock_node::{Fatal, JoinReply, JoinRequest};
+use warlock_errors::ErrorCode;
+use warlock_node::{Credential, Fatal, JoinReply, JoinRequest, TokenFile};
 use warlock_paxos::{InForce, Membership, Message, NodeId, Seat};
 use warlock_wal::{ClusterId, FsDisk, Identity, IdentityError};
 
-use crate::peer::{self, Admission, LocalIdentity};
+use super::charter::{Charters, read_token};
+use crate::peer::newcomer::{self, Pass};
+use crate::peer::{Admission, LocalIdentity};
 use crate::runtime::local_identity;
 use crate::runtime::router::Router;
 use crate::settings::{ClusterStart, Settings};
@@ -29,12 +34,15 @@ pub(super) enum AdmissionError {
     OtherCluster(ClusterId),
     #[error(transparent)]
     Identity(#[from] IdentityError),
+    #[error("cannot write to the data directory: {0}")]
+    Disk(#[from] io::Error),
 }
 
 pub(crate) struct Joiner {
     local: LocalIdentity,
     identity: Arc<Mutex<Identity<FsDisk>>>,
     address: String,
+    token_file: Option<PathBuf>,
     /// The member's address from the settings, and whether to join as an observer. A refusal of
     /// this request stops the node.
     pub(super) by_settings: Option<(String, bool)>,
@@ -48,7 +56,8 @@ impl Joiner {
     ) -> Self {
         let local = local_identity(settings, identity.lock().incarnation());
         let address = settings.peer.advertise.clone();
-        let mut joiner = Self { local, identity, address, by_settings: None };
+        let token_file = settings.cluster.token_file.clone();
+        let mut joiner = Self { local, identity, address, token_file, by_settings: None };
         joiner.begin(settings, membership);
         joiner
     }
@@ -79,9 +88,10 @@ impl Joiner {
     /// node runs.
     pub(crate) async fn run(
         mut self,
-        router: Rc<Router>,
+        charters: Rc<Charters>,
         mut operators: UnboundedReceiver<(String, bool)>,
     ) {
+        let router = charters.router();
         let mut is_by_settings = self.by_settings.is_some();
         let mut order = match self.by_settings.take() {
             Some(order) => Some(order),
@@ -92,13 +102,17 @@ impl Joiner {
             // An earlier address may have been wrong, also that of the settings.
             order = tokio::select! {
                 newer = operators.recv() => newer,
-                joined = self.join(&router, &request, &address) => {
+                joined = self.join(&charters, &request, &address) => {
                     match joined {
                         Err(reason) if is_by_settings => {
                             return router.fail(Fatal::NotAdmitted(reason.to_string()));
                         }
                         Err(reason) => {
                             tracing::error!(member = %address, %reason, "cannot join the cluster");
+                            // In the form of a reply, by which `warlock-admin join` knows it.
+                            let code = ErrorCode::NotAdmitted;
+                            let told = Some(format!("REFUSED {reason} [{code}]"));
+                            router.with_host(|host, now, _| host.note_obstacle(now, told));
                         }
                         Ok(()) => {}
                     }
@@ -111,30 +125,65 @@ impl Joiner {
 
     fn request(&self, observer: bool) -> JoinRequest {
         let LocalIdentity { node, incarnation, .. } = self.local;
-        JoinRequest { node: Some(node), incarnation, address: self.address.clone(), observer }
+        let (address, credential) = (self.address.clone(), Credential::None { is_local: false });
+        JoinRequest { node: Some(node), incarnation, address, observer, credential }
+    }
+
+    /// What this node can show. The token is read anew each time, so that it can come late.
+    fn pass(&self) -> Result<Pass, String> {
+        if let Some(key) = self.identity.lock().key() {
+            return Ok(Pass::Key(key.clone()));
+        }
+        let Some(path) = &self.token_file else { return Ok(Pass::None) };
+        match read_token(path).map_err(|error| error.to_string())? {
+            TokenFile::Join(token) => Ok(Pass::Token(token)),
+            TokenFile::Founding(_) => Err(format!(
+                "cluster.token_file = {} holds no join token, and that of the founders admits no \
+                 later node: put the output of `warlock-admin token create` there",
+                path.display()
+            )),
+        }
+    }
+
+    /// Asks the member at `target` once. An error is a reason to ask again.
+    async fn ask(
+        &self,
+        router: &Router,
+        target: &str,
+        request: JoinRequest,
+    ) -> Result<(JoinReply, Option<Admission>), String> {
+        let (pass, seed) = (self.pass()?, self.identity.lock().seed().clone());
+        let own = (&self.local, router.transport.credentials());
+        match (newcomer::join(target, own, request, (seed, &pass)).await, pass) {
+            (Err(error), Pass::Key(key)) if error.is_other_cluster() => {
+                let why = format!("this node already belongs to the cluster {}", key.id);
+                Ok((JoinReply::Refused(why), None))
+            }
+            (answer, _) => answer.map_err(|error| error.to_string()),
+        }
     }
 
     /// Asks members until this node has the seat that it requests.
     async fn join(
         &self,
-        router: &Rc<Router>,
+        charters: &Charters,
         request: &JoinRequest,
         address: &str,
     ) -> Result<(), AdmissionError> {
+        let router = &charters.router();
         let is_joining = |is| router.with_host(|host, now, _| host.note_joining(now, is));
         is_joining(!request.observer);
         let mut target = address.to_owned();
         let (mut told, mut logged) = (String::new(), BTreeSet::new());
-        let seed = self.identity.lock().seed().clone();
         loop {
             let missed = router.transport.missed_voters();
             // A voter that cannot reach the others would enlarge the majority without helping it.
             let observer = request.observer || !missed.is_empty();
             let asked = JoinRequest { observer, ..request.clone() };
-            let why = match peer::request::join(&target, &self.local, asked, seed.clone()).await {
+            let why = match self.ask(router, &target, asked).await {
                 _ if target == self.address => ITSELF.to_owned(),
                 Ok((JoinReply::Member(membership), key)) => {
-                    self.enter(router, &membership, key).await?;
+                    self.enter(charters, &membership, key).await?;
                     if is_granted(&membership, request) {
                         self.identity.lock().note_seated()?;
                         is_joining(false);
@@ -156,14 +205,14 @@ impl Joiner {
                 Ok((JoinReply::Elsewhere(_), _)) => "the master is not known".to_owned(),
                 Ok((JoinReply::Later(reason, membership), key)) => {
                     if let Some(membership) = membership {
-                        self.enter(router, &membership, key).await?;
+                        self.enter(charters, &membership, key).await?;
                     }
                     reason
                 }
                 Ok((JoinReply::Refused(reason), _)) => return Err(AdmissionError::Refused(reason)),
-                Err(error) => {
+                Err(why) => {
                     address.clone_into(&mut target);
-                    error.to_string()
+                    why
                 }
             };
             if why != told {
@@ -182,16 +231,20 @@ impl Joiner {
     /// Durably records that this node belongs to a cluster, as `node`.
     fn record(
         &self,
-        router: &Rc<Router>,
+        charters: &Charters,
         node: NodeId,
         admission: Admission,
     ) -> Result<(), AdmissionError> {
-        let Admission { key, lineage } = admission;
+        let (Admission { key, lineage, keys }, router) = (admission, charters.router());
         let mut identity = self.identity.lock();
         match identity.key().map(|own| own.id) {
             Some(own) if own != key.id => Err(AdmissionError::OtherCluster(own)),
             Some(_) => Ok(()),
             None => {
+                // With the admission on record, the node no longer asks for the keys.
+                let keyring = router.transport.credentials().keyring();
+                keys.map_or(Ok(()), |keys| keyring.adopt(&keys))?;
+                charters.record_admission()?;
                 identity.record_admission(node, key.clone(), lineage.clone())?;
                 // With a new id, the node talks to members only after its restart. A member that
                 // still dials the former owner of the old id could send it a view from before its
@@ -208,13 +261,14 @@ impl Joiner {
     /// Once `membership` includes this node, records the admission and tells the roles.
     async fn enter(
         &self,
-        router: &Rc<Router>,
+        charters: &Charters,
         membership: &Membership,
         key: Option<Admission>,
     ) -> Result<(), AdmissionError> {
         let LocalIdentity { node: requested, incarnation, .. } = self.local;
         let Some((node, key)) = membership.node_of(incarnation).zip(key) else { return Ok(()) };
-        self.record(router, node, key)?;
+        self.record(charters, node, key)?;
+        let router = charters.router();
         if node != requested {
             // The roles were created with the requested id.
             tracing::warn!(

@@ -16,6 +16,11 @@ use crate::settings::Settings;
 use crate::tls::Current;
 use crate::tls::files::FileError;
 
+/// What the nodes need that join a cluster which was made from a secured one.
+pub(super) const NEW_TOKENS: &str = "Earlier join tokens are void. If the cluster is protected or \
+                                     secured, each node that joins needs one from `warlock-admin \
+                                     token create` in its cluster.token_file.\n";
+
 /// Why a command did not finish. `R` has the reasons for which the command refuses to act.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OfflineError<R> {

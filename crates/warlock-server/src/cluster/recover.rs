@@ -1,12 +1,13 @@
 //! `warlockd recover`: starts a new cluster from one node of a cluster that lost its majority.
 
-use std::fmt;
 use std::net::IpAddr;
+use std::{fmt, io};
 
-use warlock_node::{Date, RecoveryOptions, Survivor};
+use warlock_node::{Date, RecoveryOptions, Survivor, incarnation_of};
 use warlock_paxos::{Member, Membership, NodeId, Seat, Slot};
 use warlock_wal::{FsDisk, Rivals};
 
+use super::charter::{self, Charter};
 use super::directory::{self, DirectoryError};
 use super::offline::{self, InDirectory, OfflineError};
 use crate::peer::HandshakeError;
@@ -134,13 +135,29 @@ impl<'a> Survey<'a> {
     /// Makes this node a new cluster, and returns the next steps. At each start, the new cluster
     /// looks for the old one and, unless it runs `beside` others, for any other cluster. After an
     /// error, the directory is unchanged or completely recovered.
-    pub(crate) fn recover(self, beside: &[String]) -> Result<String, Error> {
+    pub(crate) fn recover(mut self, beside: &[String]) -> Result<String, Error> {
         let (settings, node) = (self.settings, self.survivor.identity.node());
         let rivals = if beside.is_empty() { Rivals::Anybody } else { Rivals::Former };
         let (address, claim) = (&settings.peer.advertise, offline::claim_against(rivals));
+        let is_secured = self.survivor.access().version > 0;
+        self.write_charter().in_directory(settings)?;
         self.survivor.refound(&self.options, address, claim).in_directory(settings)?;
         offline::give_to_owner(&settings.data_dir);
-        Ok(offline::next_steps(settings, node))
+        Ok(offline::next_steps(settings, node) + if is_secured { offline::NEW_TOKENS } else { "" })
+    }
+
+    /// The new cluster gets a new secret and no tokens. If the old one ended before it had applied
+    /// the settings of its founders, the new one applies them.
+    fn write_charter(&mut self) -> io::Result<()> {
+        let (directory, incarnation) =
+            (&self.settings.data_dir, incarnation_of(&self.options.seed));
+        let former = charter::load(directory, self.survivor.identity.incarnation())?;
+        let access = self.survivor.access();
+        let charter = match former {
+            Some(Charter::Found(id, _)) if access.founded != Some(id) => former,
+            _ => (access.version > 0).then_some(Charter::Inherit(incarnation.bits())),
+        };
+        charter::store(directory, incarnation, charter.as_ref())
     }
 
     /// Probes all nodes that the directory or the settings name, then waits for nodes that dial

@@ -4,11 +4,12 @@ use std::error::Error;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use warlock_node::{Backup, BootstrapReply, Date, lineage_after};
+use warlock_node::{Backup, BootstrapReply, Date, incarnation_of, lineage_after};
 use warlock_paxos::Incarnation;
 use warlock_store::RestoreError;
-use warlock_wal::{Claim, FsFile, Lineage, Rivals, SnapshotReader, open_backup};
+use warlock_wal::{Claim, FsFile, IDENTITY_FILE, Lineage, Rivals, SnapshotReader, open_backup};
 
+use super::charter::{self, Charter};
 use super::directory::{self, DirectoryError};
 use super::offline::{self, InDirectory, OfflineError};
 use super::rivals;
@@ -80,6 +81,13 @@ pub(crate) fn restore(
     let tokens = if is_ahead { DATED_AHEAD } else { "" };
     let claim = if is_copy { Claim::NONE } else { offline::claim_against(Rivals::Anybody) };
     let disk = directory::open(&settings.data_dir, Durability::Fsync).in_directory(settings)?;
+    // A directory that is in use is refused below, and must keep its own charter.
+    let is_secured = backup.contents.has_access;
+    if is_secured && !settings.data_dir.join(IDENTITY_FILE).exists() {
+        let incarnation = incarnation_of(&options.seed);
+        let charter = Charter::Inherit(incarnation.bits());
+        charter::store(&settings.data_dir, incarnation, Some(&charter)).in_directory(settings)?;
+    }
     warlock_node::restore(disk, &options, address, reader, claim).in_directory(settings)?;
     if has_redis {
         redis::make_directory(&settings.data_dir).in_directory(settings)?;
@@ -88,14 +96,28 @@ pub(crate) fn restore(
     Ok(format!(
         "{} keys of cluster {:?} as of {} are in {}\nKeys that have expired by this machine's \
          clock, which shows {}, are removed when the node starts.\nLocks and sessions are those of \
-         the backup: stop all clients that hold later ones.\n{tokens}{warning}{}",
+         the backup: stop all clients that hold later ones.\n{tokens}{warning}{}{}",
         backup.contents.keys.map_or_else(|| "The".to_owned(), |keys| keys.to_string()),
         backup.meta.cluster,
         backup.date(),
         settings.data_dir.display(),
         Date(now),
-        offline::next_steps(settings, options.node)
+        offline::next_steps(settings, options.node),
+        if is_secured { way_in(settings) } else { String::new() }
     ))
+}
+
+/// Tells the operator how to reach a cluster that was restored with its users.
+fn way_in(settings: &Settings) -> String {
+    format!(
+        "Users, passwords and security settings are those of the backup. If the cluster had a \
+         built-in CA, the node makes a NEW one when it starts: connect with\n  warlock-admin \
+         --addr rediss://USER@{} --tls-ca {}\nand WARLOCK_PASSWORD. Give that file to all TLS \
+         clients, and issue their certificates again.\n{}",
+        settings.client.advertise,
+        settings.data_dir.join("ca.pem").display(),
+        offline::NEW_TOKENS
+    )
 }
 
 fn verify(

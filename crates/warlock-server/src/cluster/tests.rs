@@ -100,6 +100,7 @@ fn a_wish_is_settled_by_the_seat_it_asked_for() {
         incarnation: Incarnation::new(4),
         address: "d:1".into(),
         observer,
+        credential: warlock_node::Credential::Secret,
     };
     let three = Membership::new(View::new(1), (1..=3).map(NodeId::new));
     let (node, incarnation) = (NodeId::new(4), Incarnation::new(4));

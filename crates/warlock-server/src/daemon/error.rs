@@ -103,6 +103,7 @@ fn directory_code(error: &DirectoryError) -> ErrorCode {
         DirectoryError::Random(_) | DirectoryError::Engine(EngineError::Thread(_)) => {
             ErrorCode::SystemResources
         }
+        DirectoryError::SecurityFile(_) => ErrorCode::NotAdmitted,
         DirectoryError::IsFile
         | DirectoryError::NoCluster
         | DirectoryError::NoMembers
@@ -123,6 +124,9 @@ fn listen_remedy(error: &io::Error) -> &'static str {
 /// The remedy if access to the data directory is denied. The error may come from any layer, some of
 /// which keep only its text, so this looks for the operating system's own message.
 fn access_remedy(error: &DirectoryError) -> Option<&'static str> {
+    if matches!(error, DirectoryError::SecurityFile(_)) {
+        return None;
+    }
     let is = |errno: Errno| error.to_string().ends_with(&io::Error::from(errno).to_string());
     let owner = ". It and all files in it must belong to the node's user: chown -R warlock DIR";
     let mount = ". Mount it read-write; under systemd, also add it to ReadWritePaths= of the unit";

@@ -14,8 +14,10 @@ use std::time::Duration;
 use warlock_node::Fatal;
 use warlock_paxos::Slot;
 use warlock_store::RedisFault;
+use warlock_wal::{FsDisk, Identity};
 
 use crate::backend::{lsm, redis};
+use crate::cluster::charter::Protection;
 use crate::cluster::{directory, rivals, start};
 use crate::http;
 use crate::keyring::Keyring;
@@ -76,27 +78,19 @@ async fn run_node(
     let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;
     settings.backend.name = recovery.reader.backend();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
-    let keyring = Keyring::open(&path, identity.key().map(|key| key.id));
-    let chains = move || Chains::of(&certificates.current());
-    let credentials = Credentials::new(keyring.map_err(|it| unusable(it.into()))?, chains);
+    let read = read_security(&settings, identity, membership.is_some(), certificates);
+    let access = read.map_err(unusable)?;
     let checks = async {
-        start::refuse_own_cluster(&settings, &credentials, identity, membership).await?;
-        rivals::check(&settings, &listeners.peer, &credentials, identity, membership).await
+        start::refuse_own_cluster(&settings, &access.0, identity, membership).await?;
+        rivals::check(&settings, &listeners.peer, &access.0, identity, membership).await
     };
     checks.await.map_err(unusable)?;
     // The cluster may have assigned another id than the settings asked for.
     settings.node_id = recovery.identity.node();
     crate::process::log::name(settings.node_id);
     watcher.start(recovery.snapshots.disk().slow_to_close());
-    let mut node = Running::start(
-        &settings,
-        settings_file,
-        listeners,
-        credentials,
-        recovery,
-        forget.is_some(),
-        manager,
-    )?;
+    let (file, is_reset) = (settings_file, forget.is_some());
+    let mut node = Running::start(&settings, file, listeners, access, recovery, is_reset, manager)?;
     node.router.transport.set_watcher(watcher);
     let (node_removed, began) = (node.removed.take(), tokio::time::Instant::now());
     let mut requested = std::pin::pin!(shutdown.requested());
@@ -125,6 +119,19 @@ async fn run_node(
         return Ok(());
     }
     outcome
+}
+
+/// What the node shows to its peers, and what keeps it closed.
+fn read_security(
+    settings: &Settings,
+    identity: &Identity<FsDisk>,
+    is_member: bool,
+    certificates: Arc<Certificates>,
+) -> Result<(Credentials, Protection), directory::DirectoryError> {
+    let keyring = Keyring::open(&settings.data_dir, identity.key().map(|key| key.id))?;
+    let credentials = Credentials::new(keyring, move || Chains::of(&certificates.current()));
+    let protection = Protection::read(settings, identity, is_member)?;
+    Ok((credentials.with_founders_token(protection.token.clone()), protection))
 }
 
 /// The result of a run that `fatal` ends. `removed` is set if the node was removed before it

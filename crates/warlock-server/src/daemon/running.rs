@@ -20,6 +20,7 @@ use super::options::{
     front_identity, front_limits, host_options, other_members, overview, reply_limits,
 };
 use crate::cluster::bootstrap::Bootstrapper;
+use crate::cluster::charter::{Charters, Protection};
 use crate::cluster::join::Joiner;
 use crate::cluster::keys::KeyKeeper;
 use crate::cluster::{directory, rivals, start};
@@ -63,7 +64,7 @@ impl Running {
         settings: &Settings,
         settings_file: Option<PathBuf>,
         listeners: Listeners,
-        credentials: Credentials,
+        (credentials, protection): (Credentials, Protection),
         recovery: Recovery<FsDisk>,
         follows_reset: bool,
         manager: &Manager,
@@ -74,9 +75,7 @@ impl Running {
         let removed = start::removal(recorded, &recovery.identity);
         let membership = recorded.cloned().unwrap_or_else(Membership::unknown);
         let shared = Arc::new(shared(&recovery, settings, &membership));
-        let keyring = Arc::clone(credentials.keyring());
-        listeners.certificates.follow(Arc::clone(&shared), move |it| keyring.authority_key(it));
-        security::start(settings, &shared, Arc::clone(credentials.keyring()))?;
+        secure(settings, &shared, &listeners, (&credentials, &protection))?;
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
@@ -106,28 +105,23 @@ impl Running {
         listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
         let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         machine.limit_replies(reply_limits(settings));
-        let (ballot, timing) = (roles.leader.ballot, timing(settings));
+        let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
         let (applying, applied) = ApplyThread::start(shared.store.clone())?;
-        let (host, roles) =
-            assemble(options, Arc::clone(&shared), machine, roles, timing, clock::now());
+        let (host, roles) = assemble(options, Arc::clone(&shared), machine, roles, timing, now);
         let outlets =
             Outlets { queues: front.queues.clone(), snapshots, fatal, handed_over, joins };
         let router = Router::new(settings, host, transport, boots, log, ballot, applying, outlets);
         let router = Rc::new(router);
         enter(&router, &shared, &membership, removed.as_deref());
         let _watch = directory::watch_applying(manager, &shared)?;
+        let charters = Charters::start(protection, &shared, &router);
         let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
-        let (copy, file) = (settings.clone(), Arc::clone(&identity));
-        spawn_local(rivals::watch(copy, file, Arc::clone(&shared), Rc::clone(&router)));
-        spawn_local(
-            KeyKeeper::new(settings.node_id, Arc::clone(&shared), Rc::clone(&router)).run(),
-        );
-        let bootstrapper = Bootstrapper::new(settings, bootstrap, identity, Rc::clone(&router));
+        spawn_watchers(settings, &identity, &shared, &router);
         roles::spawn(&router, roles, Reporter::new(manager.clone(), Arc::clone(&shared)));
-        spawn_local(joiner.run(Rc::clone(&router), join_queue));
+        spawn_local(joiner.run(Rc::clone(&charters), join_queue));
         spawn_local(tasks::run_applied(Rc::clone(&router), applied));
         spawn_local(tasks::run_requests(Rc::clone(&router), ask_queue));
-        spawn_local(bootstrapper.run(statements));
+        spawn_local(Bootstrapper::new(settings, bootstrap, identity, charters).run(statements));
         spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, stated));
         spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
         spawn_local(tasks::run_ticks(Rc::clone(&router), metrics, manager.listens()));
@@ -165,6 +159,31 @@ impl Running {
         drop(http);
         tracing::info!("stopped");
     }
+}
+
+/// Closes the node if it must be, and gives it its certificates and secrets, before it has clients.
+fn secure(
+    settings: &Settings,
+    shared: &Arc<Shared>,
+    listeners: &Listeners,
+    (credentials, protection): (&Credentials, &Protection),
+) -> std::io::Result<()> {
+    shared.opening.set(protection.closure);
+    let keyring = Arc::clone(credentials.keyring());
+    listeners.certificates.follow(Arc::clone(shared), move |it| keyring.authority_key(it));
+    security::start(settings, shared, Arc::clone(credentials.keyring()))
+}
+
+/// Looks for rival clusters, and keeps the keyring in step with the state.
+fn spawn_watchers(
+    settings: &Settings,
+    identity: &Arc<Mutex<warlock_wal::Identity<FsDisk>>>,
+    shared: &Arc<Shared>,
+    router: &Rc<Router>,
+) {
+    let (copy, file) = (settings.clone(), Arc::clone(identity));
+    spawn_local(rivals::watch(copy, file, Arc::clone(shared), Rc::clone(router)));
+    spawn_local(KeyKeeper::new(settings.node_id, Arc::clone(shared), Rc::clone(router)).run());
 }
 
 /// Returns when another node leads. Until then this node's vote may be needed: of three nodes the

@@ -7,9 +7,8 @@
 mod format;
 mod keys;
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,10 +16,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use warlock_wal::{ClusterId, Secret};
 
+use crate::process::files::replace_private;
 pub(crate) use keys::{Fingerprint, Keys, Standing, fingerprint};
 
 const FILE: &str = "keyring";
-const TEMPORARY_FILE: &str = "keyring.tmp";
 
 /// More than the longest file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
@@ -97,22 +96,11 @@ impl Keyring {
         change(&mut keys);
         let bytes = format::file(&keys);
         if bytes != format::file(&before) {
-            self.write(&bytes).map_err(|error| named(&self.directory.join(FILE), &error))?;
+            replace_private(&self.directory, FILE, &bytes)
+                .map_err(|error| named(&self.directory.join(FILE), &error))?;
             self.keys.send_replace(Arc::new(keys));
         }
         Ok(())
-    }
-
-    fn write(&self, bytes: &[u8]) -> io::Result<()> {
-        let temporary = self.directory.join(TEMPORARY_FILE);
-        // One that is left over may have other permissions. If it stays, the next step fails.
-        let _ = fs::remove_file(&temporary);
-        let mut file =
-            OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&temporary, self.directory.join(FILE))?;
-        File::open(&self.directory)?.sync_all()
     }
 }
 

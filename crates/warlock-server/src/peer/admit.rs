@@ -4,19 +4,21 @@ use std::sync::Arc;
 
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
-use warlock_node::{BootstrapReply, JoinReply, JoinRequest, Rejection, StartRejection};
-use warlock_paxos::{Boot, Incarnation, NodeId};
+use warlock_node::{
+    BootstrapReply, Credential, JoinReply, JoinRequest, JoinToken, Rejection, StartRejection,
+};
+use warlock_paxos::{Boot, NodeId};
 use warlock_wal::ClusterKey;
 
 use super::context::{Context, Link, PeerEvent, tune};
 use super::handshake::{
-    self, Accept, Admission, Exchange, FormerMember, GIVES_WAY, HandshakeError, Hello, Lane,
-    LocalIdentity, Mismatch, Preamble, Purpose, Reply, Welcome, check_member,
+    self, Accept, Exchange, FormerMember, GIVES_WAY, HandshakeError, Hello, Lane, LocalIdentity,
+    Mismatch, Preamble, Purpose, Reply, Welcome, check_member,
 };
 use super::limits::HANDSHAKE_TIME_MAX;
 use super::request::NO_WARRANT;
 use super::secure::{Session, Stream, Terms};
-use super::{death_notice, request};
+use super::{death_notice, newcomer};
 
 /// An incoming connection from a member, after its handshake.
 pub(super) struct Inbound {
@@ -26,6 +28,15 @@ pub(super) struct Inbound {
     pub(super) number: u64,
     pub(super) boot: Boot,
     pub(super) terms: Terms,
+}
+
+/// What the dialer of a single request has proven.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Proof {
+    None,
+    /// It has the token that the founders share, which makes nobody a member.
+    Founder,
+    Member,
 }
 
 /// Why a connection ended with its handshake.
@@ -78,7 +89,12 @@ pub(super) async fn admit(
             Ok((admit_member(context, &mut stream, exchange, &hello, lane, terms).await?, stream))
         }
         Purpose::Join { .. } | Purpose::Bootstrap(_) | Purpose::Probe | Purpose::Keys => {
-            let reply = answer(context, hello, exchange.is_proven(), stream.session()).await?;
+            let proof = match terms {
+                Some(_) => Proof::Member,
+                None if exchange.is_proven() => Proof::Founder,
+                None => Proof::None,
+            };
+            let reply = answer(context, hello, proof, &stream).await?;
             exchange.write(&mut stream, reply.encode()).await?;
             Err(Closed::Answered(node))
         }
@@ -188,6 +204,13 @@ async fn authenticate(
         return Err(Closed::Outsider(Mismatch::RetiredSecret));
     }
     let terms = key.as_ref().map(|key| Terms::of(stream, key));
+    let is_founder = preamble.offers_token() && stream.session().is_some();
+    let token = preamble.choose(context.credentials.founders_key().into_iter().collect());
+    if is_founder && token.is_none() {
+        let _ = handshake::write(stream, &Reply::refusal(&Mismatch::OtherToken).encode()).await;
+        return Err(Closed::Outsider(Mismatch::OtherToken));
+    }
+    let key = if is_founder { token } else { key };
     let mut exchange = Exchange::on(stream, key.as_ref(), &body);
     let mut successor = Exchange::on(stream, first.as_ref().map(ClusterKey::ended).as_ref(), &body);
     let welcome = exchange.seal(Welcome { version, nonce: handshake::nonce()? }.encode());
@@ -236,35 +259,36 @@ fn acceptance(context: &Context) -> Reply {
 }
 
 /// Answers a probe, a request to join or for keys, or the statement of another initial member.
-/// `session` is `None` for a plain connection.
 async fn answer(
     context: &Context,
     hello: Hello,
-    is_proven: bool,
-    session: Option<&Session>,
+    proof: Proof,
+    stream: &Stream,
 ) -> Result<Reply, Closed> {
+    let (is_proven, session) = (proof == Proof::Member, stream.session());
     if let Err(mismatch) = hello.check(&context.local) {
         return Ok(Reply::refusal(&mismatch));
     }
     let program = hello.check_program(context.store.feature_version());
     let LocalIdentity { node, incarnation, .. } = hello.identity;
     Ok(match hello.purpose {
-        Purpose::Join { address, observer, .. } => {
+        Purpose::Join { address, observer, token, .. } => {
             if let Err(mismatch) = program {
                 return Ok(Reply::Join(JoinReply::Refused(mismatch.to_string()), None));
             }
-            if let Some(reason) = why_unreachable(context, &address, incarnation).await {
-                return Ok(Reply::Join(JoinReply::Later(reason, None), None));
-            }
+            let is_local = stream.socket().peer_addr()?.ip().to_canonical().is_loopback();
+            let credential = match token {
+                Some(_) if session.is_none() => return Err(HandshakeError::Malformed.into()),
+                Some(token) => Credential::Token(JoinToken::hash(&token)),
+                None if is_proven => Credential::Secret,
+                None => Credential::None { is_local },
+            };
             let node = Some(node).filter(|node| node.number() > 0);
-            let request = JoinRequest { node, incarnation, address, observer };
-            let (reply, replied) = oneshot::channel();
-            context.report(PeerEvent::Join { request, reply });
-            let reply = replied.await.map_err(|_| Closed::Stopping)?;
-            let lineage = context.boots.lineage();
-            Reply::Join(reply, context.key().map(|key| Admission { key, lineage }))
+            let request = JoinRequest { node, incarnation, address, observer, credential };
+            newcomer::answer::join(context, request).await.ok_or(Closed::Stopping)?
         }
-        Purpose::Bootstrap(statement) => {
+        Purpose::Bootstrap(mut statement) => {
+            statement.terms.has_token = proof == Proof::Founder;
             let (reply, replied) = oneshot::channel();
             context.report(PeerEvent::Bootstrap { statement, reply });
             Reply::Bootstrap(replied.await.map_err(|_| Closed::Stopping)?)
@@ -281,29 +305,6 @@ async fn answer(
         Purpose::Keys => return Err(HandshakeError::Unproven.into()),
         Purpose::Messages(_) | Purpose::Renewal(_) => return Err(HandshakeError::Malformed.into()),
     })
-}
-
-/// Calls a joining node back at its address. Otherwise a replayed request or a wrong setting would
-/// add a member that no node can reach.
-async fn why_unreachable(
-    context: &Context,
-    address: &str,
-    incarnation: Incarnation,
-) -> Option<String> {
-    let is_member = context.membership.lock().node_of(incarnation).is_some();
-    if is_member || context.key().is_none() {
-        return None;
-    }
-    let why = match request::probe(address, &context.local).await {
-        Ok(BootstrapReply::Heard(heard)) if heard == incarnation => return None,
-        Ok(_) => "another node listens there".to_owned(),
-        Err(error) => error.to_string(),
-    };
-    let local = context.local.node;
-    Some(format!(
-        "{local} cannot reach this node at {address}, which peer.advertise or peer.listen names: \
-         {why}"
-    ))
 }
 
 /// Tells a node that was restored or recovered from this cluster whether this one still works.

@@ -37,6 +37,8 @@ pub(crate) enum PeerEvent {
     Met,
     /// Another initial member reports its progress in the bootstrap.
     Bootstrap { statement: Statement, reply: oneshot::Sender<BootstrapReply> },
+    /// A node asks to join, and is not called back unless it may.
+    Vet { request: JoinRequest, reply: oneshot::Sender<Result<(), JoinReply>> },
     /// A node asks to join. It waits only briefly for the reply.
     Join { request: JoinRequest, reply: oneshot::Sender<JoinReply> },
     /// A node answers at the member's address or dials in its name, but no connection results.

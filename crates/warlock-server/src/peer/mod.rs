@@ -27,6 +27,7 @@ mod frame;
 mod handshake;
 mod limits;
 mod listener;
+pub(crate) mod newcomer;
 mod outbox;
 mod pump;
 mod queue;

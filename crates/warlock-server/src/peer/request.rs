@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use warlock_node::{
-    BootstrapReply, JoinReply, JoinRequest, Rejection, StartRejection, Statement, WRONG_CLUSTER,
-};
+use warlock_node::{BootstrapReply, Rejection, StartRejection, WRONG_CLUSTER};
 use warlock_wal::{ClusterKey, Secret};
 
 use super::handshake::{
-    self, Accept, Admission, Exchange, FormerMember, HandshakeError, Hello, LocalIdentity,
-    Preamble, Purpose, Reply, TLS_REQUIRED, Welcome,
+    self, Accept, Exchange, FormerMember, HandshakeError, Hello, LocalIdentity, Preamble, Purpose,
+    Reply, TLS_REQUIRED, Welcome,
 };
-use super::limits::{CALL_TIME_MAX, JOIN_TIME_MAX};
+use super::limits::CALL_TIME_MAX;
 use super::secure::{Credentials, Stream, Terms};
 use crate::keyring::Keys;
 
@@ -47,7 +45,9 @@ pub(crate) async fn probe(
     address: &str,
     local: &LocalIdentity,
 ) -> Result<BootstrapReply, HandshakeError> {
-    bootstrap_reply(request(address, local, Purpose::Probe, CALL_TIME_MAX).await?)
+    let hello = Hello::request(local, Purpose::Probe);
+    let request = async { introduce(&mut Stream::Plain(connect(address).await?), &hello).await };
+    bootstrap_reply(within(CALL_TIME_MAX, address, request).await?)
 }
 
 /// Asks a member of this node's cluster what it has. It does not record a boot of this node.
@@ -105,33 +105,6 @@ pub(crate) async fn probe_former(
         Ok(Relative::Ended)
     };
     within(CALL_TIME_MAX, address, request).await
-}
-
-/// Asks a member to add this node, whose data directory has this `seed`.
-pub(crate) async fn join(
-    address: &str,
-    local: &LocalIdentity,
-    join: JoinRequest,
-    seed: Secret,
-) -> Result<(JoinReply, Option<Admission>), HandshakeError> {
-    let purpose = Purpose::Join { address: join.address, observer: join.observer, seed };
-    match request(address, local, purpose, JOIN_TIME_MAX).await? {
-        Reply::Join(reply, admission) => Ok((reply, admission)),
-        Reply::Refuse { reason, .. } => Ok((JoinReply::Refused(reason), None)),
-        Reply::Accept(_) | Reply::Bootstrap(_) | Reply::Former(_) | Reply::Keys(_) => {
-            Err(HandshakeError::Malformed)
-        }
-    }
-}
-
-/// Sends this node's statement to another initial member.
-pub(crate) async fn bootstrap(
-    address: &str,
-    local: &LocalIdentity,
-    statement: Statement,
-) -> Result<BootstrapReply, HandshakeError> {
-    let purpose = Purpose::Bootstrap(statement);
-    bootstrap_reply(request(address, local, purpose, JOIN_TIME_MAX).await?)
 }
 
 /// Runs a handshake without a proof, as a node that belongs to no cluster.
@@ -202,7 +175,7 @@ async fn prove(
 
 /// Sends the preamble of a node that accepts these `keys`. Returns it and the answer, which is not
 /// verified yet.
-async fn begin(
+pub(super) async fn begin(
     stream: &mut Stream,
     keys: &[ClusterKey],
 ) -> Result<(Vec<u8>, Vec<u8>), HandshakeError> {
@@ -210,17 +183,6 @@ async fn begin(
     let preamble = preamble.offering(if stream.session().is_some() { keys } else { &[] }).encode();
     handshake::write(stream, &preamble).await?;
     Ok((preamble, handshake::read_body(stream).await?))
-}
-
-async fn request(
-    address: &str,
-    local: &LocalIdentity,
-    purpose: Purpose,
-    time_max: Duration,
-) -> Result<Reply, HandshakeError> {
-    let hello = Hello::request(local, purpose);
-    let request = async { introduce(&mut Stream::Plain(connect(address).await?), &hello).await };
-    within(time_max, address, request).await
 }
 
 async fn ask_member(
@@ -239,7 +201,7 @@ pub(super) async fn connect(address: &str) -> Result<TcpStream, HandshakeError> 
     TcpStream::connect(address).await.map_err(|it| HandshakeError::Connect(address.to_owned(), it))
 }
 
-async fn within<T>(
+pub(super) async fn within<T>(
     time_max: Duration,
     address: &str,
     request: impl Future<Output = Result<T, HandshakeError>>,
@@ -248,7 +210,7 @@ async fn within<T>(
     timeout(time_max, request).await.map_err(timed_out)?
 }
 
-fn bootstrap_reply(reply: Reply) -> Result<BootstrapReply, HandshakeError> {
+pub(super) fn bootstrap_reply(reply: Reply) -> Result<BootstrapReply, HandshakeError> {
     if let Reply::Bootstrap(reply) = reply { Ok(reply) } else { Err(unexpected(reply)) }
 }
 

@@ -411,7 +411,7 @@ async fn a_member_in_a_later_view_is_believed() {
 async fn whoever_repeats_a_public_id_gets_no_key() {
     let (_one, address) = node_and_address().await;
     let seed = Secret::new([1; 32]);
-    let purpose = Purpose::Join { address: "b:1".into(), observer: false, seed };
+    let purpose = Purpose::Join { address: "b:1".into(), observer: false, seed, token: None };
     let (_, reply) =
         introduce(&address, None, &Hello::request(&identity(2), purpose)).await.unwrap();
     let Reply::Refuse { reason, record: None, .. } = reply else {

@@ -1,6 +1,10 @@
-//! Divides the limit on open files between peers, HTTP, the log, the engine and clients.
+//! Divides the limit on open files between peers, HTTP, the log, the engine and clients, and writes
+//! small private files.
 
-use std::io;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use warlock_paxos::limits::{OBSERVERS_MAX, VOTERS_MAX};
@@ -49,6 +53,18 @@ pub(crate) fn of_clients(has_engine: bool) -> io::Result<usize> {
 /// The share of an engine. Clients must leave it: a node stops if its engine cannot read.
 pub(crate) fn of_engine() -> u64 {
     ((limit().max(LIMIT_MIN) - RESERVED) / 2).min(ENGINE_MAX)
+}
+
+/// Atomically and durably replaces a file that only its owner can read.
+pub(crate) fn replace_private(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let temporary = directory.join(format!("{name}.tmp"));
+    // One that is left over may have other permissions. If it stays, the next step fails.
+    let _ = fs::remove_file(&temporary);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&temporary, directory.join(name))?;
+    File::open(directory)?.sync_all()
 }
 
 /// Raises the limit as far as allowed, and returns it.

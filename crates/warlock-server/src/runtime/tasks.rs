@@ -47,6 +47,11 @@ pub(crate) async fn run_peers(
             }
             PeerEvent::InForce { from, told } => receive(&router, from, Message::InForce(told)),
             PeerEvent::Met => router.transport.tell_met(),
+            PeerEvent::Vet { request, reply } => {
+                // A node that gets no answer asks again.
+                let _ =
+                    reply.send(router.with_host(|it, now, out| it.vet_join(now, &request, out)));
+            }
             PeerEvent::Join { request, reply } => router.handle_join(request, reply),
             PeerEvent::Bootstrap { statement, reply } => {
                 // A peer that gets no answer repeats its statement.

@@ -341,6 +341,13 @@ pub const MUTANTS: &[Mutant] = &[
         &["--test", "it", "reset::"],
     ),
     tested(
+        "A11",
+        "TokenAdmitsMany",
+        "a join token admits a second data directory",
+        "warlock-node",
+        &["--lib", "admission::"],
+    ),
+    tested(
         "P6",
         "ResetTogether",
         "several nodes reset at the same time",

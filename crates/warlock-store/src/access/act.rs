@@ -2,7 +2,7 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::{TrustChange, Users, UsersChange};
+use super::{TokenChange, TrustChange, Users, UsersChange};
 use crate::log::entry::User;
 
 /// Changes that are applied together or not at all, and their entry in the audit trail.
@@ -38,6 +38,10 @@ pub enum Change {
     Settings(Vec<u8>),
     /// Changes the certificate authorities or the cluster's secret.
     Trust(TrustChange),
+    /// Changes the join tokens.
+    Tokens(TokenChange),
+    /// Marks the act as the charter with this id. It is refused if that was applied before.
+    Found(u128),
 }
 
 impl UsersChange {

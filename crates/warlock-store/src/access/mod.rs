@@ -18,7 +18,7 @@ use crate::log::entry::User;
 pub use act::{Act, Change};
 pub use audit::AuditRecord;
 pub use policy::{CertificateField, Policy, Requirement};
-pub use tokens::Tokens;
+pub use tokens::{Token, TokenChange, Tokens};
 pub use trust::{Authority, Fingerprint, PendingKeys, Trust, TrustChange};
 pub(crate) use users::Rights;
 pub use users::{
@@ -28,6 +28,9 @@ pub use users::{
 
 /// The first feature version that has users.
 pub const FEATURE_VERSION: u32 = 2;
+
+/// The key of the [`Access`] value in its hidden database.
+pub(crate) const ACCESS: &[u8] = b"ACCESS";
 
 /// The replicated state that decides who is let in.
 #[derive(Clone, PartialEq, Eq, Default, Debug, SchemaRead, SchemaWrite)]
@@ -42,8 +45,8 @@ pub struct Access {
     pub trust: Trust,
     /// The join tokens.
     pub tokens: Tokens,
-    /// The settings that count only when a cluster is founded have been applied.
-    pub is_founded: bool,
+    /// The id of the last charter that was applied: what a founded or restored cluster begins with.
+    pub founded: Option<u128>,
 }
 
 impl Access {

@@ -1,11 +1,182 @@
-//! Join tokens (A11).
+//! Join tokens (A11). The state has only their hashes, so no log or backup admits a node.
 
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::Fingerprint;
+use crate::base::limits::JOIN_TOKENS;
 
-/// The join tokens of a cluster.
+/// The join tokens of a cluster, oldest first.
 #[derive(Clone, PartialEq, Eq, Default, Debug, SchemaRead, SchemaWrite)]
 pub struct Tokens {
-    hashes: Vec<Fingerprint>,
+    tokens: Vec<Token>,
+}
+
+/// What the cluster knows of one token.
+#[derive(Clone, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
+pub struct Token {
+    /// The SHA-256 of its secret.
+    pub hash: Fingerprint,
+    /// The log's date at which it expires, in microseconds since the Unix epoch.
+    pub expires_us: u64,
+    /// The incarnation of the one data directory that it admits, once one has shown it.
+    pub directory: Option<u128>,
+    /// That directory has become a member. If it is removed, the token does not add it again.
+    pub is_spent: bool,
+}
+
+/// A change of [`Tokens`]. The order of the variants is part of the log format.
+#[derive(Clone, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
+pub enum TokenChange {
+    /// Adds a token.
+    Create {
+        /// The SHA-256 of its secret.
+        hash: Fingerprint,
+        /// For how many seconds it is valid.
+        ttl_s: u64,
+    },
+    /// Removes the token with this [id](Token::id).
+    Revoke(String),
+    /// Binds a token to a data directory. Ignored unless it is valid and unused.
+    Claim {
+        /// Which token.
+        hash: Fingerprint,
+        /// The incarnation of the directory.
+        directory: u128,
+    },
+    /// Records that the directory of the token with this hash has become a member.
+    Spend(Fingerprint),
+    /// Removes all tokens.
+    Clear,
+}
+
+impl Tokens {
+    /// Applies a change at the log's date.
+    ///
+    /// # Errors
+    /// The reply, if there are too many tokens or none with the id.
+    pub fn apply(&mut self, change: TokenChange, date_us: u64) -> Result<(), String> {
+        match change {
+            TokenChange::Create { hash, ttl_s } => {
+                self.make_room(date_us)?;
+                let expires_us = date_us.saturating_add(ttl_s.saturating_mul(1_000_000));
+                self.tokens.push(Token { hash, expires_us, directory: None, is_spent: false });
+            }
+            TokenChange::Revoke(id) => {
+                let place = self.tokens.iter().position(|it| Token::id(&it.hash) == id);
+                self.tokens.remove(place.ok_or(NO_SUCH_TOKEN)?);
+            }
+            TokenChange::Claim { hash, directory } => {
+                if let Some(token) = self.find_mut(&hash).filter(|it| !it.is_expired(date_us)) {
+                    token.directory.get_or_insert(directory);
+                }
+            }
+            TokenChange::Spend(hash) => {
+                if let Some(token) = self.find_mut(&hash) {
+                    token.is_spent = token.directory.is_some();
+                }
+            }
+            TokenChange::Clear => self.tokens.clear(),
+        }
+        Ok(())
+    }
+
+    /// The token with this hash.
+    #[must_use]
+    pub fn find(&self, hash: &Fingerprint) -> Option<&Token> {
+        self.iter().find(|it| it.hash == *hash)
+    }
+
+    /// All tokens, also used and expired ones.
+    pub fn iter(&self) -> impl Iterator<Item = &Token> {
+        self.tokens.iter()
+    }
+
+    /// Used and expired tokens stay until their place is needed, so that a refusal can say why.
+    fn make_room(&mut self, date_us: u64) -> Result<(), String> {
+        if self.tokens.len() < JOIN_TOKENS {
+            return Ok(());
+        }
+        let over = self.tokens.iter().position(|it| it.is_spent || it.is_expired(date_us));
+        let full = || {
+            format!(
+                "ERR there are {JOIN_TOKENS} valid join tokens already: revoke one with \
+                 `warlock-admin token revoke`"
+            )
+        };
+        self.tokens.remove(over.ok_or_else(full)?);
+        Ok(())
+    }
+
+    fn find_mut(&mut self, hash: &Fingerprint) -> Option<&mut Token> {
+        self.tokens.iter_mut().find(|it| it.hash == *hash)
+    }
+}
+
+impl Token {
+    /// The public name of the token with this hash: 12 hexadecimal digits.
+    #[must_use]
+    pub fn id(hash: &Fingerprint) -> String {
+        format!("{:012x}", hash[..6].iter().fold(0, |bits, &byte| bits << 8 | u64::from(byte)))
+    }
+
+    /// Whether it has expired at this date of the log.
+    #[must_use]
+    pub const fn is_expired(&self, date_us: u64) -> bool {
+        date_us >= self.expires_us
+    }
+}
+
+const NO_SUCH_TOKEN: &str = "ERR no join token has this id: see `warlock-admin token list`";
+
+#[cfg(test)]
+mod tests {
+    use super::TokenChange::*;
+    use super::*;
+
+    const SECOND: u64 = 1_000_000;
+
+    fn create(number: usize) -> TokenChange {
+        Create { hash: [u8::try_from(number).unwrap(); 32], ttl_s: 10 }
+    }
+
+    #[test]
+    fn the_first_claim_in_time_binds_a_token() {
+        let mut tokens = Tokens::default();
+        for number in [1, 2] {
+            tokens.apply(create(number), SECOND).unwrap();
+        }
+        tokens.apply(Spend([1; 32]), SECOND).unwrap();
+        for directory in [7, 8] {
+            tokens.apply(Claim { hash: [1; 32], directory }, 11 * SECOND - 1).unwrap();
+            tokens.apply(Claim { hash: [2; 32], directory }, 11 * SECOND).unwrap();
+        }
+        let uses = Vec::from_iter(tokens.iter().map(|it| (it.directory, it.is_spent)));
+        assert_eq!(uses, [(Some(7), false), (None, false)]);
+    }
+
+    #[test]
+    fn a_revoked_token_is_gone() {
+        let mut tokens = Tokens::default();
+        tokens.apply(create(10), 0).unwrap();
+        let revoke = Revoke("0a0a0a0a0a0a".to_owned());
+        tokens.apply(revoke.clone(), 0).unwrap();
+        tokens.apply(Claim { hash: [10; 32], directory: 7 }, 0).unwrap();
+        assert_eq!(tokens, Tokens::default());
+        assert_eq!(tokens.apply(revoke, 0), Err(NO_SUCH_TOKEN.to_owned()));
+    }
+
+    #[test]
+    fn only_a_token_that_is_over_makes_room() {
+        let mut tokens = Tokens::default();
+        for number in 0..JOIN_TOKENS {
+            tokens.apply(create(number), 0).unwrap();
+        }
+        assert!(tokens.apply(create(200), 0).unwrap_err().contains("token revoke"));
+        tokens.apply(Claim { hash: [5; 32], directory: 7 }, 0).unwrap();
+        tokens.apply(Spend([5; 32]), 0).unwrap();
+        tokens.apply(create(200), 0).unwrap();
+        tokens.apply(create(201), 10 * SECOND).unwrap();
+        assert_eq!(tokens.iter().count(), JOIN_TOKENS);
+        assert!(tokens.find(&[5; 32]).is_none() && tokens.find(&[0; 32]).is_none());
+    }
 }

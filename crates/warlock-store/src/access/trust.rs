@@ -65,6 +65,8 @@ pub enum TrustChange {
     Activate(Fingerprint),
     /// Makes the next authority the only one.
     FinishRotation,
+    /// Drops all keys. A restored cluster does not have their private halves.
+    Forget,
 }
 
 impl PendingKeys {
@@ -80,6 +82,12 @@ impl PendingKeys {
 }
 
 impl Trust {
+    /// Whether the cluster has been secured, or is about to be.
+    #[must_use]
+    pub const fn has_keys(&self) -> bool {
+        self.authority.is_some() || self.secret.is_some() || self.pending.is_some()
+    }
+
     /// The authorities that are trusted, oldest first.
     pub fn authorities(&self) -> impl Iterator<Item = &Authority> {
         self.authority.iter().chain(&self.next_authority)
@@ -117,6 +125,7 @@ impl Trust {
             TrustChange::FinishRotation => {
                 self.authority = Some(self.next_authority.take().ok_or(NOT_ROTATING)?);
             }
+            TrustChange::Forget => *self = Self::default(),
         }
         Ok(())
     }

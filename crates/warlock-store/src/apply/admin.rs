@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use warlock_resp::ReplyWriter;
 
-use crate::access::{Access, Account, Act, CertificateField, Change};
+use crate::access::{ACCESS, Access, Account, Act, CertificateField, Change};
 use crate::commands::table::authorize_name;
 use crate::features::audit;
 use crate::features::settings::{self, Exists, get, put};
@@ -99,6 +99,9 @@ impl Draft {
                 self.settings = Some(settings::changed(keyspace, &new, exists)?);
             }
             Change::Trust(change) => access.trust.apply(change)?,
+            Change::Tokens(it) => access.tokens.apply(it, keyspace.state.clock.date_us())?,
+            Change::Found(id) if access.founded == Some(id) => return Err(FOUNDED.to_owned()),
+            Change::Found(id) => access.founded = Some(id),
         }
         Ok(())
     }
@@ -118,10 +121,8 @@ fn publish(keyspace: &mut Keyspace, access: Access) {
     keyspace.shared.security.publish(Arc::clone(&keyspace.state.access));
 }
 
-/// The key in the hidden database.
-const ACCESS: &[u8] = b"ACCESS";
-
 const DAMAGED: &str = "ERR the change was damaged on its way into the log";
+const FOUNDED: &str = "ERR the cluster has been founded already";
 const TOO_LARGE: &str = "ERR the users would take too much space; nothing was changed";
 const LAST_ADMIN: &str = "ERR this would leave no user who can log in and run ACL SETUSER: create \
                           another administrator first. Nothing was changed";

@@ -9,6 +9,7 @@ use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::transaction::transact;
 use super::{admin, rights};
+use crate::access::Access;
 use crate::base::deadline::Clock;
 use crate::base::limits::{
     CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, TABLES,
@@ -345,6 +346,12 @@ impl Applier {
             (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
             _ => reply.error("ERR the directive was damaged on its way into the log"),
         }
+    }
+
+    /// The users and the security policy.
+    #[must_use]
+    pub fn access(&self) -> &Access {
+        &self.keyspace.state.access
     }
 
     /// Stores a part of a long command under a name that no other part has.

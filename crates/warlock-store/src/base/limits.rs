@@ -293,6 +293,9 @@ pub const USER_PATTERNS: u64 = 1024;
 /// Rules of a user for commands and categories.
 pub const USER_COMMAND_RULES: usize = 1024;
 
+/// Join tokens that a cluster keeps, valid or not.
+pub const JOIN_TOKENS: usize = 64;
+
 /// Records that the audit trail keeps.
 pub const AUDIT_RECORDS: u64 = 10_000;
 

@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 
 use super::install::Restored;
 use super::write::{DATA, ELEMENTS, END, HEADER, LARGE, RDB, RECORD_HEADER, SORTED};
-use crate::base::limits::{DATABASES, TABLES};
+use crate::access::ACCESS;
+use crate::base::limits::{DATABASES, PARTS, TABLES};
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::shared::Checkpoint;
 use crate::log::FIRST_SLOT;
@@ -90,6 +91,8 @@ pub struct Contents {
     pub checkpoint: Checkpoint,
     /// Keys in all databases; `None` if they are in the opaque data of a backing Redis.
     pub keys: Option<u64>,
+    /// Users, the security policy or keys have been set.
+    pub has_access: bool,
 }
 
 #[derive(Debug, Default)]
@@ -104,6 +107,7 @@ struct Progress {
     large: Vec<(u64, usize, Item)>,
     /// Parts of the data of a backing Redis by where they begin, each with its length.
     rdb: BTreeMap<u64, (u64, Vec<u8>)>,
+    has_access: bool,
 }
 
 impl Restore {
@@ -227,6 +231,8 @@ impl Restore {
             }
         }
         let mut progress = self.progress.lock();
+        let is_access = |it: &Record<'_>| it.db == PARTS && item::key_of(it.bytes) == Some(ACCESS);
+        progress.has_access |= sums[PARTS].bytes > 0 && records.iter().any(is_access);
         for (total, sum) in progress.sums.iter_mut().zip(sums) {
             total.merge(sum);
         }
@@ -326,9 +332,13 @@ impl Audit {
     /// # Errors
     /// The snapshot is not complete or not what its header says.
     pub fn finish(self) -> Result<Contents, RestoreError> {
+        let progress = self.0.progress.lock();
+        let is_access = |(_, db, head): &(u64, usize, Item)| *db == PARTS && head.key() == ACCESS;
+        let has_access = progress.has_access || progress.large.iter().any(is_access);
+        drop(progress);
         let Restored { stats, checkpoint, rdb, .. } = self.0.finish()?;
         let keys = stats.databases[..DATABASES].iter().map(|db_stats| db_stats.keys).sum();
-        Ok(Contents { checkpoint, keys: rdb.is_none().then_some(keys) })
+        Ok(Contents { checkpoint, keys: rdb.is_none().then_some(keys), has_access })
     }
 }
 

@@ -5,6 +5,7 @@ mod plan;
 
 use std::time::{Duration, Instant};
 
+use serde_json::json;
 use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
 
@@ -20,6 +21,10 @@ use crate::output::failure::Failure;
 
 /// How long the clients of a leaving node have to move.
 const DRAIN_MAX: Duration = Duration::from_secs(1);
+
+const ROTATE: &str = "the disk of a removed node still has the cluster's secret and the key of its \
+                      CA. Unless you erase it, run `warlock-admin secure rotate` and \
+                      `warlock-admin cert rotate-ca`";
 
 /// One membership change, from the confirmation to the result.
 pub(super) struct Change<'a> {
@@ -96,6 +101,7 @@ impl<'a> Change<'a> {
         mut confirmed: Option<u64>,
     ) -> Result<(), Failure> {
         let mut voters = self.operator.membership().await?.seated("voter");
+        let is_secured = self.is_secured().await;
         let plan = loop {
             let outrun = match self.request(change, self.consent.dry_run, confirmed).await {
                 Err(failure) if failure.code == ErrorCode::ViewChanged => failure,
@@ -116,7 +122,17 @@ impl<'a> Change<'a> {
         }
         self.output.progress_end();
         self.output.show(&plan, &plan.to_string());
+        if is_secured && plan.removes_a_node() {
+            self.output.remark(&format!("note: {ROTATE}"), &json!({ "warning": ROTATE }));
+        }
         Ok(())
+    }
+
+    /// Whether the members hold the key of a certificate authority. An older node cannot say.
+    async fn is_secured(&self) -> bool {
+        let reply = self.operator.client().call(&warlock("SECURE").arg("STATUS")).await.ok();
+        let status = reply.and_then(|reply| parse::<serde_json::Value>(&reply, "SECURE").ok());
+        status.is_some_and(|status| status["authority"].is_string())
     }
 
     /// Has the master decide on the change, for the `confirmed` view or the current one.

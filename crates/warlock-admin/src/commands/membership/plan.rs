@@ -37,6 +37,11 @@ impl Plan {
     pub(super) const fn lowers_tolerance(&self) -> bool {
         self.after.survives < self.before.survives || self.quorum_at_risk
     }
+
+    pub(super) const fn removes_a_node(&self) -> bool {
+        let Self { before, after, .. } = self;
+        after.voters.len() + after.observers.len() < before.voters.len() + before.observers.len()
+    }
 }
 
 impl Display for Plan {

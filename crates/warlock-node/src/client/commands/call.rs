@@ -109,6 +109,8 @@ pub(crate) enum Next {
     Act(Box<Act>),
     /// Sends an entry to the audit trail. The reply is written.
     Record(Box<Act>),
+    /// The same, but if the log says `OK`, the client gets this secret text, which is not in it.
+    Reveal { act: Box<Act>, reply: String },
     /// Registers these encoded keys of a `WATCH`. The log gives the reply.
     Watch(Vec<u8>),
     /// Executes a transaction that may visit `value_bytes`. The log gives the reply.

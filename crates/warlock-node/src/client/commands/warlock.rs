@@ -2,6 +2,7 @@
 
 mod cert;
 mod secure;
+mod token;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -55,6 +56,8 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("<CA | ISSUE user [TTL seconds] | ROTATE-CA [FINISH]>"),
     security("warlock|audit", -2, audit, "Return the newest administrative acts as JSON")
         .usage("[count]"),
+    security("warlock|token", -3, token::token, "Create, list or revoke join tokens")
+        .usage("<CREATE [TTL seconds] | LIST | REVOKE id>"),
     row("warlock|version", 2, version, "Return the version of this node"),
     row("warlock|help", 2, reply_help, "Print this help"),
 ];

@@ -7,6 +7,7 @@
 use warlock_resp::Request;
 use warlock_store::{Class, CommandSpec, key_slot};
 
+use crate::api::opening::{Closure, Until};
 use crate::client::commands::{Command, NodeView, master};
 use crate::client::front::Pose;
 use crate::client::front::slow_log::first_secret;
@@ -42,6 +43,11 @@ pub(super) fn admit(
     turn: &Turn,
 ) -> Result<Admitted, Refusal> {
     let spec = command.spec;
+    if let Some(closure) = turn.conditions.closure()
+        && !(state.login.origin().is_local && passes_locally(closure, spec, request))
+    {
+        return Err(format!("LOADING {}", closure.reason()).into());
+    }
     state.login.judge(spec, request, state.transaction.database().unwrap_or(state.database))?;
     if state.is_resp2_subscriber() && !command.suits_subscribers(request) {
         return Err(Refusal::Other(format!(
@@ -66,6 +72,32 @@ pub(super) fn admit(
     turn.conditions.check_room(spec, &request, &turn.shared)?;
     Ok(Admitted::assertion(command))
 }
+
+/// Whether a closed node runs a command of a client on its own machine.
+fn passes_locally(closure: Closure, spec: &'static CommandSpec, request: Request<'_>) -> bool {
+    match spec.specific(&request).unwrap_or(spec).name {
+        // The charter would undo a change of the policy.
+        "warlock|ready" | "config|set" if matches!(closure.until, Until::Founded(_)) => false,
+        _ if !closure.is_total => true,
+        "hello" => !request.args().any(|word| word.eq_ignore_ascii_case(b"auth")),
+        name => ABOUT_THE_NODE.contains(&name),
+    }
+}
+
+/// What `warlock-admin` needs to show why a node waits, and to have it join.
+const ABOUT_THE_NODE: [&str; 11] = [
+    "client|setinfo",
+    "client|setname",
+    "info",
+    "ping",
+    "quit",
+    "warlock|help",
+    "warlock|join",
+    "warlock|members",
+    "warlock|membership",
+    "warlock|status",
+    "warlock|version",
+];
 
 /// The `MOVED` error with which a follower sends a Redis Cluster client to the master.
 fn redirection(

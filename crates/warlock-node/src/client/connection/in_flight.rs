@@ -30,6 +30,8 @@ pub(super) struct InFlight {
     heard: Instant,
     /// When they were last checked for being overdue.
     checked: Instant,
+    /// The replies that stand in for the `OK` of commands, by how many were sent before those.
+    revealed: VecDeque<(u64, Vec<u8>)>,
 }
 
 impl InFlight {
@@ -45,6 +47,7 @@ impl InFlight {
             proxied_batch: None,
             heard: now,
             checked: now,
+            revealed: VecDeque::new(),
         }
     }
 
@@ -106,6 +109,19 @@ impl InFlight {
         self.moves_value |= is_heavy || spec.moves_value();
         self.bytes += bytes;
         self.commands.push_back(spec);
+    }
+
+    /// Has the next command reply with `text` if it succeeds.
+    pub(super) fn reveal_at_next(&mut self, text: &str) {
+        let reply = format!("${}\r\n{text}\r\n", text.len());
+        self.revealed.push_back((self.sent(), reply.into_bytes()));
+    }
+
+    /// What the oldest command replies in place of the log's `reply`, if anything.
+    #[inline]
+    pub(super) fn take_revealed(&mut self, reply: &[u8]) -> Option<Vec<u8>> {
+        let (_, revealed) = self.revealed.pop_front_if(|(number, _)| *number == self.answered)?;
+        (reply == b"+OK\r\n").then_some(revealed)
     }
 
     /// Removes the oldest command, which must exist. Returns it, and whether its client waits.

@@ -86,6 +86,10 @@ impl Pipeline {
             Next::Configure(new) => self.submit_directive(spec, Directive::Configure(&new), turn),
             Next::Act(act) => self.submit_act(spec, &act, turn),
             Next::Record(act) => record(&act, turn),
+            Next::Reveal { act, reply } => {
+                self.in_flight.reveal_at_next(&reply);
+                self.submit_act(spec, &act, turn);
+            }
             Next::Watch(keys) => self.submit_directive(spec, Directive::Watch(&keys), turn),
             Next::Execute { transaction, value_bytes } => {
                 self.submit_transaction(spec, &transaction, value_bytes, turn);

@@ -155,10 +155,11 @@ impl Pipeline {
     /// # Panics
     /// If no command is in flight: the host answers each command once.
     pub(crate) fn on_reply(&mut self, reply: &[u8], turn: &mut Turn) {
+        let revealed = self.in_flight.take_revealed(reply);
         let (spec, is_awaited) = self.in_flight.pop(turn.now);
         turn.batcher.release(self.in_flight.release_if_empty());
         if is_awaited {
-            self.take_reply(spec, reply, turn);
+            self.take_reply(spec, revealed.as_deref().unwrap_or(reply), turn);
         }
     }
 

@@ -8,6 +8,7 @@ use warlock_paxos::Slot;
 use warlock_resp::Request;
 use warlock_store::{Class, CommandSpec, FEATURE_VERSION};
 
+use crate::api::opening::Closure;
 use crate::api::shared::Shared;
 use crate::api::status::NodeStatus;
 
@@ -18,6 +19,8 @@ pub(crate) const LOADING: &str =
 /// A copy of the conditions, taken once per turn so that commands read no shared memory for them.
 #[derive(Debug)]
 pub(crate) struct Conditions {
+    /// Read before the users are.
+    closure: Option<Closure>,
     is_loading: bool,
     knows_users: bool,
     feature_version: u32,
@@ -26,11 +29,17 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    pub(super) const STARTING: Self =
-        Self { is_loading: true, knows_users: false, feature_version: 1, lacks_room: false };
+    pub(super) const STARTING: Self = Self {
+        closure: None,
+        is_loading: true,
+        knows_users: false,
+        feature_version: 1,
+        lacks_room: false,
+    };
 
     pub(super) fn read(shared: &Shared) -> Self {
         Self {
+            closure: shared.closure(),
             is_loading: !shared.recovered.load(Ordering::Acquire),
             knows_users: shared.logins.knows_users(),
             feature_version: shared.store.feature_version(),
@@ -48,6 +57,11 @@ impl Conditions {
     /// Whether the node has learned the users of its cluster.
     pub(crate) const fn knows_users(&self) -> bool {
         self.knows_users
+    }
+
+    /// Whom the node refuses because its state does not yet say who may use the cluster.
+    pub(crate) const fn closure(&self) -> Option<Closure> {
+        self.closure
     }
 
     /// Whether the node is recovering, or lacks what others have decided.

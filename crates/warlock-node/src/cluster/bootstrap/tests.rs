@@ -165,3 +165,26 @@ fn a_directory_lost_meanwhile_never_makes_a_second_cluster() {
     talk(&mut all);
     assert!(all.iter_mut().all(|founding| founding.enter().is_none()));
 }
+
+#[test]
+fn founders_with_other_security_settings_found_nothing() {
+    let none = Terms::default();
+    let users = |digest| Terms { users: Some([digest; 32]), ..none };
+    for (first, second, complaint) in [
+        (Terms { is_protected: true, ..none }, none, "security.protected differs: it is set on n1"),
+        (none, Terms { has_token: true, ..none }, "cluster.token_file differs: it is set on n2"),
+        (users(1), none, "security.users_file differs: it is set on n1, but not on n2"),
+        (users(1), users(2), "have different users"),
+    ] {
+        let mut all = [(1, first), (2, second)].map(|it| listener(it.0, &[1, 2]).with_terms(it.1));
+        talk(&mut all);
+        talk(&mut all);
+        for side in &all {
+            assert!(side.due().is_none());
+            assert!(side.obstacle().unwrap().contains(complaint), "{:?}", side.obstacle());
+        }
+        all[1] = listener(2, &[1, 2]).with_terms(first);
+        talk(&mut all);
+        assert!(all.iter().all(|side| side.due().is_some()));
+    }
+}

@@ -7,6 +7,7 @@ use warlock_paxos::{
     Change, ChangeRequest, Incarnation, Instant, Member, Membership, NodeId, Refusal, Seat, Verdict,
 };
 
+use super::admission::Credential;
 use super::checks::Checks;
 use super::plan::Plan;
 use crate::api::operations::{Client, OperatorError};
@@ -23,6 +24,8 @@ pub struct JoinRequest {
     pub address: String,
     /// Whether it joins without a vote.
     pub observer: bool,
+    /// What it has shown.
+    pub credential: Credential,
 }
 
 /// The reply to a [`JoinRequest`].
@@ -75,7 +78,7 @@ impl PendingChanges {
         question: u64,
         request: JoinRequest,
     ) -> Result<(u64, ChangeRequest), JoinReply> {
-        let JoinRequest { node: wish, incarnation, address, observer } = request;
+        let JoinRequest { node: wish, incarnation, address, observer, .. } = request;
         let membership = checks.membership();
         let known = membership.members().iter().find(|member| member.incarnation == incarnation);
         let at_address = membership.members().iter().find(|member| member.address == address);

@@ -41,6 +41,12 @@ pub(crate) enum HandshakeError {
     Version(u16),
     #[error("no proof that it belongs to this cluster")]
     Unproven,
+    #[error(
+        "it does not show a certificate of the CA that the join token pins, so the token was not \
+         sent: check the address and this node's clock. If the cluster was restored or its CA \
+         rotated, run `warlock-admin token create` again"
+    )]
+    Unpinned,
     /// The peer refused the connection, possibly without a proof of its identity.
     #[error("the peer refuses: {0}")]
     Refused(String),

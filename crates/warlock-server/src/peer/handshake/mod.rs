@@ -83,6 +83,11 @@ impl Preamble {
         Self { secrets: keys.iter().map(|key| fingerprint(&key.secret)).collect(), ..self }
     }
 
+    /// Whether the dialer belongs to no cluster, and wants to prove the token of the founders.
+    pub(super) const fn offers_token(&self) -> bool {
+        self.cluster.is_none() && !self.secrets.is_empty()
+    }
+
     /// The first of the listener's `keys` that the dialer offers.
     pub(super) fn choose(&self, keys: Vec<ClusterKey>) -> Option<ClusterKey> {
         keys.into_iter().find(|key| self.secrets.contains(&fingerprint(&key.secret)))
@@ -160,6 +165,8 @@ pub(super) enum Purpose {
         observer: bool,
         /// Proves that the dialer has the data directory of its incarnation.
         seed: Secret,
+        /// The secret of its join token. It is sent only within TLS.
+        token: Option<Secret>,
     },
     /// Takes part in bootstrapping a cluster.
     Bootstrap(Statement),
@@ -211,6 +218,8 @@ pub(crate) struct Accept {
 pub(crate) struct Admission {
     pub(crate) key: ClusterKey,
     pub(crate) lineage: Lineage,
+    /// The keyring, for a node with a token.
+    pub(crate) keys: Option<Box<Keys>>,
 }
 
 /// The report of a running member of a cluster from which another one was restored or recovered.

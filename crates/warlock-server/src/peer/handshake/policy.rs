@@ -58,6 +58,12 @@ pub(crate) enum Mismatch {
          member, stop it and copy the file `keyring` from the data directory of another member"
     )]
     RetiredSecret,
+    #[error(
+        "cluster.token_file differs: the node there has another token, or none. Give all founders \
+         the same file. If the cluster exists already, start with --join and a token from \
+         `warlock-admin token create`"
+    )]
+    OtherToken,
 }
 
 impl Preamble {

@@ -44,13 +44,23 @@ fn hellos() -> Vec<Hello> {
         founders: [(NodeId::new(1), "a:1".to_owned()), (NodeId::new(2), "b:1".to_owned())].into(),
         share: Secret::new([4; 32]),
         recorded: Some(ClusterId::new(9)),
+        terms: warlock_node::Terms::default(),
     };
+    let terms = warlock_node::Terms { is_protected: true, has_token: true, users: Some([5; 32]) };
+    let with_terms = Purpose::Bootstrap(Statement { terms, ..statement.clone() });
     let seed = Secret::new([7; 32]);
-    let join = Purpose::Join { address: "a:1".into(), observer: true, seed };
+    let join =
+        |token| Purpose::Join { address: "a:1".into(), observer: true, seed: seed.clone(), token };
     let membership = Membership::new(View::new(4), [NodeId::new(1)]);
     let told = Hello { record: Some(membership.record().clone()), ..hello() };
-    let asks = [join, Purpose::Bootstrap(statement), Purpose::Probe]
-        .map(|it| Hello::request(&identity(1), it));
+    let asks = [
+        join(None),
+        join(Some(Secret::new([6; 32]))),
+        with_terms,
+        Purpose::Bootstrap(statement),
+        Purpose::Probe,
+    ]
+    .map(|it| Hello::request(&identity(1), it));
     asks.into_iter().chain([hello(), told]).collect()
 }
 
@@ -73,10 +83,17 @@ fn replies() -> Vec<Reply> {
         Reply::Refuse { reason: "because".into(), rejection: None, record },
         Reply::Join(
             JoinReply::Member(membership.clone()),
-            Some(Admission { key: key.clone(), lineage: Lineage::NONE }),
+            Some(Admission {
+                key: key.clone(),
+                lineage: Lineage::NONE,
+                keys: Some(Box::default()),
+            }),
         ),
         Reply::Join(JoinReply::Elsewhere("a:1".into()), None),
-        Reply::Join(later(Some(membership)), Some(Admission { key, lineage: Lineage::NONE })),
+        Reply::Join(
+            later(Some(membership)),
+            Some(Admission { key, lineage: Lineage::NONE, keys: None }),
+        ),
         Reply::Join(later(None), None),
         Reply::Join(JoinReply::Refused("no".into()), None),
         Reply::Bootstrap(BootstrapReply::Heard(Incarnation::new(5))),
@@ -183,7 +200,7 @@ fn every_disagreement_has_its_reason() {
     assert!(lease.starts_with("consensus.lease_ms differs: 400 on n1, 500 on n2"), "{lease}");
     assert!(refusal(|h| h.identity.clock_error_per_mille = 1).contains("clock_error_max"));
     let seed = Secret::new([1; 32]);
-    let purpose = Purpose::Join { address: "a:1".into(), observer: false, seed };
+    let purpose = Purpose::Join { address: "a:1".into(), observer: false, seed, token: None };
     let impostor = Hello::request(&identity(1), purpose).check(&local).unwrap_err().to_string();
     assert!(impostor.starts_with("the data directory does not match"), "{impostor}");
 }

@@ -13,7 +13,7 @@
 //!           refuse     1 u8 | reason | rejection | optional membership
 //!                      | after a membership of length 0, the warrants of a successor
 //!           join       2 u8 | member 0, elsewhere 1, later 2 or refused 3 u8 | address or reason
-//!                      | optional cluster key, lineage and membership
+//!                      | optional cluster key, lineage and membership | optional keyring
 //!           bootstrap  3 u8 | heard 0 u8, incarnation u128; in force 1 u8; differs 2 u8, reason;
 //!                      taken 3 u8
 //!           former     4 u8 | worked_until u64 | membership
@@ -29,7 +29,7 @@
 //! while release 0.1.0 waits for callers, it repeats the dialer's newest version.
 
 use bytes::{Buf, BufMut};
-use warlock_node::{BootstrapReply, JoinReply, Rejection, StartRejection, Statement};
+use warlock_node::{BootstrapReply, JoinReply, Rejection, StartRejection, Statement, Terms};
 use warlock_paxos::{
     Ballot, BootReport, Boots, Durable, Incarnation, Membership, MembershipRecord, NodeId, Slot,
     Span, View, decode_membership, encode_membership,
@@ -47,6 +47,10 @@ use crate::peer::limits::{SECRETS_MAX, STRING_LENGTH_MAX, VERSION_MAX, VERSION_M
 const JOIN: u8 = 2;
 const BOOTSTRAP: u8 = 3;
 const PROBE: u8 = 5;
+/// As [`JOIN`], followed by the secret of the token.
+const JOIN_WITH_TOKEN: u8 = 6;
+/// As [`BOOTSTRAP`], followed by the terms. An older founder, which would ignore them, refuses it.
+const BOOTSTRAP_WITH_TERMS: u8 = 7;
 const KEYS: u8 = 16;
 /// Followed by the lane.
 const RENEWAL: u8 = 17;
@@ -116,15 +120,21 @@ impl Hello {
             Purpose::Messages(lane) => body.put_u8(*lane as u8),
             Purpose::Renewal(lane) => body.put_slice(&[RENEWAL, *lane as u8]),
             Purpose::Keys => body.put_u8(KEYS),
-            Purpose::Join { address, observer, seed } => {
-                body.put_u8(JOIN);
+            Purpose::Join { address, observer, seed, token } => {
+                body.put_u8(if token.is_some() { JOIN_WITH_TOKEN } else { JOIN });
                 put_string(&mut body, address);
                 body.put_u8((*observer).into());
                 body.put_slice(seed.expose());
+                body.extend(token.iter().flat_map(Secret::expose));
             }
-            Purpose::Bootstrap(statement) => {
+            Purpose::Bootstrap(statement) if statement.terms == Terms::default() => {
                 body.put_u8(BOOTSTRAP);
                 put_statement(&mut body, statement);
+            }
+            Purpose::Bootstrap(statement) => {
+                body.put_u8(BOOTSTRAP_WITH_TERMS);
+                put_statement(&mut body, statement);
+                statement.terms.encode(&mut body);
             }
             Purpose::Probe => body.put_u8(PROBE),
         }
@@ -154,11 +164,17 @@ impl Hello {
         let purpose = match body.try_get_u8().ok()? {
             RENEWAL => Purpose::Renewal(lane(body.try_get_u8().ok()?)?),
             KEYS => Purpose::Keys,
-            JOIN => {
+            kind @ (JOIN | JOIN_WITH_TOKEN) => {
                 let (address, observer) = (take_string(body)?, body.try_get_u8().ok()? != 0);
-                Purpose::Join { address, observer, seed: Secret::new(take_bytes(body)?) }
+                let seed = Secret::new(take_bytes(body)?);
+                let token = if kind == JOIN { None } else { Some(Secret::new(take_bytes(body)?)) };
+                Purpose::Join { address, observer, seed, token }
             }
             BOOTSTRAP => Purpose::Bootstrap(take_statement(body, node, incarnation)?),
+            BOOTSTRAP_WITH_TERMS => {
+                let statement = take_statement(body, node, incarnation)?;
+                Purpose::Bootstrap(Statement { terms: Terms::decode(body)?, ..statement })
+            }
             PROBE => Purpose::Probe,
             number => Purpose::Messages(lane(number)?),
         };
@@ -350,10 +366,11 @@ fn put_join_reply(body: &mut Vec<u8>, reply: &JoinReply, key: Option<&Admission>
     };
     body.put_u8(kind);
     put_string(body, text);
-    if let Some((membership, Admission { key, lineage })) = membership.zip(key) {
+    if let Some((membership, Admission { key, lineage, keys })) = membership.zip(key) {
         key.encode(body);
         lineage.encode(body);
         put_record(body, membership.record());
+        keys.iter().for_each(|keys| keys.encode(body));
     }
 }
 
@@ -363,7 +380,9 @@ fn take_join_reply(body: &mut &[u8]) -> Option<(JoinReply, Option<Admission>)> {
         true => None,
         false => {
             let (key, lineage) = (ClusterKey::decode(body)?, Lineage::decode(body)?);
-            Some((Admission { key, lineage }, Membership::from_record(take_record(body)?).ok()?))
+            let membership = Membership::from_record(take_record(body)?).ok()?;
+            let keys = if body.is_empty() { None } else { Some(Box::new(Keys::decode(body)?)) };
+            Some((Admission { key, lineage, keys }, membership))
         }
     };
     let (key, membership) = admitted.unzip();
@@ -378,7 +397,7 @@ fn take_join_reply(body: &mut &[u8]) -> Option<(JoinReply, Option<Admission>)> {
 }
 
 fn put_statement(body: &mut Vec<u8>, statement: &Statement) {
-    let Statement { founders, share, recorded, node: _, incarnation: _ } = statement;
+    let Statement { founders, share, recorded, node: _, incarnation: _, terms: _ } = statement;
     body.put_slice(share.expose());
     body.put_u128_le(recorded.map_or(0, ClusterId::bits));
     body.put_u8(u8::try_from(founders.len()).expect("settings limit the initial members"));
@@ -395,7 +414,7 @@ fn take_statement(body: &mut &[u8], node: NodeId, incarnation: Incarnation) -> O
     let count = body.try_get_u8().ok()?;
     let founder = |_| Some((NodeId::new(body.try_get_u16_le().ok()?), take_string(body)?));
     let founders = (0..count).map(founder).collect::<Option<_>>()?;
-    Some(Statement { node, incarnation, founders, share, recorded })
+    Some(Statement { node, incarnation, founders, share, recorded, terms: Terms::default() })
 }
 
 fn put_bootstrap_reply(body: &mut Vec<u8>, answer: &BootstrapReply) {

@@ -13,7 +13,7 @@ use std::io;
 use std::sync::Arc;
 
 use tokio::net::TcpStream;
-use warlock_wal::ClusterKey;
+use warlock_wal::{ClusterId, ClusterKey, Secret};
 
 pub(super) use self::socket::{Incoming, Outgoing};
 pub(crate) use self::stream::{Session, Stream};
@@ -28,6 +28,8 @@ pub(crate) struct Credentials {
     chains: Arc<dyn Fn() -> Chains + Send + Sync>,
     /// `tls.peer_ca_file` is set.
     verifies_peers: bool,
+    /// The token that the founders of the cluster share.
+    founders_token: Option<Secret>,
 }
 
 /// How a connection between members was made.
@@ -56,7 +58,17 @@ impl Credentials {
         chains: impl Fn() -> Chains + Send + Sync + 'static,
     ) -> Self {
         let verifies_peers = chains().peer_roots.is_some();
-        Self { keyring, chains: Arc::new(chains), verifies_peers }
+        Self { keyring, chains: Arc::new(chains), verifies_peers, founders_token: None }
+    }
+
+    /// With the token of the founders, the node uses TLS before the state demands it.
+    pub(crate) fn with_founders_token(self, founders_token: Option<Secret>) -> Self {
+        Self { founders_token, ..self }
+    }
+
+    /// That token as the key of a handshake. The id is that of no cluster.
+    pub(super) fn founders_key(&self) -> Option<ClusterKey> {
+        Some(ClusterKey { id: ClusterId::new(0), secret: self.founders_token.clone()? })
     }
 
     pub(crate) const fn keyring(&self) -> &Arc<Keyring> {
@@ -65,7 +77,9 @@ impl Credentials {
 
     /// Whether this node dials with TLS. It never falls back from that.
     pub(crate) fn dials_tls(&self) -> bool {
-        self.verifies_peers || self.keyring.keys().standing().is_encrypted
+        let keys = self.keyring.keys();
+        let is_founding = self.founders_token.is_some() && keys.standing().version == 0;
+        self.verifies_peers || is_founding || keys.standing().is_encrypted
     }
 
     /// Whether this node refuses plain connections.

@@ -1,0 +1,150 @@
+//! Closes a node until the state of its cluster has the protection that it must begin with (A15).
+//!
+//! A *charter* is written before a directory founds a cluster, and names what the state must have
+//! before the node serves. It is kept, because a replay or a reset begins with an empty state
+//! again. A directory without one, such as that of an earlier release, is open whatever the
+//! settings say.
+
+mod enact;
+mod file;
+mod founding;
+
+use std::io;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use warlock_node::api::opening::{Closure, Until};
+use warlock_node::{Shared, Terms};
+use warlock_paxos::Incarnation;
+use warlock_wal::{FsDisk, Identity, Secret};
+
+pub(super) use self::file::{load, store};
+pub(crate) use self::founding::SecurityFileError;
+pub(super) use self::founding::{Founding, read_token};
+use super::directory::DirectoryError;
+use crate::runtime::router::Router;
+use crate::settings::{ClusterStart, Settings};
+
+/// What the state must have before a node serves.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Charter {
+    /// The security settings of the founders of the cluster with this id.
+    Found(u128, Founding),
+    /// New keys, and no join tokens, in a restored or recovered cluster. The id is random.
+    Inherit(u128),
+}
+
+impl Charter {
+    const fn closure(&self) -> Closure {
+        let (is_total, until) = match self {
+            Self::Found(id, founding) => (founding.terms.users.is_some(), Until::Founded(*id)),
+            Self::Inherit(id) => (true, Until::Founded(*id)),
+        };
+        Closure { is_total, until }
+    }
+}
+
+/// What the directory and the settings of a starting node say about the protection of its cluster.
+#[derive(Debug)]
+pub(crate) struct Protection {
+    directory: PathBuf,
+    incarnation: Incarnation,
+    charter: Option<Charter>,
+    /// What this node founds a cluster with, or has.
+    founding: Founding,
+    /// Whom the node refuses at its start.
+    pub(crate) closure: Option<Closure>,
+    /// The token that the founders share.
+    pub(crate) token: Option<Secret>,
+}
+
+impl Protection {
+    /// The settings count only while the directory belongs to no cluster.
+    pub(crate) fn read(
+        settings: &Settings,
+        identity: &Identity<FsDisk>,
+        is_in_force: bool,
+    ) -> Result<Self, DirectoryError> {
+        let (directory, incarnation) = (settings.data_dir.clone(), identity.incarnation());
+        let is_new = identity.key().is_none();
+        let charter = if is_new { None } else { load(&directory, incarnation)? };
+        let joins = matches!(settings.cluster.start, ClusterStart::Join { .. });
+        let founding = match &charter {
+            Some(Charter::Found(_, founding)) => founding.clone(),
+            None if is_new && !joins => Founding::of(settings)?,
+            Some(Charter::Inherit(_)) | None => Founding::default(),
+        };
+        let token = match founding::shared_token(settings, founding.terms) {
+            // It is only kept in order to answer a founder that is late.
+            Err(_) if is_in_force => None,
+            token => token?,
+        };
+        let is_total = founding.terms.users.is_some();
+        let is_wanted =
+            is_total || settings.security.is_protected || settings.cluster.token_file.is_some();
+        let closure = match is_new && is_wanted {
+            true => Some(Closure { is_total, until: Until::Member }),
+            false => charter.as_ref().map(Charter::closure),
+        };
+        Ok(Self { directory, incarnation, charter, founding, closure, token })
+    }
+}
+
+/// Keeps the charter of a running node, and has the log apply it.
+pub(crate) struct Charters {
+    protection: Protection,
+    shared: Arc<Shared>,
+    router: Rc<Router>,
+}
+
+impl Charters {
+    /// Continues with the charter that the directory has.
+    pub(crate) fn start(
+        mut protection: Protection,
+        shared: &Arc<Shared>,
+        router: &Rc<Router>,
+    ) -> Rc<Self> {
+        let (charter, shared, router) =
+            (protection.charter.take(), Arc::clone(shared), Rc::clone(router));
+        let charters = Rc::new(Self { protection, shared, router });
+        charter.into_iter().for_each(|charter| charters.enact(charter));
+        charters
+    }
+
+    /// What this node states to the other founders.
+    pub(super) const fn terms(&self) -> Terms {
+        self.protection.founding.terms
+    }
+
+    pub(super) fn router(&self) -> Rc<Router> {
+        Rc::clone(&self.router)
+    }
+
+    /// Must precede the record of the founding of the cluster with this id.
+    pub(super) fn record_founding(&self, id: u128) -> io::Result<()> {
+        let founding = &self.protection.founding;
+        self.record((!founding.changes.is_empty()).then(|| Charter::Found(id, founding.clone())))
+    }
+
+    /// Must precede the record of an admission to a cluster. From then on the front end serves no
+    /// stranger before a master has confirmed the users.
+    pub(super) fn record_admission(&self) -> io::Result<()> {
+        self.record(None)
+    }
+
+    fn record(&self, charter: Option<Charter>) -> io::Result<()> {
+        store(&self.protection.directory, self.protection.incarnation, charter.as_ref())?;
+        self.shared.opening.set(charter.as_ref().map(Charter::closure));
+        charter.into_iter().for_each(|charter| self.enact(charter));
+        Ok(())
+    }
+
+    fn enact(&self, charter: Charter) {
+        let (shared, router) = (Arc::clone(&self.shared), Rc::clone(&self.router));
+        tokio::task::spawn_local(enact::run(charter, shared, router));
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,30 @@
+//! How a cluster is founded, joined and restored without letting a stranger in.
+
+mod founding;
+mod tokens;
+
+use std::fs;
+use std::path::Path;
+
+use warlock_tests::Node;
+
+/// Writes a file into `directory`, and returns its path.
+fn put(directory: &Path, name: &str, content: &str) -> String {
+    let path = directory.join(name);
+    fs::write(&path, content).expect("a file can be written");
+    path.display().to_string()
+}
+
+/// Whether a file has these bytes.
+fn holds(path: &Path, needle: &[u8]) -> bool {
+    fs::read(path).is_ok_and(|bytes| bytes.windows(needle.len()).any(|it| it == needle))
+}
+
+/// Starts a node that the cluster must refuse, and returns its last words.
+#[track_caller]
+fn refusal(node: &mut Node, flags: &[&str]) -> String {
+    node.start_with(flags);
+    let finished = node.finish();
+    assert_eq!(finished.code, Some(1), "{}", finished.log);
+    finished.log.lines().last().unwrap_or_default().to_owned()
+}
