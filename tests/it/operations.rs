@@ -18,5 +18,6 @@ mod settings;
 mod side_servers;
 mod stop;
 mod system_calls;
+mod tls;
 mod tools;
 pub(crate) mod upgrade;

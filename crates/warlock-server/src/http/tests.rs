@@ -3,10 +3,13 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use rustls::version::TLS13;
+use sha2::{Digest as _, Sha256};
 use warlock_paxos::{Instant, NodeId};
 use warlock_store::Applier;
-use warlock_store::access::Change;
+use warlock_store::access::{Change, UsersChange};
 
 use super::*;
 use crate::cli::manual::reference;
@@ -151,6 +154,34 @@ fn where_tls_is_required_plain_requests_learn_only_the_health() {
     node.shared.stopping.store(true, Ordering::Release);
     let response = fetch(node.address, "/readyz");
     assert!(response.starts_with("HTTP/1.1 503 ") && response.ends_with("\r\nnot ready\n"));
+}
+
+#[test]
+fn where_a_login_is_required_it_needs_a_password_and_the_right_to_info() {
+    let mut node = Node::running();
+    node.tls.add_authority(&mut node.applier);
+    let hash = format!("#{}", hex::encode(Sha256::digest("secret")));
+    for (name, rules) in [("watch", ["on", &hash, "+info"]), ("app", ["on", &hash, "+get"])] {
+        let (name, rules) = (name.to_owned(), rules.map(Vec::from).to_vec());
+        node.tls.change(&mut node.applier, Change::Users(UsersChange::Set { name, rules }));
+    }
+    node.require("http-auth");
+    let ask = |path, login: &str| {
+        let header = format!("Authorization: Basic {}\r\n", STANDARD.encode(login));
+        node.fetch_by_tls(path, &header)
+    };
+    let code = |path, login: &str| ask(path, login)[9..12].to_owned();
+    for path in ["/", "/metrics"] {
+        let response = fetch(node.address, path);
+        assert!(response.starts_with("HTTP/1.1 401 "), "{response}");
+        assert!(response.contains("www-authenticate: Basic") && !response.contains("warlock_"));
+        let logins = ["watch:secret", "app:secret", "watch:wrong", "nobody:secret", "default:any"];
+        assert_eq!(logins.map(|it| code(path, it)), ["200", "403", "401", "401", "401"]);
+    }
+    assert!(fetch(node.address, "/readyz").ends_with("\r\nready\n"));
+    assert!(ask("/readyz", "watch:secret").contains("master n2"));
+    assert!((0..100).any(|_| code("/", "app:guess") == "429"));
+    assert_eq!(code("/", "watch:secret"), "200");
 }
 
 #[test]
