@@ -85,10 +85,6 @@ impl Keyring {
         self.keys().authority_key(fingerprint).map(str::to_owned)
     }
 
-    pub(crate) fn secret(&self, fingerprint: &Fingerprint) -> Option<Secret> {
-        self.keys().secret(fingerprint).cloned()
-    }
-
     fn change(&self, change: impl FnOnce(&mut Keys)) -> io::Result<()> {
         let _turn = self.writing.lock();
         let before = self.keys();

@@ -40,7 +40,7 @@ fn keys_survive_a_restart_in_a_file_that_only_the_owner_reads() {
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 
     let keyring = Keyring::open(directory.path(), CLUSTER).unwrap();
-    assert_eq!(keyring.secret(&name).unwrap().expose(), &[1; 32]);
+    assert_eq!(keyring.keys().secret(&name).unwrap().expose(), &[1; 32]);
     assert_eq!(keyring.authority_key(&[7; 32]).unwrap().len(), KEY_BYTES_MAX);
     assert_eq!(*keyring.keys().standing(), standing(4, 0, 1));
 }
@@ -62,7 +62,7 @@ fn a_retired_secret_is_forgotten_and_no_replay_brings_it_back() {
         assert_eq!(accepted(&keyring), [2]);
     }
     // The third was made for an announcement that is still on its way.
-    assert_eq!(names.map(|name| keyring.secret(&name).is_some()), [false, true, true]);
+    assert_eq!(names.map(|name| keyring.keys().secret(&name).is_some()), [false, true, true]);
 }
 
 #[test]

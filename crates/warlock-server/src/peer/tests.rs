@@ -432,6 +432,8 @@ async fn garbage_is_closed_and_disturbs_nobody() {
         &[0; 100_000],
         &[0xff; 9],
         b"WLCKPEEX",
+        b"\x16\x03\x01\x00\x05\x01\x00\x00\x01x",
+        b"\x16\x03\x01\xff\xff",
         &over,
         &bad_body,
     ] {
@@ -448,9 +450,9 @@ async fn garbage_is_closed_and_disturbs_nobody() {
 async fn silent_strangers_are_closed_and_shut_nobody_out() {
     let (mut one, address) = node_and_address().await;
     let mut strangers = Vec::new();
-    for _ in 0..2 * HANDSHAKES_MAX {
+    for start in [&b"WLCK"[..], b"\x16\x03"].repeat(HANDSHAKES_MAX) {
         let mut stream = TcpStream::connect(&address).await.unwrap();
-        stream.write_all(b"WLCK").await.unwrap();
+        stream.write_all(start).await.unwrap();
         strangers.push(stream);
     }
     let mut stream = guest(&address).await;

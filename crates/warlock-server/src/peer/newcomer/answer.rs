@@ -36,9 +36,12 @@ fn admission(context: &Context, request: &JoinRequest) -> Option<Admission> {
         }
         // A node that has its keys does not show the token again, so that must be spent first.
         Credential::Token(hash) => {
-            context.store.access().tokens.find(&hash).filter(|token| token.is_spent)?;
-            let keys = (*context.credentials.keyring().keys()).clone();
-            Some(Admission { key, lineage, keys: Some(Box::new(keys)) })
+            let access = context.store.access();
+            access.tokens.find(&hash).filter(|token| token.is_spent)?;
+            let keys = Box::new((*context.credentials.keyring().keys()).clone());
+            // A keyring that is behind the state would give the node a secret that is retired.
+            let is_current = keys.standing().secret == access.trust.secret;
+            is_current.then_some(Admission { key, lineage, keys: Some(keys) })
         }
     }
 }
