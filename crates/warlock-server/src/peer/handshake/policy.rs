@@ -49,8 +49,8 @@ pub(crate) enum Mismatch {
     #[error("{0} is permanently excluded from its cluster")]
     Barred(NodeId),
     #[error(
-        "{TLS_REQUIRED} by tls-peers or tls.peer_ca_file, and the connection is plain: upgrade the \
-         node that dials"
+        "{TLS_REQUIRED} by tls-peers or tls.peer_ca_file, and the connection is plain: the node \
+         that dials needs 0.2.0 or later, and for tls.peer_ca_file a valid tls.cert_file"
     )]
     Plain,
     #[error(
