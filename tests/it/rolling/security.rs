@@ -185,7 +185,7 @@ fn a_released_cluster_is_secured_under_load() {
     anonymous.into_iter().for_each(Load::finish);
     eventually("the old clients are gone", || {
         let said = shell.run(status);
-        if said.contains("without") { Err(said) } else { Ok(()) }
+        if said.contains("listed below") { Err(said) } else { Ok(()) }
     });
     shell.run(enforce);
     let stranger = "WARLOCK_CREDENTIALS= warlock-admin exec GET app:test";
