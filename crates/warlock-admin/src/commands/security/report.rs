@@ -66,7 +66,7 @@ impl Report {
         let peers = names(self.plain_peers.iter().copied());
         let lines = [
             clients("without TLS", &self.plain_clients),
-            clients("without a user of their own", &self.anonymous_clients),
+            clients("without a login", &self.anonymous_clients),
             peers.map(|it| format!("n{node}: no TLS to {it}")),
         ];
         lines.into_iter().flatten()

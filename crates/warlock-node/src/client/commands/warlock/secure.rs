@@ -21,7 +21,7 @@ pub(super) fn secure(call: &mut Call<'_>) -> Outcome {
     let verb = call.args.next()?.to_ascii_uppercase();
     let words: Vec<&[u8]> = call.args.rest().collect();
     match (&verb[..], &words[..]) {
-        (b"STATUS", []) => json(&status(call.node), call),
+        (b"STATUS", []) => json(&status(call.node, Some(call.connection.client.peer())), call),
         (b"INIT", [hash]) => init(call, hash, b"admin"),
         (b"INIT", [hash, user]) => init(call, hash, user),
         (b"ROTATE", []) => rotate(call),
@@ -31,7 +31,8 @@ pub(super) fn secure(call: &mut Call<'_>) -> Outcome {
     }
 }
 
-fn status(node: NodeView<'_>) -> SecurityStatus {
+/// Leaves out the client at `asking`, which would otherwise always find itself.
+fn status(node: NodeView<'_>, asking: Option<SocketAddr>) -> SecurityStatus {
     let (access, cluster) = (node.shared.store.access(), node.status());
     let Access { trust, users, policy, .. } = &*access;
     let fingerprint = |it: &Option<Authority>| it.as_ref().map(|it| hex::encode(it.fingerprint));
@@ -50,14 +51,15 @@ fn status(node: NodeView<'_>) -> SecurityStatus {
             _ => "off",
         },
         own_certificate: node.shared.has_own_certificate(),
-        plain_clients: stragglers(&node.front.plain_clients()),
-        anonymous_clients: stragglers(&node.front.anonymous_clients()),
+        plain_clients: stragglers(node.front.plain_clients(), asking),
+        anonymous_clients: stragglers(node.front.anonymous_clients(), asking),
         plain_peers: cluster.plain_peers(),
         warnings: node.shared.warnings(),
     }
 }
 
-fn stragglers(clients: &[(SocketAddr, String)]) -> Stragglers {
+fn stragglers(mut clients: Vec<(SocketAddr, String)>, asking: Option<SocketAddr>) -> Stragglers {
+    clients.retain(|(address, _)| Some(*address) != asking);
     let examples = clients.iter().take(EXAMPLES).map(|(address, name)| match name.is_empty() {
         true => address.to_string(),
         false => format!("{address} ({name})"),
@@ -100,17 +102,15 @@ fn rotate(call: &Call<'_>) -> Outcome {
 
 /// Requires everything, and turns `default` off. Only this node's clients are checked here.
 fn enforce(call: &Call<'_>, is_forced: bool) -> Outcome {
-    let status = status(call.node);
+    let status = status(call.node, None);
     if status.authority.is_none() {
         return Err(NOT_SECURED.into());
     }
     let found = [("use no TLS", status.plain_clients), ("are anonymous", status.anonymous_clients)];
     if let Some((what, clients)) = found.iter().find(|(_, it)| it.count > 0 && !is_forced) {
-        let (count, examples) = (clients.count, clients.examples.join(", "));
+        let examples = clients.examples.join(", ");
         let remedy = "move them to TLS and users, or add FORCE to lock them out";
-        return Err(
-            format!("ERR {count} clients of this node {what} ({examples}): {remedy}").into()
-        );
+        return Err(format!("ERR clients of this node {what} ({examples}): {remedy}").into());
     }
     let require = |name: &str| Change::Policy { name: name.into(), value: "required".into() };
     let mut changes = Vec::from(Policy::REQUIREMENTS.map(require));
