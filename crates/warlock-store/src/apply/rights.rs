@@ -8,7 +8,7 @@ use std::sync::Arc;
 use warlock_resp::{Request, RequestSpans, mutant};
 
 use crate::access::{Access, Account, Denial};
-use crate::base::limits::{CLIENTS, DATABASES};
+use crate::base::limits::CLIENTS;
 use crate::commands::executor::CommandSet;
 use crate::commands::judge::judge_words;
 use crate::features::clients::blocked::end_wait;
@@ -94,7 +94,7 @@ pub(super) fn revoke(keyspace: &mut Keyspace, before: &Access) {
         return;
     }
     // These first, or the end of a wait could grant one of them its lock.
-    withdraw_queued(keyspace, |it| in_any_database(|db| judge_claim(&access, (it.user, db), it)));
+    withdraw_queued(keyspace, |it| judge_claim(&access, it.user, it).is_ok());
     if !mutant!(WaitSurvivesRevocation) {
         end_waits(keyspace, &access);
     }
@@ -120,16 +120,15 @@ fn judge_wait(scope: &mut Scope<'_>, access: &Access, waiter: &Waiter) -> Result
     let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
         return Ok(());
     };
-    let asker = (head.user, waiter.db);
     let verdict = match waiter.wanted {
         // Its command has had its effect.
         Wanted::Sweep { .. } => Ok(()),
         Wanted::Grant { number, .. } => {
             let claim = Locks::with(scope, |locks| locks.claim(number)).expect(WHOLE);
-            claim.map_or(Ok(()), |claim| judge_claim(access, asker, &claim))
+            claim.map_or(Ok(()), |claim| judge_claim(access, head.user, &claim))
         }
         Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Delivery => {
-            judge_words(access, asker, &request.args().collect::<Vec<_>>())
+            judge_words(access, (head.user, waiter.db), &request.args().collect::<Vec<_>>())
         }
     };
     verdict.map_err(|denial| match access.users.acting(head.user) {
@@ -138,12 +137,12 @@ fn judge_wait(scope: &mut Scope<'_>, access: &Access, waiter: &Waiter) -> Result
     })
 }
 
-fn judge_claim(access: &Access, asker: (User, u8), claim: &Claim) -> Result<(), Denial> {
+fn judge_claim(access: &Access, user: User, claim: &Claim) -> Result<(), Denial> {
     let mut words: Vec<&[u8]> = vec![b"lock.acquire", &claim.names[0], &claim.owner, b"PX", b"1"];
     words.extend(claim.channel.iter().flat_map(|channel| [&b"NOTIFY"[..], channel]));
     words.extend((claim.names.len() > 1).then_some(&b"ALSO"[..]));
     words.extend(claim.names[1..].iter().map(|name| &name[..]));
-    judge_words(access, asker, &words)
+    judge_words(access, (user, 0), &words)
 }
 
 /// As in Redis, a client that loses one subscription loses its connection.
@@ -155,7 +154,7 @@ fn end_subscriptions(keyspace: &mut Keyspace, access: &Access) {
             Topic::ShardChannel => &[b"ssubscribe", name],
             Topic::Keys => TRACKING,
         };
-        in_any_database(|db| judge_words(access, (user, db), words))
+        judge_words(access, (user, 0), words).is_ok()
     };
     let all = keyspace.state.clients.topics.all();
     let lost = all.filter(|(_, topic, name, user)| !is_allowed(*user, *topic, name));
@@ -164,11 +163,6 @@ fn end_subscriptions(keyspace: &mut Keyspace, access: &Access) {
     for client in clients {
         subscriptions::dismiss(&mut keyspace.scope(CLIENTS), client, REVOKED);
     }
-}
-
-/// For what is the same in all databases, and does not remember in which it was asked for.
-fn in_any_database(judge: impl Fn(u8) -> Result<(), Denial>) -> bool {
-    (0..).take(DATABASES).any(|db| judge(db).is_ok())
 }
 
 const TRACKING: &[&[u8]] = &[b"client", b"tracking", b"on"];
