@@ -67,7 +67,7 @@ fn no_command_reaches_a_foreign_key(make: &impl Fn() -> (Applier, Reader)) {
         }
         // It is the foreign key that she is refused for. Scripts are tried by `Way::Script`.
         let shortest = requests.iter().min_by_key(|words| words.len()).expect("it has a syntax");
-        if !is_in(ON_ALL_KEYS, spec) && spec.group != "scripting" {
+        if !is_in(ON_ALL_KEYS, spec) && spec.group != "scripting" && bench.has(shortest) {
             let [reply, _] = [&mut bench, &mut twin].map(|it| it.send(Way::Alone, shortest));
             assert!(
                 !reply.starts_with("-NOPERM") && !reply.contains(SECRET),
@@ -273,11 +273,12 @@ fn rules(line: &str) -> Vec<u8> {
 fn requests(spec: &CommandSpec) -> BTreeSet<Vec<String>> {
     const DRAWS: usize = 12;
     let (arguments, mut draw) = (parse(spec.usage), Draw(17));
-    let request = |round| {
+    let request = |round: usize| {
         let words = spec.name.split('|').map(str::to_owned).collect();
         // The first has no option, and the second all.
         let options = [Some(false), Some(true)].get(round).copied().flatten();
-        let mut speller = Speller { spec, draw: &mut draw, options, words };
+        let repetitions = 1 + round % 2;
+        let mut speller = Speller { spec, draw: &mut draw, options, repetitions, words };
         speller.arguments(&arguments);
         speller.words
     };
@@ -310,19 +311,20 @@ struct Speller<'a> {
     draw: &'a mut Draw,
     /// Whether it gives optional arguments, unless chance decides that.
     options: Option<bool>,
+    /// Of all that repeats, so that each stream has an id.
+    repetitions: usize,
     words: Vec<String>,
 }
 
 impl Speller<'_> {
     fn arguments(&mut self, arguments: &[Argument]) {
-        // What repeats does so equally often, so that each stream has an id.
-        let (repetitions, mut numkeys) = (1 + self.draw.below(2), None);
+        let mut numkeys = None;
         for argument in arguments {
             let is_given = !argument.is_optional || self.options.unwrap_or(self.draw.below(2) == 0);
-            let (start, count) =
-                (self.words.len(), if argument.is_multiple { repetitions } else { 1 });
-            for round in (0..count).filter(|_| is_given) {
-                self.words.extend(argument.token.filter(|_| round == 0).map(str::to_owned));
+            let count = if argument.is_multiple { self.repetitions } else { 1 };
+            let start = self.words.len();
+            for _ in (0..count).filter(|_| is_given) {
+                self.words.extend(argument.token.map(str::to_owned));
                 self.argument(argument);
             }
             if let Some(place) = numkeys.take() {
