@@ -103,6 +103,9 @@ pub const CONNECTIONS_SPARE: usize = 16;
 /// How long a spare connection is kept, so that an idle one does not lock out the next operator.
 pub const SPARE_MAX: Span = Span::from_millis(3000);
 
+/// For so long a new client that has sent no request counts as neither plain nor anonymous.
+pub const ARRIVAL_MAX: Span = Span::from_millis(1000);
+
 /// How long a connection is kept that has to log in and has not (A8).
 pub const LOGIN_MAX: Span = Span::from_millis(10_000);
 

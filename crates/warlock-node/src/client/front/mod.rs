@@ -124,7 +124,9 @@ impl Front {
     }
 
     fn clients_where(&self, is_wanted: fn(&Names) -> bool) -> Vec<(SocketAddr, String)> {
-        let clients = self.registry.all().into_iter().map(|client| (client.peer(), client.names()));
+        let now = self.now();
+        let clients = self.registry.all().into_iter().filter(|client| !client.is_arriving(now));
+        let clients = clients.map(|client| (client.peer(), client.names()));
         clients.filter(|(_, names)| is_wanted(names)).map(|(peer, it)| (peer, it.name)).collect()
     }
 }

@@ -15,6 +15,9 @@ use warlock_resp::Protocol;
 use warlock_store::access::Account;
 
 use crate::api::worker::ConnectionId;
+use crate::client::limits::ARRIVAL_MAX;
+
+const NEVER: u64 = u64::MAX;
 
 /// What other connections can see of one connection.
 #[derive(Debug)]
@@ -26,7 +29,7 @@ pub struct Client {
     file: i32,
     opened: Instant,
     names: Mutex<Names>,
-    /// When the last request came, in nanoseconds of the clock.
+    /// When the last request came, in nanoseconds of the clock, or [`NEVER`].
     seen: AtomicU64,
     connection: AtomicU64,
     summary: Mutex<Summary>,
@@ -129,7 +132,7 @@ impl Client {
             file,
             opened: now,
             names: Mutex::default(),
-            seen: AtomicU64::new(now.nanos()),
+            seen: AtomicU64::new(NEVER),
             connection: AtomicU64::new(0),
             summary: Mutex::new(Summary::NEW),
             input: AtomicUsize::new(0),
@@ -176,7 +179,15 @@ impl Client {
 
     /// When the client last sent something.
     pub(crate) fn seen(&self) -> Instant {
-        Instant::from_nanos(self.seen.load(Ordering::Relaxed))
+        match self.seen.load(Ordering::Relaxed) {
+            NEVER => self.opened,
+            nanos => Instant::from_nanos(nanos),
+        }
+    }
+
+    /// Whether it is new and has sent no request, so that its TLS and its login may still come.
+    pub(crate) fn is_arriving(&self, now: Instant) -> bool {
+        self.seen.load(Ordering::Relaxed) == NEVER && now.since(self.opened) < ARRIVAL_MAX
     }
 
     /// Records the id that its worker uses, before the first request.

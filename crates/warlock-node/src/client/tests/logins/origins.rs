@@ -1,6 +1,7 @@
 //! What depends on how a client has connected: protected mode, TLS and certificates.
 
 use super::*;
+use crate::client::limits::ARRIVAL_MAX;
 
 const ELSEWHERE: [u8; 4] = [10, 0, 0, 1];
 
@@ -43,6 +44,8 @@ fn where_tls_is_required_plain_clients_are_denied_even_if_they_were_there() {
         assert!(desk.ask(line).starts_with("-DENIED this cluster accepts"), "{line}");
     }
     desk.reconnect(ELSEWHERE, Origin { is_tls: true, ..remote() });
+    assert!(desk.turn.front.anonymous_clients().is_empty(), "it is about to log in");
+    desk.pass(ARRIVAL_MAX);
     assert_eq!(desk.turn.front.anonymous_clients().len(), 1);
     assert_eq!(desk.ask("AUTH bob secret\r\nGET a:1"), [OK, NIL].concat());
     assert!(desk.turn.front.plain_clients().is_empty());
