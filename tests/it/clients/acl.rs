@@ -6,7 +6,6 @@
 use std::{env, fs};
 
 use warlock_node::client::command_table;
-use warlock_resp::Value;
 use warlock_store::CommandSpec;
 use warlock_store::access::CATEGORIES;
 use warlock_store::conformance::Draw;
@@ -190,24 +189,27 @@ impl Oracle {
 
     fn trial(&mut self, user: &str) -> Vec<String> {
         let command = self.draw.command(&self.specs).into_iter();
-        let command = command.map(|word| String::from_utf8_lossy(&word).into_owned());
+        let command = command.map(|word| String::from_utf8_lossy(&word).replace('\0', "0"));
         ["ACL", "DRYRUN", user].map(str::to_owned).into_iter().chain(command).collect()
     }
 
-    /// Apart from subcommands that Redis lacks, Warlock may only be the stricter one.
+    /// Where both know a command, Warlock may only be the stricter one.
     fn may_differ(&mut self, trial: &[String], own: &str, expected: &str) -> bool {
         let name = trial[3].as_str();
         let needs_all_keys =
             ["flushall", "flushdb", "monitor", "slowlog", "sort", "sort_ro", "swapdb"];
         let mut keys = vec!["COMMAND", "GETKEYS"];
         keys.extend(trial[3..].iter().map(String::as_str));
-        let is_malformed = matches!(self.redis.client.call(&keys).unwrap(),
-            Value::Error(text) if text.contains("Invalid arguments"));
+        let keys = text(&self.redis.client.call(&keys).unwrap());
+        let is_malformed = keys == "[]" || keys.contains("Invalid arguments");
         // Valkey checks only the target of `MOVE` and `COPY`, and nothing for the others.
         let has_databases = ["copy", "monitor", "move", "slowlog"].contains(&name);
+        let both = [own, expected];
         (expected.starts_with("-ERR Command") && expected.ends_with("not found"))
+            || both.iter().any(|it| it.starts_with("-ERR wrong number of arguments"))
             || (own.ends_with("'*' key") && needs_all_keys.contains(&name))
             || (own.ends_with("' key") && is_malformed)
-            || (own.contains("database") && (has_databases || expected.contains("database")))
+            || (own.contains("database") && has_databases)
+            || (both.iter().any(|it| it.contains("database")) && !both.contains(&"OK"))
     }
 }

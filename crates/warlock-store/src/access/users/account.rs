@@ -8,7 +8,7 @@ use super::memo::Memo;
 use super::rules::{self, Fault, Hash, Rule, RuleError};
 use super::selector::Selector;
 use crate::base::limits::{
-    DATABASES, USER_COMMAND_RULES, USER_LENGTH, USER_PASSWORDS, USER_PATTERNS, USER_SELECTORS,
+    USER_COMMAND_RULES, USER_LENGTH, USER_PASSWORDS, USER_PATTERNS, USER_SELECTORS,
 };
 use crate::log::entry::User;
 
@@ -158,12 +158,10 @@ impl Account {
         self.is_enabled && (self.has_no_password || is_known)
     }
 
-    /// Whether it may read this key, and so learn its name. Every user may use the hidden
-    /// databases, such as that of locks.
+    /// Whether it may read this key, and so learn its name.
     #[must_use]
     pub fn may_read_key(&self, db: u8, key: &[u8]) -> bool {
-        let is_hidden = usize::from(db) >= DATABASES;
-        let mut selectors = self.selectors.iter().filter(|it| is_hidden || it.allows_database(db));
+        let mut selectors = self.selectors.iter().filter(|it| it.allows_database(db));
         selectors.any(|it| it.allows_key(key, Rights::READ))
     }
 

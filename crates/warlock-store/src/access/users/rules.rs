@@ -204,9 +204,9 @@ impl<'a> Rule<'a> {
             ([b'!', digits @ ..], _) => Self::RemovePassword(parse_hash(digits)?),
             ([b'(', inner @ .., b')'], _) => {
                 // In a file, such a word would end the selector.
-                let parse = |word: &'a [u8]| match Permission::parse(word)? {
-                    _ if word.ends_with(b")") => Err(Fault::Parenthesis),
-                    permission => Ok(permission),
+                let parse = |word: &'a [u8]| {
+                    let permission = Permission::parse(word)?;
+                    if word.ends_with(b")") { Err(Fault::Parenthesis) } else { Ok(permission) }
                 };
                 Self::AddSelector(split(inner).map(parse).collect::<Result<_, _>>()?)
             }

@@ -65,9 +65,9 @@ pub(crate) fn is_allowed_by(
 enum Lack {
     Command,
     Database(u8),
-    AllKeys,
     /// The word at this place.
     Key(usize),
+    AllKeys,
     Channel(usize),
 }
 
