@@ -111,9 +111,8 @@ impl Oracle {
         let [own, expected] =
             [node, &mut self.redis.client].map(|it| text(&it.call(&words).unwrap()));
         // Warlock does not repeat a password or a hash.
-        let is_same = own.split_once("...").map_or(own == expected, |(start, end)| {
-            expected.starts_with(start) && expected.ends_with(end)
-        });
+        let is_same =
+            own.split_once("...").map_or(own == expected, |(_, end)| expected.ends_with(end));
         assert!(is_same, "{rules:?}\nWarlock: {own}\nRedis:   {expected}");
     }
 

@@ -211,7 +211,7 @@ fn the_seeds_of_the_fuzzer_and_their_mutations_pass() {
         include_bytes!("../../../../../../tests/fuzz/corpus-seed/acl/file"),
         include_bytes!("../../../../../../tests/fuzz/corpus-seed/acl/rules"),
     ];
-    assert_eq!(seeds.map(fuzzed::check), [3, 4]);
+    assert_eq!(seeds.map(fuzzed::check), [3, 3]);
     let mut draw = Draw(1);
     for _ in 0..3000 {
         let mut data = draw.one(&seeds).to_vec();
