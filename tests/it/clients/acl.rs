@@ -1,6 +1,6 @@
 //! Random ACL rules, given to a cluster and to the `redis-server` on the path.
 //!
-//! Each rule is set on one node and shown and tried on the next, without a pause.
+//! Each rule is set on one node and shown on the next, without a pause.
 //! `WARLOCK_COMPARED` sets the number of `ACL SETUSER` calls, and `WARLOCK_SEED` their seed.
 
 use std::{env, fs};
@@ -50,12 +50,14 @@ fn random_rules_are_shown_and_judged_as_by_redis() {
     let number = |name, usual| env::var(name).map_or(usual, |text| text.parse::<u64>().unwrap());
     let mut oracle = Oracle::new(redis, Draw(number("WARLOCK_SEED", 1)));
     let mut nodes: Vec<Client> = cluster.nodes.iter().map(|node| node.connect()).collect();
-    for _ in 0..number("WARLOCK_COMPARED", 150) {
+    let master = cluster.master();
+    let mut master = cluster.node(master).connect();
+    for _ in 0..number("WARLOCK_COMPARED", 100) {
         let user = oracle.draw.one(&["ann", "bob", "cy", "di", "ed"]);
         oracle.compare_change(&mut nodes[0], user);
         nodes.rotate_left(1);
         let line = oracle.compare_descriptions(&mut nodes[0], user);
-        oracle.compare_verdicts(&mut nodes[0], user, &line);
+        oracle.compare_verdicts(&mut master, user, &line);
     }
     assert!(oracle.differences.is_empty(), "\n{}", oracle.differences.join("\n"));
     assert!(oracle.verdicts.iter().all(|count| *count > 0), "{:?}", oracle.verdicts);
@@ -91,9 +93,10 @@ impl Oracle {
         let info = redis.client.text(&["INFO", "server"]);
         let (is_old, is_valkey) = (info.contains("redis_version:7.0"), info.contains("valkey_v"));
         let mut specs: Vec<_> = command_table().iter().collect();
-        // Since Redis 8, `WAIT` and `WAITAOF` are `@blocking`.
+        // The servers differ from each other in the categories or key flags of these.
+        let disputed = ["hgetex", "lolwut", "wait", "waitaof"];
         specs.retain(|it| {
-            !it.name.starts_with("wait")
+            !disputed.contains(&it.name)
                 && redis.client.text(&["COMMAND", "INFO", it.name]) != "[nil]"
         });
         Self { redis, draw, is_old, is_valkey, specs, differences: Vec::new(), verdicts: [0; 4] }

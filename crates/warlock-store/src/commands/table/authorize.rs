@@ -132,10 +132,7 @@ impl Trial<'_> {
             Extra::None | Extra::Open => Ok(()),
             Extra::Set if self.options(3, "GET").next().is_some() => self.key(1, Rights::BOTH),
             Extra::Set => self.key(1, Rights::WRITE),
-            Extra::Bitfield => {
-                let writes = self.options(2, "SET").chain(self.options(2, "INCRBY")).next();
-                self.key(1, writes.map_or(Rights::READ, |_| Rights::BOTH))
-            }
+            Extra::Bitfield => self.key(1, self.bitfield_rights()),
             Extra::Sort => self.sort(),
             Extra::Radius(first) => {
                 let mut stores =
@@ -187,6 +184,18 @@ impl Trial<'_> {
             place += step;
         }
         Ok(())
+    }
+
+    fn bitfield_rights(self) -> Rights {
+        let mut place = 2;
+        while place < self.request.len() {
+            match () {
+                () if self.is_option(place, "GET") => place += 3,
+                () if self.is_option(place, "OVERFLOW") => place += 2,
+                () => break,
+            }
+        }
+        if place == self.request.len() { Rights::READ } else { Rights::BOTH }
     }
 
     /// The patterns of `BY` and `GET` can reach any key (A5).
