@@ -325,6 +325,16 @@ impl World {
             counters.served_to_users += u64::from(has_user && *answer == Answer::Served);
             counters.logins_denied += u64::from(is_denied && is_login);
             counters.requests_denied += u64::from(is_denied && !is_login);
+            counters.heard_by_users += u64::from(has_user && matches!(act, Act::Hear(_)));
+            if let Some((login, _)) = ledger.login_of(request)
+                && matches!(act, Act::Move | Act::Await)
+            {
+                let mut changes = ledger.users[login.user].iter();
+                let span = request.began_ns + 10 * MILLISECOND..request.ended_ns;
+                let has_met_change = changes.any(|it| span.contains(&it.sent_ns));
+                counters.waits_revoked += u64::from(is_denied && has_met_change);
+                counters.user_waits_timed_out += u64::from(*answer == Answer::Fruitless);
+            }
         }
     }
 

@@ -287,6 +287,12 @@ counters! {
     logins_denied,
     /// Other requests that were denied.
     requests_denied,
+    /// Of these, waits whose user was changed while they lasted.
+    waits_revoked,
+    /// Waits of clients that had logged in, which timed out.
+    user_waits_timed_out,
+    /// Published messages that reached such clients.
+    heard_by_users,
     /// Events of the simulation.
     events,
 }
