@@ -150,7 +150,7 @@ fn only_a_cluster_founded_from_the_shipped_settings_denies_another_machine() {
         fs::copy(file, &node.settings).unwrap();
     }
     let backup = data::unpack(&release, "memory", data::home(cluster.node(old_directory)));
-    let restore = ["restore", backup.to_str().unwrap(), "--copy", "--force"];
+    let restore = ["restore", backup.to_str().unwrap(), "--force"];
     start(cluster.node_mut(old_backup), &restore);
     assert_eq!(cluster.node_mut(old_backup).finish().code, Some(0));
     for id in [founded, old_settings, old_directory, old_backup] {

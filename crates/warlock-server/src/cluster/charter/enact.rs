@@ -9,7 +9,7 @@ use warlock_node::assembly::Embedder as _;
 use warlock_node::{Fatal, Shared, ToLeader};
 use warlock_paxos::Slot;
 use warlock_store::access::{
-    self, Act, Authority, Change, Fingerprint, TokenChange, Trust, TrustChange,
+    self, Act, Authority, Change, Fingerprint, PendingKeys, TokenChange, Trust, TrustChange,
 };
 use warlock_wal::Secret;
 
@@ -95,9 +95,11 @@ impl Drafter {
         let is_wanted = trust.authority.is_some() || announced.is_some();
         let (authority, secret) = self.make_keys(is_wanted && kept.is_none())?;
         let (authority, after) = kept.map_or((authority, None), |it| (None, Some(it.fingerprint)));
-        let announce = TrustChange::Announce { authority, secret: Some(secret), after };
+        let keys = PendingKeys { authority, secret: Some(secret), holders: Vec::new() };
+        let activate = TrustChange::Activate(keys.id());
+        let announce = TrustChange::Announce { authority: keys.authority, secret: keys.secret, after };
         let forget = kept.is_none().then_some(TrustChange::Forget);
-        Ok(forget.into_iter().chain([announce, TrustChange::Activate(secret)]).collect())
+        Ok(forget.into_iter().chain([announce, activate]).collect())
     }
 
     /// Makes a secret, and perhaps an authority, once.

@@ -3,7 +3,7 @@ use std::path::Path;
 
 use warlock_node::incarnation_of;
 use warlock_paxos::{Membership, NodeId, View};
-use warlock_store::access::{Change, Trust, TrustChange};
+use warlock_store::access::{Change, PendingKeys, Trust, TrustChange};
 use warlock_store::entry::User;
 use warlock_wal::{CHARTER_FILE, ClusterId, ClusterKey};
 
@@ -127,9 +127,10 @@ fn a_successor_replaces_the_secret_and_an_authority_whose_key_it_lacks() {
             keyring.add_authority(old.fingerprint, &key_pem).unwrap();
         }
         let (authority, secret) = (Some(old.clone()), Some([1; 32]));
+        let keys = PendingKeys { authority: authority.clone(), secret, holders: Vec::new() };
         let past = [
             TrustChange::Announce { authority: authority.clone(), secret, after: None },
-            TrustChange::Activate([1; 32]),
+            TrustChange::Activate(keys.id()),
         ];
         let mut drafter = Drafter { charter: Charter::Inherit(9), keyring, made: None };
         let act = drafter.next_act(&Trust { authority, secret, ..Trust::default() });

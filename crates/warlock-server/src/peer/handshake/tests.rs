@@ -250,7 +250,7 @@ fn encodings_are_those_of_the_releases() {
     let lanes =
         [Lane::Main, Lane::Content].map(|it| Hello { purpose: Purpose::Messages(it), ..hello() });
     let purposes: Vec<u8> = hellos().iter().chain(&lanes).map(|it| it.encode()[purpose]).collect();
-    assert_eq!(purposes, [2, 3, 5, 1, 1, 0, 4]);
+    assert_eq!(purposes, [2, 6, 7, 3, 5, 1, 1, 0, 4]);
     let replies: Vec<Vec<u8>> = replies().iter().map(Reply::encode).collect();
     let accept = [&[0][..], &id(5), &text("0.1.0"), &text("a:1"), &[2], &boots, &text("disk")];
     assert_eq!(replies[0], accept.concat());
