@@ -12,7 +12,7 @@ use crate::api::status::{NodeStatus, Role, State};
 
 /// Secrets that have a users file and nothing else.
 #[derive(Clone, Debug, Default)]
-struct File(Arc<Mutex<Vec<u8>>>);
+pub(super) struct File(Arc<Mutex<Vec<u8>>>);
 
 impl Secrets for File {
     fn random(&self) -> Result<[u8; 32], String> {

@@ -1,6 +1,7 @@
 //! Logging in, and verdicts on a node whose users may be out of date.
 
 mod guessing;
+mod opening;
 mod origins;
 mod revocations;
 mod tracking;

@@ -97,7 +97,8 @@ impl Drafter {
         let (authority, after) = kept.map_or((authority, None), |it| (None, Some(it.fingerprint)));
         let keys = PendingKeys { authority, secret: Some(secret), holders: Vec::new() };
         let activate = TrustChange::Activate(keys.id());
-        let announce = TrustChange::Announce { authority: keys.authority, secret: keys.secret, after };
+        let announce =
+            TrustChange::Announce { authority: keys.authority, secret: keys.secret, after };
         let forget = kept.is_none().then_some(TrustChange::Forget);
         Ok(forget.into_iter().chain([announce, activate]).collect())
     }
