@@ -185,6 +185,9 @@ fn nodes_that_crash_at_any_step_of_a_rotation_come_back_and_the_old_secret_does_
     fs::copy(keyring(&cluster, 1), keyring(&cluster, 3)).unwrap();
     cluster.node_mut(3).start();
     cluster.await_ready();
+    cluster.await_company();
+    let reset = cluster.follower();
+    assert_eq!(done(cluster.node(reset), &["reset"]), format!("n{reset} has its data again\n"));
     let ledger = traffic.stop();
     cluster.await_agreement();
     ledger.check(&mut cluster.clients());
