@@ -30,7 +30,7 @@ fn logged_in(node: &Node, user: &str) -> Client {
 fn verdict(client: &mut Client, line: &str) -> String {
     let mut answer = client.receive().map_or_else(|lost| lost.to_string(), |value| text(&value));
     eventually("the node has caught up", || {
-        if !answer.starts_with("-LOADING") && !answer.starts_with("-CLUSTERDOWN") {
+        if !["-LOADING", "-CLUSTERDOWN", "-UNKNOWN"].iter().any(|it| answer.starts_with(it)) {
             return Ok(answer.clone());
         }
         answer = reply(client, line);
@@ -38,16 +38,10 @@ fn verdict(client: &mut Client, line: &str) -> String {
     })
 }
 
-/// Has the master write so much that a node which is away needs a snapshot.
-fn outrun(cluster: &Cluster, away: u16, admin: &mut Client) {
-    let value = "x".repeat(32 * 1024);
-    for _ in 0..4 {
-        for _ in 0..100 {
-            admin.ok(&["SET", "filler", &value]);
-        }
-        for id in cluster.others(away) {
-            cluster.node(id).connect().ok(&["SAVE"]);
-        }
+/// Has the nodes that are not `away` take a snapshot.
+fn save(cluster: &Cluster, away: u16) {
+    for id in cluster.others(away) {
+        cluster.node(id).connect().ok(&["SAVE"]);
     }
 }
 
@@ -79,12 +73,15 @@ fn grants_and_revocations_hold_at_once_on_all_nodes_even_on_one_that_was_paused(
         let mut clients = asks.map(|(user, ..)| logged_in(cluster.node(follower), user));
         cluster.node_mut(follower).pause();
         if needs_snapshot {
-            outrun(&cluster, follower, &mut admin);
+            // More than the sockets of the follower hold, and than the others keep of their logs.
+            let value = "x".repeat(32 * 1024);
+            (0..400).for_each(|_| drop(admin.ok(&["SET", "filler", &value])));
+            save(&cluster, follower);
         }
         ok(&mut admin, "ACL SETUSER old resetkeys resetpass >new");
         admin.ok(&["ACL", "DELUSER", "gone"]);
         if needs_snapshot {
-            outrun(&cluster, follower, &mut admin);
+            save(&cluster, follower);
         }
         for (client, (_, line, _)) in clients.iter_mut().zip(asks) {
             client.send(&line.split(' ').collect::<Vec<_>>()).unwrap();
@@ -94,6 +91,7 @@ fn grants_and_revocations_hold_at_once_on_all_nodes_even_on_one_that_was_paused(
             let answer = verdict(client, line);
             assert!(answer.starts_with(expected), "{line}: {answer}");
         }
+        assert_eq!(reply(&mut admin, "GET k"), "nil");
         let received = cluster.node(follower).metric("warlock_snapshot_received_bytes_total");
         assert_eq!(received.unwrap() > 0.0, needs_snapshot);
     }
@@ -133,10 +131,10 @@ fn a_client_that_loses_its_right_while_it_waits_takes_and_sees_nothing() {
     }
 }
 
-fn holds(path: &Path, word: &[u8]) -> bool {
+fn holds(path: &Path, word: &str) -> bool {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().any(|entry| holds(&entry.path(), word)),
-        Err(_) => fs::read(path).is_ok_and(|it| it.windows(word.len()).any(|part| part == word)),
+        Err(_) => fs::read(path).is_ok_and(|it| String::from_utf8_lossy(&it).contains(word)),
     }
 }
 
@@ -167,9 +165,9 @@ fn guesses_hold_up_only_their_own_address_and_no_password_is_stored() {
 
     assert!(reply(&mut node.connect(), "AUTH hunter2-as-name x").starts_with("-WRONGPASS"));
     ok(&mut admin, "SET stored plain-value");
-    assert!(cluster.nodes.iter().any(|node| holds(&node.data, b"plain-value")));
+    assert!(cluster.nodes.iter().any(|node| holds(&node.data, "plain-value")));
     node.await_log("denied a client");
     for node in &cluster.nodes {
-        assert!(!holds(&node.data, b"hunter2") && !node.log_text().contains("hunter2"));
+        assert!(!holds(&node.data, "hunter2") && !node.log_text().contains("hunter2"));
     }
 }
