@@ -10,6 +10,7 @@ use warlock_paxos::Instant;
 use warlock_store::access::{Access, Account, Denial};
 
 use crate::api::limits::{FAILED_LOGINS_FREE, FAILED_LOGINS_KEPT, FAILURES_MAX, VERDICT_PAUSE};
+use crate::api::restrictions::Restrictions;
 
 /// Checks passwords, slows down those who guess them (A8), and counts denials.
 #[derive(Debug, Default)]
@@ -20,6 +21,7 @@ pub struct Logins {
     /// By [`DenialKind`].
     denials: [AtomicU64; DenialKind::ALL.len()],
     knows_users: AtomicBool,
+    pub(crate) restrictions: Restrictions,
 }
 
 /// The outcome of an attempt to log in.
@@ -66,6 +68,12 @@ struct Failures {
 }
 
 impl Logins {
+    /// Those of a node that has started with these restrictions in its log.
+    #[must_use]
+    pub fn new(restrictions: Restrictions) -> Self {
+        Self { restrictions, ..Self::default() }
+    }
+
     /// Judges the attempt of `address` to log in as `name`. It never waits.
     pub fn check<'a>(
         &self,

@@ -6,6 +6,7 @@ use warlock_paxos::{
     AcceptorState, BootReport, FeatureVersion, Incarnation, LeaderState, LogTime, Membership,
     Memory, NodeId, Record, ReplicaState, Slot, Span, View, mutant,
 };
+use warlock_resp::RequestSpans;
 use warlock_store::{Applier, Backend, DiskOptions, Reader};
 use warlock_wal::{
     Disk, FoundLog, Identity, Recovered, Secret, SnapshotError, Snapshots, Wal, WalError,
@@ -14,6 +15,7 @@ use warlock_wal::{
 
 use self::state::{kept, move_out, read_state};
 use crate::api::limits::SEQUENCE_BITS;
+use crate::api::restrictions::Restrictions;
 use crate::cluster::error::RecoveryError;
 use crate::cluster::proof::incarnation_of;
 
@@ -92,6 +94,8 @@ pub struct Recovery<D: Disk> {
     pub log_time: LogTime,
     /// Log time of the last batch on disk: until then at least the cluster has worked.
     pub last_time: LogTime,
+    /// What the log on disk will demand of clients.
+    pub restrictions: Restrictions,
     /// Every slot below is on disk, decided or not.
     pub recorded: Slot,
     /// The first slot of the log on disk; above what is applied if the snapshot is unreadable.
@@ -219,6 +223,7 @@ impl<D: Disk> Recovery<D> {
             roles,
             log_time,
             last_time: recovered.batches().pop_last().map_or(log_time, |it| it.1.stamp().log_time),
+            restrictions: restrictions(&recovered),
             recorded,
             log_start,
             fallback,
@@ -228,6 +233,17 @@ impl<D: Disk> Recovery<D> {
             identity,
         })
     }
+}
+
+/// Undecided batches count too: a node may not have recorded a decision that was acknowledged.
+fn restrictions(recovered: &Recovered) -> Restrictions {
+    let (mut restrictions, mut spans) = (Restrictions::default(), RequestSpans::default());
+    for (slot, batch) in recovered.batches() {
+        for proposal in batch.proposals() {
+            restrictions.note(slot, &proposal.commands, &mut spans);
+        }
+    }
+    restrictions
 }
 
 /// What this start tells of itself.

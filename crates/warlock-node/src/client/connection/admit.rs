@@ -11,7 +11,7 @@ use crate::api::opening::{Closure, Until};
 use crate::client::commands::{Command, NodeView, master};
 use crate::client::front::Pose;
 use crate::client::front::slow_log::first_secret;
-use crate::client::state::login::Refusal;
+use crate::client::state::login::{Login, Refusal};
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
 use crate::client::worker::conditions::LOADING;
@@ -48,6 +48,9 @@ pub(super) fn admit(
     {
         return Err(format!("LOADING {}", closure.reason()).into());
     }
+    if !command.is_on_data() && is_open_too_early(&state.login, turn) && spec.name != "quit" {
+        return Err(LOADING.to_owned().into());
+    }
     state.login.judge(spec, request, state.transaction.database().unwrap_or(state.database))?;
     if state.is_resp2_subscriber() && !command.suits_subscribers(request) {
         return Err(Refusal::Other(format!(
@@ -71,6 +74,15 @@ pub(super) fn admit(
     turn.conditions.check_version(spec, &request, &turn.shared)?;
     turn.conditions.check_room(spec, &request, &turn.shared)?;
     Ok(Admitted::assertion(command))
+}
+
+/// Whether the client is let in only because the node has not replayed its log far enough.
+fn is_open_too_early(login: &Login, turn: &Turn) -> bool {
+    let (restrictions, store) = (turn.shared.logins.restrictions, &turn.shared.store);
+    // The users are compared last, because the replay may have reached them meanwhile.
+    login.is_open()
+        && (restrictions.are_ahead(store.next_slot(), login.origin().is_local)
+            || (turn.conditions.is_loading() && !login.is_current(store)))
 }
 
 /// Whether a closed node runs a command of a client on its own machine.

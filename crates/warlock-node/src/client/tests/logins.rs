@@ -6,6 +6,7 @@ mod origins;
 mod revocations;
 mod tracking;
 
+use warlock_paxos::Slot;
 use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::entry::Kind;
 use warlock_store::{Directive, Process};
@@ -252,6 +253,26 @@ fn a_node_that_has_not_learned_the_users_does_not_take_them_for_none() {
     assert_eq!(desk.ask("SET k v"), "");
     desk.set_policy("protected-mode", "yes");
     assert!(desk.confirm(true).starts_with("-DENIED"));
+}
+
+#[test]
+fn a_node_that_replays_its_log_is_not_open_until_it_reaches_the_users() {
+    let protection = Change::Policy { name: "protected-mode".into(), value: "yes".into() };
+    for (change, is_local, before, after) in [
+        (user_change("default >pass"), true, "-LOADING", "-NOAUTH"),
+        (protection.clone(), false, "-LOADING", "-DENIED"),
+        (protection, true, "$", "$"),
+    ] {
+        let (mut desk, mut entries) = (Desk::new(), Vec::new());
+        Directive::Admin(&Act::of_node("", vec![change.clone()]).encode()).encode(&mut entries);
+        let shared = Arc::get_mut(&mut desk.turn.shared).unwrap();
+        shared.logins.restrictions.note(Slot::new(2), &entries, &mut desk.spans);
+        shared.recovered.store(false, Ordering::Relaxed);
+        desk.reconnect([10, 0, 0, 1], Origin { is_local, ..Origin::default() });
+        assert!(desk.ask("INFO").starts_with(before));
+        desk.change(change);
+        assert!(desk.ask("INFO").starts_with(after));
+    }
 }
 
 #[test]
