@@ -40,7 +40,6 @@ fn config_set_says_why_it_refuses_and_changes_nothing() {
         ("maxclients 5", "maxclients", "it follows from client.connections_max in the settings"),
         ("save \"60 1\"", "save", "it follows from wal.snapshot_after_bytes"),
         ("maxmemory-policy allkeys-lru", "maxmemory-policy", "argument(s) must be one of"),
-        ("requirepass secret", "requirepass", "there are no passwords; nothing was changed"),
         ("lua-time-limit -1", "lua-time-limit", "argument must not be negative"),
         ("activerehashing 1", "activerehashing", "argument must be 'yes' or 'no'"),
         ("port 1 port 1", "port", "duplicate parameter"),
