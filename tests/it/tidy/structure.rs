@@ -13,10 +13,13 @@ const LAYERS: &[(&str, &str)] = &[
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
     (
         "server",
-        "cli daemon cluster first_release runtime http resp peer tls keyring backend metrics \
-         process settings",
+        "cli daemon security cluster first_release runtime http resp peer tls keyring backend \
+         metrics process settings",
     ),
-    ("store", "conformance apply commands features snapshot keyspace storage log value base"),
+    (
+        "store",
+        "conformance apply commands features snapshot keyspace storage access log value base",
+    ),
     ("wal", "log snapshot identity disk error layout limits"),
 ];
 
