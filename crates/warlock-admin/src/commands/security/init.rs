@@ -100,5 +100,5 @@ async fn await_links(
     }
 }
 
-const UNFINISHED: &str = "It goes on by itself: see `warlock-admin secure status`. The file has the \
-                          password; append a line [ca] and the output of `warlock-admin cert ca`.";
+const UNFINISHED: &str = "It goes on by itself: see `warlock-admin secure status`. The file has \
+                          the password. Append a line [ca] and the output of `cert ca`.";
