@@ -69,9 +69,8 @@ struct Failures {
 
 impl Logins {
     /// Those of a node that has started with these restrictions in its log.
-    #[must_use]
-    pub fn new(restrictions: Restrictions) -> Self {
-        Self { restrictions, ..Self::default() }
+    pub(crate) fn new(restrictions: Restrictions, has_state: bool) -> Self {
+        Self { restrictions, knows_users: has_state.into(), ..Self::default() }
     }
 
     /// Judges the attempt of `address` to log in as `name`. It never waits.

@@ -5,7 +5,7 @@ pub mod logins;
 pub mod opening;
 pub mod operations;
 pub(crate) mod replies;
-pub mod restrictions;
+pub(crate) mod restrictions;
 pub mod roles;
 pub(crate) mod secrets;
 pub mod security;

@@ -11,7 +11,7 @@ use warlock_store::entry::{Entries, Kind};
 
 /// The last slots of a log that may restrict clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Restrictions {
+pub(crate) struct Restrictions {
     /// It changes users.
     users: Option<u64>,
     /// It turns on protected mode, or requires TLS.

@@ -15,6 +15,7 @@ use warlock_wal::{
 
 use self::state::{kept, move_out, read_state};
 use crate::api::limits::SEQUENCE_BITS;
+use crate::api::logins::Logins;
 use crate::api::restrictions::Restrictions;
 use crate::cluster::error::RecoveryError;
 use crate::cluster::proof::incarnation_of;
@@ -95,7 +96,7 @@ pub struct Recovery<D: Disk> {
     /// Log time of the last batch on disk: until then at least the cluster has worked.
     pub last_time: LogTime,
     /// What the log on disk will demand of clients.
-    pub restrictions: Restrictions,
+    restrictions: Restrictions,
     /// Every slot below is on disk, decided or not.
     pub recorded: Slot,
     /// The first slot of the log on disk; above what is applied if the snapshot is unreadable.
@@ -115,6 +116,14 @@ pub struct Recovery<D: Disk> {
 }
 
 impl<D: Disk> Recovery<D> {
+    /// What the node knows about logins before it has replayed its log.
+    #[must_use]
+    pub fn logins(&self) -> Logins {
+        let ReplicaState { snapshot, decided, .. } = &self.roles.replica;
+        let has_state = *snapshot > Slot::FIRST || decided.contains_key(&Slot::FIRST);
+        Logins::new(self.restrictions, has_state)
+    }
+
     /// Discards the state in the data directory, so that the node fetches all of it from its peers.
     /// Returns whether it did. The acceptor state stays, so the node keeps voting under its id
     /// (P7). The slots `below` must be durable on enough other nodes; later slots stay in the log.

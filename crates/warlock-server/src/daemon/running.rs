@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::spawn_local;
 use warlock_node::assembly::{Embedder, assemble};
-use warlock_node::{Control, Fatal, Logins, Machine, Recovery, Shared, StartRegister, ToLeader};
+use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToLeader};
 use warlock_paxos::{BootReport, Membership, Span};
 use warlock_wal::FsDisk;
 
@@ -237,6 +237,5 @@ fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Members
     let client = &settings.client;
     recovery.reader.limit_replies(client.output_bytes_max.min(client.memory_max));
     let cluster = recovery.identity.key().map(|key| key.id.into()).unwrap_or_default();
-    let logins = Logins::new(recovery.restrictions);
-    Shared { cluster, logins, ..Shared::new(recovery.reader.clone(), status) }
+    Shared { cluster, logins: recovery.logins(), ..Shared::new(recovery.reader.clone(), status) }
 }

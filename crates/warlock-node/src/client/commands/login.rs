@@ -84,7 +84,10 @@ fn has_learned(call: &Call<'_>) -> bool {
 /// Whether the node may lack users that a master has. A client gives up at a refused login, so it
 /// is told to try again instead.
 fn lags(call: &Call<'_>) -> bool {
-    !call.connection.has_proof && (!has_learned(call) || call.node.status().master.is_some())
+    let shared = call.node.shared;
+    let replays = shared.logins.restrictions.are_ahead(shared.store.next_slot(), true);
+    let may_lack = !has_learned(call) || replays || call.node.status().master.is_some();
+    may_lack && !call.connection.has_proof
 }
 
 fn who_am_i(call: &mut Call<'_>) -> Outcome {
