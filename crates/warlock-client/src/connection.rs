@@ -80,7 +80,8 @@ impl Connection {
         let admission = expected.home.admit(&greeted.map_err(silence)??, expected.node)?;
         if let Some(channel) = channel {
             // A subscription is an entry of the log, so it needs a majority.
-            let subscribed = timeout_at(deadline + delay, connection.subscribe(channel)).await;
+            let deadline = if delay.is_zero() { deadline } else { Instant::now() + patience };
+            let subscribed = timeout_at(deadline, connection.subscribe(channel)).await;
             connection.is_subscribed = subscribed.map_err(|_| {
                 format!("{NO_MAJORITY} it runs, but reaches no majority within {patience:?}")
             })??;

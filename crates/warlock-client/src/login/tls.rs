@@ -87,6 +87,9 @@ impl Tls {
             Some(AlertReceived(AlertDescription::CertificateRequired)) => {
                 format!("{BAD_CERTIFICATE} it requires a client certificate")
             }
+            Some(AlertReceived(AlertDescription::AccessDenied)) => {
+                format!("{NO_TLS} it refuses TLS: it may have no certificate yet")
+            }
             Some(AlertReceived(alert)) if CERTIFICATE_ALERTS.contains(alert) => {
                 format!("{BAD_CERTIFICATE} it does not accept the client certificate ({alert:?})")
             }
@@ -99,7 +102,6 @@ impl Tls {
 
 /// How servers refuse the certificate of a client.
 const CERTIFICATE_ALERTS: &[AlertDescription] = &[
-    AlertDescription::AccessDenied,
     AlertDescription::BadCertificate,
     AlertDescription::CertificateExpired,
     AlertDescription::CertificateRevoked,
