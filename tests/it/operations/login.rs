@@ -21,7 +21,7 @@ fn every_subcommand_logs_in_and_a_denial_ends_it() {
     let address = format!("rediss://{}", cluster.node(1).client);
     let plain = operate(cluster.node(1), &["status", "--addr", &address]);
     assert!(String::from_utf8_lossy(&plain.stderr).contains("[tls-unavailable]"), "{plain:?}");
-    let secured = Secured::new(cluster);
+    let mut secured = Secured::new(cluster);
     let backup = secured.cluster.directory().join("all.backup").display().to_string();
     secured.exec("ACL SETUSER nobody on >hidden");
     let subcommands = [
@@ -56,6 +56,14 @@ fn every_subcommand_logs_in_and_a_denial_ends_it() {
     expect(secured.anonymous(1), &["status", "--tls-ca", &secured.ca], 13, "[NOAUTH]");
     expect(secured.anonymous(1), &["wait-ready", "--addr", &url], 3, "[certificate-refused]");
     expect(secured.anonymous(1), &["status", "--credentials", &secured.ca], 2, "line 1");
+
+    secured.cluster.node_mut(2).kill();
+    secured.cluster.node_mut(3).kill();
+    eventually("the node has no master", || match secured.admin().arg("status").output() {
+        Ok(output) if output.status.code() == Some(7) => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+    expect(secured.admin(), &["backup", &backup, "--overwrite"], 1, "only with a master");
 }
 
 #[test]

@@ -184,6 +184,9 @@ impl Job<'_> {
     /// Writes the backup, and shows its contents.
     async fn copy_from(&mut self, client: Client, confirmed: bool) -> Result<ExitCode, Failure> {
         let source = Source { client, output: self.output };
+        if !confirmed {
+            source.require_consent().await?;
+        }
         let mut name = self.name.to_owned();
         let backup = match &self.target {
             Target::File => {

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Value};
 use warlock_errors::{ErrorCode, split_reply};
 
+use crate::cluster::operator::ELECTION_MAX;
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::{Membership, Status};
 use crate::output::Output;
@@ -39,6 +40,21 @@ pub(super) struct Source<'a> {
 }
 
 impl Source<'_> {
+    /// Fails if the node gives no backup without a master, as in a cluster with users. Otherwise
+    /// the request for the snapshot would be repeated for all of `--timeout`.
+    pub(super) async fn require_consent(&self) -> Result<(), Failure> {
+        // No snapshot has slot 0, so this starts nothing.
+        match self.client.call_within(&warlock("BACKUP").args(["0", "0"]), ELECTION_MAX).await {
+            Err(Error::Refused(reason)) if split_reply(&reason).0 == "CLUSTERDOWN" => {
+                Err(Failure::new(ErrorCode::ClusterDown, reason).advise(
+                    "A cluster with users gives a backup only with a master. Start the nodes that \
+                     are down, or stop this node and copy its data directory.",
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Has the node take a snapshot. That may take long, so a second connection watches the node.
     pub(super) async fn begin(&self) -> Result<Offer, Failure> {
         self.output.progress("waiting for a snapshot");
