@@ -110,6 +110,11 @@ const DIFFERENT: &[(&str, &str)] = &[
     ),
     ("function", "`KILL` has nothing to stop, because a script ends when its budget runs out."),
     (
+        "hello",
+        "With `IDENTIFY library`, it sets the library name and also returns `node`, `cluster_id` \
+         and `user`.",
+    ),
+    (
         "hexpire",
         "An expired field is removed a moment later, with the next batch of the log. The same \
          applies to the other field expiry commands.",

@@ -69,7 +69,7 @@ fn keys_and_users_are_followed_from_a_tls_source() {
     let (mut redis, url) = certificates.redis(&secured.cluster, 1, &[]);
     redis.run(
         "DEBUG POPULATE 5000; SETRANGE long 3000000 x; SET shop:1 a; \
-         ACL SETUSER shop on >first ~shop:* +@read +pfselftest (~log:* +append +pfdebug); \
+         ACL SETUSER shop on >first ~shop:* +@read (~log:* +append); \
          ACL SETUSER leaver on >gone +ping; ACL SETUSER admin on >theirs +ping; \
          ACL SETUSER mover on >moving ~* &* +@all; CONFIG SET requirepass old",
     );
@@ -90,9 +90,8 @@ fn keys_and_users_are_followed_from_a_tls_source() {
     let finished = follower.finish();
     let summary: Json = serde_json::from_str(finished.log.lines().last().unwrap()).unwrap();
     assert!(summary["users"] == 2 && summary["verified"]["equal"] == true, "{summary}");
-    let skipped = reasons(&summary["skipped"]);
-    assert!(finished.code == Some(9) && skipped.contains(&"user_in_use 1 admin".into()));
-    assert!(summary["skipped"].to_string().contains("+pfselftest"), "{summary}");
+    assert_eq!(reasons(&summary["skipped"]), ["user_in_use 1 admin"]);
+    assert_eq!(finished.code, Some(9));
     assert!(finished.log.contains("requirepass") && !finished.log.contains("moving"));
     assert_eq!(secured.exec("GET shop:1"), "b");
     for (user, password, words, wanted) in [

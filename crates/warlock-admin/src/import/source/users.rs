@@ -97,8 +97,8 @@ const NO_RULE: &[u8] = b"?";
 /// One user on its way.
 struct Transfer<'a> {
     name: &'a [u8],
-    source: &'a mut Source,
-    cluster: &'a mut Cluster,
+    source: &'a mut dyn Endpoint,
+    cluster: &'a mut dyn Endpoint,
     skipped: &'a mut Tally,
 }
 
@@ -234,7 +234,50 @@ fn arguments(rules: &[Vec<u8>]) -> Vec<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{arguments, rules};
+    use super::*;
+    use crate::import::connection::Requests;
+
+    /// A server that answers each command, given as its words, with a function.
+    struct Server<F>(F);
+
+    impl<F: FnMut(&[&[u8]]) -> Value> Endpoint for Server<F> {
+        fn exchange(&mut self, _: &Requests) -> Result<Vec<Value>, Failure> {
+            unreachable!("users are copied command by command")
+        }
+
+        fn call(&mut self, words: &[&[u8]]) -> Result<Value, Failure> {
+            Ok(self.0(words))
+        }
+    }
+
+    /// The rules that a cluster takes which lacks all that has `new` in its name, and the summary.
+    fn transfer(listed: &str) -> (Option<String>, String) {
+        let (mut taken, mut skipped) = (None, Tally::default());
+        let category = ["get", "newget"].map(|name| Value::Bulk(name.into()));
+        let source = &mut Server(|_: &[&[u8]]| Value::Array(category.to_vec()));
+        let cluster = &mut Server(|words: &[&[u8]]| {
+            let rules = Vec::from_iter(words[3..].iter().map(|it| String::from_utf8_lossy(it)));
+            let Some(rule) = rules.iter().find(|it| it.contains("new") || *it == "?") else {
+                taken = Some(rules.join(" "));
+                return Value::Simple("OK".to_owned());
+            };
+            let why = if rule.contains(['+', '-']) { "Unknown command" } else { "Syntax error" };
+            Value::Error(format!("ERR Error in ACL SETUSER modifier '{rule}': {why}"))
+        });
+        let mut transfer = Transfer { name: b"me", source, cluster, skipped: &mut skipped };
+        let is_taken = transfer.run(listed.as_bytes()).unwrap();
+        assert_eq!([is_taken, !skipped.has_losses()], [taken.is_some(); 2]);
+        (taken, serde_json::to_string(&skipped).unwrap())
+    }
+
+    #[test]
+    fn a_user_gains_no_right_from_a_rule_that_the_cluster_lacks() {
+        let (taken, summary) = transfer("on &c +@all -@news (~k +set +newset)");
+        assert_eq!(taken.unwrap(), "reset on &c +@all -get (~k +set)");
+        assert!(summary.contains("-@news") && summary.contains("+newset"), "{summary}");
+        let (taken, summary) = transfer("on &c +@all newlimit=1");
+        assert!(taken.is_none() && summary.contains("newlimit=1"), "{summary}");
+    }
 
     #[test]
     fn selectors_stay_whole_and_users_of_redis_6_keep_their_channels() {
