@@ -204,14 +204,14 @@ impl Oracle {
         keys.extend(trial[3..].iter().map(String::as_str));
         let keys = text(&self.redis.client.call(&keys).unwrap());
         let is_malformed = keys == "[]" || keys.contains("Invalid arguments");
-        // Valkey checks only the target of `MOVE` and `COPY`, and nothing for the others.
-        let has_databases = ["copy", "monitor", "move", "slowlog"].contains(&name);
+        // Valkey checks fewer databases for these, such as only the target of `MOVE`.
+        let has_databases = ["copy", "monitor", "move", "slowlog", "swapdb"].contains(&name);
         let both = [own, expected];
         (expected.starts_with("-ERR Command") && expected.ends_with("not found"))
             || both.iter().any(|it| it.starts_with("-ERR wrong number of arguments"))
             || (own.ends_with("'*' key") && needs_all_keys.contains(&name))
             || (own.ends_with("' key") && is_malformed)
-            || (own.contains("database") && has_databases)
+            || (self.is_valkey && has_databases && own != "OK")
             || (both.iter().any(|it| it.contains("database")) && !both.contains(&"OK"))
     }
 }
