@@ -35,7 +35,7 @@ const DATABASES: &[&str] = &["db=0", "db=1,0", "db=2,1", "alldbs", "resetdbs"];
 #[rustfmt::skip]
 const WRONG: &[&str] = &[
     "what", "+nosuch", "-@nosuch", "+config|nosuch", "-select|1", "+config|get|x", "+select|",
-    "%X~a", "~a b", "#abc", "(on)", "(+nosuch)",
+    "(%X~a)", "(%~a)", "#abc", "(on)", "(+nosuch)",
 ];
 
 #[test]
