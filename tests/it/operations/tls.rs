@@ -1,5 +1,6 @@
 //! TLS as other programs see it: `redis-cli`, and the strict verifier of Python.
 
+use std::error::Error;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -32,24 +33,24 @@ fn redis_cli(node: &Node, ca: &Path, words: &[&str]) -> Result<String, String> {
 }
 
 /// Writes `NAME.pem` with a new authority, and `node.pem` and `node.key` signed by it.
-fn write_own(directory: &Path, name: &str) {
+fn write_own(directory: &Path, name: &str) -> Result<(), Box<dyn Error>> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let (params, key) =
-        (CertificateParams::new(["localhost".to_owned()]), KeyPair::generate().unwrap());
-    let certificate = params.unwrap().signed_by(&key, &authority).unwrap();
-    fs::write(directory.join(format!("{name}.pem")), authority.pem()).unwrap();
-    fs::write(directory.join("node.pem"), certificate.pem()).unwrap();
-    fs::write(directory.join("node.key"), key.serialize_pem()).unwrap();
+    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+    let (params, key) = (CertificateParams::new(["localhost".to_owned()])?, KeyPair::generate()?);
+    let certificate = params.signed_by(&key, &authority)?;
+    fs::write(directory.join(format!("{name}.pem")), authority.pem())?;
+    fs::write(directory.join("node.pem"), certificate.pem())?;
+    fs::write(directory.join("node.key"), key.serialize_pem())?;
+    Ok(())
 }
 
 #[test]
 fn own_certificates_need_no_init_and_are_reloaded_unless_they_are_bad() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
-    write_own(directory.path(), "old");
+    write_own(directory.path(), "old").unwrap();
     let mut cluster = Cluster::builder()
         .founders(0)
         .set("tls.cert_file", &format!("{:?}", path("node.pem")))
@@ -60,7 +61,7 @@ fn own_certificates_need_no_init_and_are_reloaded_unless_they_are_bad() {
     let left = node.metric("warlock_certificate_expiry_seconds{certificate=\"cert_file\"}");
     assert!(left.unwrap() > 0.0);
 
-    write_own(directory.path(), "new");
+    write_own(directory.path(), "new").unwrap();
     node.await_log("loaded the new tls.cert_file");
     assert_eq!(redis_cli(node, &path("new.pem"), &["GET", "k"]).as_deref(), Ok("v"));
     assert!(redis_cli(node, &path("old.pem"), &["GET", "k"]).unwrap_err().contains("verify"));
@@ -81,7 +82,7 @@ fn built_in_certificates_satisfy_strict_clients_during_and_after_a_rotation() {
     let directory = cluster.directory().to_owned();
     let (ca, identity) = (directory.join("ca.pem"), directory.join("app.pem"));
     let node = cluster.node_mut(1);
-    write_own(&directory, "stranger");
+    write_own(&directory, "stranger").unwrap();
     assert!(
         redis_cli(node, &directory.join("stranger.pem"), &["PING"]).unwrap_err().contains("alert")
     );
