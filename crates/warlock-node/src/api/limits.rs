@@ -25,6 +25,10 @@ pub const VERDICT_PAUSE: Span = Span::from_millis(1000);
 /// Failed logins are forgotten when there was none for so long.
 pub const FAILED_LOGINS_KEPT: Span = Span::from_millis(60_000);
 
+/// For so long after the loss of its master a node still has logins confirmed. A node that resumes
+/// after a pause is without one for a moment, and then has the oldest users.
+pub const MASTER_AWAITED: Span = Span::from_millis(1000);
+
 /// Entries in the table of failed logins, of some 100 bytes each.
 pub const FAILURES_MAX: usize = 32 * 1024;
 

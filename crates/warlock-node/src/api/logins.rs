@@ -9,7 +9,9 @@ use sha2::{Digest, Sha256};
 use warlock_paxos::Instant;
 use warlock_store::access::{Access, Account, Denial};
 
-use crate::api::limits::{FAILED_LOGINS_FREE, FAILED_LOGINS_KEPT, FAILURES_MAX, VERDICT_PAUSE};
+use crate::api::limits::{
+    FAILED_LOGINS_FREE, FAILED_LOGINS_KEPT, FAILURES_MAX, MASTER_AWAITED, VERDICT_PAUSE,
+};
 use crate::api::restrictions::Restrictions;
 
 /// Checks passwords, slows down those who guess them (A8), and counts denials.
@@ -21,6 +23,8 @@ pub struct Logins {
     /// By [`DenialKind`].
     denials: [AtomicU64; DenialKind::ALL.len()],
     knows_users: AtomicBool,
+    /// Until when a master that was lost is expected back, in nanoseconds of the clock.
+    master_awaited: AtomicU64,
     pub(crate) restrictions: Restrictions,
 }
 
@@ -119,6 +123,15 @@ impl Logins {
     /// Records that the local state has been the cluster's state at some moment.
     pub(crate) fn note_users_known(&self) {
         self.knows_users.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn note_master_lost(&self, now: Instant) {
+        self.master_awaited.store(now.after(MASTER_AWAITED).nanos(), Ordering::Release);
+    }
+
+    /// Whether the node has lost its master only just now.
+    pub(crate) fn awaits_master(&self, now: Instant) -> bool {
+        now.nanos() < self.master_awaited.load(Ordering::Acquire)
     }
 
     /// Whether the node has learned the users of its cluster. Until then, a state without users may

@@ -271,6 +271,10 @@ impl Host {
             self.shared.logins.note_users_known();
         }
         status.unready = status.unready.or_else(|| Some(self.shared.closure()?.reason().into()));
-        *self.shared.status.lock() = Arc::new(status);
+        let mut published = self.shared.status.lock();
+        if published.master.is_some() && status.master.is_none() {
+            self.shared.logins.note_master_lost(now);
+        }
+        *published = Arc::new(status);
     }
 }

@@ -16,7 +16,7 @@ use crate::api::logins::DenialKind;
 use crate::api::replies::{NO_MASTER, NOT_EXECUTED};
 use crate::client::commands::{Command, Route, Sensitivity};
 use crate::client::front::denials::Denied;
-use crate::client::state::login::{Bar, Refusal};
+use crate::client::state::login::{Bar, Login, Refusal};
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
 use crate::client::worker::conditions::LOADING;
@@ -119,7 +119,8 @@ impl Pipeline {
         let is_exact = permit.as_ref().is_some_and(|it| it.needs_lease())
             || (permit.is_some() && self.read_grant.is_answered());
         let is_proven = permit.is_some() || mutant!(LoginJudgedByStaleUsers);
-        let is_pointless = || self.read_grant.is_idle() && is_pointless(proof, turn);
+        let is_pointless =
+            || self.read_grant.is_idle() && is_pointless(proof, &self.state.login, turn);
         if !is_proven && !self.read_grant.is_answered() && !is_pointless() {
             return Err(self.await_read_index(turn));
         }
@@ -224,11 +225,14 @@ pub(super) fn note_denial(
 }
 
 /// Whether a request does not even ask for a read index on a node in this condition.
-fn is_pointless(proof: Proof, turn: &Turn) -> bool {
+fn is_pointless(proof: Proof, login: &Login, turn: &Turn) -> bool {
     let (status, is_loading) = (turn.shared.status.lock(), turn.conditions.is_loading());
     match proof {
         Proof::Required(_) => is_loading,
-        Proof::WithMaster => is_loading || status.master.is_none(),
+        Proof::WithMaster => {
+            let is_awaited = !login.is_open() && turn.shared.logins.awaits_master(turn.now);
+            is_loading || (status.master.is_none() && !is_awaited)
+        }
         Proof::WhenReady => is_loading || status.master.is_none() || status.unready.is_some(),
     }
 }

@@ -14,6 +14,7 @@ use warlock_wal::ClusterId;
 
 use super::limits::LOGIN_MAX;
 use super::*;
+use crate::api::limits::MASTER_AWAITED;
 use crate::api::worker::Bulletin;
 
 const OK: &str = "+OK\r\n";
@@ -184,6 +185,18 @@ fn a_follower_judges_a_login_by_the_users_that_the_master_has() {
     assert_eq!(desk.confirm(true), WRONGPASS);
     assert_eq!(desk.ask("AUTH eve secret"), "");
     assert!(desk.confirm(false).starts_with("-LOADING"), "the master may know her");
+}
+
+#[test]
+fn a_login_waits_on_a_node_that_has_only_just_lost_its_master() {
+    let mut desk = Desk::with_users(&[BOB]);
+    desk.follow(None);
+    desk.turn.shared.logins.note_master_lost(desk.turn.now);
+    assert_eq!(desk.ask("AUTH bob secret"), "");
+    desk.set_user("bob resetpass >new");
+    assert_eq!(desk.confirm(true), WRONGPASS);
+    desk.pass(MASTER_AWAITED);
+    assert_eq!(desk.ask("AUTH bob new"), OK);
 }
 
 #[test]
