@@ -129,18 +129,13 @@ impl Connection {
         // A subscription is confirmed by a push. The reply behind it says that it is in force.
         self.send(&[Command::new("SUBSCRIBE").arg(channel), Command::new("HELLO").arg("3")])
             .await?;
-        match self.reply().await? {
-            Value::Error(text) if text.starts_with("UNKNOWN") => {
-                Err(format!("{NO_MAJORITY} it runs, but has lost the master"))
-            }
-            Value::Error(text) if text.starts_with("NOPERM") => self.reply().await.map(|_| false),
-            reply => {
-                if let Value::Error(text) = reply {
-                    Err(text)
-                } else {
-                    Ok(true)
-                }
-            }
+        let Value::Error(text) = self.reply().await? else { return Ok(true) };
+        if text.starts_with("UNKNOWN") {
+            Err(format!("{NO_MAJORITY} it runs, but has lost the master"))
+        } else if text.starts_with("NOPERM") {
+            self.reply().await.map(|_| false)
+        } else {
+            Err(text)
         }
     }
 

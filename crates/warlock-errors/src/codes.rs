@@ -161,8 +161,8 @@ catalogue! {
         TransferFailed = "transfer-failed" => "Check with `warlock-admin status` that the node is \
             healthy, and retry.",
         /// `secure enforce` would lock out connected clients or peers, or cannot ask every node.
-        ClientsWouldBeLockedOut = "would-lock-out" => "Move those clients to TLS and users, this \
-            command too (--credentials), or pass --force." see "operating/security.md",
+        ClientsWouldBeLockedOut = "would-lock-out" => "Move the listed clients to TLS and users, \
+            and make every node reachable, or pass --force." see "operating/security.md",
         /// The file to write already exists.
         FileExists = "file-exists" => "Name another file, or pass --overwrite.",
         /// A file cannot be created or written.

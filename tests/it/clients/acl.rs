@@ -2,6 +2,7 @@
 //!
 //! Each rule is set on one node and shown on the next, without a pause.
 //! `WARLOCK_COMPARED` sets the number of `ACL SETUSER` calls, and `WARLOCK_SEED` their seed.
+#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::{env, fs};
 
@@ -111,8 +112,8 @@ impl Oracle {
             rules.extend(more);
         }
         let words: Vec<&str> = rules.iter().map(String::as_str).collect();
-        let [own, expected] =
-            [node, &mut self.redis.client].map(|it| text(&it.call(&words).unwrap()));
+        let ask = |client: &mut Client| text(&client.call(&words).unwrap());
+        let (own, expected) = (ask(node), ask(&mut self.redis.client));
         // Warlock does not repeat a password or a hash.
         let is_same =
             own.split_once("...").map_or(own == expected, |(_, end)| expected.ends_with(end));

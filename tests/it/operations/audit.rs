@@ -3,7 +3,8 @@
 use std::fs;
 
 use serde_json::Value as Json;
-use warlock_tests::{Cluster, Node, done, eventually};
+use warlock_client::Credentials;
+use warlock_tests::{Cluster, Node, done, eventually, refused};
 
 fn trail(node: &Node) -> Vec<Json> {
     let said: Json = serde_json::from_str(&done(node, &["--json", "audit"])).expect("it is JSON");
@@ -59,4 +60,26 @@ fn acts_are_on_record_on_every_node_and_in_the_file_once() {
     });
     let shown = done(cluster.node(3), &["audit"]);
     assert!(!shown.contains("hunter2") && !shown.contains('\u{1b}'), "{shown}");
+
+    cluster.make_master(1);
+    done(cluster.node(1), &["remove", "1", "--yes"]);
+    await_act(cluster.node(2), "REMOVE 1");
+}
+
+#[test]
+fn an_interrupted_init_is_finished_by_the_same_command() {
+    let mut cluster = Cluster::builder().nodes(1).start();
+    cluster.await_ready();
+    let file = cluster.directory().join("admin.credentials");
+    let init = ["secure", "init", "--out", file.to_str().unwrap()];
+    let begun = Credentials::new("admin", "5".repeat(64));
+    // Interrupted before the cluster knew of the password, and after that.
+    for _ in 0..2 {
+        begun.write(&file).unwrap();
+        done(cluster.node(1), &init);
+        let finished = Credentials::read(&file).unwrap();
+        assert!(finished.password == begun.password && finished.ca.is_some());
+    }
+    assert!(refused(cluster.node(1), &init).contains("exists"));
+    assert!(refused(cluster.node(1), &["secure", "enforce"]).contains("this connection"));
 }

@@ -1,4 +1,5 @@
 //! `warlock-admin` against a cluster that requires TLS and a login.
+#![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::fs;
 use std::process::Command;

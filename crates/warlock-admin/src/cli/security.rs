@@ -21,7 +21,8 @@ pub(crate) enum SecureAction {
     /// Create the certificate authority and an administrator, and encrypt the peer links.
     ///
     /// Every member must be up. Clients keep working as they are, and can use TLS on the same
-    /// port. Compare the fingerprint that is printed with the one in the log of each node.
+    /// port. Compare the fingerprint that is printed with the one in the log of each node. If the
+    /// command is interrupted, run it again with the same file.
     Init {
         /// The credentials file to create for the administrator.
         #[arg(long, value_name = "FILE")]
@@ -63,11 +64,11 @@ pub(crate) enum CertAction {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Replace the certificate authority, in two steps. Every member must be up.
+    /// Replace the certificate authority, in two steps.
     ///
-    /// After the first step the cluster trusts both authorities. Give every client the output of
-    /// `cert ca`, issue client certificates again, and then run it with --finish. The file of
-    /// --credentials is updated in both steps.
+    /// For the first step, every member must be up. The cluster then trusts both authorities. Give
+    /// every client the output of `cert ca`, issue client certificates again, and then run it with
+    /// --finish. The file of --credentials is updated in both steps.
     RotateCa {
         /// Have the new authority sign the nodes' certificates, and stop trusting the old one.
         #[arg(long)]

@@ -95,6 +95,21 @@ impl OperatorError {
 }
 
 impl Operation {
+    /// Whether it takes `local`, the node that is asked, out of the cluster.
+    pub(crate) fn removes(&self, local: NodeId) -> bool {
+        let Self::Change(MembershipRequest { edit, dry_run: false, .. }) = self else {
+            return false;
+        };
+        match edit {
+            MembershipEdit::Leave => true,
+            MembershipEdit::Replace(node, _) | MembershipEdit::Plain(Change::Remove { node }) => {
+                *node == local
+            }
+            MembershipEdit::Plain(Change::SetVoters { voters }) => !voters.contains(&local),
+            MembershipEdit::Plain(_) => false,
+        }
+    }
+
     /// Whether the audit trail records its success.
     pub(crate) const fn is_audited(&self) -> bool {
         match self {

@@ -92,6 +92,7 @@ pub(super) fn reset_admin(
     let password = security::reset_admin::request(directory, &user)?;
     let ca = directory.join("ca.pem");
     let login = match ca.exists() {
+        _ if settings.tls.own.is_some() => format!("rediss://{user}@{address} --tls-ca YOUR-CA"),
         true => format!("rediss://{user}@{address} --tls-ca {}", ca.display()),
         false => format!("redis://{user}@{address}"),
     };

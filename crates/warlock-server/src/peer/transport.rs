@@ -201,7 +201,7 @@ impl Transport {
         let mut answers = JoinSet::new();
         let Some(key) = self.context.key() else { return answers };
         for link in self.links.borrow().values() {
-            for address in link.addresses.iter().cloned() {
+            for address in link.addresses.clone() {
                 let (context, key, node) = (Arc::clone(&self.context), key.clone(), link.node);
                 answers.spawn(async move {
                     let Context { local, credentials, .. } = &*context;

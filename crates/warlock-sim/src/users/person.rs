@@ -116,7 +116,7 @@ impl Person {
         self.line = Line { node: Some(node), left_ns, ..Line::none() };
         match self.duty {
             Duty::Administrator => {
-                self.ask("CONFIG SET notify-keyspace-events K$", Expected::Aside)
+                self.ask("CONFIG SET notify-keyspace-events K$", Expected::Aside);
             }
             Duty::Worker | Duty::Waiter | Duty::Listener => self.work(now_ns, ledger),
         }

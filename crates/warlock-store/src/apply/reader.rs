@@ -173,7 +173,7 @@ impl Reader {
             reply.limit(self.shared.reply_max());
             match index {
                 Ok(index) => {
-                    proxy::show(spec, answers.get(index), &mut scope(user, db), &mut reply)
+                    proxy::show(spec, answers.get(index), &mut scope(user, db), &mut reply);
                 }
                 Err(error) => reply.error(&error.text(spec.name)),
             }

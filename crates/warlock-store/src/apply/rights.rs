@@ -123,10 +123,8 @@ fn judge_wait(scope: &mut Scope<'_>, access: &Access, waiter: &Waiter) -> Result
     let verdict = match waiter.wanted {
         // Its command has had its effect.
         Wanted::Sweep { .. } => Ok(()),
-        Wanted::Grant { number, .. } => {
-            let claim = Locks::with(scope, |locks| locks.claim(number)).expect(WHOLE);
-            claim.map_or(Ok(()), |claim| judge_claim(access, head.user, &claim))
-        }
+        Wanted::Grant { number, .. } => stored_claim(scope, number)
+            .map_or(Ok(()), |claim| judge_claim(access, head.user, &claim)),
         Wanted::Element | Wanted::Member | Wanted::Entry | Wanted::Delivery => {
             judge_words(access, (head.user, waiter.db), &request.args().collect::<Vec<_>>())
         }
@@ -135,6 +133,10 @@ fn judge_wait(scope: &mut Scope<'_>, access: &Access, waiter: &Waiter) -> Result
         Ok(account) => denial.reply(account.name()),
         Err(_) => LOGGED_OUT.to_owned(),
     })
+}
+
+fn stored_claim(scope: &mut Scope<'_>, number: u64) -> Option<Claim> {
+    Locks::with(scope, |locks| locks.claim(number)).expect(WHOLE)
 }
 
 fn judge_claim(access: &Access, user: User, claim: &Claim) -> Result<(), Denial> {

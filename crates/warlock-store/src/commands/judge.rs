@@ -35,7 +35,7 @@ impl CommandSet {
         request: &Request<'_>,
         db: usize,
     ) -> Result<(), Denial> {
-        let db = u8::try_from(db).expect("commands run in the databases of clients");
+        let db = u8::try_from(db).map_err(|_| Denial::Database(u8::MAX))?;
         let account = state.access.users.acting(state.user)?;
         authorize(account, spec, request, db)?;
         // That includes a guarded command, unless it is of a module.

@@ -24,21 +24,25 @@ pub(super) async fn init(
     operator: &Operator,
     output: &Output,
 ) -> Result<(), Failure> {
-    let has_own_certificate = Report::of(operator.client()).await?.own_certificate;
-    require_all_up(operator).await?;
-    let mut random = [0; 32];
-    getrandom::fill(&mut random).map_err(|it| unusable(format!("cannot draw a password: {it}")))?;
-    let password = hex::encode(random);
-    let hash = hex::encode(Sha256::digest(&password));
-    // The password is on disk before the cluster knows of it, and only its hash is sent.
-    let mut admin = Credentials::new(user, password);
-    create(&admin, file)?;
-    if let Err(failure) = operator.ask(&warlock("SECURE").arg("INIT").arg(hash).arg(user)).await {
-        if failure.code != ErrorCode::Unknown {
-            let _ = fs::remove_file(file);
+    let before = Report::of(operator.client()).await?;
+    let has_own_certificate = before.own_certificate;
+    // An interrupted run has left the password, and no authority yet.
+    let is_unfinished = |it: &Credentials| it.ca.is_none() && it.user.as_deref() == Some(user);
+    let left = Credentials::read(file).ok().filter(is_unfinished);
+    let mut admin = match left.filter(|it| it.password.as_ref().is_some_and(|it| it.len() == 64)) {
+        Some(admin) if before.authority.is_some() => admin,
+        Some(admin) => announce(admin, operator).await?,
+        None => {
+            // The password is on disk before the cluster knows of it.
+            let admin = Credentials::new(user, draw_password()?);
+            create(&admin, file)?;
+            announce(admin, operator).await.inspect_err(|failure| {
+                if failure.code != ErrorCode::Unknown {
+                    let _ = fs::remove_file(file);
+                }
+            })?
         }
-        return Err(failure);
-    }
+    };
     let report = await_keys(operator, output).await.map_err(|it| it.advise(UNFINISHED))?;
     let built_in = text_of(operator.client(), &warlock("CERT").arg("CA")).await?;
     admin.ca = match credentials(&arguments.login)?.ca {
@@ -68,6 +72,21 @@ pub(super) async fn init(
         json!({ "fingerprint": fingerprint, "user": user, "credentials": name.to_string() });
     output.show(&object, &text);
     Ok(())
+}
+
+fn draw_password() -> Result<String, Failure> {
+    let mut random = [0; 32];
+    getrandom::fill(&mut random).map_err(|it| unusable(format!("cannot draw a password: {it}")))?;
+    Ok(hex::encode(random))
+}
+
+/// Has the cluster make its keys and this administrator. Only the hash of the password is sent.
+async fn announce(admin: Credentials, operator: &Operator) -> Result<Credentials, Failure> {
+    require_all_up(operator).await?;
+    let hash = hex::encode(Sha256::digest(admin.password.as_deref().unwrap_or_default()));
+    let user = admin.user.as_deref().unwrap_or_default();
+    operator.ask(&warlock("SECURE").arg("INIT").arg(hash).arg(user)).await?;
+    Ok(admin)
 }
 
 /// Writes a new credentials file.
@@ -100,5 +119,5 @@ async fn await_links(
     }
 }
 
-const UNFINISHED: &str = "It goes on by itself: see `warlock-admin secure status`. The file has \
-                          the password. Append a line [ca] and the output of `cert ca`.";
+const UNFINISHED: &str =
+    "Check the nodes with `warlock-admin status`, and run the same command again to finish.";

@@ -41,7 +41,8 @@ struct Stragglers {
 #[derive(Debug)]
 pub(super) struct Reports {
     pub(super) all: Vec<Report>,
-    unreached: Vec<u64>,
+    /// The others, each with the reason.
+    unreached: BTreeMap<u64, String>,
 }
 
 impl Report {
@@ -77,17 +78,24 @@ impl Reports {
     pub(super) async fn gather(client: &Client) -> Result<Self, Failure> {
         let asked = Report::of(client).await?;
         let (status, mut answers) = (describe::<Status>(client, "STATUS").await?, JoinSet::new());
-        let mut unreached = Vec::new();
+        let (mut all, mut unreached) = (Vec::new(), BTreeMap::new());
         for node in status.members().iter().filter(|it| it.id != asked.node) {
-            unreached.push(node.id);
+            unreached.insert(node.id, "its address is unknown".to_owned());
             let Some(address) = node.addr.clone() else { continue };
             let (client, id) = (single_try(address, client), node.id);
-            // From here, an address such as 127.0.0.1 may lead to a different node.
-            answers.spawn(async move { Report::of(&client).await.ok().filter(|it| it.node == id) });
+            answers.spawn(async move { (id, Report::of(&client).await) });
         }
-        let mut all: Vec<Report> = answers.join_all().await.into_iter().flatten().collect();
+        for (id, answer) in answers.join_all().await {
+            match answer {
+                Ok(report) if report.node == id => {
+                    unreached.remove(&id);
+                    all.push(report);
+                }
+                Ok(_) => _ = unreached.insert(id, "its address leads to another node".to_owned()),
+                Err(failure) => _ = unreached.insert(id, printable(&failure.message)),
+            }
+        }
         all.sort_by_key(|it| it.node);
-        unreached.retain(|id| all.iter().all(|it| it.node != *id));
         all.insert(0, asked);
         Ok(Self { all, unreached })
     }
@@ -98,14 +106,16 @@ impl Reports {
 
     /// Why `secure enforce` may break something.
     pub(super) fn obstacles(&self) -> Vec<String> {
-        let unknown = self.unreached.iter().map(|id| format!("n{id}: cannot be asked from here"));
+        let unknown =
+            self.unreached.iter().map(|(id, why)| format!("n{id} cannot be asked: {why}"));
         self.all.iter().flat_map(Report::obstacles).chain(unknown).collect()
     }
 
-    /// `uninitialized` before `secure init`, `initialized` after it, and `enforced`.
+    /// `uninitialized` before `secure init`, then `initializing`, `initialized` and `enforced`.
     fn stage(&self) -> &'static str {
         let Report { authority, policy, default_user, .. } = self.asked();
         match (authority, default_user.as_str()) {
+            (None, _) if self.asked().waiting_for.is_some() => "initializing",
             (None, _) => "uninitialized",
             (_, "off" | "password") if policy.values().all(|it| it != "optional") => "enforced",
             _ => "initialized",
@@ -133,7 +143,7 @@ impl Reports {
             "policy": asked.policy,
             "default_user": asked.default_user,
             "nodes": self.all.iter().map(node).collect::<Vec<_>>(),
-            "unreached": self.unreached,
+            "unreached": self.unreached.keys().collect::<Vec<_>>(),
         })
     }
 
@@ -141,9 +151,10 @@ impl Reports {
         let (asked, obstacles) = (self.asked(), self.obstacles());
         let next = match self.stage() {
             "uninitialized" => "next, run `warlock-admin secure init --out FILE`",
+            "initializing" => "to finish, run `warlock-admin secure init` with the same file",
             "enforced" => "every client and node must use TLS and prove who it is",
             _ if obstacles.is_empty() => "next, run `warlock-admin secure enforce`",
-            _ => "move what is listed below, then run `warlock-admin secure enforce`",
+            _ => "resolve what is listed below, then run `warlock-admin secure enforce`",
         };
         let mut lines = vec![format!("{}: {next}", self.stage()), String::new()];
         let authorities =

@@ -1,6 +1,7 @@
 //! Runs connection commands, and carries out what they ask for.
 
 use bytes::Bytes;
+use warlock_paxos::NodeId;
 use warlock_resp::{ReplyWriter, Request};
 use warlock_store::access::{self, Act};
 use warlock_store::{CommandSpec, Directive};
@@ -9,6 +10,7 @@ use super::pipeline::Pipeline;
 use super::request::Step;
 use super::subscriptions::Pending;
 use super::wait::Awaiting;
+use crate::api::operations::Operation;
 use crate::api::worker::{Chunk, WorkerRequest};
 use crate::client::commands::{Command, Needs, Next};
 use crate::client::worker::Turn;
@@ -105,12 +107,31 @@ impl Pipeline {
                 return self.await_host(spec, Awaiting::Replicas { has_deadline, reply }, turn);
             }
             Next::Operate { operation, reply, record } => {
-                self.wait.record = record;
+                self.prepare_record(record, &operation, turn);
                 turn.batcher.ask(|worker| WorkerRequest::Operate { worker, connection, operation });
                 return self.await_host(spec, Awaiting::Operation(reply), turn);
             }
         }
         Step::Done
+    }
+
+    /// Keeps the entry of the audit trail until the operation succeeds. A master that removes
+    /// itself cannot propose anything then, so it records the request, once for all retries.
+    fn prepare_record(&mut self, act: Option<Box<Act>>, operation: &Operation, turn: &mut Turn) {
+        let local = NodeId::new(turn.front.identity.node);
+        let is_master = turn.shared.lease.held(|| turn.now).is_some();
+        match act {
+            Some(act) if is_master && operation.removes(local) => {
+                if self.wait.requested.as_ref() != Some(&act) {
+                    record(
+                        &Act { text: format!("{} (requested)", act.text), ..*act.clone() },
+                        turn,
+                    );
+                    self.wait.requested = Some(act);
+                }
+            }
+            act => self.wait.record = act,
+        }
     }
 
     fn await_host(&mut self, spec: &'static CommandSpec, what: Awaiting, turn: &mut Turn) -> Step {

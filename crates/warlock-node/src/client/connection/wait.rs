@@ -25,6 +25,8 @@ pub(super) struct Wait {
     awaiting: Option<Awaiting>,
     /// What the audit trail gets if the awaited operation succeeds.
     pub(super) record: Option<Box<Act>>,
+    /// The last operation that was recorded before its outcome.
+    pub(super) requested: Option<Box<Act>>,
 }
 
 impl Wait {

@@ -44,7 +44,7 @@ impl Desk {
     }
 
     /// Makes the node a follower of this master, or of none.
-    fn follow(&mut self, master: Option<u16>) {
+    fn follow(&self, master: Option<u16>) {
         self.turn.shared.lease.publish(None);
         let unready = master.is_none().then(|| "no master".to_owned());
         *self.turn.shared.status.lock() = Arc::new(Status { master, unready, ..status() });

@@ -45,7 +45,7 @@ impl Founder {
             file.iter().for_each(|file| fs::write(file, value).unwrap());
             layers.flags.push((key.to_owned(), file.unwrap_or_else(|| value.to_owned())));
         }
-        let settings = layers.settings().unwrap();
+        let settings = layers.settings().map_err(|problems| problems.to_string())?;
         Protection::read(&settings, &self.identity, false).map_err(|error| error.to_string())
     }
 

@@ -46,13 +46,11 @@ async fn dial(address: &str, credentials: &Credentials) -> Result<Stream, Handsh
     let (hello, key) = (|| Hello::new(&identity(2), node(1), Lane::Main, life(2)), key());
     let dialed = request::introduce_member(|| request::connect(address), credentials, &key, hello);
     let dialed = soon("the handshake", dialed).await?;
-    match dialed.reply {
-        Reply::Refuse { reason, .. } => Err(HandshakeError::Declined(reason)),
-        reply => {
-            assert!(matches!(reply, Reply::Accept(_)), "{reply:?}");
-            Ok(dialed.stream)
-        }
+    if let Reply::Refuse { reason, .. } = dialed.reply {
+        return Err(HandshakeError::Declined(reason));
     }
+    assert!(matches!(dialed.reply, Reply::Accept(_)), "{:?}", dialed.reply);
+    Ok(dialed.stream)
 }
 
 fn chunk(position: u64, length: usize) -> Message {

@@ -158,7 +158,7 @@ fn every_client_beyond_the_limit_can_read_its_refusal() {
     std::thread::scope(|scope| {
         for _ in 0..2 * REFUSALS_MAX {
             scope.spawn(|| {
-                tls_client(&node, &bundle).send("GET k\r\n").expect(&refusal).expect_end()
+                tls_client(&node, &bundle).send("GET k\r\n").expect(&refusal).expect_end();
             });
         }
     });

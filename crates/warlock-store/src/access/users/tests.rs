@@ -190,7 +190,8 @@ fn a_file_loads_as_editors_save_it() {
 
 #[test]
 fn each_limit_of_a_user_is_reached_and_not_passed() {
-    let cases: [(usize, fn(usize) -> String); 5] = [
+    type Rule = fn(usize) -> String;
+    let cases: [(usize, Rule); 5] = [
         (USER_PASSWORDS, |it| format!(">{it}")),
         (USER_SELECTORS, |_| "()".to_owned()),
         (usize::try_from(USER_PATTERNS).unwrap(), |it| format!("~{it}")),

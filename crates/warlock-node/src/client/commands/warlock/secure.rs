@@ -103,8 +103,12 @@ fn rotate(call: &Call<'_>) -> Outcome {
 /// Requires everything, and turns `default` off. Only this node's clients are checked here.
 fn enforce(call: &Call<'_>, is_forced: bool) -> Outcome {
     let status = status(call.node, None);
+    let login = &call.connection.login;
     if status.authority.is_none() {
         return Err(NOT_SECURED.into());
+    }
+    if !is_forced && (login.is_anonymous() || !login.origin().is_tls) {
+        return Err(OWN_CONNECTION.into());
     }
     let found = [("use no TLS", status.plain_clients), ("are anonymous", status.anonymous_clients)];
     if let Some((what, clients)) = found.iter().find(|(_, it)| it.count > 0 && !is_forced) {
@@ -118,6 +122,9 @@ fn enforce(call: &Call<'_>, is_forced: bool) -> Outcome {
     changes.push(Change::Users(UsersChange::Set { name: "default".to_owned(), rules }));
     call.act(format!("WARLOCK SECURE ENFORCE{}", if is_forced { " FORCE" } else { "" }), changes)
 }
+
+const OWN_CONNECTION: &str = "ERR this connection would be locked out: use TLS and a login, such \
+                              as the credentials file of a completed `warlock-admin secure init`";
 
 const SECURED: &str = "ERR the cluster has a certificate authority already. For a lost password, \
                        see `warlockd reset-admin --help`";
