@@ -431,7 +431,7 @@ fn a_timeout_names_the_missing_majority() {
 #[test]
 fn wrong_command_lines_are_usage_errors() {
     for arguments in
-        ["frobnicate", "--addr nowhere status", "--timeout 1d status", "exec", "-h check"]
+        ["frobnicate", "--addr nowhere status", "--timeout 1w status", "exec", "-h check"]
     {
         let output = run(arguments);
         assert_eq!(code(&output), 2, "{arguments}");
