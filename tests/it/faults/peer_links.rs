@@ -129,6 +129,8 @@ fn links_are_encrypted_and_rekeyed_unnoticed_and_a_relay_then_sees_no_data() {
         assert_eq!(status["plain_peers"], Json::Array(Vec::new()));
         node.await_log(status["authority"].as_str().unwrap());
         node.connect().ok(&["SET", "key", "written within TLS"]);
+        let log = node.log_text();
+        assert!(!log.contains("`keyring`") && !log.contains("docs.rs"), "{log}");
     }
     cluster.await_agreement();
     let second = secret_of(cluster.node(1));
@@ -180,7 +182,7 @@ fn nodes_that_crash_at_any_step_of_a_rotation_come_back_and_the_old_secret_does_
         let third = cluster.node(1).status()?["nodes"][2].to_string();
         if third.contains("secret was replaced") { Ok(()) } else { Err(third) }
     });
-    cluster.node(3).await_log("no member hands over the cluster's keys");
+    cluster.node(3).await_log("copy that file from the data directory of another member");
     cluster.node_mut(3).kill();
     assert_ne!(secret_of(cluster.node(3)), secret_of(cluster.node(1)));
     fs::copy(keyring(&cluster, 1), keyring(&cluster, 3)).unwrap();
@@ -193,6 +195,33 @@ fn nodes_that_crash_at_any_step_of_a_rotation_come_back_and_the_old_secret_does_
     cluster.await_agreement();
     ledger.check(&mut cluster.clients());
     await_secret(&cluster, &[1, 2, 3], 2);
+}
+
+#[test]
+fn a_removed_master_ends_although_the_secret_is_replaced_and_a_lone_member_replaces_lost_keys() {
+    let mut cluster = Cluster::start();
+    init(&cluster);
+    done(cluster.node(1), &["transfer-master", "n3"]);
+    done(cluster.node(1), &["remove", "n3"]);
+    secure(cluster.node(1), &["ROTATE"]);
+    await_secret(&cluster, &[1, 2], 2);
+    cluster.node(3).await_log("was removed from the cluster and is exiting");
+    cluster.node_mut(3).kill();
+    let again = cluster.node(3).run_another(&[]);
+    assert!(again.code == Some(3) && !again.log.contains("`keyring`"), "{}", again.log);
+
+    done(cluster.node(1), &["remove", "n2"]);
+    let authority = |node: &Node| security(node).map(|status| status["authority"].clone());
+    let old = authority(cluster.node(1)).unwrap();
+    cluster.node_mut(1).kill();
+    fs::remove_file(cluster.node(1).data.join("keyring")).unwrap();
+    cluster.node_mut(1).start();
+    cluster.node(1).await_log("has lost the cluster's keys, and makes new ones");
+    eventually("there is a new authority", || match authority(cluster.node(1))? {
+        new if new.is_string() && new != old => Ok(()),
+        same => Err(same.to_string()),
+    });
+    done(cluster.node(1), &["cert", "issue", "admin"]);
 }
 
 #[test]

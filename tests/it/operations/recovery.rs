@@ -87,7 +87,8 @@ fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     let peer = cluster.node(1).peer.to_string();
     // A node that is started too early waits for the restore.
     cluster.node_mut(3).start_with(&["--join", &peer]);
-    let restored = cluster.node(1).run_another(&["restore", file]);
+    let restored = cluster.node(1).run_another(&["restore", file, "--security.protected", "on"]);
+    assert!(restored.log.contains("was OPEN, and so is this one"), "{}", restored.log);
     let join = format!("--join {peer}");
     assert!(restored.code == Some(0) && restored.log.contains(&join), "{}", restored.log);
     assert!(!restored.log.contains("TOKENS"), "{}", restored.log);

@@ -16,6 +16,8 @@ pub(crate) struct Restrictions {
     users: Option<u64>,
     /// It turns on protected mode, or requires TLS.
     policy: Option<u64>,
+    /// It requires TLS or a login on the HTTP port.
+    http: Option<u64>,
 }
 
 impl Restrictions {
@@ -37,15 +39,40 @@ impl Restrictions {
         self.users.max(self.policy.filter(|_| !is_local)) >= Some(next_slot)
     }
 
+    /// The same for the HTTP port.
+    pub(crate) fn are_ahead_for_http(self, next_slot: u64) -> bool {
+        self.http >= Some(next_slot)
+    }
+
     fn note_change(&mut self, slot: Slot, change: &Change) {
         let mut policy = Policy::default();
         if let Change::Users(_) = change {
             self.users = Some(slot.position());
         } else if let Change::Policy { name, value } = change
             && policy.set(name, value.as_bytes()).is_ok()
-            && (policy.is_protected || policy.tls_clients.is_required())
         {
-            self.policy = Some(slot.position());
+            if policy.is_protected || policy.tls_clients.is_required() {
+                self.policy = Some(slot.position());
+            } else if policy.http_auth.is_required() || policy.tls_http.is_required() {
+                self.http = Some(slot.position());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_http_port_is_restricted_only_by_its_own_settings() {
+        let settings = [("http-auth", "required", true), ("protected-mode", "yes", false)];
+        for (name, value, is_http) in settings {
+            let (mut found, name, value) = (Restrictions::default(), name.into(), value.into());
+            found.note_change(Slot::FIRST, &Change::Policy { name, value });
+            let slot = Slot::FIRST.position();
+            assert_eq!(found.are_ahead_for_http(slot), is_http);
+            assert!(!found.are_ahead_for_http(slot + 1));
         }
     }
 }

@@ -263,6 +263,12 @@ impl Shared {
         self.opening.closure(&self.store)
     }
 
+    /// Whether the node has yet to replay an act that restricts its HTTP port.
+    #[must_use]
+    pub fn replays_http_policy(&self) -> bool {
+        self.logins.restrictions.are_ahead_for_http(self.store.next_slot())
+    }
+
     /// The secrets of the node, or the error reply.
     pub(crate) fn secrets(&self) -> Result<&dyn Secrets, &'static str> {
         self.secrets.get().map(Box::as_ref).ok_or("ERR this node has no source of secrets")

@@ -16,6 +16,7 @@ use warlock_paxos::NodeId;
 use warlock_store::access::{Access, Act, Authority, Change, PendingKeys, Trust, TrustChange};
 use warlock_wal::ClusterId;
 
+use super::charter::Keysmith;
 use crate::keyring::{Fingerprint, Keyring, Keys, Standing};
 use crate::process::clock;
 use crate::runtime::router::Router;
@@ -36,6 +37,15 @@ enum Obstacle {
          the command that announced them"
     )]
     Unavailable(String),
+    #[error(
+        "the file `keyring` of this node lacks the keys in force, and no member hands over the \
+         cluster's keys ({0}). Stop this node, and copy that file from the data directory of \
+         another member. If none has it, stop all members and run `warlockd recover` on one: that \
+         makes new keys"
+    )]
+    Lost(String),
+    #[error("cannot make new keys for the cluster: {0}")]
+    NotMade(String),
 }
 
 pub(crate) struct KeyKeeper {
@@ -43,6 +53,7 @@ pub(crate) struct KeyKeeper {
     shared: Arc<Shared>,
     router: Rc<Router>,
     keyring: Arc<Keyring>,
+    smith: Keysmith,
     /// The authorities whose fingerprints are in the log of this process.
     logged: Vec<Fingerprint>,
 }
@@ -50,7 +61,8 @@ pub(crate) struct KeyKeeper {
 impl KeyKeeper {
     pub(crate) fn new(node: NodeId, shared: Arc<Shared>, router: Rc<Router>) -> Self {
         let keyring = Arc::clone(router.transport.credentials().keyring());
-        Self { node, shared, router, keyring, logged: Vec::new() }
+        let smith = Keysmith::new(Arc::clone(&keyring));
+        Self { node, shared, router, keyring, smith, logged: Vec::new() }
     }
 
     /// Never returns.
@@ -82,6 +94,11 @@ impl KeyKeeper {
         }
         self.follow(&standing).await?;
         self.log(trust);
+        let is_alone =
+            matches!(self.shared.membership.lock().members(), [only] if only.node == self.node);
+        if is_alone && has_lost(&self.keyring.keys(), trust) {
+            return self.replace_lost().map(|()| false);
+        }
         let mut fetched = Ok(());
         if lacks(&self.keyring.keys(), trust) {
             fetched = self.fetch(trust).await;
@@ -94,6 +111,24 @@ impl KeyKeeper {
             self.promote(pending);
         }
         fetched.map(|()| trust.pending.is_none())
+    }
+
+    /// Gives a cluster of this node alone new keys. Without them no client could use TLS.
+    fn replace_lost(&mut self) -> Result<(), Obstacle> {
+        // Only the master knows that its state is current. A charter replaces the keys itself.
+        if self.shared.lease.held(clock::now).is_none() || self.shared.closure().is_some() {
+            return Ok(());
+        }
+        let trust = &self.shared.store.access().trust;
+        if has_lost(&self.keyring.keys(), trust) {
+            let text = "the only member has lost the cluster's keys, and makes new ones";
+            tracing::error!("the file `keyring` is missing or out of date: {text}");
+            let made = self.smith.replace_keys(trust);
+            let changes = made.map_err(|error| Obstacle::NotMade(error.to_string()))?;
+            self.shared
+                .propose(Act::of_node(text, changes.into_iter().map(Change::Trust).collect()));
+        }
+        Ok(())
     }
 
     async fn follow(&self, standing: &Standing) -> io::Result<()> {
@@ -135,7 +170,13 @@ impl KeyKeeper {
                 return Ok(());
             }
         }
-        Err(Obstacle::Unavailable(why.unwrap_or_else(|| "none has them".to_owned())))
+        let why = why.unwrap_or_else(|| "none has them".to_owned());
+        // A removed node must not be given the keys.
+        let is_member = self.shared.membership.lock().is_member(self.node);
+        match is_member && has_lost(&self.keyring.keys(), trust) {
+            true => Err(Obstacle::Lost(why)),
+            false => Err(Obstacle::Unavailable(why)),
+        }
     }
 
     /// Takes the next step towards the activation of keys that this node holds. The master decides
@@ -197,6 +238,11 @@ fn secrets(trust: &Trust) -> impl Iterator<Item = &Fingerprint> {
 fn lacks(keys: &Keys, trust: &Trust) -> bool {
     secrets(trust).any(|it| keys.secret(it).is_none())
         || authorities(trust).any(|it| keys.authority_key(&it.fingerprint).is_none())
+}
+
+/// Whether keys are missing that are in force, and not merely announced.
+pub(super) fn has_lost(keys: &Keys, trust: &Trust) -> bool {
+    lacks(keys, &Trust { pending: None, ..trust.clone() })
 }
 
 /// Stores those of a peer's keys that `trust` names. A secret is found by its own hash.

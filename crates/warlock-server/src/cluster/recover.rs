@@ -9,7 +9,9 @@ use warlock_wal::{FsDisk, Rivals};
 
 use super::charter::{self, Charter};
 use super::directory::{self, DirectoryError};
+use super::keys::has_lost;
 use super::offline::{self, InDirectory, OfflineError};
+use crate::keyring::Keyring;
 use crate::peer::HandshakeError;
 use crate::peer::request::probe_member;
 use crate::process::clock;
@@ -128,7 +130,10 @@ impl<'a> Survey<'a> {
         let mut survey =
             Self { settings, options, survivor, voters, unknown, unanswered, expired, newer: None };
         offline::block_on(survey.ask_others())??;
-        survey.refuse_majority().map_err(Error::Refused)?;
+        let cluster = survey.survivor.identity.key().map(|key| key.id);
+        let keys = Keyring::open(path, cluster).in_directory(settings)?.keys();
+        let lacks_keys = has_lost(&keys, &survey.survivor.access().trust);
+        survey.refuse_majority(lacks_keys).map_err(Error::Refused)?;
         Ok(survey)
     }
 
@@ -255,14 +260,15 @@ impl<'a> Survey<'a> {
     }
 
     /// Objects if the cluster can continue by itself, which loses nothing.
-    fn refuse_majority(&self) -> Result<(), Objection> {
+    fn refuse_majority(&self, lacks_keys: bool) -> Result<(), Objection> {
         let Survivor { identity, membership, is_damaged, .. } = &self.survivor;
         let own = identity.node();
         let running = self.voters.iter().filter(|it| it.recorded.is_ok() || it.calls.is_some());
         let running: Vec<NodeId> = running.map(|it| it.member.node).collect();
-        // A single node cannot continue if it has lost data, or has given way to another cluster.
+        // A single node cannot continue if it has lost data or keys, or has given way to another
+        // cluster.
         let has_given_way = identity.is_contested() && identity.notes().is_barred;
-        let is_stuck = self.voters.is_empty() && (*is_damaged || has_given_way);
+        let is_stuck = self.voters.is_empty() && (*is_damaged || lacks_keys || has_given_way);
         if is_stuck || !membership.is_election_quorum(|node| node == own || running.contains(&node))
         {
             return Ok(());

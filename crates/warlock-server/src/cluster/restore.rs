@@ -31,6 +31,10 @@ const ELSEWHERE: &str = "No member had the address of this node, so the old node
                          that their cluster has ended. If this cluster replaces it, stop them \
                          permanently.\n";
 
+const STAYS_OPEN: &str = "The cluster of the backup was OPEN, and so is this one: \
+                          security.protected counts only when a cluster is founded. To keep other \
+                          machines out, run `CONFIG SET protected-mode yes` on this machine.\n";
+
 const STOP_OR_COPY: &str = "Both clusters would grant the same locks: stop all of its nodes first. \
                             To run a copy beside that cluster, give it its own addresses and add \
                             --copy";
@@ -103,17 +107,22 @@ pub(crate) fn restore(
         settings.data_dir.display(),
         Date(now),
         offline::next_steps(settings, options.node),
-        if is_secured { way_in(settings) } else { String::new() }
+        match (is_secured, settings.security.is_protected) {
+            (true, _) => way_in(settings),
+            (false, true) => STAYS_OPEN.to_owned(),
+            (false, false) => String::new(),
+        }
     ))
 }
 
 /// Tells the operator how to reach a cluster that was restored with its users.
 fn way_in(settings: &Settings) -> String {
     format!(
-        "Users, passwords and security settings are those of the backup. If the cluster had a \
-         built-in CA, the node makes a NEW one when it starts: connect with\n  warlock-admin \
-         --addr rediss://USER@{} --tls-ca {}\nand WARLOCK_PASSWORD. Give that file to all TLS \
-         clients, and issue their certificates again.\n{}",
+        "Users, passwords and security settings are those of the backup, whatever \
+         security.protected says: `CONFIG SET protected-mode yes` changes that.\nIf the cluster \
+         had a built-in CA, the node makes a NEW one when it starts: connect with\n  \
+         warlock-admin --addr rediss://USER@{} --tls-ca {}\nand WARLOCK_PASSWORD. Give that file \
+         to all TLS clients, and issue their certificates again.\n{}",
         settings.client.advertise,
         settings.data_dir.join("ca.pem").display(),
         offline::NEW_TOKENS

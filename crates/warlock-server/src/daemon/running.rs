@@ -24,7 +24,7 @@ use crate::cluster::charter::{Charters, Protection};
 use crate::cluster::join::Joiner;
 use crate::cluster::keys::KeyKeeper;
 use crate::cluster::{directory, rivals, start};
-use crate::http::HttpServer;
+use crate::http::{HttpServer, Omens};
 use crate::metrics::{Metrics, SharedMetrics};
 use crate::peer::{BootBook, Credentials, PeerEvent, Streams, Transport};
 use crate::process::clock;
@@ -75,7 +75,7 @@ impl Running {
         let removed = start::removal(recorded, &recovery.identity);
         let membership = recorded.cloned().unwrap_or_else(Membership::unknown);
         let shared = Arc::new(shared(&recovery, settings, &membership));
-        secure(settings, &shared, &listeners, (&credentials, &protection))?;
+        let omens = secure(settings, &shared, &listeners, (&credentials, &protection))?;
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
@@ -102,7 +102,7 @@ impl Running {
         let (workers, limits) = (settings.client.workers, front_limits(settings));
         let (port, tls) = (listeners.client, listeners.certificates);
         let front = resp::start(port, workers, limits, shown, Arc::clone(&shared), tls, asks)?;
-        listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics));
+        listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), omens);
         let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         machine.limit_replies(reply_limits(settings));
         let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
@@ -167,11 +167,13 @@ fn secure(
     shared: &Arc<Shared>,
     listeners: &Listeners,
     (credentials, protection): (&Credentials, &Protection),
-) -> std::io::Result<()> {
+) -> std::io::Result<Omens> {
     shared.opening.set(protection.closure);
     let keyring = Arc::clone(credentials.keyring());
     listeners.certificates.follow(Arc::clone(shared), move |it| keyring.authority_key(it));
-    security::start(settings, shared, Arc::clone(credentials.keyring()))
+    security::start(settings, shared, Arc::clone(credentials.keyring()))?;
+    let has_token = settings.cluster.token_file.is_some();
+    Ok(Omens { has_token, keyring: Arc::clone(credentials.keyring()) })
 }
 
 /// Looks for rival clusters, and keeps the keyring in step with the state.

@@ -2,6 +2,8 @@
 //!
 //! The verdict rests on the node's local state, so that it can be monitored without a master (A2).
 
+use std::sync::Arc;
+
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
@@ -10,6 +12,7 @@ use warlock_node::{LoginVerdict, Shared};
 use warlock_store::authorize_name;
 
 use super::greeting::Visitor;
+use crate::keyring::Keyring;
 use crate::process::clock;
 
 /// Bytes of an `Authorization` header.
@@ -18,21 +21,44 @@ const AUTHORIZATION_LENGTH_MAX: usize = 8 * 1024;
 /// Why a request is not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
+    PolicyUnknown,
     NoTls,
     NoLogin,
     TooManyFailures,
     NoRight,
 }
 
+/// What tells a node that its cluster is secured, before its state does.
+pub(crate) struct Omens {
+    /// `cluster.token_file` is set.
+    pub(crate) has_token: bool,
+    pub(crate) keyring: Arc<Keyring>,
+}
+
+impl Omens {
+    /// Whether the state may lack the policy. Read the policy only after this call.
+    fn are_ahead(&self, shared: &Shared) -> bool {
+        (self.has_token && shared.closure().is_some())
+            || self.keyring.keys().standing().version > shared.store.access_version()
+            || shared.replays_http_policy()
+    }
+}
+
 /// Judges a request for the status page or the metrics.
-pub(super) fn admit(shared: &Shared, visitor: Visitor, headers: &HeaderMap) -> Result<(), Refusal> {
+pub(super) fn admit(
+    shared: &Shared,
+    omens: &Omens,
+    visitor: Visitor,
+    headers: &HeaderMap,
+) -> Result<(), Refusal> {
+    let is_behind = omens.are_ahead(shared);
     let access = shared.store.access();
     // Before the login, so that a browser is not asked to send a password in clear.
     if access.policy.tls_http.is_required() && !visitor.is_tls {
         return Err(Refusal::NoTls);
     }
     if !access.policy.http_auth.is_required() {
-        return Ok(());
+        return if is_behind { Err(Refusal::PolicyUnknown) } else { Ok(()) };
     }
     let (name, password) = credentials(headers).ok_or(Refusal::NoLogin)?;
     match shared.logins.check(&access, visitor.address.ip(), &name, &password, clock::now()) {
@@ -59,6 +85,10 @@ fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         match self {
+            Self::PolicyUnknown => {
+                let text = "this node does not know yet whether its cluster requires a login\n";
+                (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+            }
             Self::NoTls => {
                 let text = "tls-http is required: use https:// on the same port\n";
                 (StatusCode::FORBIDDEN, text).into_response()

@@ -28,6 +28,7 @@ use warlock_node::Shared;
 
 use self::collector::{CertificateCollector, NodeCollector};
 use self::greeting::{GreetingListener, Visitor};
+pub(crate) use self::guard::Omens;
 use self::limited::LimitedListener;
 use crate::metrics::{Metrics, PREFIX};
 use crate::process::clock;
@@ -46,7 +47,7 @@ struct Sources {
     /// Shown until there is a `node`.
     awaits_backend: AtomicBool,
     /// Set once the node has read its disk.
-    node: OnceLock<(Arc<Shared>, Arc<Metrics>)>,
+    node: OnceLock<(Arc<Shared>, Arc<Metrics>, Omens)>,
 }
 
 impl Sources {
@@ -101,8 +102,8 @@ impl HttpServer {
     }
 
     /// Shows the running node from now on.
-    pub(crate) fn show_node(&self, shared: Arc<Shared>, metrics: Arc<Metrics>) {
-        self.sources.node.get_or_init(|| (shared, metrics));
+    pub(crate) fn show_node(&self, shared: Arc<Shared>, metrics: Arc<Metrics>, omens: Omens) {
+        self.sources.node.get_or_init(|| (shared, metrics, omens));
     }
 }
 
@@ -124,8 +125,8 @@ async fn guarded(
     request: Request,
     next: Next,
 ) -> Response {
-    let shared = sources.node.get().map(|(shared, _)| shared);
-    match shared.map_or(Ok(()), |shared| guard::admit(shared, visitor, request.headers())) {
+    let (node, headers) = (sources.node.get(), request.headers());
+    match node.map_or(Ok(()), |(shared, _, omens)| guard::admit(shared, omens, visitor, headers)) {
         Ok(()) => next.run(request).await,
         Err(refusal) => refusal.into_response(),
     }
@@ -133,7 +134,7 @@ async fn guarded(
 
 async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
     let html = match sources.node.get() {
-        Some((shared, _)) => {
+        Some((shared, ..)) => {
             let status = Arc::clone(&shared.status.lock());
             page::render(&status, unready(shared, clock::now()).as_deref())
         }
@@ -157,7 +158,7 @@ async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
     }
     let mut starting = String::new();
     let encoded = match node {
-        Some((_, metrics)) => metrics.encode(&registry),
+        Some((_, metrics, _)) => metrics.encode(&registry),
         None => text::encode(&mut starting, &registry).map(|()| starting),
     };
     match encoded {
@@ -176,8 +177,8 @@ async fn readyz(
     let refuse = |reason: &str| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
     };
-    let Some((shared, _)) = sources.node.get() else { return refuse(sources.phase()) };
-    match (unready(shared, clock::now()), guard::admit(shared, visitor, &headers)) {
+    let Some((shared, _, omens)) = sources.node.get() else { return refuse(sources.phase()) };
+    match (unready(shared, clock::now()), guard::admit(shared, omens, visitor, &headers)) {
         (None, Ok(())) => {}
         (None, Err(_)) => return "ready\n".into_response(),
         (Some(reason), Ok(())) => return refuse(&reason),

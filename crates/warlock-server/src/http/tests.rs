@@ -13,8 +13,10 @@ use warlock_store::access::{Change, UsersChange};
 
 use super::*;
 use crate::cli::manual::reference;
+use crate::keyring::{Keyring, Standing};
 use crate::process::files::HTTP_MAX;
 use crate::tls::testing::{Fixture, client, connect};
+use warlock_node::api::opening::{Closure, Until};
 use warlock_node::api::status::{
     NodeStatus, Role, SnapshotProgress, SnapshotStage, State as NodeState, Status, Trouble,
 };
@@ -81,8 +83,17 @@ impl Node {
 
     fn running() -> Self {
         let node = Self::starting();
-        node.server.show_node(Arc::clone(&node.shared), Arc::new(Metrics::new([NodeId::new(2)])));
+        node.show(tempfile::tempdir().unwrap().path(), false);
         node
+    }
+
+    /// Ends the start, and returns the keyring.
+    fn show(&self, directory: &std::path::Path, has_token: bool) -> Arc<Keyring> {
+        let keyring = Keyring::open(directory, None).unwrap();
+        let omens = Omens { has_token, keyring: Arc::clone(&keyring) };
+        let metrics = Arc::new(Metrics::new([NodeId::new(2)]));
+        self.server.show_node(Arc::clone(&self.shared), metrics, omens);
+        keyring
     }
 
     fn require(&mut self, name: &str) {
@@ -182,6 +193,22 @@ fn where_a_login_is_required_it_needs_a_password_and_the_right_to_info() {
     assert!(ask("/readyz", "watch:secret").contains("master n2"));
     assert!((0..100).any(|_| code("/", "app:guess") == "429"));
     assert_eq!(code("/", "watch:secret"), "200");
+}
+
+#[test]
+fn a_node_that_expects_a_policy_shows_nothing_until_it_has_one() {
+    for (has_token, while_closed) in [(true, "503"), (false, "200")] {
+        let (mut node, directory) = (Node::starting(), tempfile::tempdir().unwrap());
+        let (keyring, address) = (node.show(directory.path(), has_token), node.address);
+        let codes = || ["/", "/metrics"].map(|path| fetch(address, path)[9..12].to_owned());
+        node.shared.opening.set(Some(Closure { is_total: false, until: Until::Member }));
+        assert_eq!(codes(), [while_closed; 2]);
+        node.shared.opening.set(None);
+        keyring.follow(&Standing { version: 1, is_required: true, ..Standing::default() }).unwrap();
+        assert_eq!(codes(), ["503"; 2]);
+        node.require("tls-peers");
+        assert_eq!(codes(), ["200"; 2]);
+    }
 }
 
 #[test]

@@ -16,7 +16,7 @@ use warlock_paxos::Message;
 use super::admit::{Closed, Inbound, admit};
 use super::context::{Context, PeerEvent};
 use super::frame::FrameBuffer;
-use super::handshake::{Lane, Mismatch};
+use super::handshake::{HandshakeError, Lane, Mismatch};
 use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, RENEWAL_TIME_MAX};
 use super::retry::LogLimiter;
 use super::secure::{Credentials, Incoming};
@@ -82,6 +82,11 @@ impl Listener {
                 tracing::info!(%peer, ?lane, %reason, "connection from the peer ended");
             }
             Err(Closed::Answered(node)) => tracing::debug!(%node, %from, "answered a request"),
+            // Both are usual while keys are replaced. If they last, the dialer logs them.
+            Err(
+                reason @ (Closed::Member(_, Mismatch::RetiredSecret)
+                | Closed::Failed(HandshakeError::Io(_))),
+            ) => tracing::debug!(%from, %reason, "peer connection closed"),
             Err(reason) => match (self.limiter.lock().admit(&reason.to_string()), &reason) {
                 (None, _) => {}
                 // Another cluster may have had a member at this address. That member may be this

@@ -41,7 +41,9 @@ mod votes;
 pub(crate) use boots::BootBook;
 pub(crate) use callers::{Callers, await_callers};
 pub(crate) use context::PeerEvent;
-pub(crate) use handshake::{Admission, FormerMember, HandshakeError, LocalIdentity};
+pub(crate) use handshake::{
+    Admission, FormerMember, HandshakeError, LocalIdentity, SECRET_REPLACED,
+};
 pub(crate) use limits::{SEEK_TIME, SEEK_TIME_MAX};
 pub(crate) use secure::{Chains, Credentials};
 pub(crate) use streams::{ChunkSender, Streams};

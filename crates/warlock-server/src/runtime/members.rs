@@ -43,8 +43,9 @@ impl Retirement {
     }
 
     /// Records the view of a peer. Returns the new membership if a quorum is now known to be in it.
-    pub(super) fn note_view(&mut self, node: NodeId, view: View) -> Option<&Membership> {
-        let is_new = view >= self.membership.view() && self.informed.insert(node);
+    pub(super) fn note_view(&mut self, node: NodeId, view: Option<View>) -> Option<&Membership> {
+        let is_new =
+            view.is_none_or(|it| it >= self.membership.view()) && self.informed.insert(node);
         let is_done = is_new && self.membership.is_quorum(|node| self.informed.contains(&node));
         is_done.then_some(&self.membership)
     }

@@ -173,8 +173,9 @@ impl Router {
         thread.close().await;
     }
 
-    /// Records the view that a peer reports, which may allow a removed node to exit.
-    pub(super) fn note_view(&self, node: NodeId, view: View) {
+    /// Records the view that a peer reports, which may allow a removed node to exit. `None` is
+    /// some view that lacks this node.
+    pub(super) fn note_view(&self, node: NodeId, view: Option<View>) {
         let mut retirement = self.retirement.borrow_mut();
         if let Some(membership) = retirement.as_mut().and_then(|it| it.note_view(node, view)) {
             tracing::warn!(

@@ -67,6 +67,11 @@ pub(crate) async fn run_peers(
                 router.with_host(|host, now, _| host.note_encrypted(now, node));
             }
             PeerEvent::Refused { node, reason } => {
+                if reason.contains(crate::peer::SECRET_REPLACED) {
+                    // A secret is replaced only when all members hold it, so for a removed node
+                    // this means that the peer is in a view without it.
+                    router.note_view(node, None);
+                }
                 router.with_host(|host, now, _| host.note_refusal(now, node, reason));
             }
             PeerEvent::Died { node, start } => {
@@ -81,9 +86,9 @@ pub(crate) async fn run_peers(
 
 fn receive(mut router: &Router, from: NodeId, message: Message) {
     if let Message::Heartbeat(heartbeat) = &message {
-        router.note_view(from, heartbeat.view);
+        router.note_view(from, Some(heartbeat.view));
     } else if let Message::InForce(told) = &message {
-        router.note_view(from, told.record.view);
+        router.note_view(from, Some(told.record.view));
     }
     assembly::observe_message(&mut router, from, &message);
     router.receive(from, message);

@@ -27,7 +27,7 @@ type Made<T> = Result<T, Box<dyn Error>>;
 /// Returns when the node is open.
 pub(super) async fn run(charter: Charter, shared: Arc<Shared>, router: Rc<Router>) {
     let keyring = Arc::clone(router.transport.credentials().keyring());
-    let mut drafter = Drafter { charter, keyring, made: None };
+    let mut drafter = Drafter { charter, smith: Keysmith::new(keyring) };
     while shared.closure().is_some() {
         // Only the master knows that its state lacks the charter because the log does.
         if shared.lease.held(clock::now).is_some() && shared.closure().is_some() {
@@ -52,9 +52,7 @@ pub(super) async fn run(charter: Charter, shared: Arc<Shared>, router: Rc<Router
 /// Makes the acts of a charter.
 pub(super) struct Drafter {
     pub(super) charter: Charter,
-    pub(super) keyring: Arc<Keyring>,
-    /// The keys that this process has made for it.
-    pub(super) made: Option<(Option<Authority>, Fingerprint)>,
+    pub(super) smith: Keysmith,
 }
 
 impl Drafter {
@@ -66,7 +64,7 @@ impl Drafter {
                 if trust.pending.is_some() {
                     return Ok(None);
                 }
-                let (authority, secret) = self.make_keys(true)?;
+                let (authority, secret) = self.smith.make_keys(true)?;
                 let change = TrustChange::Announce { authority, secret: Some(secret), after: None };
                 ("the founders make a certificate authority", vec![Change::Trust(change)])
             }
@@ -76,16 +74,29 @@ impl Drafter {
             }
             Charter::Inherit(id) => {
                 let mut changes = vec![Change::Found(*id), Change::Tokens(TokenChange::Clear)];
-                changes.extend(self.replace_keys(trust)?.into_iter().map(Change::Trust));
+                changes.extend(self.smith.replace_keys(trust)?.into_iter().map(Change::Trust));
                 ("the cluster is restored or recovered", changes)
             }
         };
         Ok(Some(Act::of_node(text, changes)))
     }
+}
+
+/// Makes the keys of a cluster that has none, or has lost them.
+pub(in crate::cluster) struct Keysmith {
+    pub(super) keyring: Arc<Keyring>,
+    /// The keys that this process has made.
+    made: Option<(Option<Authority>, Fingerprint)>,
+}
+
+impl Keysmith {
+    pub(in crate::cluster) const fn new(keyring: Arc<Keyring>) -> Self {
+        Self { keyring, made: None }
+    }
 
     /// The secret is always replaced. The authority is kept if the directory has its key, as after
     /// `recover`. The cluster has one member, so the keys take effect at once.
-    fn replace_keys(&mut self, trust: &Trust) -> Made<Vec<TrustChange>> {
+    pub(in crate::cluster) fn replace_keys(&mut self, trust: &Trust) -> Made<Vec<TrustChange>> {
         if !trust.has_keys() {
             return Ok(Vec::new());
         }

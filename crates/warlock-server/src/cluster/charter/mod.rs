@@ -19,6 +19,7 @@ use warlock_node::{Shared, Terms};
 use warlock_paxos::Incarnation;
 use warlock_wal::{FsDisk, Identity, Secret};
 
+pub(super) use self::enact::Keysmith;
 pub(super) use self::file::{load, store};
 pub(crate) use self::founding::SecurityFileError;
 pub(super) use self::founding::{Founding, read_token};

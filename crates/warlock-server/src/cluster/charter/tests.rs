@@ -132,14 +132,14 @@ fn a_successor_replaces_the_secret_and_an_authority_whose_key_it_lacks() {
             TrustChange::Announce { authority: authority.clone(), secret, after: None },
             TrustChange::Activate(keys.id()),
         ];
-        let mut drafter = Drafter { charter: Charter::Inherit(9), keyring, made: None };
+        let mut drafter = Drafter { charter: Charter::Inherit(9), smith: Keysmith::new(keyring) };
         let act = drafter.next_act(&Trust { authority, secret, ..Trust::default() });
         let changes = [past.map(Change::Trust).to_vec(), act.unwrap().unwrap().changes].concat();
         let access = try_out(&changes).unwrap();
         let Trust { authority, next_authority: None, secret, pending: None } = &access.trust else {
             panic!("{access:?}");
         };
-        let (authority, keyring) = (authority.as_ref().unwrap(), &drafter.keyring);
+        let (authority, keyring) = (authority.as_ref().unwrap(), &drafter.smith.keyring);
         assert_eq!((*authority == old, access.founded), (has_key, Some(9)));
         assert!(keyring.authority_key(&authority.fingerprint).is_some());
         assert!(keyring.keys().secret(&secret.unwrap()).is_some());

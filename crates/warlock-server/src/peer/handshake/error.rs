@@ -15,6 +15,9 @@ pub(in crate::peer) const GIVES_WAY: &str = "this node gives way";
 /// How the refusal of a plain connection begins. The dialer then tries TLS.
 pub(in crate::peer) const TLS_REQUIRED: &str = "TLS is required";
 
+/// How the refusal of a retired secret begins. A removed node then stops waiting for that member.
+pub(crate) const SECRET_REPLACED: &str = "the cluster's secret was replaced";
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     #[error("cannot connect to {0}: {1}")]
@@ -62,6 +65,10 @@ pub(crate) enum HandshakeError {
 
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::UnexpectedEof {
+            // The text of the TLS library is for programmers.
+            return Self::Io(io::Error::new(error.kind(), "closed by the peer"));
+        }
         let is_tls = error.get_ref().is_some_and(|it| it.is::<rustls::Error>());
         if is_tls { Self::Tls(error.to_string()) } else { Self::Io(error) }
     }

@@ -6,7 +6,7 @@ use warlock_node::{NO_CLUSTER, compare_clusters, incarnation_of};
 use warlock_paxos::{Incarnation, Membership, NodeId};
 use warlock_wal::ClusterId;
 
-use super::{Hello, LocalIdentity, Preamble, Purpose, TLS_REQUIRED};
+use super::{Hello, LocalIdentity, Preamble, Purpose, SECRET_REPLACED, TLS_REQUIRED};
 use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
 
 /// Why this node refuses a peer.
@@ -53,10 +53,9 @@ pub(crate) enum Mismatch {
          that dials needs 0.2.0 or later, and for tls.peer_ca_file a valid tls.cert_file"
     )]
     Plain,
-    #[error(
-        "the cluster's secret was replaced, and one of the two nodes lacks the new one. If it is a \
-         member, stop it and copy the file `keyring` from the data directory of another member"
-    )]
+    /// It has no advice, because it is also said to removed nodes. A member that lacks the keys
+    /// logs the remedy itself.
+    #[error("{SECRET_REPLACED}, and one of the two nodes lacks the new one")]
     RetiredSecret,
     #[error(
         "cluster.token_file differs: the node there has another token, or none. Give all founders \
