@@ -18,7 +18,7 @@ catalogue! {
     /// Why `warlock-admin` exited. A cause starts with the subcommands to which it is limited.
     AdminExit: u8,
     "Exit status of warlock-admin" {
-        /// The command was refused. Nothing was changed.
+        /// The command was refused. Nothing was changed, unless a script failed midway.
         Refused = 1 => "Follow the advice after the message.",
         /// The command line is invalid.
         Usage = 2 => "See `warlock-admin --help`.",

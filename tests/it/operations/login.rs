@@ -110,9 +110,45 @@ fn a_user_needs_only_the_rights_of_its_subcommand() {
     fs::write(&pem, secured.done(&["cert", "issue", "cron"])).unwrap();
     let lock = ["--credentials", &credentials, "lock", "jobs:1", "--", "echo", "ran"];
     secured.exec("CONFIG SET tls-auth-clients-user off");
-    expect(secured.anonymous(1), &lock, 13, "[NOAUTH]");
+    expect(secured.anonymous(1), &lock, 13, "does not log in cron [NOAUTH]");
+    expect(secured.anonymous(1), &lock, 13, "tls-auth-clients-user");
     secured.exec("CONFIG SET tls-auth-clients-user CN");
     expect(secured.anonymous(1), &lock, 0, "ran");
     let flags = ["--tls-ca", &secured.ca, "--tls-cert", &pem, "--tls-key", &pem];
     expect(secured.anonymous(1), &[&flags, &lock[2..]].concat(), 0, "ran");
+}
+
+#[test]
+fn a_failure_says_what_the_user_lacks_and_what_has_happened() {
+    let secured = Secured::new(Cluster::start());
+    secured.exec("ACL SETUSER deputy on >hidden ~a:* +@all -acl -config");
+    let deputy = || secured.user(1, "deputy", "hidden");
+    let keys = ["CERT ISSUE admin", "CERT ROTATE-CA", "CERT ROTATE-CA FINISH", "TOKEN create"];
+    for line in keys.into_iter().chain(["SECURE INIT 00", "SECURE ROTATE", "SECURE ENFORCE"]) {
+        let words = Vec::from_iter(["exec", "WARLOCK"].into_iter().chain(line.split(' ')));
+        expect(deputy(), &words, 13, "'acl|setuser'");
+        let dry_run = [&["exec", "ACL", "DRYRUN", "deputy"], &words[1..]].concat();
+        expect(secured.admin(), &dry_run, 0, "'acl|setuser'");
+    }
+    for words in [["cert", "ca"], ["secure", "status"], ["token", "list"]] {
+        expect(deputy(), &words, 0, "");
+    }
+
+    for (call, code) in [("'get', 'b:1'", 13), ("'lpop', 'a:count'", 1)] {
+        let script = format!("redis.call('incr', 'a:count'); return redis.call({call})");
+        expect(deputy(), &["exec", "eval", &script, "0"], code, "What the script wrote before");
+    }
+    expect(deputy(), &["exec", "GET", "a:count"], 0, "2");
+    expect(secured.user(1, "deputy", ""), &["status"], 13, "WARLOCK_PASSWORD");
+
+    let mut command = deputy();
+    command.args(["--json", "lock", "a:job", "--ttl", "1h", "--", "sleep", "3600"]);
+    let holder = Process::start(&mut command, &secured.cluster.directory().join("holder.log"));
+    eventually("the lock is held", || match holder.log_text() {
+        text if text.contains("token") => Ok(()),
+        text => Err(text),
+    });
+    secured.exec("ACL SETUSER deputy resetkeys");
+    let finished = holder.finish();
+    assert!(finished.code == Some(12) && finished.log.contains("NOPERM"), "{}", finished.log);
 }

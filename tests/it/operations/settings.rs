@@ -116,6 +116,15 @@ fn wrong_files_are_refused_by_the_daemon_and_by_check_config() {
 }
 
 #[test]
+fn check_config_reads_the_files_of_a_founder() {
+    for key in ["security.users_file", "cluster.token_file"] {
+        let case = Case::new(GOOD);
+        let finished = case.run(&["check-config", "w.toml", &format!("--{key}"), "none"], &[]);
+        case.assert_refused(&finished, &[key, "cannot read it"]);
+    }
+}
+
+#[test]
 fn all_mistakes_of_a_file_are_reported_at_once() {
     let text = GOOD.replace(":6979", ":0").replace("node_id = 1", "node_id = 0");
     let case = Case::new(&text);

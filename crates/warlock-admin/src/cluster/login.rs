@@ -20,6 +20,27 @@ pub(crate) fn login(arguments: &Arguments) -> Result<Login, Failure> {
     Ok(login.or_password(password_in("WARLOCK_PASSWORD")))
 }
 
+/// Says what `login` lacks, where the usual advice after a refusal would not.
+pub(crate) fn explain_refusal(failure: Failure, login: &Login) -> Failure {
+    let code = failure.code;
+    if failure.next != code.remedy() {
+        return failure;
+    }
+    if code == ErrorCode::WrongPass && matches!(login.auth(), Some([_, []])) {
+        return failure
+            .advise("No password was given. Put it into WARLOCK_PASSWORD, or pass --credentials.");
+    }
+    if matches!(code, ErrorCode::NoAuth | ErrorCode::Denied) && login.is_by_certificate() {
+        let user = login.user().map_or_else(|| "its user".into(), String::from_utf8_lossy);
+        let message = format!("the client certificate does not log in {user}");
+        return Failure::new(code, message).advise(
+            "Check that the user exists and is on, and that the cluster setting \
+             tls-auth-clients-user is CN or URI. Or put its password into WARLOCK_PASSWORD.",
+        );
+    }
+    failure
+}
+
 /// The credentials file, with what the `--tls` flags replace in it.
 pub(crate) fn credentials(flags: &LoginFlags) -> Result<Credentials, Failure> {
     // An empty variable is one that is not set.

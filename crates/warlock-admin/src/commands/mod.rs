@@ -26,7 +26,7 @@ use self::membership::Change;
 use crate::cli::manual::{completions, write_pages};
 use crate::cli::{Action, Arguments, Consent, LockAction};
 use crate::cluster::addresses::require_one_cluster;
-use crate::cluster::login::login;
+use crate::cluster::login::{explain_refusal, login};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::explain;
 use crate::import::import;
@@ -38,17 +38,25 @@ const CONNECT_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 
 /// Runs the subcommand, and returns the exit status.
 pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCode, Failure> {
+    let login = if uses_cluster(&arguments.action) { login(arguments)? } else { Login::default() };
+    run_as(arguments, &login, output).await.map_err(|failure| explain_refusal(failure, &login))
+}
+
+async fn run_as(
+    arguments: &Arguments,
+    login: &Login,
+    output: &Output,
+) -> Result<ExitCode, Failure> {
     let mut options = Options::new(arguments.addr.clone());
     options.name = Some("warlock-admin".to_owned());
     options.call_timeout = arguments.timeout();
     options.connect_timeout = arguments.timeout().min(CONNECT_TIMEOUT_MAX);
-    let login = if uses_cluster(&arguments.action) { login(arguments)? } else { Login::default() };
     if uses_cluster(&arguments.action) {
-        require_one_cluster(&options, &login).await?;
+        require_one_cluster(&options, login).await?;
     }
     // Every other client is made from this one, so that all belong to the same cluster.
     let client = Client::with_login(options, login.clone());
-    match dispatch(arguments, client.clone(), login, output).await {
+    match dispatch(arguments, client.clone(), login.clone(), output).await {
         // These two give the reason themselves.
         result if matches!(arguments.action, Action::WaitReady | Action::Import(_)) => result,
         Err(failure) => Err(explain(failure, &client).await),

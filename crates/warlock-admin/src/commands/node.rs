@@ -53,11 +53,31 @@ pub(super) async fn exec(
         let message = "the server at this address is not Warlock; the command was not sent";
         return Err(Failure::new(ErrorCode::NotWarlock, message));
     }
-    let value = client.call(&Command::new(name).args(arguments)).await?;
+    let value = client.call(&Command::new(name).args(arguments)).await;
+    let value = value.map_err(|error| of_command(error.into(), words))?;
     match (output.json, output.terminal) {
         (true, _) => output.print_json(&json!({ "reply": reply::json(&value) })),
         (false, true) => output.print(reply::typed(&value).as_bytes()),
         (false, false) => output.print(&reply::raw(&value)),
     }
     Ok(())
+}
+
+/// Unlike other commands, a script that fails may have written before.
+fn of_command(failure: Failure, words: &[String]) -> Failure {
+    let is_guarded = words.first().is_some_and(|it| it.eq_ignore_ascii_case("LOCK.GUARD"));
+    let name = words.get(if is_guarded { 3 } else { 0 }).map(|it| it.to_ascii_uppercase());
+    let may_have_written = matches!(name.as_deref(), Some("EVAL" | "EVALSHA" | "FCALL"));
+    if failure.message.starts_with("ERR ACL failure in script") {
+        Failure::new(ErrorCode::NoPerm, failure.message).advise(
+            "Log in as another user, or grant the right with `ACL SETUSER`. What the script wrote \
+             before the denial remains.",
+        )
+    } else if may_have_written
+        && matches!(failure.code, ErrorCode::CommandRejected | ErrorCode::Refused)
+    {
+        failure.advise("Correct the command. What the script wrote before the error remains.")
+    } else {
+        failure
+    }
 }

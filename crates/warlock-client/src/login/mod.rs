@@ -86,6 +86,12 @@ impl Login {
         }
     }
 
+    /// Whether the client certificate is the login.
+    #[must_use]
+    pub const fn is_by_certificate(&self) -> bool {
+        self.has_certificate && self.password.is_none()
+    }
+
     /// Checks the user that a node has `found` the connection to be. Otherwise a certificate that
     /// logs nobody in would work as `default`, without a word.
     ///

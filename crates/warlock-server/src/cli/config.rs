@@ -6,13 +6,18 @@ use std::path::Path;
 use warlock_wal::holds_membership;
 
 use super::{Failure, Flags, complain};
+use crate::cluster::charter::check_files;
 use crate::cluster::migrate::is_migrating;
 use crate::first_release::is_first_release;
 use crate::settings::{ClusterStart, Layers, Settings};
 
 /// The settings of a node. They must name its cluster, unless its data directory does.
 pub(super) fn read(file: Option<&Path>, flags: Flags) -> Result<Settings, Failure> {
-    layered(file, flags, |data| holds_membership(data) || is_migrating(data))
+    layered(file, flags, knows_its_cluster)
+}
+
+fn knows_its_cluster(data: &Path) -> bool {
+    holds_membership(data) || is_migrating(data)
 }
 
 /// The settings of a command on the data directory of a stopped node. They need not name a cluster.
@@ -40,7 +45,10 @@ fn layered(
     layers.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))
 }
 
-pub(super) fn summary(file: &Path, settings: &Settings) -> String {
+/// Fails if the users file or the token file would keep the node out of a cluster.
+pub(super) fn summary(file: &Path, settings: &Settings) -> Result<String, Failure> {
+    let has_cluster = knows_its_cluster(&settings.data_dir) || is_first_release(&settings.data_dir);
+    let faults = check_files(settings, has_cluster).map_err(|it| Failure::usage(&it))?;
     let members = settings.cluster.initial_members.len();
     let survived = settings.failures_survived();
     let place = match &settings.cluster.start {
@@ -68,6 +76,7 @@ pub(super) fn summary(file: &Path, settings: &Settings) -> String {
             file.display()
         )
     });
-    text.extend(settings.doubts().into_iter().chain(migration).map(|it| format!("note: {it}\n")));
-    text
+    let notes = settings.doubts().into_iter().chain(faults).chain(migration);
+    text.extend(notes.map(|it| format!("note: {it}\n")));
+    Ok(text)
 }

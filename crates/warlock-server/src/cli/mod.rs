@@ -70,7 +70,7 @@ fn run() -> Result<(), Failure> {
         Some(Action::CheckConfig { file }) => {
             let settings = config::read(Some(&file), flags)?;
             Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
-            print(config::summary(&file, &settings).as_bytes())
+            print(config::summary(&file, &settings)?.as_bytes())
         }
         Some(Action::Restore(arguments)) => offline::restore(arguments, cli, flags),
         Some(Action::Recover(arguments)) => offline::recover(arguments, cli, flags),

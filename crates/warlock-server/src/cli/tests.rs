@@ -90,7 +90,8 @@ fn summary_names_what_an_operator_checks() {
     let mut layers = Layers::default();
     layers.flags.push(("node_id".into(), "1".into()));
     layers.flags.push(("cluster.initial_members".into(), "1=a:1,2=b:1,3=c:1".into()));
-    let text = summary(Path::new("w.toml"), &layers.settings().unwrap());
+    let text =
+        summary(Path::new("w.toml"), &layers.settings().unwrap()).map_err(|it| it.1).unwrap();
     assert!(text.starts_with("ok: w.toml\n  n1 in cluster \"warlock\" of 3, "), "{text}");
     assert!(text.contains("survives the failure of 1\n"), "{text}");
     assert!(text.contains("\nnote: peer.listen = 127.0.0.1:7379: "), "{text}");

@@ -10,11 +10,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 use warlock_errors::ErrorCode;
-use warlock_node::{Credential, Fatal, JoinReply, JoinRequest, TokenFile};
+use warlock_node::{Credential, Fatal, JoinReply, JoinRequest};
 use warlock_paxos::{InForce, Membership, Message, NodeId, Seat};
 use warlock_wal::{ClusterId, FsDisk, Identity, IdentityError};
 
-use super::charter::{Charters, read_token};
+use super::charter::{Charters, read_join_token};
 use crate::peer::newcomer::{self, Pass};
 use crate::peer::{Admission, LocalIdentity};
 use crate::runtime::local_identity;
@@ -135,14 +135,7 @@ impl Joiner {
             return Ok(Pass::Key(key.clone()));
         }
         let Some(path) = &self.token_file else { return Ok(Pass::None) };
-        match read_token(path).map_err(|error| error.to_string())? {
-            TokenFile::Join(token) => Ok(Pass::Token(token)),
-            TokenFile::Founding(_) => Err(format!(
-                "cluster.token_file = {} holds no join token, and that of the founders admits no \
-                 later node: put the output of `warlock-admin token create` there",
-                path.display()
-            )),
-        }
+        read_join_token(path).map(Pass::Token).map_err(|error| error.to_string())
     }
 
     /// Asks the member at `target` once. An error is a reason to ask again.

@@ -190,6 +190,9 @@ fn checked_name(name: &[u8]) -> Result<&str, String> {
     if rules::has_spaces(name) {
         return Err("Usernames can't contain spaces or null characters".to_owned());
     }
+    if matches!(name, [b'>' | b'<', ..]) {
+        return Err("Usernames can't begin with > or <: put the name before the rules".to_owned());
+    }
     let is_valid = |name: &&str| {
         (1..=USER_NAME_LENGTH).contains(&name.len()) && !name.contains(char::is_control)
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use warlock_resp::ReplyWriter;
 
-use crate::access::{ACCESS, Access, Account, Act, CertificateField, Change};
+use crate::access::{ACCESS, Access, Account, Act, CertificateField, Change, TokenChange};
 use crate::commands::table::authorize_name;
 use crate::features::audit;
 use crate::features::settings::{self, Exists, get, put};
@@ -57,6 +57,9 @@ fn try_apply(
         let account = before.users.acting(keyspace.state.user).map_err(|it| it.reply(""))?;
         user = account.name();
         authorize_name(account, command).map_err(|denial| denial.reply(user))?;
+        if command.starts_with("warlock|") && changes.iter().any(is_about_identities) {
+            authorize_name(account, "acl|setuser").map_err(|denial| denial.reply(user))?;
+        }
     }
     let is_only_a_record = changes.is_empty();
     let mut draft = Draft { access: Access::clone(&before), settings: None, count: None };
@@ -105,6 +108,14 @@ impl Draft {
         }
         Ok(())
     }
+}
+
+/// Whether the change hands out or replaces identities or keys.
+const fn is_about_identities(change: &Change) -> bool {
+    matches!(
+        change,
+        Change::Users(_) | Change::Trust(_) | Change::Tokens(TokenChange::Create { .. })
+    )
 }
 
 /// Whether somebody can log in and change users (A9).

@@ -27,6 +27,8 @@ const WARNING_PARTS: u32 = 4;
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 /// How long to wait for the cluster before exiting.
 const FAILOVER_MAX: Duration = Duration::from_secs(2);
+/// How long to ask why a lock was lost.
+const EXPLANATION_MAX: Duration = Duration::from_millis(500);
 
 /// How the wait for the lock has ended.
 enum Waited {
@@ -168,9 +170,24 @@ async fn supervise(
     let message = match (outcome.map_err(|error| not_started(&error))?, loss) {
         _ if !survivors.is_empty() => format!("the lock has ended, but {}", surviving(&survivors)),
         (Some(status), None) => return Ok(status.into()),
-        _ => format!("the program was stopped: {reason}"),
+        _ => return Err(stopped(guard, reason).await),
     };
     Err(Failure::new(ErrorCode::LockLost, message))
+}
+
+/// To its holder, a lock that it has lost the right to looks like one that has ended.
+async fn stopped(guard: &Guard, reason: Loss) -> Failure {
+    let message = format!("the program was stopped: {reason}");
+    match timeout(EXPLANATION_MAX, guard.check()).await {
+        Ok(Err(error)) if error.is_denied() => {
+            Failure::new(ErrorCode::LockLost, format!("{message}; the user is denied: {error}"))
+                .advise(
+                    "Check what the program left unfinished, and the user with `ACL GETUSER`. The \
+                     lock may stay taken until its TTL has passed.",
+                )
+        }
+        _ => Failure::new(ErrorCode::LockLost, message),
+    }
 }
 
 fn surviving(ids: &[i32]) -> String {

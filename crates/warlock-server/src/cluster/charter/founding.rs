@@ -8,7 +8,7 @@ use std::sync::Arc;
 use sha2::{Digest as _, Sha256};
 use warlock_node::api::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::client::parse_users_file;
-use warlock_node::{Terms, TokenFile};
+use warlock_node::{JoinToken, Terms, TokenFile};
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::Directive;
 use warlock_store::access::{self, Access, Act, Change, Policy, UsersChange};
@@ -16,7 +16,7 @@ use warlock_store::entry::{Entries, User};
 use warlock_store::limits::USERS_LENGTH;
 use warlock_wal::Secret;
 
-use crate::settings::Settings;
+use crate::settings::{ClusterStart, Settings};
 
 const TOKEN_FILE: &str = "cluster.token_file";
 const USERS_FILE: &str = "security.users_file";
@@ -103,11 +103,49 @@ impl Founding {
 }
 
 /// Reads `cluster.token_file`.
-pub(in crate::cluster) fn read_token(path: &Path) -> Result<TokenFile, SecurityFileError> {
+fn read_token(path: &Path) -> Result<TokenFile, SecurityFileError> {
     let bytes = read_most(path, TOKEN_FILE_BYTES_MAX + 1);
     let unusable = |why: &str| SecurityFileError::new(TOKEN_FILE, path, why);
     let bytes = bytes.map_err(|error| unusable(&format!("cannot read it: {error}")))?;
     TokenFile::parse(&bytes).map_err(|error| unusable(&error.to_string()))
+}
+
+/// Reads the join token in `cluster.token_file`.
+pub(in crate::cluster) fn read_join_token(path: &Path) -> Result<JoinToken, SecurityFileError> {
+    match read_token(path)? {
+        TokenFile::Join(token) => Ok(token),
+        TokenFile::Founding(_) => Err(SecurityFileError::new(
+            TOKEN_FILE,
+            path,
+            "it holds no join token, and that of the founders admits no later node: put the output \
+             of `warlock-admin token create` there",
+        )),
+    }
+}
+
+/// Reads the files as a starting node would, and returns the faults that would not hinder it.
+pub(crate) fn check_files(
+    settings: &Settings,
+    has_cluster: bool,
+) -> Result<Vec<String>, SecurityFileError> {
+    let token_file = settings.cluster.token_file.as_deref();
+    let mut notes = Vec::new();
+    if has_cluster {
+        let fault = token_file.and_then(|path| read_token(path).err());
+        notes.extend(fault.map(|it| format!("{it}. A member does not need the file")));
+    } else if matches!(settings.cluster.start, ClusterStart::Join { .. }) {
+        token_file.map(read_join_token).transpose()?;
+    } else {
+        shared_token(settings, Founding::of(settings)?.terms)?;
+        return Ok(notes);
+    }
+    if let Some(path) = &settings.security.users_file
+        && let Err(why) = Founding::default().add_users(path)
+    {
+        let fault = SecurityFileError::new(USERS_FILE, path, &why);
+        notes.push(format!("{fault}. This node reads the file only for ACL LOAD"));
+    }
+    Ok(notes)
 }
 
 /// The token that the founders share, if their `terms` have one.

@@ -21,8 +21,8 @@ use warlock_wal::{FsDisk, Identity, Secret};
 
 pub(super) use self::enact::Keysmith;
 pub(super) use self::file::{load, store};
-pub(crate) use self::founding::SecurityFileError;
-pub(super) use self::founding::{Founding, read_token};
+pub(super) use self::founding::{Founding, read_join_token};
+pub(crate) use self::founding::{SecurityFileError, check_files};
 use super::directory::DirectoryError;
 use crate::runtime::router::Router;
 use crate::settings::{ClusterStart, Settings};

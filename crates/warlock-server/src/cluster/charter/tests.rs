@@ -36,7 +36,7 @@ impl Founder {
     }
 
     /// The value of a setting for a file is its content.
-    fn read(&self, given: &[(&str, &str)]) -> Result<Protection, String> {
+    fn settings(&self, given: &[(&str, &str)]) -> Result<Settings, String> {
         let mut layers = Layers::default();
         let directory = self.path().display().to_string();
         let usual = [("node_id", "1"), ("cluster.start", "bootstrap"), ("data_dir", &directory)];
@@ -45,7 +45,11 @@ impl Founder {
             file.iter().for_each(|file| fs::write(file, value).unwrap());
             layers.flags.push((key.to_owned(), file.unwrap_or_else(|| value.to_owned())));
         }
-        let settings = layers.settings().map_err(|problems| problems.to_string())?;
+        layers.settings().map_err(|problems| problems.to_string())
+    }
+
+    fn read(&self, given: &[(&str, &str)]) -> Result<Protection, String> {
+        let settings = self.settings(given)?;
         Protection::read(&settings, &self.identity, false).map_err(|error| error.to_string())
     }
 
@@ -114,7 +118,26 @@ fn files_with_which_the_cluster_would_never_open_stop_the_node() {
     ] {
         let error = Founder::new().read(given).unwrap_err();
         assert!(error.contains(complaint), "{error}");
+        let founder = Founder::new();
+        let error = check_files(&founder.settings(given).unwrap(), false).unwrap_err().to_string();
+        assert!(error.contains(complaint), "{error}");
     }
+}
+
+#[test]
+fn a_check_only_notes_the_faults_of_files_that_the_node_does_not_need() {
+    let founder = Founder::new();
+    let (users, token) = (("security.users_file", "nonsense"), ("cluster.token_file", "short"));
+    assert_eq!(check_files(&founder.settings(&[users, token]).unwrap(), true).unwrap().len(), 2);
+    let join_token = format!("warlock-join-1.{0}.{0}", "ab".repeat(32));
+    let of_joiner = |file| {
+        let mut settings = founder.settings(&[file]).unwrap();
+        settings.cluster.start = ClusterStart::Join { address: None, observer: false };
+        check_files(&settings, false).map_err(|error| error.to_string())
+    };
+    assert!(of_joiner(users).unwrap()[0].contains("only for ACL LOAD"));
+    assert!(of_joiner((token.0, TOKEN)).unwrap_err().contains("holds no join token"));
+    assert_eq!(of_joiner((token.0, &join_token)), Ok(Vec::new()));
 }
 
 #[test]

@@ -56,6 +56,9 @@ fn parse_line<'a>(
         return Err("A line should start with user keyword followed by the username".to_owned());
     };
     let name = checked_name(name)?;
+    if words.iter().any(|word| begins_comment(word)) {
+        return Err("A comment needs a line of its own: among rules, # begins a hash".to_owned());
+    }
     // A word that is no rule may be the rest of a password with a space.
     let explain = |RuleError { rule, fault }| match fault == Fault::UnknownName {
         true => format!("Error in applying operation '{rule}': {fault}"),
@@ -64,4 +67,8 @@ fn parse_line<'a>(
     let rules = rules::prepare(words, catalog).map_err(explain)?;
     Account::new(User::DEFAULT, name).with_rules(&rules).map_err(explain)?;
     Ok((name, rules))
+}
+
+fn begins_comment(word: &[u8]) -> bool {
+    word.strip_prefix(b"#").is_some_and(|it| it.is_empty() || !it.iter().all(u8::is_ascii_hexdigit))
 }

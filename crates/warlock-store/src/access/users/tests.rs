@@ -164,6 +164,17 @@ fn a_number_is_never_given_twice_and_a_file_keeps_those_that_stay() {
 }
 
 #[test]
+fn a_password_in_place_of_the_name_is_refused_and_not_repeated() {
+    let mut users = Users::default();
+    for name in [">secret", "<secret"] {
+        let in_file = load(&mut users, &format!("user {name} on")).unwrap_err();
+        for error in [set(&mut users, name, "on").unwrap_err(), in_file] {
+            assert!(error.contains("can't begin with") && !error.contains("secret"), "{error}");
+        }
+    }
+}
+
+#[test]
 fn a_file_loads_as_editors_save_it() {
     let mut users = Users::default();
     let text =
@@ -180,6 +191,9 @@ fn a_file_loads_as_editors_save_it() {
         ("user a\nuser a", "line 2: Duplicate user 'a', see line 1"),
         ("#\nuser a +nosuch", "line 2: Error in applying operation '+nosuch': Unknown command"),
         ("user a ~* ~b", "line 1: Adding a pattern after"),
+        ("user a on # why", "line 1: A comment needs a line of its own"),
+        ("user a on #why", "line 1: A comment needs a line of its own"),
+        ("user a on #2bb8", "line 1: The password hash must be"),
         ("user a (+get", "line 1: Unmatched parenthesis"),
     ] {
         let error = load(&mut users, text).unwrap_err();

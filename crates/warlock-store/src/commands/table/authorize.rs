@@ -82,9 +82,10 @@ fn authorize_one(
     if profile.extra == Extra::Open {
         return Ok(());
     }
-    // A backup holds the hashes of all passwords.
-    if profile.extra == Extra::Backup && authorize_name(account, spec.name).is_ok() {
-        authorize_name(account, "acl|list")?;
+    if let Some(implied) = implied_command(profile.extra, request)
+        && authorize_name(account, spec.name).is_ok()
+    {
+        authorize_name(account, implied)?;
     }
     let mut greatest = Lack::Command;
     for selector in account.selectors() {
@@ -100,6 +101,18 @@ fn authorize_one(
         Lack::Key(place) => Denial::Key(request[place].to_vec()),
         Lack::Channel(place) => Denial::Channel(request[place].to_vec()),
     })
+}
+
+/// The command that a request needs too, because it gives as much.
+#[inline]
+fn implied_command(extra: Extra, request: Request<'_>) -> Option<&'static str> {
+    let Extra::Identities(harmless) = extra else {
+        // A backup holds the hashes of all passwords.
+        return (extra == Extra::Backup).then_some("acl|list");
+    };
+    let verb = request.arg(2)?;
+    let is_harmless = harmless.iter().any(|it| verb.eq_ignore_ascii_case(it.as_bytes()));
+    (!is_harmless).then_some("acl|setuser")
 }
 
 /// A request before one selector. The request may be malformed. A word that its command could take
@@ -129,7 +142,7 @@ impl Trial<'_> {
     fn extra(self, extra: Extra) -> Result<(), Lack> {
         let mut words = 1..self.request.len();
         match extra {
-            Extra::None | Extra::Open => Ok(()),
+            Extra::None | Extra::Open | Extra::Identities(_) => Ok(()),
             Extra::Set if self.options(3, "GET").next().is_some() => self.key(1, Rights::BOTH),
             Extra::Set => self.key(1, Rights::WRITE),
             Extra::Bitfield => self.key(1, self.bitfield_rights()),

@@ -53,6 +53,8 @@ pub(super) enum Extra {
     /// It reaches any key of any database (A5).
     AllDatabases(Rights),
     Backup,
+    /// It hands out or replaces identities or keys, except with these verbs.
+    Identities(&'static [&'static str]),
 }
 
 /// One bit for each of the [`CATEGORIES`].
@@ -161,6 +163,7 @@ fn of_data_command(spec: &CommandSpec) -> Categories {
         "dbsize" => ("read", ""),
         "digest" => ("fast", "slow"),
         "eval_ro" | "evalsha_ro" | "fcall_ro" | "object|help" | "xinfo|help" => ("", "read"),
+        "lock.force" => ("", "write"),
         "pubsub|help" => ("", "pubsub"),
         "sort" | "sort_ro" => ("", "keyspace"),
         "xgroup|help" => ("", "write"),
@@ -207,6 +210,9 @@ fn extra(name: &str) -> Extra {
             Extra::AllDatabases(Rights::READ)
         }
         "warlock|backup" => Extra::Backup,
+        "warlock|cert" => Extra::Identities(&["CA"]),
+        "warlock|secure" => Extra::Identities(&["STATUS"]),
+        "warlock|token" => Extra::Identities(&["LIST", "REVOKE"]),
         _ => Extra::None,
     }
 }

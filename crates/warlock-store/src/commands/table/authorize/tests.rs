@@ -148,7 +148,12 @@ fn the_names_of_locks_match_key_patterns() {
         "LOCK.FORCE a why => lock.force",
         "SESSION.OPEN 1000 => ok",
     ];
-    expect("+@lock +set -@admin ~a %R~r &c", &cases);
+    expect("+@lock +set ~a %R~r &c", &cases);
+    expect("+@write ~a", &["LOCK.FORCE a why => lock.force", "LOCK.RELEASE a 1 => ok"]);
+    expect("+@lock ~a", &["LOCK.GUARD a 1 LOCK.FORCE a why => lock.force"]);
+    expect("+@admin ~a", &["LOCK.FORCE a why => ok", "LOCK.FORCE x why => ~x"]);
+    let categories = Vec::from_iter(acl_categories(lookup(b"lock.force").unwrap()));
+    assert_eq!(categories, ["admin", "slow", "dangerous"]);
     let cases = ["WARLOCK READY => ok", "WARLOCK VERSION => ok", "WARLOCK RESET => warlock|reset"];
     expect("+@all -@admin", &cases);
 }
