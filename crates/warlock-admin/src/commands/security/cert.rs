@@ -67,6 +67,8 @@ async fn issue(
         return Ok(());
     };
     let mut issued = Credentials::default();
+    // With the name, a client notices if the certificate leaves it logged in as `default`.
+    issued.user = Some(user.to_owned());
     (issued.certificate, issued.key) = (Some(certificate), Some(key));
     let own = credentials(&arguments.login)?.ca.filter(|_| report.own_certificate);
     issued.ca = own.or(Some(ca).filter(|_| !report.own_certificate));
