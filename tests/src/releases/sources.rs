@@ -31,7 +31,7 @@ pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
         }
     }
     for line in code(tree, &CRATES) {
-        for call in ["env::var(\"", "env::var_os(\"", ".env(\""] {
+        for call in ["env::var(\"", "env::var_os(\"", ".env(\"", "password_in(\""] {
             names.extend(argument(&line, call).map(|name| format!("variable {name}")));
         }
     }
