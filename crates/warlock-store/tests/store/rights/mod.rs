@@ -1,5 +1,7 @@
 //! What the log does with the entries of a user who lacks a right, or loses one (A2 to A5).
 
+mod acts;
+
 use warlock_resp::{Protocol, ReplyWriter};
 use warlock_store::access::{Change, UsersChange};
 use warlock_store::conformance::with_request;
