@@ -11,7 +11,8 @@ use super::value::{Given, Values};
 use super::{Settings, check};
 
 /// The variables of `warlock-admin`, which often shares an environment with a node.
-const ADMIN_VARIABLES: &[&str] = &["WARLOCK_ADDR", "WARLOCK_CREDENTIALS", "WARLOCK_PASSWORD"];
+/// `WARLOCK_PASSWORD` still gets a warning, because it may be meant to protect the node.
+const ADMIN_VARIABLES: &[&str] = &["WARLOCK_ADDR", "WARLOCK_CREDENTIALS"];
 
 /// Everything that was said about settings, before it is checked.
 #[derive(Clone, Debug, Default)]

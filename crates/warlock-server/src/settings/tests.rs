@@ -397,7 +397,7 @@ fn a_retired_setting_is_accepted_with_a_warning() {
 #[test]
 fn the_variables_of_warlock_admin_are_left_alone() {
     let mut layers = layers(GOOD);
-    let names = ["WARLOCK_ADDR", "WARLOCK_CREDENTIALS", "WARLOCK_PASSWORD"];
+    let names = ["WARLOCK_ADDR", "WARLOCK_CREDENTIALS"];
     layers.environment = pairs(&names.map(|name| (name, "x")));
     assert_eq!(layers.settings().unwrap().warnings, [""; 0]);
 }
@@ -405,11 +405,11 @@ fn the_variables_of_warlock_admin_are_left_alone() {
 #[test]
 fn an_unknown_variable_is_named_without_its_value() {
     let mut layers = layers(GOOD);
-    layers.environment = pairs(&[("WARLOCK_API_KEY", "secret"), ("warlock_log_level", "debug")]);
+    layers.environment = pairs(&[("WARLOCK_PASSWORD", "secret"), ("warlock_log_level", "debug")]);
     assert_eq!(
         layers.settings().unwrap().warnings,
         [
-            "environment WARLOCK_API_KEY is ignored: no setting has this variable",
+            "environment WARLOCK_PASSWORD is ignored: no setting has this variable",
             "environment warlock_log_level is ignored: no setting has this variable; did you mean \
              \"WARLOCK_LOG_LEVEL\"?",
         ]
