@@ -29,15 +29,15 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("acl|deluser", -3, delete_users, ADMIN).needs(Needs::FreshState)
         .docs("6.0.0", "O(N) for N users", "Delete users, and close their connections")
         .usage("username [username ...]"),
-    subcommand("acl|dryrun", -4, dry_run, ADMIN).needs(Needs::Quorum)
+    subcommand("acl|dryrun", -4, dry_run, ADMIN).needs(Needs::FreshState)
         .docs("7.0.0", "O(1)", "Tell whether a user may run a command")
         .usage("username command [arg [arg ...]]"),
     subcommand("acl|genpass", -2, draw_password, ANYBODY)
         .docs("6.0.0", "O(1)", "Draw a random password").usage("[bits]"),
-    subcommand("acl|getuser", 3, describe_user, ADMIN).needs(Needs::Quorum)
+    subcommand("acl|getuser", 3, describe_user, ADMIN).needs(Needs::FreshState)
         .docs("6.0.0", "O(1)", "Get the rules of a user").usage("username"),
     help("acl|help", "6.0.0"),
-    subcommand("acl|list", 2, |call| list(call, Account::line), ADMIN).needs(Needs::Quorum)
+    subcommand("acl|list", 2, |call| list(call, Account::line), ADMIN).needs(Needs::FreshState)
         .docs("6.0.0", "O(N) for N users", "List the users with their rules"),
     subcommand("acl|load", 2, load, ADMIN).needs(Needs::FreshState)
         .docs("6.0.0", "O(N) for N users", "Replace all users by those in this node's file"),
@@ -46,7 +46,8 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("acl|setuser", -3, set_user, ADMIN).needs(Needs::FreshState)
         .docs("6.0.0", "O(N) for N users", "Create or change a user on all nodes")
         .usage("username [rule [rule ...]]"),
-    subcommand("acl|users", 2, |call| list(call, |it| it.name().into()), ADMIN).needs(Needs::Quorum)
+    subcommand("acl|users", 2, |call| list(call, |it| it.name().into()), ADMIN)
+        .needs(Needs::FreshState)
         .docs("6.0.0", "O(N) for N users", "List the names of the users"),
 ];
 

@@ -120,8 +120,17 @@ fn commands_that_read_users_wait_like_reads() {
         assert_eq!(desk.ask(&format!("ACL {arguments}")), "");
         assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
         desk.answer(Answer::Indexed { ticket: 1, allowed: false });
-        assert!(desk.replies().starts_with("-CLUSTERDOWN"), "{arguments}");
+        // Release 0.1.0 described its one user without a master too.
+        let is_refused = desk.replies().starts_with("-CLUSTERDOWN");
+        assert_eq!(is_refused, arguments == "SAVE", "{arguments}");
     }
+    let mut desk = master();
+    assert_eq!(acl(&mut desk, "SETUSER alice"), "+OK");
+    desk.turn.shared.lease.publish(None);
+    assert_eq!(desk.ask("ACL LIST"), "");
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
+    desk.answer(Answer::Indexed { ticket: 1, allowed: false });
+    assert!(desk.replies().starts_with("-CLUSTERDOWN"));
 }
 
 #[test]
