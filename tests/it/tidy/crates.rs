@@ -54,6 +54,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "clap_complete",
             "clap_mangen",
             "comfy-table",
+            "flate2",
             "getrandom",
             "hex",
             "percent-encoding",
