@@ -92,17 +92,17 @@ impl Globs {
         if self.is_all {
             return format!("{sign}*").into_bytes();
         }
-        let rule = |(place, glob): (usize, &Glob)| {
+        let rule = |glob: &Glob| {
             let letters = match glob.rights {
                 Rights::READ => "%R",
                 Rights::WRITE => "%W",
-                // No pattern may follow `~*`.
-                _ if glob.text == b"*" && place + 1 < self.list.len() => "%RW",
+                // `~*` drops the patterns before it, and none may follow it.
+                _ if glob.text == b"*" && self.list.len() > 1 => "%RW",
                 _ => "",
             };
             [letters.as_bytes(), sign.as_bytes(), &glob.text].concat()
         };
-        self.list.iter().enumerate().map(rule).collect::<Vec<_>>().join(&b' ')
+        self.list.iter().map(rule).collect::<Vec<_>>().join(&b' ')
     }
 }
 
