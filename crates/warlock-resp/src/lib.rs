@@ -25,6 +25,7 @@ pub mod limits;
 mod parser;
 mod reply;
 mod request;
+pub mod units;
 mod value;
 
 pub use decode::ReplyParser;
