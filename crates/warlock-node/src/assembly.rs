@@ -20,6 +20,7 @@ use warlock_paxos::{
     PValue, Record, Replica, Slot, SnapshotChunk, Timing,
 };
 
+use crate::api::notes::Note;
 use crate::api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
 use crate::api::shared::Shared;
 use crate::api::worker::Answer;
@@ -63,6 +64,9 @@ pub trait Embedder {
 
     /// Sends a chunk of a snapshot to a peer.
     fn send_chunk(&mut self, to: NodeId, chunk: SnapshotChunk);
+
+    /// Sends a [`Message::Note`] to a peer, or drops it.
+    fn send_note(&mut self, to: NodeId, note: &Message);
 
     /// Acts on a change in this node's relation to its cluster.
     fn control(&mut self, control: Control);
@@ -115,6 +119,7 @@ pub fn route_effect(node: &mut impl Embedder, effect: Effect) {
             node.tell_replica(ToReplica::SnapshotInstalled(slot, log_time));
         }
         Effect::SendChunk { to, chunk } => node.send_chunk(to, chunk),
+        Effect::SendNote { to, note } => node.send_note(to, &Message::Note(note.encode())),
         Effect::Control(control) => node.control(control),
         Effect::Fatal(fatal) => node.stop(fatal),
     }
@@ -155,8 +160,9 @@ pub fn handle_death(node: &mut impl Embedder, peer: NodeId, start: Boot) -> bool
     ballot.inspect(|ballot| node.tell_leader(ToLeader::Died(*ballot))).is_some()
 }
 
-/// Shows the host what a peer's message says about that peer. Call it before [`screen_message`].
-#[expect(clippy::wildcard_enum_match_arm, reason = "only these messages describe their sender")]
+/// Shows the host a note, or what a peer's message says about that peer. Call it before
+/// [`screen_message`].
+#[expect(clippy::wildcard_enum_match_arm, reason = "only these messages concern the host")]
 pub fn observe_message(node: &mut impl Embedder, from: NodeId, message: &Message) {
     match message {
         Message::Heartbeat(beat) => node.with_host(|host, now, _| {
@@ -164,6 +170,11 @@ pub fn observe_message(node: &mut impl Embedder, from: NodeId, message: &Message
         }),
         Message::Remind(_) => node.with_host(|host, now, _| host.note_state_lost(now, from)),
         Message::Ack(ack) => node.with_host(|host, _, _| host.note_ack(from, ack)),
+        Message::Note(bytes) => {
+            if let Some(note) = Note::decode(bytes) {
+                node.with_host(|host, now, out| host.handle_note(now, from, &note, out));
+            }
+        }
         _ => {}
     }
 }

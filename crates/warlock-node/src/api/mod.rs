@@ -2,6 +2,7 @@
 
 pub mod limits;
 pub mod logins;
+pub mod notes;
 pub mod opening;
 pub mod operations;
 pub(crate) mod replies;

@@ -4,6 +4,7 @@
 use warlock_paxos::{LogTime, Membership, NodeId, Slot, SnapshotChunk};
 use warlock_wal::WalError;
 
+use crate::api::notes::Note;
 use crate::api::roles::{ToAcceptor, ToLeader, ToReplica};
 use crate::api::worker::Answer;
 use crate::apply::machine::Work;
@@ -90,6 +91,13 @@ pub enum Effect {
         to: NodeId,
         /// The chunk.
         chunk: SnapshotChunk,
+    },
+    /// Send a note to the host of another member.
+    SendNote {
+        /// The member.
+        to: NodeId,
+        /// The note.
+        note: Note,
     },
     /// Act on a change in this node's relation to its cluster.
     Control(Control),

@@ -25,6 +25,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use warlock_paxos::{Ballot, Incarnation, Instant, NodeId, Notice, Slot, Span, Support};
 
 pub use self::effect::{Control, Effect, Fatal};
+use crate::api::notes::{Note, NoteKind};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::shared::Shared;
 use crate::api::worker::{Answer, WorkerRequest};
@@ -250,6 +251,19 @@ impl Host {
             Notice::InForce(membership) => self.handle_membership(now, membership, out),
             Notice::Retired => self.retire(now, out),
             Notice::Log(event) => self.handle_event(&event),
+        }
+    }
+
+    /// Handles a note of another member's host.
+    pub fn handle_note(
+        &mut self,
+        _now: Instant,
+        from: NodeId,
+        note: &Note,
+        _out: &mut Vec<Effect>,
+    ) {
+        match note.kind {
+            NoteKind::Clients | NoteKind::Usage => tracing::debug!(%from, "ignoring a note"),
         }
     }
 

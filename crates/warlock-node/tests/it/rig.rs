@@ -16,8 +16,8 @@ use warlock_node::{
     ToLeader, ToReplica, Work,
 };
 use warlock_paxos::{
-    Ballot, Fault, FeatureVersion, Incarnation, Instant, LogTime, Membership, Node, NodeEffect,
-    NodeId, Notice, Record, Slot, SnapshotChunk, Span, Timing, View,
+    Ballot, Fault, FeatureVersion, Incarnation, Instant, LogTime, Membership, Message, Node,
+    NodeEffect, NodeId, Notice, Record, Slot, SnapshotChunk, Span, Timing, View,
 };
 use warlock_resp::RequestSpans;
 use warlock_wal::{FaultyDisk, Secret, Wal, WalError};
@@ -334,6 +334,10 @@ impl Embedder for Rig {
     }
 
     fn send_chunk(&mut self, to: NodeId, _chunk: SnapshotChunk) {
+        panic!("there is no {to}");
+    }
+
+    fn send_note(&mut self, to: NodeId, _note: &Message) {
         panic!("there is no {to}");
     }
 

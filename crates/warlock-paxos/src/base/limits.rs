@@ -17,6 +17,9 @@ pub const WINDOW_MIN: u64 = 2;
 /// The longest encoded message in bytes; the transport refuses longer frames.
 pub const MESSAGE_LENGTH_MAX: usize = 8 * 1024 * 1024;
 
+/// The longest note between hosts in bytes. It delays a proposal behind it by 50 ms at 10 Mbit/s.
+pub const NOTE_LENGTH_MAX: usize = 64 * 1024;
+
 /// Bytes of commands in one batch. Longer commands are split into parts.
 ///
 /// Larger batches save few syncs but delay everything behind them. This size takes 200 ms on a link

@@ -71,7 +71,7 @@ pub fn route_message(from: NodeId, message: Message, mut deliver: impl FnMut(Rol
             return;
         }
         // The host has already handled it.
-        Message::Met(_) => return,
+        Message::Met(_) | Message::Note(_) => return,
     };
     deliver(role, Input::Peer { from, message });
 }

@@ -11,7 +11,7 @@ use core::fmt;
 use bytes::BufMut;
 use wincode::config::{self, Configuration};
 
-use crate::base::limits::{MESSAGE_LENGTH_MAX, NUMBERS_END};
+use crate::base::limits::{MESSAGE_LENGTH_MAX, NOTE_LENGTH_MAX, NUMBERS_END};
 use crate::base::{Ballot, LogTime, Slot};
 use crate::membership::{Membership, MembershipRecord};
 use crate::wire::{
@@ -177,7 +177,7 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
             index.max(applied.position())
         }
         // These numbers are only compared, never added to.
-        Message::ReadIndex(_) | Message::Met(_) => 0,
+        Message::ReadIndex(_) | Message::Met(_) | Message::Note(_) => 0,
         Message::Release(Release { ballot }) | Message::HandOver(HandOver { ballot }) => of(ballot),
         Message::Remind(Remind { view, .. }) => view.number(),
         Message::Reminded(Reminded { view, memory, .. }) => {
@@ -260,6 +260,7 @@ fn contents_are_well_formed(message: &Message) -> bool {
             memory.reconfiguration.as_ref().is_none_or(|accepted| is_membership(&accepted.record))
         }
         Message::Met(met) => met.is_well_formed(),
+        Message::Note(bytes) => bytes.len() <= NOTE_LENGTH_MAX,
         Message::P1a(_)
         | Message::Remind(_)
         | Message::P2b(_)

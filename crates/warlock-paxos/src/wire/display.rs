@@ -74,6 +74,7 @@ impl fmt::Display for Message {
                 f.write_str("Met")?;
                 m.members.iter().try_for_each(|met| write!(f, " {} {}", met.node, met.start))
             }
+            Self::Note(bytes) => write!(f, "Note of {} bytes", bytes.len()),
         }
     }
 }

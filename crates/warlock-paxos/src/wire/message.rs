@@ -58,9 +58,18 @@ pub enum Message {
     SnapshotChunk(SnapshotChunk),
     /// Reports to the receiver's host the boot of each member that the sender has recorded (P7).
     Met(Met),
+    /// Carries bytes from host to host, which no role reads. There are at most
+    /// [`NOTE_LENGTH_MAX`](crate::limits::NOTE_LENGTH_MAX).
+    Note(Bytes),
 }
 
 impl Message {
+    /// Whether a connection of this message version can carry the message. If not, it is dropped.
+    #[must_use]
+    pub const fn exists_in(&self, version: u8) -> bool {
+        version >= 2 || !matches!(self, Self::Note(_))
+    }
+
     /// The feature version that a node must support to record or execute the batches in the
     /// message.
     #[must_use]
@@ -92,7 +101,8 @@ impl Message {
             | Self::Declined(_)
             | Self::Learned(_)
             | Self::ReadIndexed(_)
-            | Self::SnapshotChunk(_) => true,
+            | Self::SnapshotChunk(_)
+            | Self::Note(_) => true,
             Self::P1b(p1b) => !p1b.pvalues.is_empty(),
             Self::P1a(_)
             | Self::P2b(_)

@@ -425,3 +425,13 @@ fn spans_that_do_not_fit_together_are_refused() {
     assert_eq!(timing(3, 0, 50), Err(TimingError::NoHeartbeat));
     assert_eq!(timing(500, 100, 200), Err(TimingError::ClockErrorTooLarge));
 }
+
+#[test]
+fn a_note_has_a_limit_and_needs_message_version_2() {
+    let most = warlock_paxos::limits::NOTE_LENGTH_MAX;
+    for (length, version, is_taken) in [(most, 2, true), (most + 1, 2, false), (1, 1, false)] {
+        let (note, mut bytes) = (Message::Note(vec![7; length].into()), Vec::new());
+        encode(&note, version, &mut bytes);
+        assert_eq!(decode(&bytes).ok(), is_taken.then_some(note), "{length} in {version}");
+    }
+}

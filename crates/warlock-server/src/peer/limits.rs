@@ -46,6 +46,10 @@ pub(super) const QUEUE_FRAMES_MAX: usize = 8192;
 /// Most bytes that wait for one peer on one lane: any one message fits an empty lane.
 pub(super) const QUEUE_BYTES_MAX: usize = 2 * MESSAGE_LENGTH_MAX;
 
+/// A note is dropped if more than this waits before it, so that notes never fill a lane.
+pub(super) const QUEUE_SHORT_BYTES: usize = 512 * 1024;
+pub(super) const QUEUE_SHORT_FRAMES: usize = QUEUE_FRAMES_MAX / 8;
+
 /// Content that the system holds for one peer at first, in bytes: 25 ms at 10 Mbit/s.
 pub(super) const BUFFER_LENGTH: usize = 32 * 1024;
 

@@ -152,6 +152,15 @@ impl Outbox {
         }
     }
 
+    /// The same for a frame that must leave the room in the queue to others.
+    pub(super) fn offer(&self, frame: Bytes) {
+        if self.state.lock().queue.is_short() {
+            self.push(frame);
+        } else {
+            self.metrics.dropped_messages.inc();
+        }
+    }
+
     /// The same for a frame that may wait a moment for more of its kind.
     pub(super) fn hold(&self, frame: Bytes) {
         let mut state = self.state.lock();
@@ -333,6 +342,17 @@ mod tests {
             assert_eq!(taken(&outbox), [0; 0]);
             reason(&outbox);
             assert_eq!(taken(&outbox), expected);
+        }
+    }
+
+    #[test]
+    fn an_offered_frame_is_dropped_behind_a_long_queue() {
+        use crate::peer::limits::QUEUE_SHORT_BYTES;
+        for (queued, frames) in [(QUEUE_SHORT_BYTES, 2), (QUEUE_SHORT_BYTES + 1, 1)] {
+            let outbox = outbox();
+            outbox.push(frame(queued));
+            outbox.offer(frame(1));
+            assert_eq!(taken(&outbox).len(), frames);
         }
     }
 

@@ -4,7 +4,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::limits::{QUEUE_BYTES_MAX, QUEUE_FRAMES_MAX, WRITE_BYTES_MAX, WRITE_FRAMES_MAX};
+use super::limits::{
+    QUEUE_BYTES_MAX, QUEUE_FRAMES_MAX, QUEUE_SHORT_BYTES, QUEUE_SHORT_FRAMES, WRITE_BYTES_MAX,
+    WRITE_FRAMES_MAX,
+};
 
 #[derive(Debug, Default)]
 pub(super) struct SendQueue {
@@ -38,6 +41,11 @@ impl SendQueue {
 
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Whether there is room for a note.
+    pub(super) fn is_short(&self) -> bool {
+        self.bytes <= QUEUE_SHORT_BYTES && self.frames.len() <= QUEUE_SHORT_FRAMES
     }
 
     pub(super) fn is_empty(&self) -> bool {

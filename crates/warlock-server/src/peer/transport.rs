@@ -269,6 +269,9 @@ impl Transport {
         for link in to.iter().filter_map(|node| links.get(node)) {
             let outbox = &link.lane(lane).outbox;
             let Some(version) = outbox.version_or_count() else { continue };
+            if !message.exists_in(version) {
+                continue;
+            }
             let frame = &mut encoded[usize::from(version)];
             let frame = frame.get_or_insert_with(|| frame::encode(message, version));
             let Some(frame) = frame.clone() else {
@@ -279,6 +282,8 @@ impl Transport {
                 outbox.ask(heartbeat.round, frame);
             } else if matches!(message, Message::P2a(_)) && is_spare(link.node) {
                 outbox.hold(frame);
+            } else if matches!(message, Message::Note(_)) {
+                outbox.offer(frame);
             } else {
                 outbox.push(frame);
             }

@@ -378,6 +378,10 @@ impl Embedder for &Router {
         self.transport.chunks().send(to, chunk);
     }
 
+    fn send_note(&mut self, to: NodeId, note: &Message) {
+        self.transport.send(to, note);
+    }
+
     fn control(&mut self, control: Control) {
         match control {
             Control::Members(membership) => self.transport.enter(&membership, &self.addresses),

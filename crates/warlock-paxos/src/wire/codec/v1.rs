@@ -1,5 +1,6 @@
 //! Message version 1, which release 0.1.0 speaks. Three messages lack their last fields: a
-//! heartbeat `is_upgrade_manual`, a `P1a` `rest`, and a `P1b` `first` and `rest`.
+//! heartbeat `is_upgrade_manual`, a `P1a` `rest`, and a `P1b` `first` and `rest`. There is no
+//! `Note`.
 
 use alloc::vec::Vec;
 
@@ -41,7 +42,7 @@ pub(super) fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
         message,
         Message::P1a(P1a { rest: Some(_), .. }) | Message::P1b(P1b { rest: Some(_), .. })
     );
-    if has_surplus { Err(DecodeError::Malformed) } else { Ok(message) }
+    if has_surplus || !message.exists_in(1) { Err(DecodeError::Malformed) } else { Ok(message) }
 }
 
 /// The bytes that version 2 appends to the message in `body`.

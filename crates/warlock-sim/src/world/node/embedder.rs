@@ -108,6 +108,12 @@ impl Embedder for Embedded<'_> {
         }
     }
 
+    fn send_note(&mut self, to: NodeId, note: &Message) {
+        if self.world.nodes[self.index].process.is_some() {
+            self.world.send(self.index, to, note);
+        }
+    }
+
     fn control(&mut self, control: Control) {
         match control {
             Control::Members(membership) => self.world.enter_membership(self.index, &membership),

@@ -27,11 +27,12 @@ impl World {
     pub(in super::super) fn dispatch(&mut self, from: NodeIndex, to: NodeId, message: &Message) {
         let to = Self::index_of(to);
         let link = self.network.link(from, to);
-        if !self.network.links[link].is_open {
+        let version = self.message_version([from, to]);
+        if !self.network.links[link].is_open || !message.exists_in(version) {
             return;
         }
         let mut bytes = Vec::with_capacity(64);
-        encode(message, self.message_version([from, to]), &mut bytes);
+        encode(message, version, &mut bytes);
         self.trace.mix_bytes(&bytes);
         self.trace_message(from, to, message);
         self.transmit(link, Frame { bytes: bytes.into(), is_content: message.is_content() });
