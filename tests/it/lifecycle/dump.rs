@@ -35,7 +35,10 @@ impl Dump {
     /// Adds settings, users, functions, locks, sessions, and the scripts with these names.
     pub(super) fn with_shared_state(self, node: &mut Connection, scripts: &[String]) -> Self {
         let mut reader = Reader { node, db: 0, has_side: false, dump: self };
-        let settings = Settings::NAMES.map(|name| format!("CONFIG GET {name}"));
+        let settings = Settings::NAMES.map(|name| match name {
+            Settings::REMEMBERED => "CONFIG GET hz set-max-intset-entries hll-*".to_owned(),
+            _ => format!("CONFIG GET {name}"),
+        });
         let scripts = scripts.iter().map(|sha| format!("EVALSHA_RO {sha} 0"));
         let functions = ["FUNCTION LIST WITHCODE", "FCALL_RO constant 0"].map(str::to_owned);
         let lines =

@@ -168,6 +168,8 @@ impl Generator {
     pub(super) fn write_settings(&mut self) {
         let events = self.draw.one(&["KEA", "Ex", "Kl$"]);
         self.run(&format!("CONFIG SET notify-keyspace-events {events}"));
+        let knob = self.draw.one(&["hz", "set-max-intset-entries", "hll-sparse-max-bytes"]);
+        self.run(&format!("CONFIG SET {knob} {}", 20 + self.round));
         let policy = self.draw.one(&["volatile-ttl", "allkeys-random", "noeviction"]);
         let reply = self.node.pipeline(&[words(&format!("CONFIG SET maxmemory-policy {policy}"))]);
         let reply = text(&reply[0]);

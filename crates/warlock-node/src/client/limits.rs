@@ -18,6 +18,8 @@ pub struct Limits {
     /// Open client connections, from 1; lowered at startup to fit the limit of open files. Further
     /// ones are refused, except that [`CONNECTIONS_SPARE`] of them may operate the node.
     pub connections: usize,
+    /// The most that `CONFIG SET maxclients` takes: what the limit of open files leaves room for.
+    pub connections_room: usize,
     /// What one request of an authenticated connection may be.
     pub request: RequestLimits,
     /// Length of a command, in bytes, from which on it goes into the log in parts, and by itself.
@@ -62,6 +64,7 @@ impl Limits {
     /// The defaults.
     pub const DEFAULT: Self = Self {
         connections: 10_000,
+        connections_room: 1_000_000,
         request: RequestLimits::AUTHENTICATED,
         long_command: LONG_COMMAND,
         pipeline_depth: 16_384,

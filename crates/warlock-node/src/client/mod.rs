@@ -26,10 +26,12 @@ pub mod limits;
 mod state;
 mod worker;
 
-pub use commands::{command_table, parse_users_file};
+pub use commands::{command_table, has_no_effect, parse_users_file};
 pub use connection::{Connection, Connections};
+pub use front::endpoint::Endpoint;
 pub use front::registry::Client;
-pub use front::{Front, Identity, Pose, ProcessFacts, Surroundings};
+pub use front::tuning::{LogLevel, Tuning};
+pub use front::{Front, Identity, Pose, ProcessFacts, Surroundings, UnixSocket};
 pub use state::origin::{CertificateNames, Origin};
 pub use worker::Turn;
 pub use worker::admission::Admission;

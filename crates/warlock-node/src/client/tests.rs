@@ -3,6 +3,7 @@
 mod acl;
 mod arrivals;
 mod commands;
+mod config;
 mod dates;
 mod listening;
 mod listing;

@@ -12,6 +12,7 @@ use warlock_wal::WalError;
 use crate::backend::lsm::EngineError;
 use crate::cluster::directory::DirectoryError;
 use crate::process::files::TooFewFiles;
+use crate::resp::SocketFileError;
 use crate::tls::files::FileError;
 
 /// Why a node cannot start, or had to stop.
@@ -19,6 +20,8 @@ use crate::tls::files::FileError;
 pub(crate) enum RunError {
     #[error("cannot listen on {setting} = {address}: {error}; {}", listen_remedy(.error))]
     Listen { setting: &'static str, address: SocketAddr, error: io::Error },
+    #[error("cannot listen on client.unix_socket = {0}: {1}")]
+    Socket(String, SocketFileError),
     #[error("cannot use data_dir = {}: {}{}", .0.display(), .1, access_remedy(.1).unwrap_or(""))]
     Directory(PathBuf, DirectoryError),
     #[error(transparent)]
@@ -65,7 +68,7 @@ pub(crate) enum Restart {
 impl RunError {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
-            Self::Listen { .. } => ErrorCode::CannotListen,
+            Self::Listen { .. } | Self::Socket(..) => ErrorCode::CannotListen,
             Self::Certificate(_) => ErrorCode::CertificateUnusable,
             Self::Directory(_, error) => directory_code(error),
             Self::System(error) if error.get_ref().is_some_and(|it| it.is::<TooFewFiles>()) => {

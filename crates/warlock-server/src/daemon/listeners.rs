@@ -1,7 +1,8 @@
 //! Opens the ports of a node.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,8 @@ use warlock_paxos::Span;
 use super::RunError;
 use crate::http::HttpServer;
 use crate::process::clock;
+use crate::resp::{self, SocketFile, SocketFileError};
+use crate::settings::Settings;
 use crate::tls::Certificates;
 
 /// How long the previous process may take to release a port.
@@ -17,7 +20,7 @@ const PORT_PATIENCE: Span = Span::from_millis(1000);
 
 /// Ports are opened before anything else, so that a wrong address changes nothing on disk.
 pub(super) struct Listeners {
-    pub(super) client: TcpListener,
+    pub(super) client: resp::Listeners,
     pub(super) peer: tokio::net::TcpListener,
     pub(super) http: HttpServer,
     /// What all three show to TLS clients.
@@ -37,6 +40,25 @@ pub(super) async fn listen<T>(
                 if error.kind() == io::ErrorKind::AddrInUse
                     && clock::now().since(began) < PORT_PATIENCE => {}
             bound => return bound.map_err(|error| RunError::Listen { setting, address, error }),
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Whether `client.unix_socket` has to wait for the data directory, which may not exist yet.
+pub(super) fn has_socket_in_data_dir(settings: &Settings) -> bool {
+    let path = settings.client.unix_socket.as_deref().map(Path::new);
+    path.is_some_and(|path| path.starts_with(&settings.data_dir))
+}
+
+/// Opens `client.unix_socket`, if it is set, with the same patience.
+pub(super) async fn listen_locally(settings: &Settings) -> Result<Option<SocketFile>, RunError> {
+    let Some(path) = &settings.client.unix_socket else { return Ok(None) };
+    let began = clock::now();
+    loop {
+        match SocketFile::open(path, settings.client.unix_socket_mode) {
+            Err(SocketFileError::InUse) if clock::now().since(began) < PORT_PATIENCE => {}
+            opened => return opened.map(Some).map_err(|it| RunError::Socket(path.clone(), it)),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

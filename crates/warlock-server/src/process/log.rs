@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -21,6 +22,7 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::{Registry, reload};
 use warlock_paxos::NodeId;
 
 use crate::settings::{LogFormat, LogLevel, LogSettings};
@@ -33,6 +35,23 @@ const FLUSH_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The node that each line names; the log is one for the whole process.
 static NODE: AtomicU16 = AtomicU16::new(0);
+
+/// The level in force, and what changes it. `None` until the log has started.
+static LEVEL: Mutex<Option<(LogLevel, reload::Handle<Targets, Registry>)>> = Mutex::new(None);
+
+/// The level in force.
+pub(crate) fn level() -> LogLevel {
+    LEVEL.lock().as_ref().map_or(LogLevel::Info, |it| it.0)
+}
+
+/// Changes the level for all threads.
+pub(crate) fn set_level(level: LogLevel) {
+    if let Some((current, filter)) = &mut *LEVEL.lock()
+        && filter.reload(targets(level)).is_ok()
+    {
+        *current = level;
+    }
+}
 
 /// Sets the node id of later lines. The data directory may have another id than the settings.
 pub(crate) fn name(node: NodeId) {
@@ -71,9 +90,12 @@ impl Log {
             .event_format(Line(settings.format))
             .with_ansi(colours && settings.format == LogFormat::Text)
             .with_writer(pipe);
-        let subscriber = tracing_subscriber::registry().with(layer).with(targets(settings.level));
+        let (filter, handle) = reload::Layer::new(targets(settings.level));
+        let subscriber = tracing_subscriber::registry().with(filter).with(layer);
         // A second start in one process, as in tests, keeps the first log.
-        let _ = tracing::subscriber::set_global_default(subscriber);
+        if tracing::subscriber::set_global_default(subscriber).is_ok() {
+            *LEVEL.lock() = Some((settings.level, handle));
+        }
         Ok(Self(queue))
     }
 }
@@ -283,8 +305,6 @@ fn write_clean(writer: &mut Writer<'_>, text: &str) -> fmt::Result {
 
 #[cfg(test)]
 mod tests {
-    use parking_lot::Mutex;
-
     use super::*;
 
     #[derive(Clone, Default)]

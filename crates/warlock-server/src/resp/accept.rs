@@ -5,32 +5,25 @@
 //! it neither spins nor forgets the clients in the queue of the kernel.
 
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use mio::net::{TcpListener, TcpStream};
-use mio::{Events, Interest, Poll, Token, Waker};
-use rustix::net::sockopt;
-use warlock_node::client::Front;
+use mio::{Events, Poll, Token, Waker};
 use warlock_node::client::limits::CONNECTIONS_SPARE;
+use warlock_node::client::{Endpoint, Front};
 use warlock_node::{LogThrottle, Shared};
 
 use super::Halt;
 use super::answers::{AnswerQueue, Arrival};
+use super::listeners::Listeners;
 use super::refusals::Refusals;
 use super::stream::Stream;
+use super::wire::Wire;
 use crate::process::clock;
 
 /// How long to wait after an error that the next `accept` would meet again.
 const PAUSE: Duration = Duration::from_millis(50);
-
-/// Clients that may wait to be accepted; the kernel lowers it to its own limit.
-const BACKLOG: i32 = 4096;
-
-/// Silence of a connection after which the kernel asks whether the client is still there.
-const KEEPALIVE: Duration = Duration::from_secs(300);
 
 const WAKE: Token = Token(usize::MAX);
 
@@ -39,7 +32,7 @@ pub(super) struct Acceptor {
     poll: Poll,
     /// Wakes the thread when the front end stops.
     pub(super) waker: Arc<Waker>,
-    listener: TcpListener,
+    listeners: Listeners,
     front: Arc<Front>,
     halt: Arc<Halt>,
     shared: Arc<Shared>,
@@ -53,7 +46,7 @@ pub(super) struct Acceptor {
 
 impl Acceptor {
     pub(super) fn new(
-        listener: std::net::TcpListener,
+        mut listeners: Listeners,
         front: Arc<Front>,
         halt: Arc<Halt>,
         shared: Arc<Shared>,
@@ -62,13 +55,9 @@ impl Acceptor {
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKE)?);
-        listener.set_nonblocking(true)?;
-        // The standard library's queue is short for clients that all reconnect at once.
-        rustix::net::listen(&listener, BACKLOG)?;
-        let mut listener = TcpListener::from_std(listener);
-        poll.registry().register(&mut listener, Token(0), Interest::READABLE)?;
+        listeners.register(poll.registry(), Token(0))?;
         let crowded = LogThrottle::default();
-        Ok(Self { poll, waker, listener, front, halt, shared, queues, next: 0, crowded, refusals })
+        Ok(Self { poll, waker, listeners, front, halt, shared, queues, next: 0, crowded, refusals })
     }
 
     /// Accepts until the front end stops.
@@ -81,7 +70,7 @@ impl Acceptor {
                 assert!(error.kind() == ErrorKind::Interrupted, "cannot wait for clients: {error}");
             }
             self.refusals.work(clock::now());
-            // Events are edge-triggered, so the listener is emptied whatever woke the loop.
+            // Events are edge-triggered, so the listeners are emptied whatever woke the loop.
             pause = self.accept_all().or((!self.refusals.is_empty()).then_some(PAUSE));
         }
     }
@@ -93,8 +82,8 @@ impl Acceptor {
             if self.refusals.is_full() && self.is_refused(open) {
                 return Some(PAUSE);
             }
-            match self.listener.accept() {
-                Ok((stream, peer)) => self.admit(stream, peer),
+            match self.listeners.accept() {
+                Ok((wire, peer)) => self.admit(wire, peer),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
                 Err(error) if concerns_one_connection(&error) => {
                     tracing::debug!(%error, "a client was gone before it was accepted");
@@ -108,12 +97,9 @@ impl Acceptor {
     }
 
     /// Hands a connection to a worker, or refuses it.
-    fn admit(&mut self, stream: TcpStream, peer: SocketAddr) {
-        if let Err(error) = prepare(&stream) {
-            tracing::debug!(%error, %peer, "cannot set up a client's socket");
-        }
+    fn admit(&mut self, wire: Wire, peer: Endpoint) {
         let open = self.shared.connections.fetch_add(1, Ordering::Relaxed);
-        let limit = self.front.limits.connections as u64;
+        let limit = self.front.tuning.connections_max() as u64;
         let is_spare = open >= limit;
         if is_spare && self.crowded.lasts(clock::now()) {
             tracing::warn!(
@@ -124,31 +110,17 @@ impl Acceptor {
         if self.is_refused(open) {
             self.shared.connections.fetch_sub(1, Ordering::Relaxed);
             self.front.refused.fetch_add(1, Ordering::Relaxed);
-            return self.refusals.add(
-                Stream::new(stream, peer),
-                self.poll.registry(),
-                clock::now(),
-            );
+            return self.refusals.add(Stream::new(wire, peer), self.poll.registry(), clock::now());
         }
         self.shared.connections_total.fetch_add(1, Ordering::Relaxed);
-        self.queues[self.next].push_arrival(Arrival { stream, peer, is_spare });
+        self.queues[self.next].push_arrival(Arrival { wire, peer, is_spare });
         self.next = (self.next + 1) % self.queues.len();
     }
 
     /// Whether the client is refused that comes when so many connections are open.
     fn is_refused(&self, open: u64) -> bool {
-        open >= (self.front.limits.connections + CONNECTIONS_SPARE) as u64
+        open >= (self.front.tuning.connections_max() + CONNECTIONS_SPARE) as u64
     }
-}
-
-/// Replies leave at once, and a client whose machine died is noticed some day.
-fn prepare(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    sockopt::set_socket_keepalive(stream, true)?;
-    sockopt::set_tcp_keepidle(stream, KEEPALIVE)?;
-    sockopt::set_tcp_keepintvl(stream, KEEPALIVE / 3)?;
-    sockopt::set_tcp_keepcnt(stream, 3)?;
-    Ok(())
 }
 
 /// Whether the error is that of a connection which `accept` has taken off its queue.

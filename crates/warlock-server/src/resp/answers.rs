@@ -1,16 +1,17 @@
 //! The queues of one worker: answers from the core, fetched keys, and new connections.
 
 use std::mem;
-use std::net::SocketAddr;
 
-use mio::net::TcpStream;
 use parking_lot::Mutex;
 use warlock_node::api::worker::Answer;
+use warlock_node::client::Endpoint;
+
+use super::wire::Wire;
 
 /// A connection that was accepted.
 pub(super) struct Arrival {
-    pub(super) stream: TcpStream,
-    pub(super) peer: SocketAddr,
+    pub(super) wire: Wire,
+    pub(super) peer: Endpoint,
     /// It is beyond the limit, and only for operators.
     pub(super) is_spare: bool,
 }

@@ -10,6 +10,7 @@
 mod accept;
 mod answers;
 mod limits;
+mod listeners;
 mod passer;
 mod process;
 mod refusals;
@@ -17,13 +18,15 @@ mod session;
 mod socket;
 mod sockets;
 mod stream;
+mod unix;
+mod wire;
 mod worker;
 
 #[cfg(test)]
 mod tests;
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -40,6 +43,8 @@ use crate::process::clock;
 use crate::tls::Certificates;
 
 pub(crate) use answers::AnswerQueue;
+pub(crate) use listeners::Listeners;
+pub(crate) use unix::{SocketFile, SocketFileError};
 
 use accept::Acceptor;
 use process::Process;
@@ -72,9 +77,9 @@ impl Halt {
     }
 }
 
-/// Starts `workers` I/O workers, and the thread that accepts clients on `listener`.
+/// Starts `workers` I/O workers, and the thread that accepts clients on `listeners`.
 pub(crate) fn start(
-    listener: TcpListener,
+    listeners: Listeners,
     workers: usize,
     mut limits: Limits,
     identity: Identity,
@@ -82,9 +87,11 @@ pub(crate) fn start(
     certificates: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
 ) -> io::Result<FrontHandle> {
-    let address = listener.local_addr()?;
-    limits.connections = affordable_connections(limits.connections, shared.store.has_engine())?;
-    let front = Arc::new(Front::new(limits, identity, address.port(), workers, Box::new(Process)));
+    let address = listeners.address()?;
+    afford_connections(&mut limits, shared.store.has_engine())?;
+    let mut front = Front::new(limits, identity, address.port(), workers, Box::new(Process));
+    front.unix_socket = listeners.unix_socket();
+    let front = Arc::new(front);
     let (halt, mut prepared) = (Arc::new(Halt::default()), Vec::new());
     for index in 0..front.workers {
         let turn = Turn::new(index, Arc::clone(&front), Arc::clone(&shared));
@@ -98,7 +105,7 @@ pub(crate) fn start(
     let queues: Vec<_> = prepared.iter().map(|worker| Arc::clone(&worker.queue)).collect();
     let refusals = Refusals::new(certificates);
     let acceptor =
-        Acceptor::new(listener, front, Arc::clone(&halt), shared, queues.clone(), refusals)?;
+        Acceptor::new(listeners, front, Arc::clone(&halt), shared, queues.clone(), refusals)?;
     let waker = Arc::clone(&acceptor.waker);
     let mut handle = FrontHandle { queues, address, halt, acceptor: waker, threads: Vec::new() };
     for (index, worker) in prepared.into_iter().enumerate() {
@@ -145,11 +152,13 @@ impl Drop for FrontHandle {
     }
 }
 
-/// The connections that the limit of open files of this process leaves room for.
-fn affordable_connections(wanted: usize, has_engine: bool) -> io::Result<usize> {
-    let room = crate::process::files::of_clients(has_engine)?;
+/// Lowers the limits on connections to what the limit of open files leaves room for.
+fn afford_connections(limits: &mut Limits, has_engine: bool) -> io::Result<()> {
+    let (wanted, room) = (limits.connections, crate::process::files::of_clients(has_engine)?);
     if room < wanted {
         tracing::warn!(wanted, room, "the limit of open files leaves room for fewer clients");
     }
-    Ok(wanted.min(room))
+    limits.connections = wanted.min(room);
+    limits.connections_room = limits.connections_room.min(room);
+    Ok(())
 }

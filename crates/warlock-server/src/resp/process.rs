@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use warlock_node::client::{ProcessFacts, Surroundings};
+use warlock_node::client::{LogLevel, ProcessFacts, Surroundings};
 use warlock_paxos::{Instant, LogTime};
 
-use crate::process::clock;
+use crate::process::{clock, log};
 
 #[derive(Debug)]
 pub(super) struct Process;
@@ -17,6 +17,14 @@ impl Surroundings for Process {
 
     fn wall(&self) -> LogTime {
         clock::wall()
+    }
+
+    fn log_level(&self) -> LogLevel {
+        log::level()
+    }
+
+    fn set_log_level(&self, level: LogLevel) {
+        log::set_level(level);
     }
 
     fn process(&self) -> ProcessFacts {

@@ -29,7 +29,7 @@ impl Refusals {
         let interests = Interest::READABLE | Interest::WRITABLE;
         if self.certificates.current().serves_tls()
             && !self.is_full()
-            && registry.register(&mut stream.tcp, Token(1), interests).is_ok()
+            && registry.register(&mut stream.wire, Token(1), interests).is_ok()
         {
             self.streams.push((stream, now));
         } else {

@@ -136,7 +136,7 @@ impl Socket {
     /// Reads what a client sends that is not listened to any more.
     fn drop_input(&mut self, scratch: &mut [u8]) -> Served {
         for _ in 0..READS_PER_TURN {
-            match self.stream.tcp.read(scratch) {
+            match self.stream.wire.read(scratch) {
                 Ok(0) => return Served::Broken,
                 Ok(_) => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Served::Idle,

@@ -2,18 +2,17 @@
 
 use std::io::{self, ErrorKind, Read as _, Write};
 use std::mem;
-use std::net::{Shutdown, SocketAddr};
 
-use mio::net::TcpStream;
-use warlock_node::client::Origin;
+use warlock_node::client::{Endpoint, Origin};
 use warlock_paxos::Instant;
 
 use super::session::{Handshake, Session};
+use super::wire::Wire;
 use crate::tls::{self, Certificates};
 
 pub(super) struct Stream {
-    pub(super) tcp: TcpStream,
-    peer: SocketAddr,
+    pub(super) wire: Wire,
+    peer: Endpoint,
     layer: Layer,
 }
 
@@ -26,8 +25,8 @@ enum Layer {
 }
 
 impl Stream {
-    pub(super) const fn new(tcp: TcpStream, peer: SocketAddr) -> Self {
-        Self { tcp, peer, layer: Layer::Unknown }
+    pub(super) const fn new(wire: Wire, peer: Endpoint) -> Self {
+        Self { wire, peer, layer: Layer::Unknown }
     }
 
     /// Takes the next step towards an open stream, and returns its origin if that was the last. The
@@ -50,7 +49,7 @@ impl Stream {
                 }
             },
             Layer::Handshake(mut handshake) => {
-                let step = handshake.step(&mut self.tcp, now);
+                let step = handshake.step(&mut self.wire, now);
                 if step.inspect_err(|error| certificates.note_failure(self.peer, error))? {
                     let (session, certificate) = handshake.finish();
                     self.layer = Layer::Tls(Box::new(session));
@@ -65,7 +64,7 @@ impl Stream {
 
     fn first_byte(&self) -> io::Result<Option<u8>> {
         let mut first = [0];
-        match self.tcp.peek(&mut first) {
+        match self.wire.peek(&mut first) {
             Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
             Ok(_) => Ok(Some(first[0])),
             Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
@@ -77,16 +76,16 @@ impl Stream {
     /// whether there may be more that no event will announce.
     pub(super) fn read(&mut self, scratch: &mut [u8]) -> io::Result<(usize, bool)> {
         if let Layer::Tls(session) = &mut self.layer {
-            return session.read(&mut self.tcp, scratch);
+            return session.read(&mut self.wire, scratch);
         }
         // A socket that gives less than was asked for is empty.
-        self.tcp.read(scratch).map(|length| (length, length == scratch.len()))
+        self.wire.read(scratch).map(|length| (length, length == scratch.len()))
     }
 
     /// Tells a TLS client that nothing was cut off. Call it before the socket is closed.
     pub(super) fn conclude(&mut self) {
         if let Layer::Tls(session) = &mut self.layer {
-            session.conclude(&mut self.tcp);
+            session.conclude(&mut self.wire);
         }
     }
 
@@ -94,12 +93,13 @@ impl Stream {
     pub(super) fn shut_down(&mut self) {
         self.conclude();
         // A client that is gone is noticed when it is read.
-        let _ = self.tcp.shutdown(Shutdown::Write);
+        let _ = self.wire.shut_down();
     }
 
     /// Its origin if it does not use TLS.
     pub(super) const fn plain_origin(&self) -> Origin {
-        Origin { is_local: is_local(self.peer), is_tls: false, certificate: None }
+        let (is_local, is_unix) = (self.peer.is_local(), self.peer.is_unix());
+        Origin { is_local, is_unix, is_tls: false, certificate: None }
     }
 
     pub(super) const fn is_open(&self) -> bool {
@@ -134,30 +134,13 @@ impl Write for Stream {
     /// The next call must begin with the bytes that this one has not taken.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.layer {
-            Layer::Unknown | Layer::Plain => self.tcp.write(bytes),
+            Layer::Unknown | Layer::Plain => self.wire.write(bytes),
             Layer::Handshake(_) => Err(ErrorKind::WouldBlock.into()),
-            Layer::Tls(session) => session.write(&mut self.tcp, bytes),
+            Layer::Tls(session) => session.write(&mut self.wire, bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-/// A socket that listens on `[::]` sees IPv4 clients at mapped addresses.
-const fn is_local(peer: SocketAddr) -> bool {
-    peer.ip().to_canonical().is_loopback()
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn loopback_is_local_in_each_of_its_forms() {
-        let is_local = |host: &str| super::is_local(format!("{host}:1").parse().unwrap());
-        assert!(
-            ["127.0.0.1", "127.0.0.2", "[::1]", "[::ffff:127.0.0.1]"].into_iter().all(is_local)
-        );
-        assert!(!["192.0.2.1", "[::ffff:192.0.2.1]", "[::127.0.0.1]"].into_iter().any(is_local));
     }
 }

@@ -7,8 +7,7 @@
 //! time after that.
 
 use std::io::{self, ErrorKind};
-use std::net::Ipv4Addr;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
@@ -219,26 +218,24 @@ impl Worker {
     }
 
     fn open(&mut self, arrival: Arrival) -> io::Result<()> {
-        let Arrival { mut stream, peer, is_spare } = arrival;
+        let Arrival { mut wire, peer, is_spare } = arrival;
         let (place, id_of) = self.sockets.vacancy();
         // Events are edge-triggered, so a permanent interest in writing costs nothing.
         let interests = Interest::READABLE | Interest::WRITABLE;
-        self.poll.registry().register(&mut stream, Token(place), interests)?;
+        self.poll.registry().register(&mut wire, Token(place), interests)?;
         let front = &self.turn.front;
-        // A client that is already gone has no local address; the first read will tell.
-        let local = stream.local_addr().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
-        let client = front.enter(peer, local, stream.as_raw_fd(), self.turn.now);
+        let client = front.enter(peer, wire.local(peer), wire.as_fd().as_raw_fd(), self.turn.now);
         let mut connection = Connection::new(id_of(client.id()), client, &self.turn);
         if is_spare {
             connection.restrict();
         }
         // A client that stays silent has the limits of a plain one.
-        let stream = Stream::new(stream, peer);
+        let stream = Stream::new(wire, peer);
         connection.set_origin(stream.plain_origin(), &self.turn);
         let awaits_login = connection.awaits_login();
         self.sockets.insert(Socket::new(stream, connection));
         self.sockets.list(Work::Serve, place);
-        if front.limits.idle.is_some() || is_spare || awaits_login {
+        if front.tuning.idle_max().is_some() || is_spare || awaits_login {
             self.plan_sweep();
         }
         Ok(())
@@ -363,6 +360,8 @@ impl Worker {
         if !self.turn.follow_orders() {
             return;
         }
+        // The order may be a new limit for idle connections.
+        self.plan_sweep();
         for place in self.sockets.places() {
             let Some(socket) = self.sockets.get(place) else { continue };
             if socket.connection.client().is_killed() {
@@ -474,7 +473,7 @@ impl Worker {
             return;
         }
         self.next_sweep = None;
-        let mut watch = self.turn.front.limits.idle.is_some();
+        let mut watch = self.turn.front.tuning.idle_max().is_some();
         for place in self.sockets.places() {
             let Some(socket) = self.sockets.get(place) else { continue };
             socket.connection.check_progress(&self.turn);
@@ -525,7 +524,7 @@ impl Worker {
         socket.connection.abandon(&mut self.turn);
         self.send_asks();
         socket.stream.conclude();
-        if let Err(error) = self.poll.registry().deregister(&mut socket.stream.tcp) {
+        if let Err(error) = self.poll.registry().deregister(&mut socket.stream.wire) {
             tracing::debug!(%error, "cannot deregister a socket that is being closed");
         }
         self.turn.shared.connections.fetch_sub(1, Ordering::Relaxed);

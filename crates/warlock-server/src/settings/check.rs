@@ -11,6 +11,9 @@ use super::{BackendKind, ClusterStart, Durability, Settings, security};
 /// Heartbeats that must fit into a lease, so that one lost message does not end it.
 const HEARTBEATS_PER_LEASE_MIN: u64 = 4;
 
+/// Bytes of the path of a Unix socket that Linux takes.
+const SOCKET_PATH_LENGTH_MAX: usize = 107;
+
 /// Every relation that does not hold. Needs a value for every key, but for the members of a node
 /// that is one already: what the settings say of them has no meaning any more.
 pub(super) fn relations(values: &Values, is_member: bool) -> Vec<Problem> {
@@ -101,6 +104,14 @@ fn advertised(values: &Values, problems: &mut Vec<Problem>) {
 }
 
 fn listeners(values: &Values, problems: &mut Vec<Problem>) {
+    let length = values.text("client.unix_socket").len();
+    if length > SOCKET_PATH_LENGTH_MAX {
+        let complaint = format!(
+            "has {length} bytes, and the path of a socket at most {SOCKET_PATH_LENGTH_MAX}: choose \
+             a shorter one"
+        );
+        problems.push(values.problem("client.unix_socket", complaint));
+    }
     let paths = ["client.listen", "peer.listen", "http.listen"];
     for (position, later) in paths.iter().enumerate() {
         for earlier in &paths[..position] {

@@ -26,6 +26,8 @@ pub(super) enum Kind {
     Path,
     /// The path of a file, or nothing.
     File,
+    /// The permissions of a file, in octal.
+    Mode,
     /// Host names and IP addresses.
     Hosts,
     /// Any text, or none.
@@ -95,6 +97,7 @@ impl Key {
             Kind::Name => "NAME",
             Kind::Path => "DIR",
             Kind::File => "FILE",
+            Kind::Mode => "OCTAL",
             Kind::Hosts => "HOST,...",
             Kind::Text => "TEXT",
             Kind::Listen => "IP:PORT",
@@ -205,6 +208,19 @@ const DEFAULTS: &[Key] = &[
         comment: "Client address that status and other nodes report. Empty means client.listen.",
         kind: Kind::Advertise,
         standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "client.unix_socket",
+        comment: "Path of a Unix socket for clients on this machine, besides client.listen.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "client.unix_socket_mode",
+        comment: "Permissions of that socket in octal. 770 also admits the group of the node's \
+                  user.",
+        kind: Kind::Mode,
+        standard: Standard::Default("\"700\""),
     },
     Key {
         path: "client.role",

@@ -20,6 +20,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use warlock_node::client::LogLevel;
 use warlock_node::client::Pose;
 use warlock_paxos::{NodeId, Span};
 
@@ -108,6 +109,10 @@ pub struct ClientSettings {
     pub listen: SocketAddr,
     /// The address for clients that other nodes and `status` show, `host:port`.
     pub advertise: String,
+    /// Where clients on this machine may connect as well.
+    pub unix_socket: Option<String>,
+    /// The permissions of that socket.
+    pub unix_socket_mode: u32,
     /// What clients are told that this node is.
     pub pose: Pose,
     /// Most client connections at the same time.
@@ -257,21 +262,6 @@ pub struct LogSettings {
     pub format: LogFormat,
 }
 
-/// Key `log.level`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogLevel {
-    /// Something failed, and the node or a client suffers from it.
-    Error,
-    /// Something is wrong, and the cluster copes.
-    Warn,
-    /// Changes that an operator wants to see.
-    Info,
-    /// Every decision of a role.
-    Debug,
-    /// Every message.
-    Trace,
-}
-
 /// Key `log.format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
@@ -380,6 +370,9 @@ fn client_settings(values: &Values) -> ClientSettings {
     ClientSettings {
         listen,
         advertise: given_or(values.text("client.advertise"), listen.to_string()),
+        unix_socket: Some(values.text("client.unix_socket").to_owned()).filter(|it| !it.is_empty()),
+        unix_socket_mode: u32::from_str_radix(values.text("client.unix_socket_mode"), 8)
+            .expect("a mode is kept in octal"),
         pose: match values.text("client.role") {
             "master" => Pose::Master,
             "cluster" => Pose::Cluster,

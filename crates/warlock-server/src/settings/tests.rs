@@ -543,6 +543,7 @@ fn type_of(key: &Key) -> String {
         Kind::Ratio(_) => "fraction".to_owned(),
         Kind::Name => "1 to 64 letters, digits, `.`, `_` or `-`".to_owned(),
         Kind::Path | Kind::File => "path".to_owned(),
+        Kind::Mode => "permissions in octal".to_owned(),
         Kind::Hosts => format!("up to {} names, as text or an array", value::HOSTS_MAX),
         Kind::Text => "text".to_owned(),
         Kind::Listen | Kind::Advertise => format!("`{}`", key.value_name()),
@@ -602,4 +603,19 @@ fn sample() -> String {
         };
     }
     text
+}
+
+#[test]
+fn a_unix_socket_has_an_octal_mode_and_a_short_path() {
+    let client = |line: &str| layers(&with(&format!("[client]\n{line}"))).settings();
+    for given in ["770", "\"770\"", "\"0770\"", "0o770"] {
+        let settings = client(&format!("unix_socket_mode = {given}")).unwrap();
+        assert_eq!(settings.client.unix_socket_mode, 0o770, "{given}");
+    }
+    for given in ["780", "1777", "\"rwx\""] {
+        assert!(client(&format!("unix_socket_mode = {given}")).is_err(), "{given}");
+    }
+    let path = |length: usize| client(&format!("unix_socket = \"/{}\"", "x".repeat(length - 1)));
+    assert!(path(107).is_ok());
+    assert!(path(108).unwrap_err().to_string().contains("has 108 bytes"));
 }

@@ -168,6 +168,7 @@ impl Kind {
                 .filter(|text| !text.contains('\0'))
                 .map(|text| Value::Text(text.to_owned()))
                 .ok_or_else(|| "must be text in quotes".to_owned()),
+            Self::Mode => mode(given),
             Self::Hosts => hosts(given),
             Self::Listen => listen_address(given),
             Self::Advertise => advertised_address(given),
@@ -186,6 +187,17 @@ impl Kind {
 fn is_name(name: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     (1..=64).contains(&name.len()) && name.bytes().all(allowed)
+}
+
+/// Reads the digits as `chmod` does, even those of a TOML integer. The value is always a text.
+fn mode(given: &Given) -> Result<Value, String> {
+    let digits = if let Given::Integer(text, _) = given { Some(&**text) } else { given.text() };
+    digits
+        .and_then(|digits| u32::from_str_radix(digits.trim().trim_start_matches("0o"), 8).ok())
+        .filter(|mode| *mode <= 0o777)
+        // In redis.conf, 0 asks for the default.
+        .map(|mode| Value::Text(format!("{:03o}", if mode == 0 { 0o700 } else { mode })))
+        .ok_or_else(|| "must be permissions in octal, like \"700\" or \"770\"".to_owned())
 }
 
 /// Takes an array, or a text with commas. The value is always the text.

@@ -2,7 +2,6 @@
 
 use std::fmt::Display;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -86,7 +85,7 @@ impl Certificates {
     }
 
     /// Logs a handshake that failed, unless another was logged lately.
-    pub(crate) fn note_failure(&self, client: SocketAddr, error: &dyn Display) {
+    pub(crate) fn note_failure(&self, client: impl Display, error: &dyn Display) {
         if !self.failures.lock().lasts(clock::now()) {
             tracing::debug!(%client, %error, "a TLS handshake failed");
         } else if self.current().serves_tls() {

@@ -91,7 +91,7 @@ impl Actor {
         let policy = self.random.pick(&["volatile-ttl", "volatile-random"]);
         let commands: &[&str] = match self.role {
             Role::Consumer(Queue::Stream) => &[CREATE_GROUP],
-            Role::Publisher => &["CONFIG SET notify-keyspace-events K$"],
+            Role::Publisher => &["CONFIG SET notify-keyspace-events K$ hz 20"],
             Role::Writer => &[SELECT_CACHED],
             Role::Tracker => &[SELECT_CACHED, &format!("CLIENT TRACKING {tracking}")],
             Role::Hoarder => &[&format!("CONFIG SET maxmemory-policy {policy}")],

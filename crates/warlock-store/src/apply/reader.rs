@@ -334,6 +334,12 @@ impl Reader {
         settings
     }
 
+    /// The value that a client has set for a parameter without an effect.
+    #[must_use]
+    pub fn remembered(&self, name: &str) -> Option<String> {
+        self.shared.settings.read().remembered.get(name).cloned()
+    }
+
     /// The users and the security policy.
     #[must_use]
     pub fn access(&self) -> Arc<Access> {

@@ -257,6 +257,9 @@ pub(crate) const RUN_BYTES: usize = 1024 * 1024;
 /// Bytes of the cluster setting `module-commands`.
 pub(crate) const MODULE_COMMANDS_LENGTH: usize = 64 * 1024;
 
+/// Bytes of the names and values of all parameters without an effect that a cluster remembers.
+pub(crate) const REMEMBERED_LENGTH: usize = 16 * 1024;
+
 /// What a command of a script costs that a backing Redis executes, as work; and one that may look
 /// at much more than it names.
 pub(crate) const EXCHANGE_WORK: u64 = 128;

@@ -37,7 +37,7 @@ static EARLIER: &[Differences] = &[
         version: 1,
         missing_commands: &["client|close-reason", "warlock|upgrade"],
         missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "MODULES", "WATCH"],
-        missing_settings: &["module-commands"],
+        missing_settings: &["module-commands", "remembered"],
         functions: &[],
     },
 ];

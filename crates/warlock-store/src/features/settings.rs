@@ -54,7 +54,7 @@ pub(crate) fn name_module_commands(keyspace: &mut Keyspace, names: &[u8], exists
     if keyspace.state.settings.module_commands == ModuleCommands::Loaded
         && let Ok(module_commands) = ModuleCommands::parse(names)
     {
-        store(keyspace, &Settings { module_commands, ..keyspace.state.settings }, exists);
+        store(keyspace, &Settings { module_commands, ..keyspace.state.settings.clone() }, exists);
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn name_module_commands(keyspace: &mut Keyspace, names: &[u8], exists
 pub(crate) fn inherit_module_commands(keyspace: &mut Keyspace, exists: Exists<'_>) {
     if keyspace.shared.redis.is_some() && exists(MODULE_COMMANDS) {
         let module_commands = ModuleCommands::Loaded;
-        store(keyspace, &Settings { module_commands, ..keyspace.state.settings }, exists);
+        store(keyspace, &Settings { module_commands, ..keyspace.state.settings.clone() }, exists);
     }
 }
 

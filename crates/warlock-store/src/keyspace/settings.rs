@@ -1,10 +1,10 @@
 //! Cluster settings. They affect what steps do, so they are part of the replicated state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::events::Classes;
-use crate::base::limits::MODULE_COMMANDS_LENGTH;
+use crate::base::limits::{MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH};
 
 /// What `CONFIG SET` changes for the whole cluster.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -12,11 +12,16 @@ pub struct Settings {
     pub(crate) notified: Classes,
     pub(crate) eviction: Policy,
     pub(crate) module_commands: ModuleCommands,
+    pub(crate) remembered: Remembered,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 3] = [NOTIFIED, EVICTION, MODULE_COMMANDS];
+    pub const NAMES: [&str; 4] = [NOTIFIED, EVICTION, MODULE_COMMANDS, Self::REMEMBERED];
+
+    /// The setting that holds parameters without an effect, as `name=value` with spaces between
+    /// them. A change adds to those that it has.
+    pub const REMEMBERED: &str = "remembered";
 
     /// The value of the setting with one of the [names](Self::NAMES).
     #[must_use]
@@ -24,6 +29,7 @@ impl Settings {
         match name {
             NOTIFIED => self.notified.to_string(),
             MODULE_COMMANDS => self.module_commands.to_string(),
+            Self::REMEMBERED => self.remembered.to_string(),
             _ => self.eviction.name().to_owned(),
         }
     }
@@ -37,6 +43,7 @@ impl Settings {
             NOTIFIED => self.notified = Classes::parse(value)?,
             EVICTION => self.eviction = Policy::parse(value)?,
             MODULE_COMMANDS => self.module_commands = ModuleCommands::parse(value)?,
+            Self::REMEMBERED => self.remembered = self.remembered.with(value)?,
             _ => return Err("there is no such setting"),
         }
         Ok(())
@@ -55,6 +62,33 @@ impl Settings {
             self.set(name, lines.next()?.as_bytes()).ok()?;
         }
         Some(self)
+    }
+}
+
+/// Values that clients have set for parameters of Redis that have no effect here, by name.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Remembered(BTreeMap<String, String>);
+
+impl Remembered {
+    fn with(&self, pairs: &[u8]) -> Result<Self, &'static str> {
+        let mut new = self.clone();
+        for pair in String::from_utf8_lossy(pairs).split_ascii_whitespace() {
+            let (name, value) = pair.split_once('=').ok_or("argument must be name=value")?;
+            new.0.insert(name.to_owned(), value.to_owned());
+        }
+        let fits = new.to_string().len() <= REMEMBERED_LENGTH;
+        fits.then_some(new).ok_or("the parameters without an effect take more than 16 KiB")
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&String> {
+        self.0.get(name)
+    }
+}
+
+impl fmt::Display for Remembered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let pairs = self.0.iter().map(|(name, value)| format!("{name}={value}"));
+        f.write_str(&Vec::from_iter(pairs).join(" "))
     }
 }
 
@@ -153,6 +187,20 @@ pub(crate) const MODULE_COMMANDS: &str = "module-commands";
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn remembered_parameters_add_up_to_a_length() {
+        let changed = |settings: Settings, pairs: &str| {
+            settings.changed(format!("remembered\n{pairs}\n").as_bytes(), |_| true)
+        };
+        let settings = changed(Settings::default(), "b=1 a=2").unwrap();
+        let settings = changed(settings, "b=3").unwrap();
+        assert_eq!(settings.get(Settings::REMEMBERED), "a=2 b=3");
+        let longest = format!("c={}", "x".repeat(REMEMBERED_LENGTH - "a=2 b=3 c=".len()));
+        assert!(changed(settings.clone(), &longest).is_some());
+        assert!(changed(settings.clone(), &format!("{longest}x")).is_none());
+        assert!(changed(settings, "d").is_none());
+    }
 
     #[test]
     fn module_commands_are_names_up_to_a_length() {

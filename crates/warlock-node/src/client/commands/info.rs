@@ -163,7 +163,7 @@ fn server(node: NodeView<'_>, page: &mut Page) {
 fn clients(node: NodeView<'_>, page: &mut Page) {
     page.line("connected_clients", node.shared.connections.load(Ordering::Relaxed));
     page.line("cluster_connections", 0);
-    page.line("maxclients", node.front.limits.connections);
+    page.line("maxclients", node.front.tuning.connections_max());
     let clients = node.front.registry.all();
     let buffered = || clients.iter().map(|client| client.buffered());
     let input = buffered().map(|(input, _)| input).max();

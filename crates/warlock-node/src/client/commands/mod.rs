@@ -26,6 +26,7 @@ mod warlock;
 
 pub use acl::parse_users_file;
 pub(super) use call::{Next, NodeView, OperationReply, ReplicasReply};
+pub use config::has_no_effect;
 pub(super) use discovery::master;
 pub(super) use maintenance::maintenance_notice;
 pub(super) use monitor::monitor_line;

@@ -30,7 +30,7 @@ pub(crate) fn monitor_line(
     request: Request<'_>,
 ) -> Vec<u8> {
     let us = front.surroundings.wall().micros();
-    let (database, peer) = (state.database, state.client.peer());
+    let (database, peer) = (state.database, state.client.peer().monitored());
     let (seconds, fraction) = (us / 1_000_000, us % 1_000_000);
     let mut line = format!("+{seconds}.{fraction:06} [{database} {peer}]").into_bytes();
     let secrets = first_secret(request);

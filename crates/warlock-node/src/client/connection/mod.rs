@@ -321,9 +321,10 @@ impl Connection {
         if pipeline.state.login.is_overdue(turn.now) {
             return Some("it has not logged in within 10 seconds");
         }
-        let idle = turn.now.since(self.client().seen());
+        let idle = turn.now.since(self.client().seen().max(pipeline.output.last_sent()));
+        let is_idle = turn.front.tuning.idle_max().is_some_and(|limit| idle > limit);
         let gets_pushes = pipeline.state.is_subscribed() || pipeline.state.is_monitor;
-        if limits.idle.is_some_and(|limit| idle > limit) && pipeline.is_quiet() && !gets_pushes {
+        if is_idle && pipeline.is_quiet() && !gets_pushes {
             return Some("it is idle");
         }
         None

@@ -17,13 +17,22 @@ pub(super) struct Output {
     newest_reply: usize,
     /// When the client last took a byte, or had none to take.
     progress: Instant,
+    /// When it last took a byte. The reply to a long wait ends the time that a client is idle.
+    last_sent: Instant,
     /// The client reads nothing, perhaps because it sends its whole pipeline first.
     sends_first: bool,
 }
 
 impl Output {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { bytes: Vec::new(), sent: 0, newest_reply: 0, progress: now, sends_first: false }
+        Self {
+            bytes: Vec::new(),
+            sent: 0,
+            newest_reply: 0,
+            progress: now,
+            last_sent: now,
+            sends_first: false,
+        }
     }
 
     pub(super) fn append_from_log(&mut self, reply: &[u8]) {
@@ -37,6 +46,10 @@ impl Output {
 
     pub(super) fn stalled_for(&self, now: Instant) -> Span {
         now.since(self.progress)
+    }
+
+    pub(super) const fn last_sent(&self) -> Instant {
+        self.last_sent
     }
 
     pub(super) const fn sends_first(&self) -> bool {
@@ -78,7 +91,7 @@ impl Output {
             }
         };
         self.sent += taken;
-        (self.progress, self.sends_first) = (now, false);
+        (self.progress, self.last_sent, self.sends_first) = (now, now, false);
         self.compact();
         Ok(taken)
     }

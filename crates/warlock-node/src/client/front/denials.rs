@@ -127,10 +127,6 @@ impl Denials {
         self.length_max.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn is_as_at_start(&self) -> bool {
-        self.length_max() == ACL_LOG_LENGTH
-    }
-
     pub(crate) fn entries(&self) -> MutexGuard<'_, VecDeque<Entry>> {
         self.entries.lock()
     }

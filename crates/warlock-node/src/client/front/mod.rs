@@ -1,26 +1,27 @@
 //! What all I/O workers of a node share: limits, identity, the list of clients and statistics.
 
 pub(super) mod denials;
+pub(super) mod endpoint;
 pub(super) mod orders;
 pub(super) mod registry;
 pub(super) mod slow_log;
 pub(super) mod stats;
+pub(super) mod tuning;
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::Mutex;
 use warlock_paxos::{Instant, LogTime};
 
 use self::denials::{Denials, Denied};
+use self::endpoint::Endpoint;
 use self::orders::Orders;
-use self::registry::{Client, Names, Registry};
+use self::registry::{Client, Registry};
 use self::slow_log::SlowLog;
 use self::stats::Totals;
+use self::tuning::{LogLevel, Tuning};
 use super::limits::{Limits, REQUEST_LENGTH_MAX};
 
 /// The state that the workers and connections of a node share.
@@ -32,6 +33,10 @@ pub struct Front {
     pub identity: Identity,
     /// The port for clients.
     pub port: u16,
+    /// The Unix socket for clients, if there is one.
+    pub unix_socket: Option<UnixSocket>,
+    /// What `CONFIG SET` has changed on this node.
+    pub tuning: Tuning,
     /// The number of I/O workers, at least 1.
     pub workers: usize,
     /// Connections refused because of the connection limit.
@@ -49,8 +54,6 @@ pub struct Front {
     pub(super) totals: Totals,
     pub(super) slow_log: SlowLog,
     pub(super) denials: Denials,
-    /// Values of `CONFIG SET` parameters that have no effect in Warlock, by name.
-    pub(super) kept: Mutex<BTreeMap<&'static str, String>>,
 }
 
 impl Front {
@@ -67,9 +70,11 @@ impl Front {
         limits.request.request_length = limits.request.request_length.min(REQUEST_LENGTH_MAX);
         Self {
             next_client: AtomicU64::new(u64::from(identity.node) * CLIENTS_APART + 1),
+            tuning: Tuning::new(&limits),
             limits,
             identity,
             port,
+            unix_socket: None,
             workers: workers.max(1),
             refused: AtomicU64::new(0),
             surroundings,
@@ -81,7 +86,6 @@ impl Front {
             totals: Totals::default(),
             slow_log: SlowLog::default(),
             denials: Denials::default(),
-            kept: Mutex::default(),
         }
     }
 
@@ -89,13 +93,13 @@ impl Front {
     #[must_use]
     pub fn enter(
         &self,
-        peer: SocketAddr,
-        local: SocketAddr,
+        peer: impl Into<Endpoint>,
+        local: impl Into<Endpoint>,
         file: i32,
         now: Instant,
     ) -> Arc<Client> {
         let number = self.next_client.fetch_add(1, Ordering::Relaxed);
-        let client = Arc::new(Client::new(number, peer, local, file, now));
+        let client = Arc::new(Client::new(number, peer.into(), local.into(), file, now));
         self.registry.open(Arc::clone(&client));
         client
     }
@@ -106,16 +110,14 @@ impl Front {
         self.surroundings.now()
     }
 
-    /// The address and the name of each client that does not use TLS.
-    #[must_use]
-    pub fn plain_clients(&self) -> Vec<(SocketAddr, String)> {
-        self.clients_where(|names| !names.is_tls)
+    /// The clients that `tls-clients required` would refuse.
+    pub(super) fn plain_clients(&self) -> Vec<Arc<Client>> {
+        self.clients_where(|client| !client.names().is_tls && !client.peer().is_unix())
     }
 
-    /// The address and the name of each client that has not logged in.
-    #[must_use]
-    pub fn anonymous_clients(&self) -> Vec<(SocketAddr, String)> {
-        self.clients_where(|names| names.user.is_none())
+    /// The clients that have not logged in.
+    pub(super) fn anonymous_clients(&self) -> Vec<Arc<Client>> {
+        self.clients_where(|client| client.names().user.is_none())
     }
 
     /// Records that a client, which may have left, was denied something.
@@ -123,12 +125,20 @@ impl Front {
         self.denials.enter(denied, client, self.surroundings.wall(), now);
     }
 
-    fn clients_where(&self, is_wanted: fn(&Names) -> bool) -> Vec<(SocketAddr, String)> {
-        let now = self.now();
-        let clients = self.registry.all().into_iter().filter(|client| !client.is_arriving(now));
-        let clients = clients.map(|client| (client.peer(), client.names()));
-        clients.filter(|(_, names)| is_wanted(names)).map(|(peer, it)| (peer, it.name)).collect()
+    fn clients_where(&self, is_wanted: fn(&Client) -> bool) -> Vec<Arc<Client>> {
+        let (now, mut clients) = (self.now(), self.registry.all());
+        clients.retain(|client| !client.is_arriving(now) && is_wanted(client));
+        clients
     }
+}
+
+/// The Unix socket on which a node accepts clients.
+#[derive(Clone, Copy, Debug)]
+pub struct UnixSocket {
+    /// The path of its file.
+    pub path: &'static str,
+    /// The permissions of that file.
+    pub mode: u32,
 }
 
 /// The distance between the client ids of two nodes. An id that is sent to the wrong node, as in
@@ -145,6 +155,14 @@ pub trait Surroundings: Debug + Send + Sync + 'static {
 
     /// What the operating system reports about the process.
     fn process(&self) -> ProcessFacts;
+
+    /// The level of the process's log.
+    fn log_level(&self) -> LogLevel {
+        LogLevel::Info
+    }
+
+    /// Changes that level. A host that writes no log has nothing to do.
+    fn set_log_level(&self, _: LogLevel) {}
 }
 
 /// What the operating system reports about the process, for `INFO`.

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
@@ -14,6 +13,7 @@ use warlock_paxos::Instant;
 use warlock_resp::Protocol;
 use warlock_store::access::Account;
 
+use super::endpoint::Endpoint;
 use crate::api::worker::ConnectionId;
 use crate::client::limits::ARRIVAL_MAX;
 
@@ -23,8 +23,8 @@ const NEVER: u64 = u64::MAX;
 #[derive(Debug)]
 pub struct Client {
     id: u64,
-    peer: SocketAddr,
-    local: SocketAddr,
+    peer: Endpoint,
+    local: Endpoint,
     /// File descriptor of the socket.
     file: i32,
     opened: Instant,
@@ -93,12 +93,13 @@ impl Summary {
     }
 
     /// In the letters of Redis.
-    fn flags(&self) -> String {
+    fn flags(&self, is_unix: bool) -> String {
         let flags = [
             ('O', self.is_monitor),
             ('P', self.is_subscribed()),
             ('b', self.is_blocked),
             ('t', self.redirection >= 0),
+            ('U', is_unix),
         ];
         let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|it| it.0).collect();
         if flags.is_empty() { "N".to_owned() } else { flags }
@@ -118,13 +119,7 @@ pub(crate) struct Usage {
 }
 
 impl Client {
-    pub(crate) fn new(
-        id: u64,
-        peer: SocketAddr,
-        local: SocketAddr,
-        file: i32,
-        now: Instant,
-    ) -> Self {
+    pub(crate) fn new(id: u64, peer: Endpoint, local: Endpoint, file: i32, now: Instant) -> Self {
         Self {
             id,
             peer,
@@ -149,11 +144,11 @@ impl Client {
         self.id
     }
 
-    pub(crate) const fn peer(&self) -> SocketAddr {
+    pub(crate) const fn peer(&self) -> Endpoint {
         self.peer
     }
 
-    pub(crate) const fn local(&self) -> SocketAddr {
+    pub(crate) const fn local(&self) -> Endpoint {
         self.local
     }
 
@@ -248,7 +243,7 @@ impl Client {
             names.name,
             seconds(self.opened),
             seconds(self.seen()),
-            summary.flags(),
+            summary.flags(self.peer.is_unix()),
             summary.database,
             self.waiting.load(Ordering::Relaxed),
             size_of::<Self>() + input + output,

@@ -5,13 +5,13 @@
 //! are timed, unless the threshold is below its default.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use warlock_paxos::{LogTime, Span};
 use warlock_resp::Request;
 
+use super::endpoint::Endpoint;
 use super::registry::Client;
 use crate::client::limits::{SLOW_LOG_ARGUMENTS, SLOW_LOG_LENGTH, SLOW_LOG_WORD};
 
@@ -33,7 +33,7 @@ pub(crate) struct Entry {
     pub(crate) time: u64,
     pub(crate) took: Span,
     pub(crate) words: Vec<Vec<u8>>,
-    pub(crate) peer: SocketAddr,
+    pub(crate) peer: Endpoint,
     pub(crate) name: String,
 }
 
@@ -64,11 +64,6 @@ impl SlowLog {
     pub(crate) fn set_length_max(&self, entries: i64) {
         self.length_max.store(entries, Ordering::Relaxed);
         self.trim(&mut self.entries.lock());
-    }
-
-    /// Whether threshold and length have their defaults.
-    pub(crate) fn is_as_at_start(&self) -> bool {
-        (self.threshold_us(), self.length_max()) == (THRESHOLD_US, SLOW_LOG_LENGTH)
     }
 
     pub(crate) fn entries(&self) -> MutexGuard<'_, VecDeque<Entry>> {

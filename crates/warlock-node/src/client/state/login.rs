@@ -257,7 +257,7 @@ impl Login {
         self.standing = match &self.account {
             _ if !is_valid => Standing::Revoked,
             None if !is_anonymous => Standing::Revoked,
-            _ if policy.tls_clients.is_required() && !self.origin.is_tls => {
+            _ if policy.tls_clients.is_required() && !self.origin.is_private() => {
                 Standing::Barred(Bar::NoTls)
             }
             None => Standing::Barred(Bar::NoLogin),

@@ -6,10 +6,19 @@
 pub struct Origin {
     /// It comes from a loopback address or over a Unix socket.
     pub is_local: bool,
+    /// It comes over a Unix socket.
+    pub is_unix: bool,
     /// The connection is encrypted.
     pub is_tls: bool,
     /// The names in its verified certificate, if it has shown one.
     pub certificate: Option<CertificateNames>,
+}
+
+impl Origin {
+    /// Whether nobody on a network can read or forge its bytes.
+    pub(crate) const fn is_private(&self) -> bool {
+        self.is_tls || self.is_unix
+    }
 }
 
 /// The fields of a client certificate that can name a user.
@@ -23,6 +32,6 @@ pub struct CertificateNames {
 
 impl Default for Origin {
     fn default() -> Self {
-        Self { is_local: true, is_tls: false, certificate: None }
+        Self { is_local: true, is_unix: false, is_tls: false, certificate: None }
     }
 }

@@ -21,6 +21,8 @@ use crate::settings::keys;
 
 pub(super) const LIFELINE_FLAG: &str = "--exit-with-stdin";
 
+const UNIX_SOCKET: &str = "client.unix_socket";
+
 /// The wait before a node is restarted doubles up to the maximum.
 const RESTART_WAITS: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(500))
@@ -36,6 +38,7 @@ const LAST_WORDS: usize = 5;
 pub(super) struct Child {
     pub(super) node: u16,
     pub(super) ports: Ports,
+    pub(super) unix_socket: Option<String>,
     /// Of the latest process.
     pub(super) pid: u32,
     /// When to start it again, if at all.
@@ -81,6 +84,7 @@ impl Child {
         let mut child = Self {
             node,
             ports: Ports::of(options.base_port, node),
+            unix_socket: unix_socket(options, node),
             pid: 0,
             due: None,
             process: None,
@@ -199,5 +203,20 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
         ("http.listen", loopback(ports.http).to_string()),
     ];
     let own = own.into_iter().map(|(path, value)| (path.to_owned(), value));
-    own.chain(options.settings.iter().cloned()).collect()
+    let shared = options.settings.iter().filter(|(path, _)| path != UNIX_SOCKET).cloned();
+    let socket = unix_socket(options, node).map(|path| (UNIX_SOCKET.to_owned(), path));
+    own.chain(shared).chain(socket).collect()
+}
+
+/// The Unix socket of one node: the given path for node 1, and `NAME-2.sock` and so on beside it.
+fn unix_socket(options: &DevOptions, node: u16) -> Option<String> {
+    let flag = options.settings.iter().rfind(|(path, _)| path == UNIX_SOCKET);
+    let variable = || std::env::var("WARLOCK_CLIENT_UNIX_SOCKET").ok();
+    let mut path = flag.map(|it| it.1.clone()).or_else(variable).filter(|it| !it.is_empty())?;
+    if node > 1 {
+        let extension = Path::new(&path).extension().map_or(0, |it| it.len() + 1);
+        let at = path.len().saturating_sub(extension);
+        path.insert_str(path.floor_char_boundary(at), &format!("-{node}"));
+    }
+    Some(path)
 }

@@ -320,6 +320,9 @@ impl Cluster {
             let page = format!("http://{http}/");
             let _ = writeln!(text, "  n{node:<5}{:<18}{page:<26}{pid}", client.to_string());
         }
+        for Child { node, unix_socket, .. } in &self.children {
+            text.extend(unix_socket.as_ref().map(|path| format!("  n{node:<5}{path}\n")));
+        }
         let Some(first) = self.children.first() else { return text };
         let (port, last) = (first.ports.client, self.children.last().unwrap_or(first));
         let _ = write!(

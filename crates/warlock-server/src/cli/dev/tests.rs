@@ -35,6 +35,19 @@ fn options_are_checked_at_their_limits() {
 }
 
 #[test]
+fn each_node_gets_its_own_unix_socket() {
+    for (given, second) in [("/run/w.d/w.sock", "/run/w.d/w-2.sock"), ("w.d/w", "w.d/w-2")] {
+        let settings = vec![("client.unix_socket".to_owned(), given.to_owned())];
+        let options = DevOptions { settings, ..options() };
+        for (node, expected) in [(1, given), (2, second)] {
+            let settings = children::settings(&options, node, Path::new("data")).into_iter();
+            let paths = settings.filter(|it| it.0 == "client.unix_socket").map(|it| it.1);
+            assert!(paths.eq([expected]), "{given}, node {node}");
+        }
+    }
+}
+
+#[test]
 fn port_in_use_is_named_before_anything_starts() {
     let (taken, base_port) = loop {
         let taken = TcpListener::bind(loopback(0)).unwrap();

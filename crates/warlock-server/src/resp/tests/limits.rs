@@ -248,6 +248,28 @@ fn an_idle_client_is_closed_if_the_limit_says_so() {
 }
 
 #[test]
+fn a_new_timeout_closes_the_idle_clients_of_every_worker() {
+    let node = Node::master();
+    let mut clients = [node.client(), node.client()];
+    for client in &mut clients {
+        client.send("PING\r\n").expect("+PONG\r\n");
+    }
+    node.client().send("CONFIG SET timeout 1\r\n").expect("+OK\r\n");
+    clients.iter_mut().for_each(Client::expect_end);
+}
+
+#[test]
+fn a_new_limit_of_clients_holds_for_those_that_come() {
+    let node = Node::master();
+    let mut first = node.client();
+    first.send("CONFIG SET maxclients 1\r\n").expect("+OK\r\n");
+    let mut spare = node.client();
+    spare.send("GET k\r\n").expect("-ERR max number of clients");
+    first.send("CONFIG SET maxclients 3\r\n").expect("+OK\r\n");
+    node.client().send("GET k\r\n").expect("$-1\r\n");
+}
+
+#[test]
 fn unfinished_requests_have_a_budget_and_the_largest_goes_first() {
     let mut limits = Limits { memory: 8 * MIB, ..Limits::DEFAULT };
     limits.request.request_length = 4 * MIB;

@@ -11,6 +11,7 @@ mod order;
 mod reads;
 mod stop;
 mod tls;
+mod unix;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -35,7 +36,7 @@ use warlock_node::api::worker::{Answer, Chunk, Replies, Undelivered, WorkerReque
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
 
-use super::{FrontHandle, start};
+use super::{FrontHandle, Listeners, SocketFile, start};
 
 /// Longest wait for anything before a test fails.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -159,12 +160,17 @@ impl Node {
     }
 
     fn with_workers(limits: Limits, workers: usize) -> Self {
+        Self::start(limits, workers, None)
+    }
+
+    fn start(limits: Limits, workers: usize, unix: Option<SocketFile>) -> Self {
         let (mut applier, reader) = warlock_store::new(warlock_store::limits::SHARDS);
         applier.begin_batch(1, 0, 1);
         applier.end_batch();
         let shared = Arc::new(Shared::new(reader, status(Some(1))));
         shared.recovered.store(true, Ordering::Relaxed);
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let listener = Listeners::new(listener, unix).unwrap();
         let identity = Identity {
             cluster: "test".to_owned(),
             node: 1,

@@ -1,6 +1,6 @@
 //! `WARLOCK SECURE`: takes a running cluster to TLS and users (A14).
 
-use std::net::SocketAddr;
+use std::sync::Arc;
 
 use warlock_store::access::{
     Access, Authority, Change, Fingerprint, Policy, TrustChange, UsersChange,
@@ -10,6 +10,7 @@ use warlock_store::entry::User;
 use super::json;
 use crate::api::security::{SecurityStatus, Stragglers};
 use crate::client::commands::call::{Call, NodeView, Outcome, SYNTAX, shown};
+use crate::client::front::registry::Client;
 
 /// How many clients a report names.
 const EXAMPLES: usize = 10;
@@ -21,7 +22,7 @@ pub(super) fn secure(call: &mut Call<'_>) -> Outcome {
     let verb = call.args.next()?.to_ascii_uppercase();
     let words: Vec<&[u8]> = call.args.rest().collect();
     match (&verb[..], &words[..]) {
-        (b"STATUS", []) => json(&status(call.node, Some(call.connection.client.peer())), call),
+        (b"STATUS", []) => json(&status(call.node, Some(call.connection.client.id())), call),
         (b"INIT", [hash]) => init(call, hash, b"admin"),
         (b"INIT", [hash, user]) => init(call, hash, user),
         (b"ROTATE", []) => rotate(call),
@@ -31,8 +32,8 @@ pub(super) fn secure(call: &mut Call<'_>) -> Outcome {
     }
 }
 
-/// Leaves out the client at `asking`, which would otherwise always find itself.
-fn status(node: NodeView<'_>, asking: Option<SocketAddr>) -> SecurityStatus {
+/// Leaves out the client with the id `asking`, which would otherwise always find itself.
+fn status(node: NodeView<'_>, asking: Option<u64>) -> SecurityStatus {
     let (access, cluster) = (node.shared.store.access(), node.status());
     let Access { trust, users, policy, .. } = &*access;
     let fingerprint = |it: &Option<Authority>| it.as_ref().map(|it| hex::encode(it.fingerprint));
@@ -58,11 +59,11 @@ fn status(node: NodeView<'_>, asking: Option<SocketAddr>) -> SecurityStatus {
     }
 }
 
-fn stragglers(mut clients: Vec<(SocketAddr, String)>, asking: Option<SocketAddr>) -> Stragglers {
-    clients.retain(|(address, _)| Some(*address) != asking);
-    let examples = clients.iter().take(EXAMPLES).map(|(address, name)| match name.is_empty() {
-        true => address.to_string(),
-        false => format!("{address} ({name})"),
+fn stragglers(mut clients: Vec<Arc<Client>>, asking: Option<u64>) -> Stragglers {
+    clients.retain(|client| Some(client.id()) != asking);
+    let examples = clients.iter().take(EXAMPLES).map(|client| match client.names().name {
+        name if name.is_empty() => client.peer().to_string(),
+        name => format!("{} ({name})", client.peer()),
     });
     Stragglers { count: clients.len(), examples: examples.collect() }
 }
@@ -107,7 +108,7 @@ fn enforce(call: &Call<'_>, is_forced: bool) -> Outcome {
     if status.authority.is_none() {
         return Err(NOT_SECURED.into());
     }
-    if !is_forced && (login.is_anonymous() || !login.origin().is_tls) {
+    if !is_forced && (login.is_anonymous() || !login.origin().is_private()) {
         return Err(OWN_CONNECTION.into());
     }
     let found = [("use no TLS", status.plain_clients), ("are anonymous", status.anonymous_clients)];

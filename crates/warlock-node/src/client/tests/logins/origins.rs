@@ -37,8 +37,8 @@ fn protected_mode_lets_in_this_machine_and_users_and_names_the_way_out() {
 fn where_tls_is_required_plain_clients_are_denied_even_if_they_were_there() {
     let mut desk = Desk::of_bob();
     assert_eq!(desk.ask("CLIENT SETNAME old"), OK);
-    let listed = (SocketAddr::from((Ipv4Addr::LOCALHOST, 1)), "old".to_owned());
-    assert_eq!(desk.turn.front.plain_clients(), [listed]);
+    let listed = desk.turn.front.plain_clients().into_iter().map(|it| it.names().name);
+    assert!(listed.eq(["old"]));
     desk.set_policy("tls-clients", "required");
     for line in ["GET a:1", "SET a:1 v", "AUTH bob secret", "HELLO 3", "*11"] {
         assert!(desk.ask(line).starts_with("-DENIED this cluster accepts"), "{line}");
@@ -49,6 +49,14 @@ fn where_tls_is_required_plain_clients_are_denied_even_if_they_were_there() {
     assert_eq!(desk.turn.front.anonymous_clients().len(), 1);
     assert_eq!(desk.ask("AUTH bob secret\r\nGET a:1"), [OK, NIL].concat());
     assert!(desk.turn.front.plain_clients().is_empty());
+}
+
+#[test]
+fn a_unix_socket_needs_no_tls_but_still_a_login() {
+    let mut desk = Desk::of_bob();
+    desk.set_policy("tls-clients", "required");
+    desk.reconnect(ELSEWHERE, Origin { is_unix: true, ..Origin::default() });
+    assert_eq!(desk.ask("GET a:1\r\nAUTH bob secret\r\nGET a:1"), [NOAUTH, OK, NIL].concat());
 }
 
 #[test]

@@ -1,0 +1,148 @@
+//! `CONFIG SET`: checks every parameter of the request, and then changes all of them.
+
+use warlock_paxos::Slot;
+use warlock_resp::units;
+use warlock_store::{Settings, access};
+
+use super::knobs::Knob;
+use super::local::Adjustment;
+use super::names::{Entry, find};
+use super::parameters::{Change, Parameter, why_absent};
+use super::{refusal, security};
+use crate::client::commands::call::{Call, Next, NodeView, Outcome, SYNTAX, shown};
+
+const NOT_UPGRADED: &str =
+    "it needs a newer feature version than the cluster has: see `warlock-admin upgrade status`";
+
+/// The checked changes of one request.
+#[derive(Default)]
+struct Plan {
+    /// Those of this node, each with the name of its parameter and the value before.
+    adjustments: Vec<(&'static str, String, Adjustment)>,
+    /// Holds the values of the cluster settings that are `named`.
+    settings: Settings,
+    named: Vec<&'static str>,
+    changes: Vec<access::Change>,
+}
+
+pub(super) fn set(call: &mut Call<'_>) -> Outcome {
+    if !call.args.len().is_multiple_of(2) {
+        return Err(SYNTAX);
+    }
+    let mut found: Vec<(Entry, &[u8])> = Vec::new();
+    for (name, value) in call.args.pairs() {
+        let entry = find(name).ok_or_else(|| unknown(&shown(name)))?;
+        if found.iter().any(|(other, _)| other.name() == entry.name()) {
+            return Err(refusal(entry.name(), "duplicate parameter").into());
+        }
+        found.push((entry, value));
+    }
+    let (mut plan, node) = (Plan::default(), call.node);
+    for &(entry, value) in &found {
+        match entry {
+            Entry::Parameter(parameter) => plan.add_parameter(node, parameter, value)?,
+            Entry::Knob(knob) => plan.add_knob(node, knob, value)?,
+        }
+    }
+    let Plan { adjustments, settings, named, mut changes } = plan;
+    for (name, before, Adjustment { shown, apply }) in adjustments {
+        apply(node.front);
+        tracing::info!(name, before, now = shown, "CONFIG SET changed this node");
+        node.front.tuning.note_change(name, before, shown);
+    }
+    let settings = settings.encode(named.into_iter());
+    if settings.is_empty() && changes.is_empty() {
+        return call.ok();
+    }
+    if node.shared.store.feature_version() < access::FEATURE_VERSION {
+        return Ok(Next::Configure(settings));
+    }
+    changes.extend((!settings.is_empty()).then_some(access::Change::Settings(settings)));
+    call.act(audit_text(&found), changes)
+}
+
+impl Plan {
+    fn add_parameter(
+        &mut self,
+        node: NodeView<'_>,
+        parameter: &'static Parameter,
+        value: &[u8],
+    ) -> Result<(), String> {
+        let (name, current) = (parameter.0, Entry::Parameter(parameter).value(node));
+        let why = match parameter.2 {
+            Change::Security => {
+                self.changes.extend(security::change(node, name, value)?);
+                return Ok(());
+            }
+            Change::Cluster if has_setting(node, name) => {
+                return self.add_setting(name, value).map_err(|why| refusal(name, why));
+            }
+            Change::Cluster => NOT_UPGRADED.to_owned(),
+            Change::Node(setter) => {
+                let adjustment = setter(node.front, value).map_err(|why| refusal(name, &why))?;
+                self.adjustments.push((name, current, adjustment));
+                return Ok(());
+            }
+            Change::Setting(_) | Change::Never(_) if is_same(value, &current) => return Ok(()),
+            Change::Setting(setting) => format!(
+                "it follows from {setting} in the settings of the node, which are read at its \
+                 start; nothing was changed"
+            ),
+            Change::Never(why) => format!("{why}; nothing was changed"),
+        };
+        Err(refusal(name, &why))
+    }
+
+    /// Feature version 1 has no place for knobs, so each node remembers its own.
+    fn add_knob(
+        &mut self,
+        node: NodeView<'_>,
+        knob: &'static Knob,
+        value: &[u8],
+    ) -> Result<(), String> {
+        let &(name, _, kind) = knob;
+        let shown = kind.take(value).map_err(|why| refusal(name, &why))?;
+        if node.shared.store.has_setting(Settings::REMEMBERED) {
+            let added =
+                self.add_setting(Settings::REMEMBERED, format!("{name}={shown}").as_bytes());
+            return added.map_err(|why| refusal(name, why));
+        }
+        let adjustment = Adjustment { shown, apply: Box::new(|_| ()) };
+        self.adjustments.push((name, Entry::Knob(knob).value(node), adjustment));
+        Ok(())
+    }
+
+    fn add_setting(&mut self, name: &'static str, value: &[u8]) -> Result<(), &'static str> {
+        self.settings.set(name, value)?;
+        if !self.named.contains(&name) {
+            self.named.push(name);
+        }
+        Ok(())
+    }
+}
+
+/// The first batch of a new cluster puts the newest version into force.
+fn has_setting(node: NodeView<'_>, name: &str) -> bool {
+    let store = &node.shared.store;
+    store.has_setting(name) || store.next_slot() <= Slot::FIRST.position()
+}
+
+fn is_same(value: &[u8], current: &str) -> bool {
+    value.eq_ignore_ascii_case(current.as_bytes())
+        || units::parse_size(value).is_ok_and(|bytes| bytes.to_string() == current)
+}
+
+fn unknown(name: &str) -> String {
+    match why_absent(&name.to_ascii_lowercase()) {
+        Some(why) => refusal(name, &format!("{why}; nothing was changed")),
+        None => format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'"),
+    }
+}
+
+fn audit_text(parameters: &[(Entry, &[u8])]) -> String {
+    let pairs = parameters.iter().map(|(entry, value)| match entry.name() {
+        name @ security::PASSWORD if !value.is_empty() => format!(" {name} (redacted)"),
+        name => format!(" {name} \"{}\"", value.escape_ascii()),
+    });
+    format!("CONFIG SET{}", pairs.collect::<String>())
+}

@@ -1,0 +1,90 @@
+//! What `CONFIG SET` changes on one node, until it restarts.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
+use warlock_paxos::Span;
+
+use crate::client::limits::Limits;
+
+/// The limits in force, which begin as those of the settings, and the parameters that differ from
+/// their initial values.
+#[derive(Debug)]
+pub struct Tuning {
+    connections_max: AtomicUsize,
+    /// Zero without a limit.
+    idle_nanos: AtomicU64,
+    changed: Mutex<BTreeMap<&'static str, Changed>>,
+}
+
+#[derive(Debug)]
+struct Changed {
+    initial: String,
+    current: String,
+}
+
+impl Tuning {
+    pub(super) fn new(limits: &Limits) -> Self {
+        Self {
+            connections_max: AtomicUsize::new(limits.connections),
+            idle_nanos: AtomicU64::new(limits.idle.map_or(0, Span::nanos)),
+            changed: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn set_connections_max(&self, connections: usize) {
+        self.connections_max.store(connections, Ordering::Relaxed);
+    }
+
+    /// Zero removes the limit.
+    pub(crate) fn set_idle_max(&self, idle: Span) {
+        self.idle_nanos.store(idle.nanos(), Ordering::Relaxed);
+    }
+
+    /// Records that a parameter went from one value to another.
+    pub(crate) fn note_change(&self, name: &'static str, before: String, current: String) {
+        let mut changed = self.changed.lock();
+        let initial = changed.remove(name).map_or(before, |it| it.initial);
+        if initial != current {
+            changed.insert(name, Changed { initial, current });
+        }
+    }
+
+    /// What takes the place of [`Limits::connections`].
+    #[must_use]
+    pub fn connections_max(&self) -> usize {
+        self.connections_max.load(Ordering::Relaxed)
+    }
+
+    /// What takes the place of [`Limits::idle`].
+    #[must_use]
+    pub fn idle_max(&self) -> Option<Span> {
+        Some(self.idle_nanos.load(Ordering::Relaxed)).filter(|it| *it > 0).map(Span::from_nanos)
+    }
+
+    /// The value of a parameter, if it is not the initial one.
+    pub(crate) fn changed_value(&self, name: &str) -> Option<String> {
+        self.changed.lock().get(name).map(|it| it.current.clone())
+    }
+
+    /// The parameters that a restart would set back.
+    pub(crate) fn changed_names(&self) -> Vec<&'static str> {
+        self.changed.lock().keys().copied().collect()
+    }
+}
+
+/// The least severe level that the node logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogLevel {
+    /// Something failed, and the node or a client suffers from it.
+    Error,
+    /// Something is wrong, and the cluster copes.
+    Warn,
+    /// Changes that an operator wants to see.
+    Info,
+    /// Every decision of a role.
+    Debug,
+    /// Every message.
+    Trace,
+}
