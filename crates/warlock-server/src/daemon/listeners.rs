@@ -45,15 +45,14 @@ pub(super) async fn listen<T>(
     }
 }
 
-/// Whether `client.unix_socket` has to wait for the data directory, which may not exist yet.
-pub(super) fn has_socket_in_data_dir(settings: &Settings) -> bool {
-    let path = settings.client.unix_socket.as_deref().map(Path::new);
-    path.is_some_and(|path| path.starts_with(&settings.data_dir))
-}
-
-/// Opens `client.unix_socket`, if it is set, with the same patience.
-pub(super) async fn listen_locally(settings: &Settings) -> Result<Option<SocketFile>, RunError> {
-    let Some(path) = &settings.client.unix_socket else { return Ok(None) };
+/// Opens `client.unix_socket`, with the same patience, if it is set and its place is as
+/// `in_data_dir` says. A socket in there has to wait until the directory has been created.
+pub(super) async fn listen_locally(
+    settings: &Settings,
+    in_data_dir: bool,
+) -> Result<Option<SocketFile>, RunError> {
+    let is_due = |path: &&String| Path::new(path).starts_with(&settings.data_dir) == in_data_dir;
+    let Some(path) = settings.client.unix_socket.as_ref().filter(is_due) else { return Ok(None) };
     let began = clock::now();
     loop {
         match SocketFile::open(path, settings.client.unix_socket_mode) {

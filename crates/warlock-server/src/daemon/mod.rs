@@ -29,7 +29,7 @@ use crate::tls::Certificates;
 use crate::tls::files::Files;
 use crate::{http, resp};
 pub(crate) use error::{Restart, RunError};
-use listeners::{Listeners, has_socket_in_data_dir, listen, listen_locally};
+use listeners::{Listeners, listen, listen_locally};
 use running::Running;
 
 /// Runs a node until it is told to stop. With `forget`, it discards its state below that slot.
@@ -72,13 +72,11 @@ async fn run_node(
     let client = listen("client.listen", settings.client.listen, bind).await?;
     let bind = async |address| tokio::net::TcpListener::bind(address).await;
     let peer = listen("peer.listen", settings.peer.listen, bind).await?;
-    let is_socket_late = has_socket_in_data_dir(&settings);
-    let socket = if is_socket_late { None } else { listen_locally(&settings).await? };
+    let socket = listen_locally(&settings, false).await?;
     let path = settings.data_dir.clone();
     let unusable = |error| RunError::Directory(path.clone(), error);
     let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;
-    let socket = if is_socket_late { listen_locally(&settings).await? } else { socket };
-    let client = resp::Listeners::new(client, socket)?;
+    let client = resp::Listeners::new(client, socket.or(listen_locally(&settings, true).await?))?;
     let listeners = Listeners { client, peer, http, certificates: Arc::clone(&certificates) };
     settings.backend.name = recovery.reader.backend();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
