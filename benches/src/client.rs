@@ -8,7 +8,7 @@ use crate::link::{Access, Link};
 use crate::reply::{ReplyKind, reply_text, scan_reply};
 use crate::{Error, Result, error::Context as _};
 
-/// One connection, one request at a time.
+/// One connection that waits for its replies.
 #[derive(Debug)]
 pub struct Client {
     stream: Link<TcpStream>,
@@ -41,14 +41,15 @@ impl Client {
 
     /// Sends one request; `None` if there is nothing, an error if the server says so.
     pub fn request(&mut self, arguments: &[&[u8]]) -> Result<Option<String>> {
-        let mut output = format!("*{}\r\n", arguments.len()).into_bytes();
-        for argument in arguments {
-            output.extend_from_slice(format!("${}\r\n", argument.len()).as_bytes());
-            output.extend_from_slice(argument);
-            output.extend_from_slice(b"\r\n");
-        }
-        self.stream.write_all(&output)?;
+        self.stream.write_all(&encode(arguments))?;
         self.receive()
+    }
+
+    /// The same for a few requests that are sent together.
+    pub fn pipeline(&mut self, requests: &[Vec<&[u8]>]) -> Result<Vec<Option<String>>> {
+        let output: Vec<Vec<u8>> = requests.iter().map(|arguments| encode(arguments)).collect();
+        self.stream.write_all(&output.concat())?;
+        requests.iter().map(|_| self.receive()).collect()
     }
 
     fn receive(&mut self) -> Result<Option<String>> {
@@ -70,6 +71,16 @@ impl Client {
             self.input.extend_from_slice(&chunk[..count]);
         }
     }
+}
+
+fn encode(arguments: &[&[u8]]) -> Vec<u8> {
+    let mut output = format!("*{}\r\n", arguments.len()).into_bytes();
+    for argument in arguments {
+        output.extend_from_slice(format!("${}\r\n", argument.len()).as_bytes());
+        output.extend_from_slice(argument);
+        output.extend_from_slice(b"\r\n");
+    }
+    output
 }
 
 /// The body of `http://address{path}`. HTTP/1.0, so that the body ends with the connection.

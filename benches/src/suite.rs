@@ -11,8 +11,8 @@ use crate::cases::contests::Contest;
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::{
-    allocations, backends, counters, failover, footprint, large, listeners, locks, membership,
-    security, snapshots,
+    allocations, backends, counters, eviction, failover, footprint, large, listeners, locks,
+    membership, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -81,6 +81,8 @@ pub enum Case {
     Listeners,
     /// Writes to keys that clients track.
     Caches,
+    /// Misses of LRU and LFU under a Zipf load, against Redis.
+    Eviction,
     /// Import from a Redis that runs, while clients write to both sides.
     Import,
     /// The back end `ordered` against `memory`, and keys by their prefix.
@@ -129,6 +131,7 @@ impl Case {
             Self::Restart => "restart",
             Self::Listeners => "listeners",
             Self::Caches => "caches",
+            Self::Eviction => "eviction",
             Self::Import => "import",
             Self::Ordered => "ordered",
             Self::Disk => "disk",
@@ -196,6 +199,8 @@ pub struct Settings {
     pub restart_keys: u64,
     /// Values of 1 KiB for the back end `disk`.
     pub disk_keys: u64,
+    /// Requests of one run against a full cache.
+    pub cache_requests: usize,
 }
 
 impl Settings {
@@ -218,6 +223,7 @@ impl Settings {
             catch_up_keys: 1 << 20,
             restart_keys: 1_000_000,
             disk_keys: 1 << 22,
+            cache_requests: 300_000,
         }
     }
 
@@ -239,6 +245,7 @@ impl Settings {
             catch_up_keys: 1 << 17,
             restart_keys: 200_000,
             disk_keys: 1 << 19,
+            cache_requests: 90_000,
             ..self
         }
     }
@@ -324,6 +331,7 @@ impl Suite {
             Case::Restart => self.restart(),
             Case::Listeners => self.measure_clients(listeners::measure),
             Case::Caches => self.measure_clients(listeners::measure_caches),
+            Case::Eviction => self.count_misses(),
             Case::Import => self.import(),
             Case::Ordered => self.measure_ordered(),
             Case::Disk => self.measure_disk(),
@@ -487,6 +495,13 @@ impl Suite {
         let (warlock, redis) = self.shared()?;
         let bars = measure(warlock, redis, plan)?;
         self.bars.extend(bars);
+        Ok(())
+    }
+
+    fn count_misses(&mut self) -> Result<()> {
+        let mut warlock = self.fresh_with(&[("MEMORY_MAX", &eviction::MEMORY_MAX.to_string())])?;
+        let redis = Redis::start(&self.settings.data_root)?;
+        self.bars.extend(eviction::measure(&mut warlock, &redis, self.settings.cache_requests)?);
         Ok(())
     }
 

@@ -274,6 +274,18 @@ fn process_cpu() -> Duration {
     Duration::new(seconds, nanoseconds)
 }
 
+/// So many numbers below `keys`, always the same. The chance of each is the inverse of its rank to
+/// the power of `exponent`.
+pub fn zipf(keys: usize, exponent: f64, count: usize) -> Vec<usize> {
+    let (mut random, mut total) = (SplitMix64::new(1), 0.0);
+    let sums = Vec::from_iter((1..=keys).map(|rank| {
+        total += (rank as f64).powf(-exponent);
+        total
+    }));
+    let places = std::iter::repeat_with(|| random.next_u64() as f64 / u64::MAX as f64 * total);
+    places.take(count).map(|place| sums.partition_point(|sum| *sum < place)).collect()
+}
+
 /// Draws a number below `bound`, with a multiplication where a division would cost more.
 fn below(random: &mut SplitMix64, bound: u64) -> u64 {
     let product = u128::from(random.next_u64()) * u128::from(bound);

@@ -6,6 +6,7 @@ mod any_node;
 mod blocking;
 mod conversations;
 mod discovery;
+mod eviction;
 mod expiry;
 mod grants;
 mod hostile;

@@ -64,6 +64,7 @@ pub use keyspace::refusals::{Addressee, Context, Refusal};
 pub use keyspace::settings::Settings;
 pub use keyspace::shared::Checkpoint;
 pub use keyspace::state::Replaced;
+pub use keyspace::usage::Sampler;
 pub use log::directive::Directive;
 pub use log::entry;
 pub use log::transaction::Transaction;

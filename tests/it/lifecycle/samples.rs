@@ -170,10 +170,14 @@ impl Generator {
         self.run(&format!("CONFIG SET notify-keyspace-events {events}"));
         let knob = self.draw.one(&["hz", "set-max-intset-entries", "hll-sparse-max-bytes"]);
         self.run(&format!("CONFIG SET {knob} {}", 20 + self.round));
-        let policy = self.draw.one(&["volatile-ttl", "allkeys-random", "noeviction"]);
+        let policy = self.draw.one(&["volatile-ttl", "allkeys-lru", "volatile-lfu", "noeviction"]);
         let reply = self.node.pipeline(&[words(&format!("CONFIG SET maxmemory-policy {policy}"))]);
         let reply = text(&reply[0]);
         assert!(reply == "OK" || reply.contains("redis evicts nothing"), "{reply}");
+        let number = self.draw.one(&[2, 7, 30]);
+        for name in ["maxmemory-samples", "lfu-log-factor", "lfu-decay-time"] {
+            self.run(&format!("CONFIG SET {name} {number}"));
+        }
         let names = self.draw.one(&["vadd", "ft.add,ft.create"]);
         let reply = self.node.pipeline(&[words(&format!("CONFIG SET module-commands {names}"))]);
         let reply = text(&reply[0]);

@@ -98,6 +98,8 @@ pub(crate) struct Progress {
     pub(crate) commands: u64,
     /// Why the engine could not take the changes before this batch. The node must stop.
     pub(crate) engine_error: Option<String>,
+    /// What the master has chosen to evict after this batch.
+    pub(crate) victims: Option<Vec<u8>>,
 }
 
 /// The state machine, and the replies that have not been handed to the workers yet.
@@ -108,6 +110,8 @@ pub struct Machine {
     spans: RequestSpans,
     /// It applies what an earlier start has, which has logged what there was to say.
     pub(crate) is_repeating: bool,
+    /// This node is the master. It chooses where the batch runs, as that may read from a disk.
+    pub(crate) chooses_victims: bool,
 }
 
 impl Machine {
@@ -119,6 +123,7 @@ impl Machine {
             outboxes: Outboxes::new(workers),
             spans: RequestSpans::default(),
             is_repeating: false,
+            chooses_victims: false,
         }
     }
 
@@ -179,6 +184,9 @@ impl Machine {
             }
         }
         self.executor.applier.end_batch();
+        if self.chooses_victims {
+            progress.victims = self.executor.applier.choose_victims();
+        }
         self.hand_over(out);
         true
     }

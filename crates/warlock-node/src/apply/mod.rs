@@ -7,5 +7,6 @@ pub(crate) mod machine;
 pub(crate) mod pauses;
 pub(crate) mod proposer;
 pub(crate) mod runner;
+pub(crate) mod samples;
 pub(crate) mod uploads;
 pub(crate) mod waits;

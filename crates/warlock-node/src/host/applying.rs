@@ -37,6 +37,7 @@ impl Host {
         // An expiry that a new master sets counts from that master's clock, which may be behind.
         self.shared.log_clock.leave(batch.stamp().log_time.run());
         let decided = Decided { slot, batch, tickets, chunks };
+        self.runner.machine().chooses_victims = self.overview.is_master();
         let work = self.runner.start(now, decided, &self.shared.store);
         match self.runner.busy_since() {
             None => self.handle_applied(now, work, out),
@@ -81,6 +82,7 @@ impl Host {
         }
 
         self.check_memory(now, out);
+        self.continue_eviction(now, progress.victims, out);
         self.propose(now, out);
         self.report_liveness(now, out);
         self.continue_lock_work(now, out);
@@ -116,6 +118,9 @@ impl Host {
     /// Records that everything on disk has been applied, and starts to serve.
     pub fn handle_recovered(&mut self, now: Instant) {
         self.runner.note_recovered(now);
+        if let Some(applier) = self.runner.applier() {
+            applier.forget_uses();
+        }
         if self.applied() > Slot::FIRST {
             self.shared.logins.note_users_known();
         }

@@ -8,12 +8,14 @@
 //! |---|---|
 //! | `proposing` | commands of clients to the log |
 //! | `applying` | decided batches to the state machine |
+//! | `evicting` | reads of keys to the peers, and victims to the log |
 //! | `snapshots` | snapshots, write-backs, backups and truncation to the disk |
 //! | `health` | facts about this node and its peers to `status` |
 //! | `operating` | requests of operators to the leader |
 
 mod applying;
 mod effect;
+mod evicting;
 mod health;
 mod operating;
 mod proposing;
@@ -33,6 +35,7 @@ use crate::apply::liveness::{ClientLiveness, cancellation};
 use crate::apply::machine::Machine;
 use crate::apply::proposer::Proposer;
 use crate::apply::runner::BatchRunner;
+use crate::apply::samples::Samples;
 use crate::apply::uploads::Uploads;
 use crate::apply::waits::{ReadTickets, Replication, Wait};
 use crate::cluster::operator::changes::PendingChanges;
@@ -104,6 +107,7 @@ pub struct Host {
     reads: ReadTickets,
     replication: Replication,
     liveness: ClientLiveness,
+    samples: Samples,
     /// The version of the users that the workers were last told of.
     access_version: u64,
 
@@ -149,6 +153,7 @@ impl Host {
             reads: ReadTickets::default(),
             replication: Replication::default(),
             liveness: ClientLiveness::default(),
+            samples: Samples::default(),
             snapshots: SnapshotPolicy::new(after, memory_max, log_bytes),
             write_backs: WriteBacks::new(options.incarnation, slots, after, log_bytes, used),
             log: LogRetention::new(applied, fallback, options.log_start, after),
@@ -255,15 +260,10 @@ impl Host {
     }
 
     /// Handles a note of another member's host.
-    pub fn handle_note(
-        &mut self,
-        _now: Instant,
-        from: NodeId,
-        note: &Note,
-        _out: &mut Vec<Effect>,
-    ) {
+    pub fn handle_note(&mut self, now: Instant, from: NodeId, note: &Note, _out: &mut Vec<Effect>) {
         match note.kind {
-            NoteKind::Clients | NoteKind::Usage => tracing::debug!(%from, "ignoring a note"),
+            NoteKind::Clients => tracing::debug!(%from, "ignoring a note"),
+            NoteKind::Usage => self.merge_uses(now, &note.body),
         }
     }
 
@@ -284,6 +284,7 @@ impl Host {
         self.check_cut_off(now, out);
         self.name_module_commands(now, out);
         self.propose_acts(now, out);
+        self.share_uses(now, out);
         self.give_up_reset(now, out);
         answer_all(self.replication.take_due(now, &self.overview), out);
         self.pace_uploads(now, out);

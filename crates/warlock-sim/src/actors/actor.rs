@@ -301,7 +301,9 @@ impl Actor {
     ) -> bool {
         let code = text.split(' ').next().unwrap_or_default();
         let is_refusal = REFUSALS.contains(&code)
-            || ["not executed", "too long: ask again"].iter().any(|it| text.contains(it));
+            || ["not executed", "too long: ask again", "newer feature version"]
+                .iter()
+                .any(|it| text.contains(it));
         if let Some(id) = expected.deed() {
             journal.end(id, if is_refusal { Fate::Refused } else { Fate::Unknown }, now_ns);
         }

@@ -72,7 +72,8 @@ enum Stage {
 /// Elements that the closer asks each queue for at once.
 const DRAINED_AT_ONCE: usize = 16;
 
-/// Length of what a hoarder writes.
+/// The keys that a hoarder chooses from, and the length of what it writes.
+const HOARDED_KEYS: u64 = 64;
 const HOARDED_BYTES: usize = 8000;
 
 /// Cached keys have a database of their own, which can be flushed.
@@ -88,13 +89,13 @@ impl Actor {
         let is_resp3 = self.role == Role::Tracker || self.random.chance(500);
         self.ask(if is_resp3 { "HELLO 3" } else { "PING" }, Expected::Aside);
         let tracking = self.random.pick(&["ON", "ON", "ON BCAST PREFIX k"]);
-        let policy = self.random.pick(&["volatile-ttl", "volatile-random"]);
+        let policy = self.random.pick(&["ttl", "random", "lru", "lfu"]);
         let commands: &[&str] = match self.role {
             Role::Consumer(Queue::Stream) => &[CREATE_GROUP],
             Role::Publisher => &["CONFIG SET notify-keyspace-events K$ hz 20"],
             Role::Writer => &[SELECT_CACHED],
             Role::Tracker => &[SELECT_CACHED, &format!("CLIENT TRACKING {tracking}")],
-            Role::Hoarder => &[&format!("CONFIG SET maxmemory-policy {policy}")],
+            Role::Hoarder => &[&format!("CONFIG SET maxmemory-policy volatile-{policy}")],
             Role::Closer => &[CREATE_GROUP],
             Role::Producer(_)
             | Role::Consumer(_)
@@ -216,11 +217,16 @@ impl Actor {
     }
 
     fn hoard(&mut self, now_ns: u64, journal: &mut Journal) {
-        let id = self.begin(What::Lock, now_ns, journal);
-        self.ask(&format!("SET held {id} NX PX {LOCK_MS}"), Expected::Made(id));
+        // Seldom, because an attempt is a use: the lock has to become the coldest key.
+        if self.random.chance(200) {
+            let id = self.begin(What::Lock, now_ns, journal);
+            self.ask(&format!("SET held {id} NX PX {LOCK_MS}"), Expected::Made(id));
+        }
+        let [read, written] = [0; 2].map(|_| self.random.below(HOARDED_KEYS));
+        self.ask(&format!("TOUCH hoard{read}"), Expected::Aside);
         // It is due after the lock, which would be the first to go.
         let value = "x".repeat(HOARDED_BYTES);
-        self.ask(&format!("SET hoard{} {value} PX {}", id.0, 2 * LOCK_MS), Expected::Aside);
+        self.ask(&format!("SET hoard{written} {value} PX {}", 2 * LOCK_MS), Expected::Aside);
     }
 
     /// Asks for a command in a transaction that goes through the log.

@@ -425,6 +425,8 @@ pub const MUTANTS: &[Mutant] = &[
         &["--lib", "client::tests::listening::"],
     ),
     simulated("eviction", "EvictionByNode", "each node picks different keys to evict"),
+    simulated("eviction", "VictimsOfNode", "each node evicts by the reads that it has seen"),
+    simulated("eviction", "LockNamedAsVictim", "LRU and LFU evict a lock that nobody asks for"),
     simulated("eviction", "LockEvicted", "a key made by SET NX is evicted like any other"),
     simulated("scripts", "HalfScript", "a script over its budget is not rolled back"),
     simulated("scripts", "TrialIsFinal", "a script fails when its trial budget runs out"),

@@ -20,6 +20,8 @@ use crate::commands::legacy::{FEATURE_VERSION, Version};
 use crate::features::clients::blocked::{self, BlockMode};
 use crate::features::clients::offers::{self, Living};
 use crate::features::clients::{self, queues, subscriptions};
+use crate::features::eviction::chooser::Chooser;
+use crate::features::eviction::victims;
 use crate::features::locks::{self, Delay, LockSummary};
 use crate::features::{audit, eviction, parts, settings, watches};
 use crate::keyspace::clients::Process;
@@ -28,6 +30,7 @@ use crate::keyspace::events::Event;
 use crate::keyspace::refusals::{Addressee, Context};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::state::Replaced;
+use crate::keyspace::usage::Sizing;
 use crate::keyspace::{Keyspace, prefetch};
 use crate::log::FIRST_SLOT;
 use crate::log::directive::Directive;
@@ -56,8 +59,10 @@ pub struct Applier {
     address: Vec<u8>,
     /// As of the end of the last batch.
     locks: LockSummary,
-    /// The last batch has evicted keys, but too few.
+    /// The data is too large, and later batches will evict keys.
     is_evicting: bool,
+    chooser: Chooser,
+    sizing: Sizing,
     /// The newest one, if the backend has an engine.
     write_back: Option<WriteBack>,
 }
@@ -69,10 +74,14 @@ struct Batch {
     seed: u64,
     /// Commands applied so far, so that each draws another random number.
     commands: u64,
+    /// What the data took before it.
+    used_bytes: u64,
 }
 
 impl Applier {
     pub(super) fn new(keyspace: Keyspace, commands: CommandSet) -> Self {
+        let mut sizing = Sizing::default();
+        sizing.complete(&keyspace.shared);
         Self {
             keyspace,
             executor: Executor { commands, ..Executor::default() },
@@ -85,6 +94,8 @@ impl Applier {
             address: Vec::new(),
             locks: LockSummary::default(),
             is_evicting: false,
+            chooser: Chooser::default(),
+            sizing,
             write_back: None,
         }
     }
@@ -133,7 +144,8 @@ impl Applier {
             "log time goes back from {} to {log_time_us} in s{slot}",
             self.keyspace.state.clock.log_time_us
         );
-        self.batch = Some(Batch { slot, seed, commands: 0 });
+        let used_bytes = self.keyspace.state.stats.used_bytes;
+        self.batch = Some(Batch { slot, seed, commands: 0, used_bytes });
         self.executor.seed = seed;
         if slot == FIRST_SLOT {
             self.keyspace.shared.set_seed(self.hash_seed(seed));
@@ -344,8 +356,29 @@ impl Applier {
             (Directive::Present | Directive::Relayed, _) => clients::note_present(keyspace),
             (Directive::Alive(slot), _) => offers::note_alive(keyspace, slot),
             (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
+            (Directive::Evict(named), _) => {
+                self.chooser.note_applied(named);
+                let own = mutant!(VictimsOfNode).then(|| Chooser::default().choose(keyspace, true));
+                victims::evict_named(keyspace, own.flatten().as_deref().unwrap_or(named));
+            }
             _ => reply.error("ERR the directive was damaged on its way into the log"),
         }
+    }
+
+    /// The content of a [`Directive::Evict`] that the master should propose, if the policy goes by
+    /// the use of keys and the data is near its limit. The master asks after each batch. This may
+    /// read from an engine, and changes nothing in the state.
+    #[must_use]
+    pub fn choose_victims(&mut self) -> Option<Vec<u8>> {
+        self.chooser.choose(&self.keyspace, self.is_evicting)
+    }
+
+    /// Forgets when and how often keys were used. After a start the log has told only of writes,
+    /// so keys that were read until then would seem idle.
+    pub fn forget_uses(&mut self) {
+        let shared = &self.keyspace.shared;
+        (0..shared.shards()).for_each(|shard| shared.write(shard).uses.clear());
+        shared.usage.note_gap();
     }
 
     /// The users and the security policy.
@@ -395,14 +428,16 @@ impl Applier {
 
     /// Ends the batch: from here on its slot counts as applied.
     pub fn end_batch(&mut self) {
-        let Batch { slot, seed, commands } = self.batch.expect("P5: a batch ends that began");
-        self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands);
+        let Batch { slot, seed, commands, used_bytes } =
+            self.batch.expect("P5: a batch ends that began");
+        self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands, used_bytes);
         self.serve_blocked(Living::Nobody);
         if !self.keyspace.state.clients.watches.is_empty() {
             watches::end_batch(&mut self.keyspace.scope(CLIENTS));
         }
         self.locks = LockSummary::of(&self.keyspace);
         self.executor.pipeline.end_batch(&mut self.keyspace);
+        self.sizing.step(&self.keyspace.shared);
         self.batch = None;
         self.address.clear();
         self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");

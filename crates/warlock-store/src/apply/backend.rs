@@ -57,7 +57,8 @@ pub fn with_backend(shards: usize, backend: Backend) -> (Applier, Reader) {
     let redis = commands.0.as_ref().map(|it| Arc::clone(&it.redis)).inspect(|it| it.empty());
     let empty = state.checkpoint(FIRST_SLOT);
     let shared = Arc::new(Shared::new(shards.trailing_zeros(), empty, storage, redis));
-    let reader = Reader { shared: Arc::clone(&shared), commands: commands.clone() };
+    let reader =
+        Reader { shared: Arc::clone(&shared), commands: commands.clone(), counts_uses: true };
     (Applier::new(Keyspace { shared, state }, commands), reader)
 }
 

@@ -18,8 +18,10 @@ use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
 use crate::keyspace::shared::{Checkpoint, Shared};
+use crate::keyspace::usage::{self, Sampler};
 use crate::log::entry::{Entries, Kind, User};
 use crate::storage::redis::exchange::Exchange;
+use crate::storage::uses::Ranking;
 use crate::value::item::Item;
 
 /// The result of a read.
@@ -38,6 +40,8 @@ pub enum ReadOutcome {
 pub struct Reader {
     pub(crate) shared: Arc<Shared>,
     pub(crate) commands: CommandSet,
+    /// Its reads count as uses of their keys.
+    pub(crate) counts_uses: bool,
 }
 
 impl Reader {
@@ -104,6 +108,9 @@ impl Reader {
         for _ in 0..TRIES {
             let mut scope = Scope::of_reader(&self.shared, db, now_us, first);
             scope.may_take_long = long.is_some();
+            if !self.counts_uses {
+                scope.decline_uses();
+            }
             scope.read_as(user);
             match commands::look(spec, scope, request, reply) {
                 Ok(()) => return ReadOutcome::Done,
@@ -130,7 +137,40 @@ impl Reader {
         let db = usize::from(db);
         let is_here = !self.has_redis() || spec.lists_locks();
         let has_keys = db < DATABASES && is_here && self.shared.hasher().is_seeded();
-        has_keys.then(|| Listing::of(&self.shared, (spec, db, request), user, now_us, reply))?
+        let start = || Listing::of(&self.shared, (spec, db, request), user, now_us, reply);
+        let listing = has_keys.then(start)??;
+        if self.counts_uses && spec.lists_fields() {
+            let mut scope = Scope::of_reader(&self.shared, db, now_us, None);
+            scope.begin_uses(true);
+            _ = scope.get(scope.key(&request[1]));
+        }
+        Some(listing)
+    }
+
+    /// A handle whose reads, except `TOUCH`, do not count as uses of their keys.
+    #[must_use]
+    pub fn without_uses(&self) -> Self {
+        Self { counts_uses: false, ..self.clone() }
+    }
+
+    /// Up to [`USE_SAMPLES_MAX`](crate::limits::USE_SAMPLES_MAX) uses of keys that other replicas
+    /// have not seen, for their [`merge_uses`](Self::merge_uses). `now_us` is the estimate of log
+    /// time. Uses are known from the first call on. It never waits for a lock.
+    #[must_use]
+    pub fn sample_uses(&self, sampler: &mut Sampler, now_us: u64) -> Vec<u8> {
+        sampler.take(&self.shared, now_us)
+    }
+
+    /// Takes in the samples of another replica. They may be late, repeated or damaged: no more
+    /// than the choice of victims and the replies of `OBJECT` depend on them.
+    pub fn merge_uses(&self, samples: &[u8], now_us: u64) {
+        usage::merge(&self.shared, samples, now_us);
+    }
+
+    /// Whether the eviction policy is LRU or LFU.
+    #[must_use]
+    pub fn evicts_by_use(&self) -> bool {
+        self.shared.usage.meter(0).ranking != Ranking::None
     }
 
     /// Whether a backing Redis can answer this read in database `db` [beside the log](Self::proxy).
@@ -362,7 +402,7 @@ impl Reader {
         trail.range(first.max(trail.len().saturating_sub(most))..).cloned().collect()
     }
 
-    /// Whether the feature version in force has the setting with this name.
+    /// Whether the feature version in force has the setting or the eviction policy with this name.
     #[must_use]
     pub fn has_setting(&self, name: &str) -> bool {
         Version(self.shared.version()).has_setting(name)

@@ -38,6 +38,7 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
                 judge(db, &[&[&b"watch"[..]], &keys[..]].concat())
             }),
         Directive::Admin(_)
+        | Directive::Evict(_)
         | Directive::Keep(_)
         | Directive::Run(_)
         | Directive::Drop(_)

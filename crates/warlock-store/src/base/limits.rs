@@ -112,6 +112,28 @@ pub(crate) const EVICTED_PER_BATCH: u64 = 2000;
 /// Pinned keys and empty shards that one batch looks past for keys to evict.
 pub(crate) const PASSED_PER_BATCH: u64 = 8 * SHARDS as u64;
 
+/// Victims that one directive names. So many are also the most that it evicts.
+pub(crate) const VICTIMS_MAX: usize = 4096;
+
+/// Bytes of a directive with so few victims that it is light.
+pub(crate) const SHORT_EVICTION: usize = 4096;
+
+/// Keys that the master looks at to choose the victims of one directive.
+pub(crate) const PASSED_PER_ROUND: usize = 4 * VICTIMS_MAX;
+
+/// Buckets of 64 bytes in which a replica records the use of keys: at least, and at most without a
+/// policy that goes by use (2 MiB), with one and an engine (32 MiB), and otherwise (1 GiB).
+pub(crate) const USE_BUCKETS_LEAST: usize = 64;
+pub(crate) const USE_BUCKETS_UNRANKED: usize = 1 << 15;
+pub(crate) const USE_BUCKETS_ON_DISK: usize = 1 << 19;
+pub(crate) const USE_BUCKETS_MAX: usize = 1 << 24;
+
+/// Such buckets that one batch resizes.
+pub(crate) const USE_BUCKETS_PER_STEP: usize = 8192;
+
+/// Uses of keys that a replica tells another one at once. Each takes ten bytes.
+pub const USE_SAMPLES_MAX: usize = 4096;
+
 /// Bytes of a command that may wait: it is part of the state meanwhile.
 pub const BLOCKED_LENGTH_MAX: usize = 1024 * 1024;
 

@@ -7,6 +7,7 @@ use crate::base::deadline::Deadline;
 use crate::commands::legacy::Version;
 use crate::commands::proxy::catalog::Catalog;
 use crate::commands::table::{CommandSpec, read, write};
+use crate::storage::uses::{Ranking, Use};
 use crate::value::dump::{decode, encode};
 use crate::value::item::Item;
 use crate::value::{Encoding, Value};
@@ -44,18 +45,26 @@ fn dump(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(4);
     let (mut replaces, mut is_date) = (false, false);
+    let (meter, mut known) = (step.scope.meter(), Use::NEW);
+    // As in Redis, the option that does not fit the eviction policy has no effect.
+    let is_counted = matches!(meter.ranking, Ranking::Frequency { .. });
     while !args.is_empty() {
         match () {
             () if args.takes("REPLACE") => replaces = true,
             () if args.takes("ABSTTL") => is_date = true,
-            // Warlock tracks neither idle time nor access frequency.
             () if args.takes_option("IDLETIME") => {
-                args.next_natural("ERR Invalid IDLETIME value, must be >= 0")?;
+                let seconds = args.next_natural("ERR Invalid IDLETIME value, must be >= 0")?;
+                if !is_counted {
+                    known = Use::unused_for((seconds as u64).saturating_mul(1_000_000), meter);
+                }
             }
             () if args.takes_option("FREQ") => {
                 let refusal = "ERR Invalid FREQ value, must be >= 0 and <= 255";
-                if args.next_natural(refusal)? > usize::from(u8::MAX) {
+                let Ok(count) = u8::try_from(args.next_natural(refusal)?) else {
                     return refuse(refusal);
+                };
+                if is_counted {
+                    known.count = count;
                 }
             }
             () => return Err(SYNTAX),
@@ -76,7 +85,10 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
     };
     match deadline.is_some_and(|deadline| step.scope.moment.log.is_due(deadline)) {
         true => drop(step.scope.remove(key)),
-        false => step.scope.put_item(key, Item::new(key.bytes, encoding, value, deadline)),
+        false => {
+            step.scope.put_item(key, Item::new(key.bytes, encoding, value, deadline));
+            step.scope.set_use(key, known);
+        }
     }
     step.ok()
 }

@@ -142,6 +142,7 @@ fn expiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// Shows something about the deadline of a key.
 fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64) -> Outcome {
     let (key, now) = (step.key(1), step.scope.moment.now);
+    step.scope.count_uses(false);
     let mut deadline = step.scope.get(key)?.map(|item| item.deadline());
     if let Some(Some(own)) = &mut deadline {
         *own = of_session(*own, step.scope)?.unwrap_or(*own);

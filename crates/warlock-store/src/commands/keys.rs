@@ -5,6 +5,7 @@ use warlock_resp::decimal;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse};
 use crate::base::placement::Hasher;
 use crate::commands::table::{CommandSpec, read, write};
+use crate::storage::uses::Ranking;
 use crate::value::item::Item;
 use crate::value::list::List;
 use crate::value::string::Text;
@@ -27,10 +28,10 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .tips("request_policy:multi_shard response_policy:agg_sum")
         .docs("1.0.0", "O(N) for N keys", "Determine if a key exists")
         .usage("key [key ...]"),
-    read("touch", -2, exists, "fast", "generic")
+    read("touch", -2, touch, "fast", "generic")
         .keys(1, -1, 1, "RO")
         .tips("request_policy:multi_shard response_policy:agg_sum")
-        .docs("3.2.1", "O(N) for N keys", "Count the keys that exist")
+        .docs("3.2.1", "O(N) for N keys", "Mark keys as used, and count those that exist")
         .usage("key [key ...]"),
     read("type", 2, kind, "fast", "generic")
         .key("RO")
@@ -69,13 +70,13 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             read("object|freq", 3, object, "", "generic")
                 .key_at(2, "RO")
                 .tips("nondeterministic_output")
-                .docs("4.0.0", "O(1)", "Get how often a key is used; never known here")
+                .docs("4.0.0", "O(1)", "Get the logarithmic count of the uses of a key")
                 .usage("key"),
             read("object|help", 2, object, "loading stale", "generic").help_docs("6.2.0"),
             read("object|idletime", 3, object, "", "generic")
                 .key_at(2, "RO")
                 .tips("nondeterministic_output")
-                .docs("2.2.3", "O(1)", "Get the seconds since the last use; always 0 here")
+                .docs("2.2.3", "O(1)", "Get the seconds since the last use")
                 .usage("key"),
             read("object|refcount", 3, object, "", "generic")
                 .key_at(2, "RO")
@@ -90,8 +91,18 @@ fn del(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.count(removed)
 }
 
-/// Counts a key as often as it is named. `TOUCH` does the same: access times are not tracked.
 fn exists(step: &mut Step<'_, '_, '_>) -> Outcome {
+    step.scope.count_uses(false);
+    count_present(step)
+}
+
+fn touch(step: &mut Step<'_, '_, '_>) -> Outcome {
+    step.scope.count_uses(true);
+    count_present(step)
+}
+
+/// Counts a key as often as it is named.
+fn count_present(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut present = 0;
     for key in step.keys(1) {
         present += usize::from(step.scope.get(key)?.is_some());
@@ -100,6 +111,7 @@ fn exists(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn kind(step: &mut Step<'_, '_, '_>) -> Outcome {
+    step.scope.count_uses(false);
     let kind = step.scope.get(step.key(1))?.map_or("none", |item| item.kind().name());
     step.reply.simple(kind);
     Ok(())
@@ -179,11 +191,24 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
         return step.help("object");
     }
     let (key, hasher) = (step.key(2), step.scope.hasher);
+    let is_counted = matches!(step.scope.meter().ranking, Ranking::Frequency { .. });
+    step.scope.count_uses(false);
     let Some(item) = step.scope.get(key)? else { return step.null() };
     match &word[..] {
         b"encoding" => step.reply.bulk(encoding(item, hasher).as_bytes()),
         b"refcount" => step.reply.integer(1),
-        b"idletime" => step.reply.integer(0),
+        b"idletime" if is_counted => {
+            return refuse(
+                "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that \
+                 when switching between policies at runtime LRU and LFU data will take some time \
+                 to adjust.",
+            );
+        }
+        b"idletime" => {
+            let seconds = step.scope.use_of(key)?.idle_us() / 1_000_000;
+            step.reply.integer(seconds.cast_signed());
+        }
+        _ if is_counted => step.reply.integer(step.scope.use_of(key)?.count.into()),
         _ => {
             return refuse(
                 "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
@@ -193,6 +218,33 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
     }
     Ok(())
+}
+
+/// `OBJECT` in feature version 1, which knows nothing of the use of keys.
+pub(super) fn object_without_uses(step: &mut Step<'_, '_, '_>) -> Outcome {
+    const HELP: [&str; 11] = [
+        "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+        "ENCODING",
+        "    Get the name of the encoding.",
+        "FREQ",
+        "    Get how often a key is used; never known here.",
+        "HELP",
+        "    Show helpful text about the different subcommands.",
+        "IDLETIME",
+        "    Get the seconds since the last use; always 0 here.",
+        "REFCOUNT",
+        "    Get the number of references; always 1 here.",
+    ];
+    step.scope.count_uses(false);
+    match &step.arg(1).to_ascii_lowercase()[..] {
+        b"help" => {
+            step.reply.array(HELP.len());
+            HELP.into_iter().for_each(|line| step.reply.simple(line));
+            Ok(())
+        }
+        b"idletime" if step.scope.get(step.key(2))?.is_some() => step.count(0),
+        _ => object(step),
+    }
 }
 
 /// How Redis 7.2 would keep the item.

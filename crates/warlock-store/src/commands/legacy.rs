@@ -22,7 +22,7 @@ struct Differences {
     missing_commands: &'static [&'static str],
     /// Directives that it lacks, by their first word.
     missing_directives: &'static [&'static str],
-    /// Cluster settings that it lacks.
+    /// Cluster settings and eviction policies that it lacks.
     missing_settings: &'static [&'static str],
     /// Commands that have other options or results, with their implementation in this version.
     functions: &'static [(&'static str, Function)],
@@ -36,9 +36,19 @@ static EARLIER: &[Differences] = &[
     Differences {
         version: 1,
         missing_commands: &["client|close-reason", "warlock|upgrade"],
-        missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "MODULES", "WATCH"],
-        missing_settings: &["module-commands", "remembered"],
-        functions: &[],
+        missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "EVICT", "MODULES", "WATCH"],
+        missing_settings: &[
+            "module-commands",
+            "remembered",
+            "maxmemory-samples",
+            "lfu-log-factor",
+            "lfu-decay-time",
+            "allkeys-lru",
+            "allkeys-lfu",
+            "volatile-lru",
+            "volatile-lfu",
+        ],
+        functions: &[("object", super::keys::object_without_uses)],
     },
 ];
 

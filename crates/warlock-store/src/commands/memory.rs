@@ -28,6 +28,7 @@ fn usage(step: &mut Step<'_, '_, '_>) -> Outcome {
             return Err(SYNTAX);
         }
     }
+    step.scope.count_uses(false);
     reply_number(step.scope.get(step.key(2))?.map(|item| item.footprint()), step.reply);
     Ok(())
 }

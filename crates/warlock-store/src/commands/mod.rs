@@ -151,6 +151,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     #[inline]
     fn call(&mut self, spec: &CommandSpec) -> Outcome {
         self.is_read = spec.class == Class::Read;
+        self.scope.begin_uses(self.is_read);
         let function = Version(self.scope.shared.version()).function(spec);
         function.expect("the log has commands on data")(self)
     }

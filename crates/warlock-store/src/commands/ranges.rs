@@ -174,6 +174,7 @@ pub(super) fn present<'k>(
     mut keys: impl Iterator<Item = &'k [u8]>,
     most: usize,
 ) -> Outcome<Vec<&'k [u8]>> {
+    scope.count_uses(false);
     let (mut found, is_any_due) = (Vec::new(), scope.is_any_due());
     while found.len() < most
         && let Some(key) = keys.next()

@@ -2,6 +2,13 @@
 //!
 //! Eviction runs at the end of a batch. The victims depend only on the state and the batch's seed,
 //! so all replicas choose the same. A key that may be a lock is *pinned*, and is never evicted.
+//!
+//! LRU and LFU depend on reads, which replicas do not share. Under these policies the master
+//! [chooses](chooser) the victims and [names](victims) them in the log. The end of a batch then
+//! evicts only if the names are so late that writes would soon be refused.
+
+pub(crate) mod chooser;
+pub(crate) mod victims;
 
 use std::sync::atomic::Ordering;
 
@@ -14,13 +21,21 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::events::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::Policy;
+use crate::keyspace::state::State;
 
-/// Evicts at the end of a batch of so many commands. Returns whether the next batch must go on.
-pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64) -> bool {
+/// Evicts at the end of a batch of so many commands, before which the data took `bytes_before`.
+/// Returns whether the next batch must go on.
+pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64, bytes_before: u64) -> bool {
     let policy = keyspace.state.settings.eviction;
+    let mut newcomers = std::mem::take(&mut keyspace.state.newcomers);
+    // What was there before is left to the master, also if the limit has just been lowered.
+    let is_too_large = |state: &State| match policy.is_by_use() {
+        true => state.is_out_of_patience() && state.stats.used_bytes > bytes_before,
+        false => state.is_full(),
+    };
     let (mut evicted, mut passed) = (0, 0);
     let most = commands.saturating_mul(2).saturating_add(EVICTED_PER_BATCH);
-    while policy != Policy::None && keyspace.state.is_full() && evicted < most {
+    while policy != Policy::None && is_too_large(&keyspace.state) && evicted < most {
         let own =
             if mutant!(EvictionByNode) { (&raw const keyspace.state).addr() as u64 } else { 0 };
         let mut scope = keyspace.scope(0);
@@ -30,12 +45,20 @@ pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64) -> bool {
             Policy::VolatileTtl => first_due(&mut scope).into_iter().collect(),
             Policy::VolatileRandom => any_volatile(&mut scope).into_iter().collect(),
             Policy::AllKeysRandom => any_keys(&mut scope, &mut passed),
+            Policy::VolatileLru | Policy::VolatileLfu => {
+                let key = newcomer(&mut scope, &mut newcomers);
+                key.or_else(|| any_volatile(&mut scope)).into_iter().collect()
+            }
+            Policy::AllKeysLru | Policy::AllKeysLfu => match newcomer(&mut scope, &mut newcomers) {
+                Some(key) => vec![key],
+                None => any_keys(&mut scope, &mut passed),
+            },
         };
         if victims.is_empty() {
             break;
         }
         for key in &victims {
-            if scope.state().is_full() {
+            if is_too_large(scope.state()) {
                 scope.remove_as(scope.key(key), Notification::EVICTED);
                 evicted += 1;
             }
@@ -44,10 +67,46 @@ pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64) -> bool {
     if evicted > 0 {
         keyspace.shared.evicted.fetch_add(evicted, Ordering::Relaxed);
     }
-    evicted > 0 && keyspace.state.is_full()
+    match policy.is_by_use() {
+        true => awaits_victims(keyspace),
+        false => evicted > 0 && keyspace.state.is_full(),
+    }
+}
+
+/// Whether the data is too large, and the master will find something to name.
+pub(crate) fn awaits_victims(keyspace: &Keyspace) -> bool {
+    let (state, policy) = (&keyspace.state, keyspace.state.settings.eviction);
+    let has_any_key = || {
+        let mut scope = keyspace.view(0);
+        scope.seed = state.slot;
+        policy.takes_any_key() && has_unpinned(&mut scope)
+    };
+    policy.is_by_use() && state.is_full() && (unpinned_volatile(state) > 0 || has_any_key())
+}
+
+fn has_unpinned(scope: &mut Scope<'_>) -> bool {
+    let keys = |scope: &Scope<'_>, table: usize| scope.state().stats.databases[table].keys;
+    (0..DATABASES).any(|table| {
+        scope.select_table(table);
+        keys(scope, table) > 0 && !neighbours(scope, PASSED_PER_BATCH, 1).0.is_empty()
+    })
+}
+
+fn unpinned_volatile(state: &State) -> u64 {
+    let stats = state.stats.databases[..DATABASES].iter();
+    stats.flat_map(|db_stats| db_stats.deadlines.unpinned()).map(|set| set.len() as u64).sum()
 }
 
 // The functions that find keys skip pinned ones, and select the database of those that they find.
+
+/// The newest key that the batch has made. No client can have read it yet, so it is no hot one.
+fn newcomer(scope: &mut Scope<'_>, newcomers: &mut Vec<(usize, u64)>) -> Option<Vec<u8>> {
+    let policy = scope.state().settings.eviction;
+    std::iter::from_fn(|| newcomers.pop()).find_map(|(table, hash)| {
+        scope.select_table(table);
+        scope.key_with_hash(hash, &|item| victims::may_take(policy, item))
+    })
+}
 
 fn first_due(scope: &mut Scope<'_>) -> Option<Vec<u8>> {
     let (stats, clock) = (&scope.state().stats.databases[..DATABASES], scope.moment.log);
@@ -59,8 +118,14 @@ fn first_due(scope: &mut Scope<'_>) -> Option<Vec<u8>> {
     volatile(scope, table, deadline, hash)
 }
 
-/// The first one that is due after a random moment between the first deadline and the last.
 fn any_volatile(scope: &mut Scope<'_>) -> Option<Vec<u8>> {
+    let (table, (deadline, hash)) = random_deadline(scope)?;
+    volatile(scope, table, deadline, hash)
+}
+
+/// The first one that is due after a random moment between the first deadline and the last: its
+/// table, and its entry in the index.
+fn random_deadline(scope: &mut Scope<'_>) -> Option<(usize, (Deadline, u64))> {
     let set = |scope: &Scope<'_>, place: usize| {
         scope.state().stats.databases[place / 2].deadlines.unpinned()[place % 2].len() as u64
     };
@@ -71,8 +136,7 @@ fn any_volatile(scope: &mut Scope<'_>) -> Option<Vec<u8>> {
     let (first, last) = (set.first()?.0, set.last()?.0);
     let ms = first.ms() + chance % (last.ms() - first.ms() + 1);
     let behind = set.range((Deadline::new(ms, first.is_date()), from)..).next();
-    let (deadline, hash) = *behind.or(set.first())?;
-    volatile(scope, table, deadline, hash)
+    Some((table, *behind.or(set.first())?))
 }
 
 fn volatile(scope: &mut Scope<'_>, table: usize, deadline: Deadline, hash: u64) -> Option<Vec<u8>> {
@@ -91,7 +155,7 @@ fn any_keys(scope: &mut Scope<'_>, passed: &mut u64) -> Vec<Vec<u8>> {
         // A database of locks must leave some of the search to the others.
         let others = keys.iter().filter(|keys| **keys > 0).count() as u64;
         let share = (PASSED_PER_BATCH - *passed).div_ceil(others.min(2));
-        let (found, length) = neighbours(scope, share);
+        let (found, length) = neighbours(scope, share, NEIGHBOURS);
         *passed += length;
         if !found.is_empty() {
             return found;
@@ -101,8 +165,8 @@ fn any_keys(scope: &mut Scope<'_>, passed: &mut u64) -> Vec<Vec<u8>> {
     any_volatile(scope).into_iter().collect()
 }
 
-/// Keys of one shard behind a random hash, and how much was passed to find them.
-fn neighbours(scope: &mut Scope<'_>, passed_max: u64) -> (Vec<Vec<u8>>, u64) {
+/// At `most` so many keys of one shard behind a random hash, and how much was passed to find them.
+fn neighbours(scope: &mut Scope<'_>, passed_max: u64, most: usize) -> (Vec<Vec<u8>>, u64) {
     let (place, shards) = (scope.draw(u64::MAX), scope.shared.shards());
     let start = scope.hasher.shard(place);
     let (mut found, mut passed) = (Vec::new(), 0);
@@ -113,7 +177,7 @@ fn neighbours(scope: &mut Scope<'_>, passed_max: u64) -> (Vec<Vec<u8>>, u64) {
                 true => passed += 1,
                 false => found.push(item.key().to_vec()),
             }
-            if found.len() == NEIGHBOURS || passed >= passed_max {
+            if found.len() == most || passed >= passed_max {
                 break;
             }
         }

@@ -80,6 +80,7 @@ pub(crate) fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     state.lacks_room = limit.len() > size_of::<u64>();
     state.settings = Settings::default().changed(&settings, exists).unwrap_or_default();
     shared.limit_work(state.memory_max);
+    shared.usage.set_ranking(state.settings.ranking());
     shared.settings.write().clone_from(&state.settings);
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod sight;
 pub(crate) mod state;
 pub(crate) mod stats;
 pub(crate) mod touched;
+pub(crate) mod usage;
 
 use std::sync::Arc;
 

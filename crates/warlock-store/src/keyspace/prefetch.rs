@@ -14,6 +14,7 @@ use crate::base::prefetch::{BYTES_MAX, Ends, LINE, one};
 use crate::keyspace::shared::Shared;
 use crate::keyspace::touched::Touched;
 use crate::storage::Shard;
+use crate::storage::uses::Tag;
 use crate::value::item::Item;
 use crate::value::sorted::score_key;
 use crate::value::tree::Descent;
@@ -87,6 +88,9 @@ pub(crate) fn commands<'c>(
         for ((item, shard), place) in items.iter_mut().zip(&shards).zip(&places) {
             let Some(shard) = shard else { continue };
             *item = shard.tables[place.table].prefetch(hasher, place.hash, step);
+            if step == 0 {
+                shard.uses.prefetch(Tag::of(place.table, place.hash));
+            }
         }
     }
     let (mut deeper, mut depth) = (items, 0);

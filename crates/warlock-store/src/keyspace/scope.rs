@@ -9,6 +9,7 @@
 
 mod changes;
 mod guard;
+mod uses;
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -19,6 +20,7 @@ use smallvec::SmallVec;
 use warlock_resp::mutant;
 
 use self::guard::Guard;
+use self::uses::Noting;
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
 use crate::base::error::{CommandError, Outcome, TOO_MUCH};
 use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
@@ -83,6 +85,7 @@ pub(crate) struct Scope<'a> {
     has_changed: bool,
     /// The item that was last asked for, if it was read from an engine.
     loaded: Option<Item>,
+    noting: Noting,
     role: Role<'a>,
     locks: Locks<'a>,
 }
@@ -158,6 +161,7 @@ impl<'a> Scope<'a> {
             script_bytes: 0,
             has_changed: false,
             loaded: None,
+            noting: Noting::default(),
             role,
             locks: Locks::default(),
         }
@@ -248,7 +252,8 @@ impl<'a> Scope<'a> {
         if self.is_outside_log() && has_due_field() {
             return Err(CommandError::Undecided);
         }
-        Ok(Some(item).filter(|_| is_there && !item.is_over(self.moment.log)))
+        let item = Some(item).filter(|_| is_there && !item.is_over(self.moment.log));
+        Ok(item.inspect(|_| self.note_use(shard, key)))
     }
 
     /// What `key` holds, if it is there; an error if that is of another type.

@@ -3,31 +3,42 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use warlock_resp::decimal;
+
 use super::events::Classes;
 use crate::base::limits::{MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH};
+use crate::storage::uses::Ranking;
 
 /// What `CONFIG SET` changes for the whole cluster.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Settings {
     pub(crate) notified: Classes,
     pub(crate) eviction: Policy,
+    pub(crate) tuning: Tuning,
     pub(crate) module_commands: ModuleCommands,
     pub(crate) remembered: Remembered,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 4] = [NOTIFIED, EVICTION, MODULE_COMMANDS, Self::REMEMBERED];
+    pub const NAMES: [&str; 7] =
+        [NOTIFIED, EVICTION, SAMPLES, LOG_FACTOR, DECAY_TIME, MODULE_COMMANDS, Self::REMEMBERED];
 
     /// The setting that holds parameters without an effect, as `name=value` with spaces between
     /// them. A change adds to those that it has.
     pub const REMEMBERED: &str = "remembered";
+
+    /// Those that tune LRU and LFU. Under feature version 1 they have no effect.
+    pub const TUNING: [&str; 3] = [SAMPLES, LOG_FACTOR, DECAY_TIME];
 
     /// The value of the setting with one of the [names](Self::NAMES).
     #[must_use]
     pub fn get(&self, name: &str) -> String {
         match name {
             NOTIFIED => self.notified.to_string(),
+            SAMPLES => self.tuning.samples.to_string(),
+            LOG_FACTOR => self.tuning.log_factor.to_string(),
+            DECAY_TIME => self.tuning.decay_minutes.to_string(),
             MODULE_COMMANDS => self.module_commands.to_string(),
             Self::REMEMBERED => self.remembered.to_string(),
             _ => self.eviction.name().to_owned(),
@@ -41,6 +52,9 @@ impl Settings {
     pub fn set(&mut self, name: &str, value: &[u8]) -> Result<(), &'static str> {
         match name {
             NOTIFIED => self.notified = Classes::parse(value)?,
+            SAMPLES => self.tuning.samples = parse_samples(value)?,
+            LOG_FACTOR => self.tuning.log_factor = parse_natural(value)?,
+            DECAY_TIME => self.tuning.decay_minutes = parse_natural(value)?,
             EVICTION => self.eviction = Policy::parse(value)?,
             MODULE_COMMANDS => self.module_commands = ModuleCommands::parse(value)?,
             Self::REMEMBERED => self.remembered = self.remembered.with(value)?,
@@ -60,8 +74,25 @@ impl Settings {
         while let Some(name) = lines.next() {
             let name = Some(name).filter(|name| exists(name))?;
             self.set(name, lines.next()?.as_bytes()).ok()?;
+            if !exists(self.eviction.name()) {
+                return None;
+            }
         }
         Some(self)
+    }
+
+    /// What eviction needs to know of the use of keys.
+    pub(crate) const fn ranking(&self) -> Ranking {
+        let Tuning { log_factor, decay_minutes, .. } = self.tuning;
+        match self.eviction {
+            Policy::VolatileLru | Policy::AllKeysLru => Ranking::Recency,
+            Policy::VolatileLfu | Policy::AllKeysLfu => {
+                Ranking::Frequency { log_factor, decay_minutes }
+            }
+            Policy::None | Policy::VolatileTtl | Policy::VolatileRandom | Policy::AllKeysRandom => {
+                Ranking::None
+            }
+        }
     }
 }
 
@@ -159,14 +190,27 @@ pub(crate) enum Policy {
     /// Any with a deadline.
     VolatileRandom,
     AllKeysRandom,
+    VolatileLru,
+    VolatileLfu,
+    AllKeysLru,
+    AllKeysLfu,
 }
 
 impl Policy {
     pub(crate) fn parse(name: &[u8]) -> Result<Self, &'static str> {
-        let all = [Self::None, Self::VolatileTtl, Self::VolatileRandom, Self::AllKeysRandom];
+        let all = [
+            Self::None,
+            Self::VolatileTtl,
+            Self::VolatileRandom,
+            Self::AllKeysRandom,
+            Self::VolatileLru,
+            Self::VolatileLfu,
+            Self::AllKeysLru,
+            Self::AllKeysLfu,
+        ];
         all.into_iter().find(|policy| name.eq_ignore_ascii_case(policy.name().as_bytes())).ok_or(
-            "argument(s) must be one of the following: noeviction, volatile-ttl, volatile-random, \
-             allkeys-random (reads leave no trace in the log, so there is no LRU and no LFU)",
+            "argument(s) must be one of the following: volatile-lru, volatile-lfu, \
+             volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction",
         )
     }
 
@@ -176,10 +220,54 @@ impl Policy {
             Self::VolatileTtl => "volatile-ttl",
             Self::VolatileRandom => "volatile-random",
             Self::AllKeysRandom => "allkeys-random",
+            Self::VolatileLru => "volatile-lru",
+            Self::VolatileLfu => "volatile-lfu",
+            Self::AllKeysLru => "allkeys-lru",
+            Self::AllKeysLfu => "allkeys-lfu",
         }
+    }
+
+    /// Whether the master names its victims, because they depend on reads.
+    pub(crate) const fn is_by_use(self) -> bool {
+        matches!(self, Self::VolatileLru | Self::VolatileLfu | Self::AllKeysLru | Self::AllKeysLfu)
+    }
+
+    /// Whether it evicts keys without a deadline too.
+    pub(crate) const fn takes_any_key(self) -> bool {
+        matches!(self, Self::AllKeysRandom | Self::AllKeysLru | Self::AllKeysLfu)
     }
 }
 
+/// The settings of the policies that go by use.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Tuning {
+    /// How many keys are looked at for each victim.
+    pub(crate) samples: u32,
+    /// These are below 2^31.
+    log_factor: u32,
+    decay_minutes: u32,
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        Self { samples: 5, log_factor: 10, decay_minutes: 1 }
+    }
+}
+
+fn parse_natural(text: &[u8]) -> Result<u32, &'static str> {
+    let number = decimal::parse(text).ok_or("argument couldn't be parsed into an integer")?;
+    let number = i32::try_from(number).ok().and_then(|number| u32::try_from(number).ok());
+    number.ok_or("argument must be between 0 and 2147483647 inclusive")
+}
+
+fn parse_samples(text: &[u8]) -> Result<u32, &'static str> {
+    let samples = parse_natural(text).ok().filter(|samples| *samples > 0);
+    samples.ok_or("argument must be between 1 and 2147483647 inclusive")
+}
+
+const SAMPLES: &str = "maxmemory-samples";
+const LOG_FACTOR: &str = "lfu-log-factor";
+const DECAY_TIME: &str = "lfu-decay-time";
 const NOTIFIED: &str = "notify-keyspace-events";
 const EVICTION: &str = "maxmemory-policy";
 pub(crate) const MODULE_COMMANDS: &str = "module-commands";

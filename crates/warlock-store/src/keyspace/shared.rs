@@ -18,6 +18,7 @@ use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
 use crate::keyspace::state::State;
+use crate::keyspace::usage::Usage;
 use crate::storage::redis::BackingRedis;
 use crate::storage::{Shard, Storage};
 
@@ -57,8 +58,7 @@ pub(crate) struct Shared {
     pub(crate) redis: Option<Arc<BackingRedis>>,
     shards: Box<[RwLock<Shard>]>,
     /// Of the batch being applied: readers must not see a key that the applier already ignores.
-    log_time_us: AtomicU64,
-    date_ahead_us: AtomicI64,
+    clock: SharedClock,
     next_slot: AtomicU64,
     checkpoint: RwLock<Checkpoint>,
     counters: [Counters; TABLES],
@@ -82,6 +82,14 @@ pub(crate) struct Shared {
     pub(crate) long_reads: RwLock<()>,
     /// Those of the listings under way; no part of the state.
     pub(crate) read_views: ReadViews,
+    pub(crate) usage: Usage,
+}
+
+/// A copy of a [`Clock`] for readers.
+#[derive(Debug)]
+struct SharedClock {
+    log_time_us: AtomicU64,
+    date_ahead_us: AtomicI64,
 }
 
 /// The users and the audit trail, as readers see them.
@@ -142,8 +150,10 @@ impl Shared {
             shards: shards.into_iter().map(RwLock::new).collect(),
             storage,
             redis,
-            log_time_us: AtomicU64::new(checkpoint.log_time_us),
-            date_ahead_us: AtomicI64::new(checkpoint.date_ahead_us),
+            clock: SharedClock {
+                log_time_us: AtomicU64::new(checkpoint.log_time_us),
+                date_ahead_us: AtomicI64::new(checkpoint.date_ahead_us),
+            },
             next_slot: AtomicU64::new(checkpoint.next_slot),
             checkpoint: RwLock::new(checkpoint),
             counters: Default::default(),
@@ -158,6 +168,7 @@ impl Shared {
             draws: AtomicU64::new(0),
             long_reads: RwLock::new(()),
             read_views: ReadViews::default(),
+            usage: Usage::default(),
             reply_max: AtomicUsize::new(REPLY_LENGTH_MAX),
         };
         for counters in &shared.counters {
@@ -221,8 +232,8 @@ impl Shared {
 
     pub(crate) fn clock(&self) -> Clock {
         Clock {
-            log_time_us: self.log_time_us.load(Ordering::Acquire),
-            date_ahead_us: self.date_ahead_us.load(Ordering::Acquire),
+            log_time_us: self.clock.log_time_us.load(Ordering::Acquire),
+            date_ahead_us: self.clock.date_ahead_us.load(Ordering::Acquire),
         }
     }
 
@@ -268,8 +279,8 @@ impl Shared {
 
     /// Lets readers know that the log clock has come this far, before anything is done then.
     pub(crate) fn publish_clock(&self, clock: Clock) {
-        self.date_ahead_us.store(clock.date_ahead_us, Ordering::Release);
-        self.log_time_us.store(clock.log_time_us, Ordering::Release);
+        self.clock.date_ahead_us.store(clock.date_ahead_us, Ordering::Release);
+        self.clock.log_time_us.store(clock.log_time_us, Ordering::Release);
     }
 
     pub(crate) fn publish_checkpoint(&self, checkpoint: Checkpoint) {

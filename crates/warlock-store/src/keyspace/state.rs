@@ -14,6 +14,7 @@ use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
 use crate::access::{Access, Account, Denial};
 use crate::base::deadline::Clock;
+use crate::base::limits::DATABASES;
 use crate::base::placement::{Key, Order};
 use crate::log::entry::{Arrival, Caller, ConnectionId, User};
 use crate::storage::Holder;
@@ -50,6 +51,8 @@ pub(crate) struct State {
     pub(crate) images: u64,
     /// Bytes that values have grown or added since the last write-back.
     pub(crate) grown_bytes: u64,
+    /// Table and hash of the keys that this batch has added to a cache that waits for victims.
+    pub(crate) newcomers: Vec<(usize, u64)>,
     /// How to take back what the running transaction has done.
     pub(crate) undo: Option<Undo>,
     /// An empty undo log, kept for its allocation.
@@ -74,6 +77,8 @@ pub(crate) struct Undo {
     pub(crate) events: usize,
     /// How many changes of watched keys there were.
     pub(crate) watched_changes: usize,
+    /// How many newcomers there were.
+    pub(crate) newcomers: usize,
     /// Keys that were changed, before their database was emptied if it was.
     pub(crate) keys: Past,
     /// Each database once. A snapshot gets them when the transaction has ended: until then all
@@ -124,6 +129,21 @@ impl State {
     /// Whether the data takes as much memory as it may.
     pub(crate) fn is_full(&self) -> bool {
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= most)
+    }
+
+    /// Whether the data is halfway to being [overfull](Self::is_overfull), and cannot wait for the
+    /// master's victims any longer.
+    pub(crate) fn is_out_of_patience(&self) -> bool {
+        let limit = |most: u64| most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE) / 2);
+        self.memory_max.is_some_and(|most| self.stats.used_bytes >= limit(most))
+    }
+
+    /// Records that a key with this hash was made.
+    #[inline]
+    pub(crate) fn note_newcomer(&mut self, table: usize, hash: u64) {
+        if self.settings.eviction.is_by_use() && table < DATABASES && self.is_full() {
+            self.newcomers.push((table, hash));
+        }
     }
 
     /// Whether the data is far beyond its limit, which commands in flight can cause.

@@ -2,7 +2,7 @@
 
 use warlock_resp::Request;
 
-use crate::base::limits::SHORT_WATCH;
+use crate::base::limits::{SHORT_EVICTION, SHORT_WATCH};
 use crate::log::entry::{self, Head, Kind};
 
 /// What an entry of [`Kind::Directive`] wants. Numbers in it are little-endian.
@@ -44,6 +44,8 @@ pub enum Directive<'a> {
     Alive(&'a [u8]),
     /// The master does not hear the node with this id.
     Absent(&'a [u8]),
+    /// Evict these [victims](crate::Applier::choose_victims), as far as that is still right.
+    Evict(&'a [u8]),
     /// Nothing that anybody would want.
     Nothing,
 }
@@ -72,6 +74,7 @@ impl<'a> Directive<'a> {
             b"RELAYED" => Self::Relayed,
             b"ALIVE" => Self::Alive(content),
             b"ABSENT" => Self::Absent(content),
+            b"EVICT" => Self::Evict(content),
             _ => Self::Nothing,
         }
     }
@@ -98,6 +101,7 @@ impl<'a> Directive<'a> {
             Self::Relayed => [b"RELAYED", b""],
             Self::Alive(content) => [b"ALIVE", content],
             Self::Absent(content) => [b"ABSENT", content],
+            Self::Evict(content) => [b"EVICT", content],
             Self::Nothing => [b"NOTHING", b""],
         }
     }
@@ -126,6 +130,7 @@ impl<'a> Directive<'a> {
     pub(crate) const fn is_heavy(self) -> bool {
         matches!(self, Self::Run(_) | Self::Cancel(_) | Self::Present | Self::Absent(_))
             || matches!(self, Self::Watch(keys) if keys.len() > SHORT_WATCH)
+            || matches!(self, Self::Evict(victims) if victims.len() > SHORT_EVICTION)
     }
 }
 
@@ -140,7 +145,7 @@ mod tests {
     fn every_directive_comes_back() {
         let with_content = [
             Keep, Run, Drop, Reset, Limit, Configure, Admin, Address, TimeOut, Unblock, Cancel,
-            Watch,
+            Watch, Evict,
         ];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];

@@ -62,8 +62,9 @@ impl Restored {
         (0..TABLES).for_each(|table| shared.read_views.lose(table));
         let mut tables = Vec::with_capacity(TABLES * guards.len());
         for (index, (guard, new)) in guards.iter_mut().zip(shards).enumerate() {
-            let old = std::mem::replace(&mut **guard, new);
-            for (db, table) in old.tables.into_iter().enumerate() {
+            // The records of use stay: most keys are the same as before.
+            let old = std::mem::replace(&mut guard.tables, new.tables);
+            for (db, table) in old.into_iter().enumerate() {
                 tables.extend(match &state.image {
                     Some(image) => image.keep_table(index, db, table),
                     None => Some(table),
@@ -71,6 +72,7 @@ impl Restored {
             }
         }
         shared.set_seed(hasher.seed);
+        shared.usage.note_gap();
         let old = std::mem::replace(&mut state.stats, stats);
         (state.clock, state.order, state.touched) = (checkpoint.clock(), order, touched);
         (0..TABLES).for_each(|db| shared.publish_stats(db, state));

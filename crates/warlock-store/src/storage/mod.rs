@@ -10,6 +10,7 @@ pub(crate) mod memory;
 pub(crate) mod ordered;
 pub(crate) mod redis;
 pub(crate) mod saved;
+pub(crate) mod uses;
 
 use std::borrow::Cow;
 use std::fmt::Debug;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 
 use self::disk::{Disk, DiskTable};
 use self::memory::Segments;
+use self::uses::Uses;
 use crate::base::limits::TABLES;
 use crate::base::placement::{Hasher, Key};
 use crate::value::item::{Item, Stub};
@@ -170,7 +172,10 @@ pub(crate) struct Page<'a> {
 
 /// Everything that one lock guards.
 #[derive(Debug)]
+#[repr(C)]
 pub(crate) struct Shard {
+    /// It comes first, to be in the cache line of the lock.
+    pub(crate) uses: Uses,
     pub(crate) tables: [Holder; TABLES],
 }
 
@@ -185,6 +190,7 @@ impl Shard {
         let shards = databases[0].len();
         let mut parts: Vec<_> = databases.into_iter().map(Vec::into_iter).collect();
         let mut next = |table: usize| parts[table].next().expect("each has one for each shard");
-        (0..shards).map(|_| Self { tables: std::array::from_fn(&mut next) }).collect()
+        let shard = |_| Self { uses: Uses::default(), tables: std::array::from_fn(&mut next) };
+        (0..shards).map(shard).collect()
     }
 }

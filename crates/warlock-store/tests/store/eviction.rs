@@ -1,5 +1,7 @@
 //! Room is made alike on all replicas, and never of what may be a lock.
 
+mod uses;
+
 use warlock_store::Directive;
 
 use crate::trio::Trio;

@@ -107,6 +107,7 @@ impl Executor {
             | Directive::Admin(_)
             | Directive::Address(_)
             | Directive::Modules(_)
+            | Directive::Evict(_)
             | Directive::Track
             | Directive::Watch(_)
             | Directive::TimeOut(_)

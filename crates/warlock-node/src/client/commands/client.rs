@@ -42,8 +42,8 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("client|no-evict", 3, accept_switch, CLIENT_ADMIN)
         .docs("7.0.0", "O(1)", "Accepted, as no connection is closed to make room for data")
         .usage("<ON | OFF>"),
-    subcommand("client|no-touch", 3, accept_switch, CLIENT)
-        .docs("7.2.0", "O(1)", "Accepted, as no access times are kept").usage("<ON | OFF>"),
+    subcommand("client|no-touch", 3, no_touch, CLIENT)
+        .docs("7.2.0", "O(1)", "Keep reads from counting as uses of keys").usage("<ON | OFF>"),
     subcommand("client|pause", -3, pause, CLIENT_ADMIN)
         .docs("3.0.0", "O(1)", "Let commands on data wait, on all connections to this node")
         .usage("timeout [WRITE | ALL]"),
@@ -140,7 +140,16 @@ fn kill(call: &mut Call<'_>) -> Outcome {
     replied.and(Ok(Next::Kill { blocked, closes: clients.iter().any(|it| it.id() == own_id) }))
 }
 
-/// Warlock evicts no connections and keeps no access times, so these switches change nothing.
+fn no_touch(call: &mut Call<'_>) -> Outcome {
+    let is_on = call.args.takes("ON");
+    if !is_on && !call.args.takes("OFF") {
+        return Err(SYNTAX);
+    }
+    call.connection.is_no_touch = is_on;
+    call.ok()
+}
+
+/// Warlock evicts no connections, so this switch changes nothing.
 fn accept_switch(call: &mut Call<'_>) -> Outcome {
     if call.args.takes("ON") || call.args.takes("OFF") { call.ok() } else { Err(SYNTAX) }
 }

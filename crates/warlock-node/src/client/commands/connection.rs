@@ -162,6 +162,7 @@ fn reset(call: &mut Call<'_>) -> Outcome {
         state.replies = Replies::All;
     }
     state.wants_close_reason = false;
+    state.is_no_touch = false;
     state.transaction.discard();
     state.login.reset(call.node.now);
     state.publish_login();

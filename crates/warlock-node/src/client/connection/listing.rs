@@ -37,7 +37,7 @@ impl Pipeline {
         if spec.lists_fields() && self.state.tracking.is_some() {
             return None;
         }
-        let store = &turn.shared.store;
+        let store = self.state.reader(&turn.shared.store);
         // A client that accepts any staleness does not wait for the log to expire keys.
         let now_us = if self.state.reads == ReadLevel::Any { store.log_time_us() } else { now_us };
         let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));

@@ -42,7 +42,7 @@ impl Pipeline {
         {
             return self.continue_listing(running, turn);
         }
-        let (store, start) = (&turn.shared.store, self.output.buffer().len());
+        let (store, start) = (self.state.reader(&turn.shared.store), self.output.buffer().len());
         let mut read_at = |_: &Permit<'_>, now_us| {
             let asker = (self.state.login.user(), self.state.database);
             let mut reply = self.reply();

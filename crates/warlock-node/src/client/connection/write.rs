@@ -49,6 +49,8 @@ impl Pipeline {
         let may_pass = self.deferred.as_ref().is_some_and(|reads| {
             !turn.orders.pauses(Class::Write)
                 && !self.wait.is_blocked()
+                // In the log a read counts as a use.
+                && !self.state.is_no_touch
                 && !self.state.login.awaits_act()
                 && self.state.login.is_current(&turn.shared.store)
                 && !self.subscriptions.delays(None)

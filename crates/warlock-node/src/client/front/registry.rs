@@ -75,6 +75,7 @@ pub(crate) struct Summary {
     pub(crate) redirection: i64,
     pub(crate) is_blocked: bool,
     pub(crate) is_monitor: bool,
+    pub(crate) is_no_touch: bool,
 }
 
 impl Summary {
@@ -86,6 +87,7 @@ impl Summary {
         redirection: -1,
         is_blocked: false,
         is_monitor: false,
+        is_no_touch: false,
     };
 
     pub(crate) fn is_subscribed(&self) -> bool {
@@ -100,6 +102,7 @@ impl Summary {
             ('b', self.is_blocked),
             ('t', self.redirection >= 0),
             ('U', is_unix),
+            ('T', self.is_no_touch),
         ];
         let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|it| it.0).collect();
         if flags.is_empty() { "N".to_owned() } else { flags }

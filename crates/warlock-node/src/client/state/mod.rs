@@ -5,10 +5,11 @@ pub(super) mod origin;
 pub(super) mod tracking;
 pub(super) mod transaction;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use warlock_resp::{Protocol, Request};
-use warlock_store::CommandSpec;
+use warlock_store::{CommandSpec, Reader};
 
 use self::login::Login;
 use self::tracking::Tracking;
@@ -42,6 +43,8 @@ pub(crate) struct ConnectionState {
     pub(super) is_spare: bool,
     /// It gets an error reply when the node has to end its wait or its subscriptions.
     pub(super) wants_close_reason: bool,
+    /// Its reads do not count as uses of their keys (`CLIENT NO-TOUCH`).
+    pub(super) is_no_touch: bool,
 }
 
 impl ConnectionState {
@@ -61,6 +64,7 @@ impl ConnectionState {
             is_monitor: false,
             is_spare: false,
             wants_close_reason: false,
+            is_no_touch: false,
         }
     }
 
@@ -96,15 +100,31 @@ impl ConnectionState {
 
     /// What `CLIENT LIST` shows of these settings.
     pub(super) fn summary(&self, is_blocked: bool) -> Summary {
-        let Self { command, database, protocol, subscriptions, is_monitor, .. } = *self;
+        let Self { command, database, protocol, subscriptions, is_monitor, is_no_touch, .. } =
+            *self;
         let redirection = self.redirection();
-        Summary { command, database, protocol, subscriptions, redirection, is_blocked, is_monitor }
+        Summary {
+            command,
+            database,
+            protocol,
+            subscriptions,
+            redirection,
+            is_blocked,
+            is_monitor,
+            is_no_touch,
+        }
     }
 
     /// The id of the client that gets the invalidations: 0 for this one, -1 without tracking.
     pub(super) fn redirection(&self) -> i64 {
         let Some(tracking) = &self.tracking else { return -1 };
         tracking.redirect.as_ref().map_or(0, |it| i64::try_from(it.id()).unwrap_or(i64::MAX))
+    }
+
+    /// The handle through which this connection reads `store`.
+    #[inline]
+    pub(super) fn reader<'s>(&self, store: &'s Reader) -> Cow<'s, Reader> {
+        if self.is_no_touch { Cow::Owned(store.without_uses()) } else { Cow::Borrowed(store) }
     }
 
     pub(super) fn is_subscribed(&self) -> bool {

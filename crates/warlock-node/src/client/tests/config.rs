@@ -141,3 +141,36 @@ fn a_client_is_idle_from_its_last_reply_on() {
     assert!(!is_idle_at(&mut desk, 2 * SECOND) && !is_idle_at(&mut desk, 3 * SECOND));
     assert!(is_idle_at(&mut desk, 3 * SECOND + 1));
 }
+
+#[test]
+fn feature_version_1_refuses_lru_and_keeps_its_tuning_on_the_node() {
+    for version in [1, warlock_store::FEATURE_VERSION] {
+        let mut desk = Desk::with_settings_file(version);
+        let reply = desk.configure("maxmemory-policy ALLKEYS-LRU");
+        let is_refused = reply.contains("`warlock-admin upgrade status`");
+        assert_eq!((is_refused, reply == OK), (version == 1, version > 1), "{reply}");
+        assert_eq!(desk.configure("maxmemory-samples 10 maxmemory-policy volatile-ttl"), OK);
+        assert!(desk.configure("maxmemory-samples 0").contains("must be between 1 and"));
+        assert_eq!(desk.parameter("maxmemory-samples"), "10");
+    }
+}
+
+#[test]
+fn reads_of_a_client_with_no_touch_do_not_count() {
+    let mut desk = Desk::with_lease_until(u64::MAX);
+    assert_eq!(desk.configure("maxmemory-policy allkeys-lfu lfu-log-factor 0"), OK);
+    desk.ask("SET k v");
+    desk.execute();
+    desk.replies();
+    for (lines, count) in [
+        ("GET k", 6),
+        ("CLIENT NO-TOUCH ON\r\nGET k", 6),
+        ("TOUCH k", 7),
+        ("CLIENT NO-TOUCH OFF\r\nGET k", 8),
+        ("CLIENT NO-TOUCH ON\r\nRESET\r\nGET k", 9),
+    ] {
+        desk.ask(lines);
+        assert_eq!(desk.ask("OBJECT FREQ k"), format!(":{count}\r\n"), "{lines}");
+    }
+    assert!(desk.ask("CLIENT NO-TOUCH ON\r\nCLIENT INFO").contains(" flags=T "));
+}

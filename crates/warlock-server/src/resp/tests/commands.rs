@@ -56,10 +56,10 @@ fn errors_have_the_words_of_redis() {
         ("RESET", "+RESET"),
         ("CLIENT GETNAME", "$-1"),
         (
-            "CONFIG SET maxmemory-policy allkeys-lru",
+            "CONFIG SET maxmemory-policy allkeys-mru",
             "-ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy') - \
-             argument(s) must be one of the following: noeviction, volatile-ttl, volatile-random, \
-             allkeys-random (reads leave no trace in the log, so there is no LRU and no LFU)",
+             argument(s) must be one of the following: volatile-lru, volatile-lfu, \
+             volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction",
         ),
     ] {
         client.send(pipeline(&[command]));

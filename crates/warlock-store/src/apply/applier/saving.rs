@@ -8,7 +8,7 @@ use warlock_resp::mutant;
 use super::Applier;
 use crate::apply::admin;
 use crate::features::locks::LockSummary;
-use crate::features::settings;
+use crate::features::{eviction, settings};
 use crate::keyspace::clients::Clients;
 use crate::keyspace::state::Replaced;
 use crate::snapshot::install::Restored;
@@ -84,6 +84,8 @@ impl Applier {
         admin::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
+        self.is_evicting |= eviction::awaits_victims(&self.keyspace);
+        self.sizing.complete(&self.keyspace.shared);
         replaced
     }
 

@@ -15,6 +15,7 @@ use crate::keyspace::events::{Event, Notification};
 use crate::keyspace::state::{Flushed, State, Undo};
 use crate::keyspace::stats::{Contribution, DatabaseStats};
 use crate::storage::Table;
+use crate::storage::uses::Use;
 use crate::value::hash::Hash;
 use crate::value::item::Item;
 use crate::value::string::value_of;
@@ -173,13 +174,17 @@ impl Scope<'_> {
         (db, target): (usize, Key<'_>),
         [from, to]: [&'static str; 2],
     ) {
+        let known = self.recorded_use(source);
         let item = self.take(source).expect(SEEN).renamed(target.bytes);
         self.within(db, |scope| {
             scope.change(target, |_| Some(item));
             scope.notify(target, Notification::NEW);
         });
         self.announce(source, Change::OTHER, Notification::generic(from));
-        self.within(db, |scope| scope.announce(target, Change::OTHER, Notification::generic(to)));
+        self.within(db, |scope| {
+            scope.announce(target, Change::OTHER, Notification::generic(to));
+            scope.set_use(target, known.unwrap_or(Use::NEW));
+        });
     }
 
     /// Removes `key`, and says whether it was there.
@@ -304,7 +309,9 @@ impl Scope<'_> {
         let (order, events) = (self.order, self.state().events.len());
         let (keys, flushed) = (std::mem::take(&mut self.state_mut().spare), Vec::new());
         let watched_changes = self.state().clients.watches.changes();
-        self.state_mut().undo = Some(Undo { order, events, watched_changes, keys, flushed });
+        let newcomers = self.state().newcomers.len();
+        let undo = Undo { order, events, watched_changes, newcomers, keys, flushed };
+        self.state_mut().undo = Some(undo);
     }
 
     /// What has changed since [`begin_changes`](Self::begin_changes) stays.
@@ -317,8 +324,9 @@ impl Scope<'_> {
 
     /// Takes back what has changed since [`begin_changes`](Self::begin_changes).
     pub(crate) fn undo_changes(&mut self) {
-        let Undo { order, events, watched_changes, keys, flushed } =
+        let Undo { order, events, watched_changes, newcomers, keys, flushed } =
             self.state_mut().undo.take().expect(BEGUN);
+        self.state_mut().newcomers.truncate(newcomers);
         self.state_mut().clients.watches.take_back_to(watched_changes);
         if !mutant!(UndoneIsTold) {
             self.state_mut().events.take_back_to(events);
@@ -346,6 +354,11 @@ impl Scope<'_> {
     /// Tells of a change whoever it concerns.
     #[inline]
     fn announce(&mut self, key: Key<'_>, change: Change, notification: Notification) {
+        self.note_change(key, change.exists, change.is_new);
+        if change.is_new {
+            let table = self.table;
+            self.state_mut().note_newcomer(table, key.hash);
+        }
         let is_any_watched = !self.state().clients.watches.is_empty();
         if is_any_watched && change.differs && notification.spoils_watches(change.is_new) {
             self.spoil_watches(key);

@@ -31,7 +31,10 @@ impl Entry {
     pub(super) fn value(self, node: NodeView<'_>) -> String {
         let (store, changed) = (&node.shared.store, node.front.tuning.changed_value(self.name()));
         match self {
-            Self::Parameter((name, _, Change::Cluster)) => store.settings().get(name),
+            Self::Parameter((name, _, Change::Cluster)) => {
+                let local = changed.filter(|_| !store.has_setting(name));
+                local.unwrap_or_else(|| store.settings().get(name))
+            }
             Self::Parameter((name, _, Change::Security)) => {
                 store.access().policy.get(name).to_owned()
             }

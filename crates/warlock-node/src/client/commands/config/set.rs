@@ -75,7 +75,23 @@ impl Plan {
                 return Ok(());
             }
             Change::Cluster if has_setting(node, name) => {
-                return self.add_setting(name, value).map_err(|why| refusal(name, why));
+                self.add_setting(name, value).map_err(|why| refusal(name, why))?;
+                // An eviction policy may be newer than its setting.
+                if has_setting(node, &self.settings.get(name)) {
+                    return Ok(());
+                }
+                NOT_UPGRADED.to_owned()
+            }
+            // Release 0.1.0 accepts these, and keeps them on the node.
+            Change::Cluster if Settings::TUNING.contains(&name) => {
+                self.settings.set(name, value).map_err(|why| refusal(name, why))?;
+                let shown = self.settings.get(name);
+                self.adjustments.push((
+                    name,
+                    current,
+                    Adjustment { shown, apply: Box::new(|_| ()) },
+                ));
+                return Ok(());
             }
             Change::Cluster => NOT_UPGRADED.to_owned(),
             Change::Node(setter) => {

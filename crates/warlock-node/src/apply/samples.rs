@@ -1,0 +1,35 @@
+//! Decides when this node tells its peers which keys its clients have read.
+//!
+//! Every member gets the samples, not only the master: any of them may be the next one, and any of
+//! them answers `OBJECT IDLETIME`.
+
+use bytes::Bytes;
+use warlock_paxos::{Instant, Span};
+use warlock_store::limits::USE_SAMPLES_MAX;
+use warlock_store::{Reader, Sampler};
+
+use crate::api::notes::NOTE_BODY_MAX;
+
+/// The least time between two notes. A cache that is being filled can turn over within a tick.
+const INTERVAL: Span = Span::from_millis(20);
+
+const _: () = assert!(USE_SAMPLES_MAX * 10 <= NOTE_BODY_MAX);
+
+/// The samples of use that this node has not sent yet.
+#[derive(Debug, Default)]
+pub(crate) struct Samples {
+    sampler: Sampler,
+    next_at: Option<Instant>,
+}
+
+impl Samples {
+    /// The body of the next note, if one is due. `now_us` is the estimate of log time.
+    pub(crate) fn take(&mut self, now: Instant, store: &Reader, now_us: u64) -> Option<Bytes> {
+        if Some(now) < self.next_at {
+            return None;
+        }
+        self.next_at = Some(now.after(INTERVAL));
+        let samples = store.sample_uses(&mut self.sampler, now_us);
+        (!samples.is_empty()).then(|| samples.into())
+    }
+}
