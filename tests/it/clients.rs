@@ -18,3 +18,4 @@ mod moving;
 mod protocol;
 mod secured;
 mod supervision;
+mod unix_socket;

@@ -22,7 +22,7 @@ use crate::output::Output;
 
 fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os());
-    let arguments = cli::parse(&words).unwrap_or_else(|error| error.exit());
+    let arguments = cli::parse(&words).unwrap_or_else(|error| output::exit_with(&error));
     let output = Output::of_this_process(arguments.json);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -64,7 +64,7 @@ struct Shared {
 /// Where and how connections are made.
 #[derive(Clone)]
 struct Route {
-    /// The `host:port` of each address.
+    /// The `host:port` or the socket of each address.
     nodes: Vec<String>,
     login: Login,
 }
@@ -92,7 +92,13 @@ struct Place {
 
 impl Route {
     fn new(options: &Options, login: Login) -> Result<Self, &'static str> {
-        let addresses = options.addresses.iter().map(|text| Address::parse(text));
+        let addresses = options.addresses.iter().map(|text| match Address::parse(text) {
+            // What holds no login is left to the resolver, so that the other nodes are still tried.
+            Err(_) if !text.contains(['@', '/']) => {
+                Ok(Address { node: text.clone(), ..Address::default() })
+            }
+            parsed => parsed,
+        });
         let addresses = addresses.collect::<Result<Vec<_>, _>>()?;
         let login = login.at(&addresses)?;
         Ok(Self { nodes: addresses.into_iter().map(|it| it.node).collect(), login })

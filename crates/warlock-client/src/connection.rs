@@ -62,7 +62,7 @@ impl Connection {
         let silence = |_| format!("no answer within {patience:?}");
         let socket = timeout_at(deadline, dial(node)).await.map_err(silence)?;
         let socket = socket.map_err(|error| error.to_string())?;
-        let stream: Box<dyn Transport> = match login.tls() {
+        let stream: Box<dyn Transport> = match login.tls_for(node) {
             Some(tls) => {
                 let stream =
                     timeout_at(deadline, tls.connect(node, socket)).await.map_err(|_| {
@@ -70,10 +70,10 @@ impl Connection {
                     })?;
                 Box::new(stream.map_err(|error| Tls::reason(&error))?)
             }
-            None => Box::new(socket),
+            None => socket,
         };
         let (parser, input) = (ReplyParser::new(options.reply_limits), BytesMut::new());
-        let is_tls = login.tls().is_some();
+        let is_tls = login.tls_for(node).is_some();
         let mut connection = Self { stream, is_tls, parser, input, is_subscribed: false };
         let delay = if login.auth().is_some() { LOGIN_DELAY_MAX } else { Duration::ZERO };
         let greeted = timeout_at(deadline + delay, connection.greet(options, login)).await;
@@ -100,8 +100,8 @@ impl Connection {
             hello = hello.arg("SETNAME").arg(name);
         }
         let mut needed = vec![hello];
-        if options.database != 0 {
-            needed.push(Command::new("SELECT").arg(options.database.to_string()));
+        if let database @ 1.. = login.database().unwrap_or(options.database) {
+            needed.push(Command::new("SELECT").arg(database.to_string()));
         }
         // A user needs no right for the first way. Nodes without users know only the second.
         let own = [Identity::open_question(LIBRARY)];
@@ -175,9 +175,14 @@ impl Connection {
     }
 }
 
-async fn dial(node: &str) -> io::Result<TcpStream> {
+async fn dial(node: &str) -> io::Result<Box<dyn Transport>> {
+    #[cfg(unix)]
+    if crate::login::address::is_socket_path(node) {
+        return Ok(Box::new(tokio::net::UnixStream::connect(node).await?));
+    }
     let socket = TcpStream::connect(node).await?;
-    socket.set_nodelay(true).map(|()| socket)
+    socket.set_nodelay(true)?;
+    Ok(Box::new(socket))
 }
 
 /// Takes the next complete reply off the front of `input`.

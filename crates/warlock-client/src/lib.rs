@@ -110,7 +110,7 @@ pub use warlock_resp::{ReplyLimits, Value};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::login::Login;
-    pub use crate::login::address::Address;
+    pub use crate::login::address::{Address, is_socket_path};
     pub use crate::login::tls::Tls;
 }
 

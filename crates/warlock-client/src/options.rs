@@ -13,12 +13,13 @@ pub struct Options {
     /// Nodes as `host:port`, tried in this order and then from the start again. One is enough to
     /// reach the cluster; list all of them to survive the loss of any.
     ///
-    /// An address may be a URL: `redis://[USER[:PASSWORD]@]HOST[:PORT]`, or `rediss://` for TLS.
-    /// User and password are percent-encoded. A login or TLS in one address holds for all.
+    /// An address may be a URL: `redis://[USER[:PASSWORD]@]HOST[:PORT][/DB]`, `rediss://` for
+    /// TLS, or `unix:///PATH`, for which the path alone will do. User and password are
+    /// percent-encoded. A login, TLS or a database in one address holds for all.
     pub addresses: Vec<String>,
     /// Name of the connection, without spaces. It appears in `CLIENT LIST` and in lock owners.
     pub name: Option<String>,
-    /// Database that every command works on, from 0 to 15.
+    /// Database that every command works on, from 0 to 15, unless an address names another.
     pub database: u8,
     /// Longest wait for one node to accept the connection and to answer the greeting. A login
     /// gets 1.5 seconds more, because nodes delay it after many wrong passwords.

@@ -37,6 +37,8 @@ Examples:
 pub(super) const IMPORT: &str = "\
 Examples:
   warlock-admin --addr new:6379 import dump.rdb
+  warlock-admin --addr new:6379 import dump.rdb.gz
+  zstd -dc dump.rdb.zst | warlock-admin --addr new:6379 import -
   warlock-admin --addr new:6379 import /var/lib/redis/appendonlydir
   warlock-admin --addr new:6379 import redis://old:6379 --verify
   REDISCLI_AUTH=secret warlock-admin --addr new:6379 import redis://old:6379 --follow

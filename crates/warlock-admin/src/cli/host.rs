@@ -1,40 +1,74 @@
-//! `-h HOST` and `-p PORT`, as `redis-cli` takes them. Without a value, `-h` asks for help.
+//! Parses the command line, with `-h HOST`, `-p PORT` and `-s SOCKET` as `redis-cli` takes them.
+//! Without a value, `-h` asks for help.
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches};
+use warlock_client::internal::Address;
 
-use super::{Arguments, values};
+use super::{Action, Arguments, values};
 
 /// Parses a command line, which starts with the name of the program. As in clap, a request for help
 /// is an error with the exit status 0.
 pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
-    let mut command = Arguments::command();
+    let mut command = with_underscores(Arguments::command());
     let matches = command.try_get_matches_from_mut(words);
     let matches = matches.map_err(|error| summary(words).unwrap_or(error))?;
     let mut arguments = Arguments::from_arg_matches(&matches)?;
-    if arguments.host.is_some() || arguments.port.is_some() {
-        if matches.value_source("addr") == Some(ValueSource::CommandLine) {
-            let message = "name the node either with --addr, or with -h and -p";
-            return Err(command.error(ErrorKind::ArgumentConflict, message));
-        }
+    let has_addr = matches.value_source("addr") == Some(ValueSource::CommandLine);
+    let has_host = arguments.host.is_some() || arguments.port.is_some();
+    if [has_addr, has_host, arguments.socket.is_some()].into_iter().filter(|it| *it).count() > 1 {
+        let message = "name the node either with --addr, or with -h and -p, or with -s";
+        return Err(command.error(ErrorKind::ArgumentConflict, message));
+    }
+    if let Some(path) = &arguments.socket {
+        arguments.addr = vec![Path::new(".").join(path).display().to_string()];
+    }
+    if has_host {
         let host = arguments.host.as_deref().unwrap_or("127.0.0.1");
         arguments.addr = vec![format!("{host}:{}", arguments.port.unwrap_or(6379))];
     }
     // Clap would quote an address that it refuses, and with it the password.
-    let urls = arguments.addr.iter().map(|text| values::address(text)).collect::<Result<_, _>>();
+    let urls = arguments.addr.iter().map(|text| Address::parse(text)).collect::<Result<_, _>>();
     arguments.urls = urls.map_err(|mistake| {
         command.error(ErrorKind::ValueValidation, format!("invalid value for --addr: {mistake}"))
     })?;
     arguments.addr = arguments.urls.iter().map(|url| url.node.clone()).collect();
+    // `join` asks the node behind a URL for its peer address.
+    let keeps_url = matches!(arguments.action, Action::Join { .. });
+    if let Action::Join { member: text, .. } | Action::Readdress { peer: text, .. } =
+        &mut arguments.action
+    {
+        let peer = values::peer_address(text).map_err(|mistake| {
+            command.error(ErrorKind::ValueValidation, format!("invalid peer address: {mistake}"))
+        })?;
+        if !(keeps_url && text.contains("://")) {
+            *text = peer;
+        }
+    }
     // Clap does not see what a global flag requires on the other side of the subcommand.
     if arguments.login.tls_cert.is_some() != arguments.login.tls_key.is_some() {
         let message = "--tls-cert and --tls-key must be given together";
         return Err(command.error(ErrorKind::MissingRequiredArgument, message));
     }
     Ok(arguments)
+}
+
+/// Lets `_` stand for `-` in the names of all flags and subcommands.
+fn with_underscores(command: Command) -> Command {
+    // Clap takes only names that last as long as the program.
+    let other = |name: &str| name.contains('-').then(|| &*name.replace('-', "_").leak());
+    let command = command.mut_args(|arg| {
+        let alias = arg.get_long().and_then(other);
+        arg.aliases(alias)
+    });
+    command.mut_subcommands(|subcommand| {
+        let alias = other(subcommand.get_name());
+        with_underscores(subcommand.aliases(alias))
+    })
 }
 
 /// The help that a final `-h` asks for. Beside a port, it is more likely to have lost its value,
@@ -48,7 +82,7 @@ fn summary(words: &[OsString]) -> Option<clap::Error> {
         return None;
     }
     let flag = Arg::new("summary").long("summary").global(true).hide(true);
-    let command = Arguments::command().arg(flag.action(ArgAction::HelpShort));
+    let command = with_underscores(Arguments::command()).arg(flag.action(ArgAction::HelpShort));
     let result = command.try_get_matches_from(before.iter().cloned().chain(["--summary".into()]));
     result.err().filter(|error| error.kind() == ErrorKind::DisplayHelp)
 }
@@ -71,6 +105,11 @@ mod tests {
             ("-h status status", "status:6379"),
             ("status --addr rediss://me:a%2Cb@[::1]", "[::1]:6379"),
             ("exec -p 7001 GET -h", "127.0.0.1:7001"),
+            ("-s /run/w.sock status", "/run/w.sock"),
+            ("status -s w", "./w"),
+            ("-u redis://db/0 wait_ready", "db:6379"),
+            ("--addr :7001 remove n3 --dry_run", "127.0.0.1:7001"),
+            ("--addr db cert rotate_ca --tls_ca=ca.pem", "db:6379"),
             ("lock job --host db -- df -h", "db:6379"),
         ] {
             assert_eq!(parse(line).unwrap().addr, [address], "{line}");
@@ -110,6 +149,8 @@ mod tests {
             "--addr a:1 check -p 2",
             "-h a check --addr b:1",
             "--tls-cert a check",
+            "-s a -p 1 check",
+            "join /run/w.sock",
         ] {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }

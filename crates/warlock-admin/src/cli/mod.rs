@@ -28,14 +28,20 @@ use self::security::{CertAction, SecureAction};
 #[command(arg = Arg::new("help").long("help").global(true).action(ArgAction::Help)
     .display_order(100).help("Print help. -h alone prints a summary"))]
 pub(crate) struct Arguments {
-    /// Client address of a node. Of a comma-separated list, the first that responds is used. To
-    /// log in, write redis://USER@HOST:PORT, or rediss:// for TLS, and put the password into
-    /// WARLOCK_PASSWORD.
-    #[arg(long, global = true, env = "WARLOCK_ADDR", default_value = "127.0.0.1:6379")]
+    /// Client address of a node: HOST, HOST:PORT, a URL, or the path of a Unix socket. Of a
+    /// comma-separated list, the first that responds is used. To log in, write
+    /// redis://USER@HOST:PORT, or rediss:// for TLS, and put the password into WARLOCK_PASSWORD.
+    #[arg(
+        short = 'u',
+        long,
+        global = true,
+        env = "WARLOCK_ADDR",
+        default_value = "127.0.0.1:6379"
+    )]
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', hide_env_values = true)]
     pub(crate) addr: Vec<String>,
 
-    /// The addresses as they were written. `parse` leaves only `host:port` in `addr`.
+    /// The addresses as they were written. `parse` leaves only `host:port` or a path in `addr`.
     #[arg(skip)]
     pub(crate) urls: Vec<Address>,
 
@@ -46,6 +52,10 @@ pub(crate) struct Arguments {
     /// Client port of that node. The default is 6379.
     #[arg(short, long, global = true, value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
+
+    /// Unix socket of a node, as for redis-cli, in place of --addr.
+    #[arg(short, long, global = true, value_name = "PATH")]
+    socket: Option<PathBuf>,
 
     /// Print exactly one JSON object.
     #[arg(long, global = true)]
@@ -127,8 +137,9 @@ pub(crate) enum Action {
     /// copies the data first, and becomes a voter when it has caught up. A protected or secured
     /// cluster wants a token from `token create` in the node's cluster.token_file.
     Join {
-        /// Peer address of any member, such as node1:7379.
-        #[arg(value_name = "HOST:PORT", value_parser = values::peer_address)]
+        /// Peer address of any member, such as node1:7379. Or its client address as a URL, such as
+        /// redis://node1:6379, where it is asked for its peer address.
+        #[arg(value_name = "HOST:PORT")]
         member: String,
         /// Join without a vote. An observer replicates the data and serves reads that may be stale.
         #[arg(long)]
@@ -182,13 +193,12 @@ pub(crate) enum Action {
         #[arg(value_parser = values::node)]
         node: u16,
         /// Its new peer address, such as node3:7379.
-        #[arg(value_name = "HOST:PORT", value_parser = values::peer_address)]
+        #[arg(value_name = "HOST:PORT")]
         peer: String,
         #[command(flatten)]
         consent: Consent,
     },
     /// Make another node the master.
-    #[command(alias = "transfer_master")]
     TransferMaster {
         /// The new master, as n3 or 3. The default is the best candidate.
         #[arg(value_parser = values::node)]
@@ -347,10 +357,11 @@ pub(crate) struct LockRequest {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Import {
-    /// An RDB file, an AOF or any of its parts, their directory, or - for standard input. Or a
-    /// server, a Sentinel or a node of a Redis Cluster, as redis://HOST:PORT or
-    /// redis://USER:PASSWORD@HOST:PORT, with rediss:// for TLS. Other users can read the command
-    /// line, so prefer REDISCLI_AUTH for the password, with redis://USER:@HOST:PORT.
+    /// An RDB file, an AOF or any of its parts, their directory, a pipe, or - for standard input;
+    /// each may be compressed with gzip. Or a server, a Sentinel or a node of a Redis Cluster, as
+    /// HOST:PORT, the path of a Unix socket, or redis://USER:PASSWORD@HOST:PORT, with rediss:// for
+    /// TLS. Other users can read the command line, so prefer REDISCLI_AUTH for the password, with
+    /// redis://USER:@HOST:PORT.
     pub(crate) source: String,
     /// Use TLS to the source, and trust the certificate authorities in this PEM file instead of the
     /// system's.

@@ -3,13 +3,14 @@
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use warlock_client::internal::Address;
+use warlock_client::internal::{Address, is_socket_path};
+use warlock_resp::units::parse_duration;
 
-/// Reads a client address, which may be a URL. No error repeats any of it.
-pub(super) fn address(text: &str) -> Result<Address, String> {
-    let address = Address::parse(text)?;
-    Ok(Address { node: host_and_port(&address.node, "127.0.0.1:6379")?, ..address })
-}
+/// The port of `peer.listen` by default.
+const PEER_PORT: u16 = 7379;
+
+/// The longest time: no clock overflows with it.
+const TIME_MAX: Duration = Duration::from_secs(u32::MAX as u64 * 86_400);
 
 /// Checks a host without a port, and puts an IPv6 address in brackets.
 pub(super) fn host(text: &str) -> Result<String, String> {
@@ -23,55 +24,34 @@ pub(super) fn host(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Checks a peer address.
-pub(super) fn peer_address(text: &str) -> Result<String, String> {
-    host_and_port(text, "node3:7379, with the peer port")
-}
-
-/// Checks `host:port`, with an IPv6 host in brackets.
-pub(crate) fn host_and_port(text: &str, example: &str) -> Result<String, String> {
-    if let Some((scheme, _)) = text.split_once("://") {
-        return Err(format!("write it as host:port, without {scheme}://"));
-    }
-    let Some((host, port)) = text.trim().rsplit_once(':') else {
-        return Err(format!("write it as host:port, such as {example}"));
-    };
-    if host.is_empty() || (host.contains(':') && !host.starts_with('[')) {
-        return Err("write it as host:port, with an IPv6 address in brackets".to_owned());
-    }
-    match port.parse::<u16>() {
-        Ok(1..) => Ok(text.trim().to_owned()),
-        _ => Err("the port must be from 1 to 65535".to_owned()),
+/// Reads a peer address as `host:port`. No error repeats any of it.
+pub(crate) fn peer_address(text: &str) -> Result<String, &'static str> {
+    let node = Address::parse_with_port(text, PEER_PORT)?.node;
+    match is_socket_path(&node) {
+        true => Err("nodes reach each other by TCP: write it as HOST:PORT, such as node3:7379"),
+        false => Ok(node),
     }
 }
 
 /// Parses a node, written as `n3` or `3`.
 pub(super) fn node(text: &str) -> Result<u16, String> {
-    let number = text.strip_prefix('n').unwrap_or(text).parse().ok().filter(|id| *id > 0);
+    let number = text.strip_prefix(['n', 'N']).unwrap_or(text).parse().ok().filter(|id| *id > 0);
     number.ok_or_else(|| "write it as n3 or 3, from 1 to 65535".to_owned())
 }
 
-/// Parses a positive duration: a whole number with `ms`, `s`, `m` or `h`. The default unit is `s`.
+/// Parses a time of at least a millisecond, such as `1.5s` or `1m30s`. The default unit is `s`.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
-    let unit_ms = match &text[digits.len()..] {
-        "ms" => 1,
-        "s" | "" => 1000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        unit => return Err(format!("write a number with the unit ms, s, m, h or d, not {unit:?}")),
-    };
-    match digits.parse::<u32>() {
-        Ok(0) => Err("the time must be greater than zero".to_owned()),
-        Ok(number) => Ok(Duration::from_millis(u64::from(number) * unit_ms)),
-        Err(_) => Err("write a whole number and a unit, such as 500ms, 5s or 2m".to_owned()),
-    }
+    let time = Some(wait(text)?).filter(|time| time.as_millis() > 0);
+    time.ok_or_else(|| "the time must be at least 1ms".to_owned())
 }
 
-/// Parses a duration that may be zero.
+/// Parses a time that may be zero.
 pub(super) fn wait(text: &str) -> Result<Duration, String> {
-    if matches!(text, "0" | "0s" | "0ms" | "0m") { Ok(Duration::ZERO) } else { duration(text) }
+    match parse_duration(text, Duration::from_secs(1)) {
+        Ok(time) if time <= TIME_MAX => Ok(time),
+        Ok(_) => Err("the time is too large".to_owned()),
+        Err(why) => Err(format!("the time {why}; write it like 500ms, 1.5s or 2m")),
+    }
 }
 
 /// Parses the TTL of a session.
@@ -95,19 +75,20 @@ mod tests {
         assert_eq!(duration("7"), Ok(Duration::from_secs(7)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
         assert_eq!(duration("1h"), Ok(Duration::from_secs(3600)));
-        for wrong in ["", "s", "1w", "-1s", "1.5s", "0ms", "99999999999s"] {
+        assert_eq!(duration("1.5S"), Ok(Duration::from_millis(1500)));
+        assert_eq!(duration("1m30s"), Ok(Duration::from_secs(90)));
+        assert_eq!(duration("4294967295d"), Ok(TIME_MAX));
+        assert_eq!(wait("0h"), Ok(Duration::ZERO));
+        for wrong in ["", "s", "1w", "-1s", "1gb", "0ms", "999us", "4294967296d"] {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
     }
 
     #[test]
-    fn addresses_have_a_host_and_a_port() {
-        for right in ["127.0.0.1:6379", "node-1.example:1", "[::1]:65535"] {
-            assert_eq!(address(right).unwrap().node, right);
+    fn a_peer_address_has_the_peer_port_by_default() {
+        for text in ["node3", "node3:7379", "redis://node3/", "tcp://node3:7379"] {
+            assert_eq!(peer_address(text).as_deref(), Ok("node3:7379"), "{text}");
         }
-        for wrong in ["localhost", ":6379", "host:0", "host:65536", "host:", "::1:6379"] {
-            assert!(address(wrong).is_err(), "{wrong}");
-        }
-        assert!(peer_address("node3").unwrap_err().contains("node3:7379"));
+        assert!(peer_address("/run/w.sock").is_err() && peer_address("node3:0").is_err());
     }
 }

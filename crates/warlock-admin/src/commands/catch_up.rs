@@ -1,14 +1,44 @@
 //! `join` and `reset`: a node gets all data from its peers.
 
+use std::time::Duration;
+
 use serde_json::json;
-use warlock_client::Command;
+use warlock_client::internal::Login;
+use warlock_client::{Client, Command, Options};
 use warlock_errors::{ErrorCode, split_reply};
 
+use crate::cli::values::peer_address;
 use crate::cluster::operator::Operator;
-use crate::cluster::query::warlock;
-use crate::cluster::status::Node;
+use crate::cluster::query::{describe, warlock};
+use crate::cluster::status::{Membership, Node, Status};
 use crate::output::failure::Failure;
 use crate::output::{Output, reply};
+
+/// How long the member behind a URL has to name its peer address.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// The peer address of a member. A URL is its client address, where it is asked; if no node serves
+/// clients there, it is taken for the peer address.
+pub(super) async fn peer_of(member: &str, login: Login) -> Result<String, Failure> {
+    let written = peer_address(member).map_err(|it| Failure::new(ErrorCode::InvalidUsage, it))?;
+    if !member.contains("://") {
+        return Ok(written);
+    }
+    // The backoff is so long that it tries only once.
+    let (call_timeout, backoff_min, backoff_max) = (ANSWER_MAX, 4 * ANSWER_MAX, 4 * ANSWER_MAX);
+    let options = Options { call_timeout, backoff_min, backoff_max, ..Options::new([member]) };
+    let client = Client::with_login(options, login);
+    let asked = async {
+        let node = describe::<Membership>(&client, "MEMBERSHIP").await?.node;
+        let status = describe::<Status>(&client, "STATUS").await?;
+        status.node(node).and_then(|it| it.peer.clone()).ok_or(Failure::unexpected("STATUS"))
+    };
+    match asked.await {
+        Err(failure) if failure.code == ErrorCode::CannotConnect => Ok(written),
+        Err(failure) => Err(failure.advise("Name the member's peer address, such as node1:7379.")),
+        peer => peer,
+    }
+}
 
 /// Has the node join the cluster of the member at `address`, and waits until it has its seat.
 pub(super) async fn join(

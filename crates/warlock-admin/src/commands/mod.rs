@@ -96,7 +96,8 @@ async fn dispatch(
         Action::Cert(action) => security::cert(action, arguments, &operator, output).await?,
         Action::Audit { last } => security::audit(&client, *last, output).await?,
         Action::Join { member, observer } => {
-            catch_up::join(&operator.of_one_node().await?, member, *observer, output).await?;
+            let member = catch_up::peer_of(member, login).await?;
+            catch_up::join(&operator.of_one_node().await?, &member, *observer, output).await?;
         }
         Action::Token(action) => token::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,

@@ -211,7 +211,8 @@ impl Endpoint for Cluster {
 /// Connects, and checks that the server is a Warlock node: the source often has the default
 /// address.
 fn connect(address: &str, login: &Login, timeout: Duration) -> Result<Greeted, AttemptError> {
-    let mut connection = Connection::open(address, login.tls(), timeout.min(REPLY_TIMEOUT))?;
+    let mut connection =
+        Connection::open(address, login.tls_for(address), timeout.min(REPLY_TIMEOUT))?;
     let user = log_in(&mut connection, login)?;
     let reply = connection.call(&[b"WARLOCK", b"STATUS"])?;
     refuse_denial(&reply)?;

@@ -1,18 +1,19 @@
 //! A blocking RESP2 connection to the source or to a node. The import cannot share a connection: it
 //! selects databases, watches a key, and acts as a replica.
 
+mod socket;
 pub(super) mod stream;
 
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::str::FromStr;
 use std::time::Duration;
 
 use warlock_client::internal::Tls;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
+use self::socket::Socket;
 use self::stream::Stream;
-use super::limits::{CONNECT_TIMEOUT, READ_LENGTH, REPLY_TIMEOUT};
+use super::limits::{READ_LENGTH, REPLY_TIMEOUT};
 
 /// A connection in RESP2.
 pub(super) struct Connection {
@@ -27,13 +28,7 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects; each later read and write may take `timeout`.
     pub(super) fn open(address: &str, tls: Option<&Tls>, timeout: Duration) -> io::Result<Self> {
-        let mut connected = Err(io::Error::other("the name has no address"));
-        for address in address.to_socket_addrs()? {
-            connected =
-                connected.or_else(|_| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
-        }
-        let socket = connected?;
-        socket.set_nodelay(true)?;
+        let socket = Socket::connect(address)?;
         socket.set_write_timeout(Some(timeout))?;
         // A server without TLS may wait for the rest of what it takes for a command.
         socket.set_read_timeout(Some(timeout.min(REPLY_TIMEOUT)))?;

@@ -5,24 +5,23 @@
 
 mod locate;
 mod manifest;
+mod packing;
 
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, IsTerminal, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use warlock_rdb::{Error, FileInfo, Visitor, read_file};
 
 use self::locate::{Located, locate};
+use self::packing::{Content, is_commands, is_rdb};
 use super::follow::read::{Unit, read_unit};
 use super::follow::sweeps;
 use super::limits::READ_LENGTH;
 use super::report::Reason;
 use super::{read_failed, unfit};
 use crate::output::failure::Failure;
-
-/// The first bytes of RDB data, of Redis and of Valkey.
-const RDB_HEADS: [&[u8]; 2] = [b"REDIS", b"VALKE"];
 
 /// Open files, so that a Redis which rewrites its AOF meanwhile takes none away.
 pub(super) struct Files {
@@ -56,7 +55,7 @@ pub(super) struct Contents {
 impl Files {
     /// Opens what belongs to a file or a directory; `-` is the standard input.
     pub(super) fn open(source: &str) -> Result<Self, Failure> {
-        if source == "-" {
+        if is_standard_input(source) {
             // A file that the shell has opened is found again, with the other parts beside it.
             let path = fs::canonicalize("/dev/stdin").ok();
             return match path.filter(|path| path.is_file() && File::open(path).is_ok()) {
@@ -85,7 +84,8 @@ impl Files {
                 .advise("The manifest names this file. Copy the whole directory of the AOF.")),
             Err(error) => Err(unreadable(&path, &error)),
         };
-        let parts = parts.into_iter().map(open).collect::<Result<_, _>>()?;
+        let parts = parts.into_iter().map(open).collect::<Result<Vec<_>, _>>()?;
+        let parts = parts.into_iter().map(Part::unpacked).collect::<Result<_, _>>()?;
         let gaps = newer.map(|log| (Reason::NewerLog, log.display().to_string()));
         let (name, gaps) = (name.display().to_string(), gaps.into_iter().collect());
         Ok(Self { name, has_manifest, parts, warnings, gaps })
@@ -93,22 +93,21 @@ impl Files {
 
     /// Keeps what can be read only once in a temporary file.
     fn piped(name: &str, input: &mut impl Read) -> Result<Self, Failure> {
-        let mut head = Vec::new();
-        input.take(5).read_to_end(&mut head).map_err(|error| read_failed(&error))?;
-        if !RDB_HEADS.contains(&&head[..]) {
+        let content = Content::open(Path::new(name), input)?;
+        if content.head.is_empty() {
+            let next = "Look for an error of the command that writes into it.";
+            return Err(unfit("the pipe is empty".to_owned(), next));
+        }
+        if is_commands(&content.head) {
             return Err(unfit(
                 "the pipe brings no RDB data, and commands may be only a part of an AOF".to_owned(),
-                "Name the file or the directory of the AOF in place of the pipe.",
+                "Name the directory of the AOF. If this is all of it, save it as a file first.",
             ));
         }
-        let keep = tempfile::tempfile().and_then(|mut file| {
-            file.write_all(&head)?;
-            io::copy(input, &mut file).map(|_| file)
-        });
-        let file = keep.map_err(|error| {
-            let next = "Name a directory in TMPDIR that has space for the file.";
-            unfit(format!("cannot copy the pipe into a temporary file: {error}"), next)
-        })?;
+        if !is_rdb(&content.head) {
+            return Err(Error::NotRdb.into());
+        }
+        let file = content.keep()?;
         let parts = vec![Part { path: name.into(), file, commands: 0..0 }];
         let (warnings, gaps) = Default::default();
         Ok(Self { name: name.to_owned(), has_manifest: false, parts, warnings, gaps })
@@ -168,14 +167,21 @@ impl Files {
 }
 
 impl Part {
+    /// Replaces a file that gzip has compressed by a temporary one with its content.
+    fn unpacked(self) -> Result<Self, Failure> {
+        let content = Content::open(&self.path, &self.file)?;
+        let kept = Some(content).filter(Content::is_gzip).map(Content::keep).transpose()?;
+        Ok(Self { file: kept.unwrap_or(self.file), ..self })
+    }
+
     /// Adds what it holds to `contents`. Says whether its last command is whole.
     fn check(&mut self, is_first: bool, contents: &mut Contents) -> Result<bool, Failure> {
         let failed = |error| read_failed(&error);
         let length = self.file.metadata().map_err(failed)?.len();
         let mut input = self.input(0..length)?;
         let head = input.fill_buf().map_err(failed)?;
-        if is_first && head.first().is_some_and(|first| !b"*#".contains(first)) {
-            if !RDB_HEADS.iter().any(|rdb| head.starts_with(rdb)) {
+        if is_first && !head.is_empty() && !is_commands(head) {
+            if !is_rdb(head) {
                 return Err(Error::NotRdb.into());
             }
             contents.copy = Some(read_file::<Failure>(&mut input, &mut |_| Ok(()))?);
@@ -205,6 +211,11 @@ impl Part {
         file.seek(SeekFrom::Start(bytes.start)).map_err(|error| read_failed(&error))?;
         Ok(BufReader::with_capacity(READ_LENGTH, file.take(bytes.end - bytes.start)))
     }
+}
+
+/// Whether `source` is `-`, or another name of the standard input.
+pub(super) fn is_standard_input(source: &str) -> bool {
+    matches!(source, "-" | "/dev/stdin" | "/dev/fd/0" | "/proc/self/fd/0")
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {

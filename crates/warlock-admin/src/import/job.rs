@@ -24,7 +24,7 @@ use super::report::Report;
 use super::source::scan::scan;
 use super::source::servers::Servers;
 use super::source::users::Users;
-use super::source::{Replication, Source, line};
+use super::source::{Replication, Source, line, names_server};
 use super::spool::Spool;
 use super::writer::Writer;
 use super::{now_ms, read_failed, refusal, unfit, verify};
@@ -40,6 +40,10 @@ pub(super) fn run(
     progress: &Progress,
     report: &mut Report,
 ) -> Result<(), Failure> {
+    if login.database().is_some() {
+        let failure = Failure::new(ErrorCode::InvalidUsage, "--addr names a database");
+        return Err(failure.advise("End it after the port: each key keeps its database."));
+    }
     let named = server(options, timeout)?;
     let mut files = named.is_none().then(|| Files::open(&options.source)).transpose()?;
     let mut cluster = Cluster::find(addresses, login, timeout)?;
@@ -326,7 +330,7 @@ impl Job<'_> {
 
 /// The server that `options` names, if it names no file.
 fn server(options: &Import, timeout: Duration) -> Result<Option<Source>, Failure> {
-    if options.source.contains("://") {
+    if names_server(&options.source) {
         let certificate = options.source_cert.as_deref().zip(options.source_key.as_deref());
         let trust = with_files(Credentials::default(), options.source_ca.as_deref(), certificate)?;
         return Source::at(&options.source, &trust, password_in("REDISCLI_AUTH"), timeout)

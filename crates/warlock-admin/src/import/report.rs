@@ -222,7 +222,7 @@ impl Report {
             text +=
                 &format!("{} compared: {verdict}\n{}", counted(*keys, "key"), differences.lines());
         }
-        output.print(text.as_bytes());
+        output.print_text(&text);
     }
 
     pub(super) fn exit_code(&self) -> ExitCode {

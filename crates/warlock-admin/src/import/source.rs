@@ -7,11 +7,13 @@ mod shards;
 pub(super) mod users;
 
 use std::io::{self, Read, Write};
-use std::thread;
+use std::net::IpAddr;
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::Path;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
-use percent_encoding::percent_decode_str;
-use warlock_client::internal::Tls;
+use warlock_client::internal::{Address, Tls, is_socket_path};
 use warlock_client::{ConnectFailure, Credentials};
 use warlock_errors::ErrorCode;
 use warlock_resp::Value;
@@ -20,8 +22,8 @@ use self::sentinel::is_sentinel;
 use super::connection::stream::Stream;
 use super::connection::{Connection, Requests, bytes};
 use super::endpoint::Endpoint;
+use super::files::is_standard_input;
 use super::limits::{PAUSE, READ_LENGTH, SOURCE_TIMEOUT};
-use crate::cli::values::host_and_port;
 use crate::cluster::login::unusable;
 use crate::output::failure::Failure;
 
@@ -53,8 +55,8 @@ pub(super) enum Replication {
 }
 
 impl Source {
-    /// Reads `redis[s]://[[USER]:PASSWORD@]HOST[:PORT]`. No error repeats any of it. A CA or a
-    /// certificate in `trust` turns TLS on, as `rediss://` does.
+    /// Reads an [`Address`]. No error repeats any of it. A CA or a certificate in `trust` turns TLS
+    /// on, as `rediss://` does.
     pub(super) fn at(
         url: &str,
         trust: &Credentials,
@@ -67,29 +69,26 @@ impl Source {
             next,
         };
         let form = "Write it as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT.";
-        let (has_tls, rest) = match url.split_once("://") {
-            Some(("redis" | "valkey", rest)) => (*trust != Credentials::default(), rest),
-            Some(("rediss" | "valkeys", rest)) => (true, rest),
-            _ => return Err(wrong("does not begin with redis:// or rediss://", form)),
-        };
-        let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let place = place.trim_end_matches('/');
-        if place.contains(['/', '?']) {
-            return Err(wrong(
-                "has a path or a query",
-                "End it after the port: all databases are imported.",
-            ));
+        // A socket may be named by a relative path that looks like a host.
+        let path = Path::new(".").join(url);
+        let parsed = Address::parse(path.to_str().filter(|_| path.exists()).unwrap_or(url));
+        let parsed = parsed.map_err(|why| wrong(&format!("is not understood: {why}"), form))?;
+        let Address { node: address, tls, mut user, password: mut written, database } = parsed;
+        if database.is_some() {
+            let next = "End it after the port: all databases are imported.";
+            return Err(wrong("names a database", next));
         }
-        let has_port = place.contains(':') && !place.ends_with(']');
-        let address = if has_port { place.to_owned() } else { format!("{place}:6379") };
-        let address = host_and_port(&address, "").map_err(|_| wrong("is not understood", form))?;
-        let decode = |text| percent_decode_str(text).collect();
-        let (user, written) = login.split_once(':').unwrap_or(("", login));
-        let own = if written.is_empty() { password.clone() } else { Some(decode(written)) };
+        // As for redis-cli, a login without a colon is the password.
+        let login = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+        if written.is_none() && login.is_some_and(|(login, _)| !login.contains(':')) {
+            written = user.take();
+        }
+        let has_tls = tls || *trust != Credentials::default();
+        let own = written.or_else(|| password.clone());
         Ok(Self {
             address,
             tls: has_tls.then(|| Tls::new(trust)).transpose().map_err(unusable)?,
-            user: decode(user),
+            user: user.unwrap_or_default(),
             password: own,
             master_password: password,
             may_be_open: false,
@@ -257,6 +256,21 @@ impl Endpoint for Source {
     }
 }
 
+/// Whether `source` is an address and no file. A bare host name counts as a file that is missing.
+pub(super) fn names_server(source: &str) -> bool {
+    match fs::metadata(source) {
+        // Some programs give their children a socket for a pipe.
+        Ok(found) => found.file_type().is_socket() && !is_standard_input(source),
+        Err(_) if source.contains("://") || source.starts_with("unix:/") => true,
+        Err(_) => {
+            let is_host =
+                source.eq_ignore_ascii_case("localhost") || source.parse::<IpAddr>().is_ok();
+            let parsed = Address::parse(source);
+            (is_host || source.contains(':')) && parsed.is_ok_and(|it| !is_socket_path(&it.node))
+        }
+    }
+}
+
 /// The address of a server that another one names.
 fn address(host: &str, port: &str) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
@@ -281,7 +295,7 @@ pub(super) fn line(input: &mut impl Read) -> io::Result<String> {
 mod tests {
     use std::time::Duration;
 
-    use super::{Credentials, Source};
+    use super::{Credentials, Source, names_server};
 
     #[test]
     fn addresses_name_user_and_password() {
@@ -296,6 +310,22 @@ mod tests {
         assert_eq!(read("redis://:a@b/c@host:1/"), "host:1  a@b/c");
         assert_eq!(read("valkey://me:%40%:%2@[::1]"), "[::1]:6379 me @%:%2");
         assert_eq!(read("redis://me:@host:2"), "host:2 me other");
+        assert_eq!(read("REDIS://secret@host/0"), "host:6379  secret");
+        assert_eq!(read("unix://me:secret@/run/redis.sock"), "/run/redis.sock me secret");
+    }
+
+    #[test]
+    fn an_address_is_told_from_a_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let [socket, file] = ["redis", "at-12:30"].map(|name| directory.path().join(name));
+        let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+        std::fs::write(&file, "").unwrap();
+        for server in ["old:6379", ":6379", "localhost", "[::1]", socket.to_str().unwrap()] {
+            assert!(names_server(server), "{server}");
+        }
+        for name in ["-", "dump.rdb", "old", "a/b:1", "dump-12:30.rdb", file.to_str().unwrap()] {
+            assert!(!names_server(name), "{name}");
+        }
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 pub(crate) mod failure;
 pub(crate) mod reply;
+mod table;
+mod wrap;
 
 use std::env;
 use std::io::{self, IsTerminal, Write};
@@ -12,6 +14,11 @@ use serde::Serialize;
 use serde_json::json;
 
 use self::failure::Failure;
+pub(crate) use self::table::render;
+use self::wrap::{terminal_width, wrap};
+
+/// The width of help that goes into a pipe, unless `COLUMNS` or standard error tells another.
+const HELP_WIDTH: usize = 100;
 
 /// Results go to stdout, everything else to stderr.
 #[derive(Clone, Copy, Debug)]
@@ -31,12 +38,11 @@ impl Output {
     /// Inspects the standard streams. `NO_COLOR` with any value turns colours off.
     pub(crate) fn of_this_process(json: bool) -> Self {
         let terminal = io::stdout().is_terminal();
-        let no_colour = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let progress = !json && io::stderr().is_terminal();
         Self {
             json,
             terminal,
-            colour: terminal && !no_colour,
+            colour: terminal && allows_colour(),
             progress,
             can_ask: progress && io::stdin().is_terminal(),
         }
@@ -48,6 +54,11 @@ impl Output {
         let _closed = stdout.write_all(text).and_then(|()| stdout.flush());
     }
 
+    /// Writes text for people to stdout, with lines that fit the terminal.
+    pub(crate) fn print_text(&self, text: &str) {
+        self.print(wrap(text, terminal_width(io::stdout())).as_bytes());
+    }
+
     /// Writes one JSON object as a line.
     pub(crate) fn print_json(&self, object: &impl Serialize) {
         let mut line = serde_json::to_vec(object).expect("results have string keys");
@@ -57,7 +68,7 @@ impl Output {
 
     /// Writes the result: `object` with `--json`, and `text` otherwise.
     pub(crate) fn show(&self, object: &impl Serialize, text: &str) {
-        if self.json { self.print_json(object) } else { self.print(text.as_bytes()) }
+        if self.json { self.print_json(object) } else { self.print_text(text) }
     }
 
     /// An empty table in the style of all tables.
@@ -88,7 +99,7 @@ impl Output {
     /// Writes a lasting line to stderr: `object` with `--json`, and `text` otherwise.
     pub(crate) fn remark(&self, text: &str, object: &serde_json::Value) {
         self.progress_end();
-        let line = if self.json { format!("{object}\n") } else { format!("{text}\n") };
+        let line = if self.json { format!("{object}\n") } else { for_stderr(&format!("{text}\n")) };
         let _closed = io::stderr().write_all(line.as_bytes());
     }
 
@@ -99,7 +110,7 @@ impl Output {
 
     /// Shows `text`, and asks the user to confirm it.
     pub(crate) fn confirms(&self, text: &str) -> bool {
-        let _closed = write!(io::stderr(), "{text}Continue? Type yes: ");
+        let _closed = write!(io::stderr(), "{}Continue? Type yes: ", for_stderr(text));
         let mut answer = String::new();
         io::stdin().read_line(&mut answer).is_ok() && answer.trim() == "yes"
     }
@@ -113,17 +124,40 @@ impl Output {
         } else {
             // The message may quote a server, which must not control the terminal.
             let message = message.replace(|it: char| it.is_control() && it != '\n', "?");
-            format!("error: {message} [{code}]\n  next: {next}")
+            for_stderr(&format!("error: {message} [{code}]\n  next: {next}"))
         };
         let _closed = writeln!(io::stderr(), "{text}");
         exit.code().into()
     }
 }
 
-/// The lines of a table, without the blanks around them.
-pub(crate) fn render(table: &Table) -> String {
-    let trim = |line: String| format!("{}\n", line.strip_prefix(' ').unwrap_or(&line).trim_end());
-    table.lines().map(trim).collect()
+/// Prints the help or the usage error of the command line, and ends the process.
+pub(crate) fn exit_with(error: &clap::Error) -> ! {
+    let rendered = error.render();
+    let text = |is_terminal: bool| match is_terminal && allows_colour() {
+        true => rendered.ansi().to_string(),
+        false => rendered.to_string(),
+    };
+    if error.use_stderr() {
+        let text = for_stderr(&text(io::stderr().is_terminal()));
+        let _closed = io::stderr().write_all(text.as_bytes());
+    } else {
+        let given = || env::var("COLUMNS").ok()?.parse().ok().filter(|width| *width > 0);
+        let width = terminal_width(io::stdout()).or_else(given);
+        let width = width.or_else(|| terminal_width(io::stderr())).unwrap_or(HELP_WIDTH);
+        let text = wrap(&text(io::stdout().is_terminal()), Some(width));
+        let _closed = io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush());
+    }
+    std::process::exit(error.exit_code())
+}
+
+fn allows_colour() -> bool {
+    env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+        && env::var_os("TERM").is_none_or(|terminal| terminal != "dumb")
+}
+
+fn for_stderr(text: &str) -> String {
+    wrap(text, terminal_width(io::stderr()))
 }
 
 /// The text, or `?` if it is unknown.

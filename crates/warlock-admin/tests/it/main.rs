@@ -4,6 +4,7 @@
 
 mod node;
 
+use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -431,7 +432,7 @@ fn a_timeout_names_the_missing_majority() {
 #[test]
 fn wrong_command_lines_are_usage_errors() {
     for arguments in
-        ["frobnicate", "--addr nowhere status", "--timeout 1w status", "exec", "-h check"]
+        ["frobnicate", "--addr nowhere:0 status", "--timeout 1w status", "exec", "-h check"]
     {
         let output = run(arguments);
         assert_eq!(code(&output), 2, "{arguments}");
@@ -462,12 +463,50 @@ fn help_teaches_by_example() {
     }
 }
 
+/// What the program writes to a terminal of this width, without colours.
+fn at_terminal(width: usize, arguments: &str) -> String {
+    let line = format!("stty cols {width}; \"$ADMIN\" {arguments}");
+    let mut script = Command::new("script");
+    script.args(["--quiet", "--command", &line, "/dev/null"]).env_remove("WARLOCK_ADDR");
+    script.env("ADMIN", env!("CARGO_BIN_EXE_warlock-admin")).env("NO_COLOR", "1");
+    String::from_utf8(script.env("SHELL", "sh").output().unwrap().stdout).unwrap()
+}
+
+#[test]
+fn a_terminal_never_has_to_break_a_word() {
+    let node = member(2, STATUS);
+    let status = format!("--addr redis://{}/0 status", node.address);
+    for arguments in ["--help", "import -h", "remove n0", "import /no/such/file", &status] {
+        let Output { stdout, stderr, .. } = run(arguments);
+        let piped = String::from_utf8([stdout, stderr].concat()).unwrap();
+        for width in [40, 60, 80] {
+            let shown = at_terminal(width, arguments);
+            let fits = |line: &str| line.len() <= width || !line.contains(' ');
+            let plain = shown.replace("\r\x1b[2K\x1b[?7l\x1b[?7h", "");
+            assert!(plain.lines().all(fits), "{width}:\n{shown}");
+            let words = BTreeSet::from_iter(plain.split_whitespace());
+            assert_eq!(words, piped.split_whitespace().collect(), "{width}: {arguments}");
+        }
+    }
+}
+
+#[test]
+fn join_asks_the_node_behind_a_url_for_its_peer_address() {
+    let member = member(2, STATUS);
+    let membership = r#"{"node":4,"view":1,"transitional":false,"members":[]}"#;
+    let refusal = ("WARLOCK JOIN 10.0.0.2:7379", "-REFUSED it was the peer address\r\n");
+    let new = node(&[("WARLOCK MEMBERSHIP", &bulk(membership)), refusal]);
+    let output = run(&format!("--addr {} join redis://{}", new.address, member.address));
+    assert!(stderr(&output).contains("it was the peer address"), "{output:?}");
+}
+
 /// Every command that the help of `program` names.
 fn commands() -> Vec<String> {
     let help = stdout(&run("--help"));
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     let names = listed.map_while(|line| line.strip_prefix("  ")?.split(' ').next());
-    let names: Vec<String> = names.filter(|name| *name != "help").map(str::to_owned).collect();
+    let names: Vec<String> =
+        names.filter(|name| !["help", ""].contains(name)).map(str::to_owned).collect();
     assert!(names.contains(&"status".to_owned()), "{help}");
     names
 }

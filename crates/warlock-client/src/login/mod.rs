@@ -6,7 +6,7 @@ pub(crate) mod tls;
 
 use std::fmt;
 
-use self::address::Address;
+use self::address::{Address, is_socket_path};
 use self::credentials::Credentials;
 use self::tls::Tls;
 use crate::error::is_denial;
@@ -19,6 +19,7 @@ pub struct Login {
     password: Option<Vec<u8>>,
     tls: Option<Tls>,
     has_certificate: bool,
+    database: Option<u8>,
 }
 
 impl Login {
@@ -34,6 +35,7 @@ impl Login {
             password: password.clone().map(String::into_bytes),
             tls: wants_tls.then(|| Tls::new(credentials)).transpose()?,
             has_certificate: certificate.is_some(),
+            database: None,
         })
     }
 
@@ -51,6 +53,7 @@ impl Login {
         }
         let password = only(addresses.iter().map(|it| &it.password))?;
         self.password = password.cloned().or(self.password);
+        self.database = only(addresses.iter().map(|it| &it.database))?.copied().or(self.database);
         if self.tls.is_none() && addresses.iter().any(|it| it.tls) {
             self.tls = Some(Tls::new(&Credentials::default())?);
         }
@@ -67,6 +70,19 @@ impl Login {
     #[must_use]
     pub const fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
+    }
+
+    /// The TLS for one node. Nobody can read a Unix socket, so it needs TLS only to show a client
+    /// certificate.
+    #[must_use]
+    pub fn tls_for(&self, node: &str) -> Option<&Tls> {
+        self.tls().filter(|_| !is_socket_path(node) || self.is_by_certificate())
+    }
+
+    /// The database that an address names, unless it is 0.
+    #[must_use]
+    pub const fn database(&self) -> Option<u8> {
+        self.database
     }
 
     /// The user, if one is named.
@@ -134,14 +150,16 @@ impl fmt::Debug for Login {
 }
 
 /// The one value among those that are given.
-fn only<'a>(
-    values: impl Iterator<Item = &'a Option<Vec<u8>>>,
-) -> Result<Option<&'a Vec<u8>>, &'static str> {
+fn only<'a, T: PartialEq + 'a>(
+    values: impl Iterator<Item = &'a Option<T>>,
+) -> Result<Option<&'a T>, &'static str> {
     let mut values = values.flatten();
     let first = values.next();
     match values.all(|other| Some(other) == first) {
         true => Ok(first),
-        false => Err("the addresses name different users or passwords: a client has one login"),
+        false => {
+            Err("the addresses name different users, passwords or databases: a client has one")
+        }
     }
 }
 
@@ -171,6 +189,8 @@ mod tests {
         let secure = login(&Credentials::default(), &["redis://a", "rediss://b"]).unwrap();
         assert!(secure.at(&[Address::parse("redis://c").unwrap()]).unwrap().tls().is_some());
         assert!(login(&Credentials::default(), &["redis://a"]).unwrap().tls().is_none());
+        let secure = login(&Credentials::default(), &["rediss://a", "/w.sock"]).unwrap();
+        assert!(secure.tls_for("b:1").is_some() && secure.tls_for("/w.sock").is_none());
         let empty = Credentials { ca: Some(String::new()), ..Credentials::default() };
         assert!(login(&empty, &[]).is_err(), "an empty CA is neither plain nor the system's");
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, RootCertStore};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -54,11 +54,11 @@ impl Tls {
         ClientConnection::new(Arc::clone(&self.0), name(node)?).map_err(io::Error::other)
     }
 
-    pub(crate) async fn connect(
+    pub(crate) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         node: &str,
-        socket: TcpStream,
-    ) -> io::Result<TlsStream<TcpStream>> {
+        socket: S,
+    ) -> io::Result<TlsStream<S>> {
         let stream = TlsConnector::from(Arc::clone(&self.0)).connect(name(node)?, socket).await;
         stream.map_err(Self::in_handshake)
     }

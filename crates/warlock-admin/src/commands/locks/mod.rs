@@ -70,7 +70,7 @@ fn show_locks(locks: &[LockInfo], output: &Output) {
             ]);
         }
     }
-    output.print(render(&table).as_bytes());
+    output.print_text(&render(&table));
 }
 
 fn show_sessions(sessions: &[SessionInfo], output: &Output) {
@@ -101,7 +101,7 @@ fn show_sessions(sessions: &[SessionInfo], output: &Output) {
             time(session.timeout),
         ]);
     }
-    output.print(render(&table).as_bytes());
+    output.print_text(&render(&table));
 }
 
 fn objects(claims: &[Claim]) -> Vec<serde_json::Value> {

@@ -55,7 +55,7 @@ impl<'a> Change<'a> {
         self.run(&["READDRESS", &node.to_string(), peer]).await?;
         if !output.json {
             let is = if dry_run { "would be" } else { "is" };
-            output.print(format!("n{node} {is} reached at {peer}\n").as_bytes());
+            output.print_text(&format!("n{node} {is} reached at {peer}\n"));
         }
         Ok(())
     }

@@ -1,25 +1,26 @@
 //! A blocking socket, with or without TLS, which one thread may read while another one writes.
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustls::ClientConnection;
 use warlock_client::internal::Tls;
 
+use super::socket::Socket;
+
 /// Shared references read and write, as those of a `TcpStream` do.
 pub(in crate::import) struct Stream {
     /// For timeouts and the shutdown only.
-    pub(in crate::import) socket: TcpStream,
+    pub(in crate::import) socket: Socket,
     tls: Option<Mutex<ClientConnection>>,
 }
 
 impl Stream {
     /// Completes the handshake with the server at `address`, if there is `tls`.
-    pub(super) fn new(mut socket: TcpStream, address: &str, tls: Option<&Tls>) -> io::Result<Self> {
+    pub(super) fn new(socket: Socket, address: &str, tls: Option<&Tls>) -> io::Result<Self> {
         let mut session = tls.map(|tls| tls.session(address)).transpose()?;
         while let Some(session) = session.as_mut().filter(|it| it.is_handshaking()) {
-            session.complete_io(&mut socket).map_err(Tls::in_handshake)?;
+            session.complete_io(&mut &socket).map_err(Tls::in_handshake)?;
         }
         Ok(Self { socket, tls: session.map(Mutex::new) })
     }

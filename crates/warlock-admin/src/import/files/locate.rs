@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use warlock_rdb::{Error, read_file};
 
 use super::manifest::Manifest;
+use super::packing::{Content, or_gz, without_gz};
 use super::unreadable;
 use crate::import::unfit;
 use crate::output::failure::Failure;
@@ -51,7 +52,7 @@ fn from_file(path: &Path) -> Result<Located, Failure> {
     for part in [path, &real] {
         let names_it = |manifest: &PathBuf| {
             let Manifest { parts, history } = Manifest::read(manifest).unwrap_or_default();
-            parts.iter().chain(&history).any(|it| it.file_name() == part.file_name())
+            parts.iter().chain(&history).any(|it| it.file_name() == without_gz(part).file_name())
         };
         if let Some(manifest) = manifests(directory_of(part)).into_iter().find(names_it) {
             return Located::of(&manifest);
@@ -75,7 +76,7 @@ fn in_directory(directory: &Path) -> Result<Located, Failure> {
     fs::read_dir(directory).map_err(|error| unreadable(directory, &error))?;
     let (entries, mut logs) = (entries(directory), manifests(directory));
     let whole = |extension| {
-        let files = entries.iter().filter(|it| it.extension().is_some_and(|it| it == extension));
+        let files = entries.iter().filter(|it| has_extension(it, extension));
         files.filter(|file| file.is_file() && !is_part(file)).cloned().collect::<Vec<_>>()
     };
     if logs.is_empty() {
@@ -86,7 +87,14 @@ fn in_directory(directory: &Path) -> Result<Located, Failure> {
     if logs.is_empty() && standard.is_dir() {
         return in_directory(&standard);
     }
-    match (&logs[..], &whole("rdb")[..]) {
+    // Compressed files beside others are earlier backups.
+    let mut snapshots = whole("rdb");
+    let is_plain = |file: &PathBuf| without_gz(file) == *file || is_manifest(file);
+    if logs.iter().chain(&snapshots).any(is_plain) {
+        logs.retain(is_plain);
+        snapshots.retain(is_plain);
+    }
+    match (&logs[..], &snapshots[..]) {
         ([only], []) | ([], [only]) => Located::of(only),
         ([log], [snapshot]) => Ok(later(Located::of(log)?, Located::of(snapshot)?)),
         ([], []) => Err(unfit(
@@ -105,7 +113,9 @@ fn in_directory(directory: &Path) -> Result<Located, Failure> {
 /// The AOF, unless the snapshot began after its last write: `appendonly` may be off by now.
 fn later(log: Located, snapshot: Located) -> Located {
     let began = || {
-        let mut input = BufReader::new(File::open(&snapshot.name).ok()?);
+        let mut input = BufReader::new(
+            Content::open(&snapshot.name, File::open(&snapshot.name).ok()?).ok()?.into_reader(),
+        );
         let seconds = read_file::<Error>(&mut input, &mut |_| Ok(())).ok()?.written_s?;
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds))
     };
@@ -134,8 +144,10 @@ impl Located {
 /// Refuses a manifest that is older than the files beside it, as in a copy made during a rewrite.
 fn current_parts(manifest: &Path) -> Result<Vec<PathBuf>, Failure> {
     let parts = Manifest::read(manifest)?.parts;
-    let stem = manifest.file_stem().unwrap_or_default().to_string_lossy();
+    let plain = without_gz(manifest);
+    let stem = plain.file_stem().unwrap_or_default().to_string_lossy();
     let number = |path: &PathBuf| {
+        let path = without_gz(path);
         let rest = path.file_name()?.to_str()?.strip_prefix(&*stem)?.strip_prefix('.')?;
         rest.strip_suffix(".incr.aof")?.parse::<u64>().ok()
     };
@@ -147,7 +159,7 @@ fn current_parts(manifest: &Path) -> Result<Vec<PathBuf>, Failure> {
             format!("{} has later writes, and the manifest does not name it", later.display()),
             "Copy the whole directory of the AOF again, while Redis does not rewrite it.",
         )),
-        None => Ok(parts),
+        None => Ok(parts.into_iter().map(or_gz).collect()),
     }
 }
 
@@ -169,11 +181,16 @@ fn directory_of(file: &Path) -> &Path {
 }
 
 fn is_manifest(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "manifest")
+    has_extension(path, "manifest")
+}
+
+fn has_extension(path: &Path, extension: &str) -> bool {
+    without_gz(path).extension().is_some_and(|it| it == extension)
 }
 
 /// Whether it has the name that Redis gives to a part, such as `appendonly.aof.1.base.rdb`.
 fn is_part(path: &Path) -> bool {
+    let path = without_gz(path);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let stem =
         [".base.rdb", ".base.aof", ".incr.aof"].iter().find_map(|end| name.strip_suffix(end));

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans};
 
+use super::packing::Content;
 use super::unreadable;
 use crate::import::limits::MANIFEST_LENGTH;
 use crate::import::unfit;
@@ -25,9 +26,9 @@ pub(super) struct Manifest {
 impl Manifest {
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
         let mut text = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(MANIFEST_LENGTH as u64 + 1).read_to_end(&mut text))
-            .map_err(|error| unreadable(path, &error))?;
+        let file = File::open(path).map_err(|error| unreadable(path, &error))?;
+        let mut content = Content::open(path, file)?.into_reader().take(MANIFEST_LENGTH as u64 + 1);
+        content.read_to_end(&mut text).map_err(|error| unreadable(path, &error))?;
         Self::parse(path, &text).ok_or_else(|| {
             let message = format!("{} is damaged, or is no manifest of an AOF", path.display());
             unfit(message, "Copy the whole directory of the AOF again.")

@@ -1,8 +1,11 @@
 //! Which files are read, and which are refused.
 
 use std::fs::{self, File};
+use std::io::Write as _;
 use std::time::{Duration, SystemTime};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use tempfile::TempDir;
 use warlock_rdb::Event;
 
@@ -162,4 +165,70 @@ fn a_damaged_or_overlong_manifest_is_refused() {
         data.write(MANIFEST, text.as_bytes(), 50);
         assert!(data.read("").contains("is damaged"));
     }
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+#[test]
+fn gzip_is_told_by_content_and_may_have_several_members() {
+    let data = Data(TempDir::new().unwrap());
+    let members = [gzip(&DUMP[..3]), gzip(b""), gzip(&DUMP[3..])].concat();
+    data.write("dump.rdb.gz", &members, 50);
+    data.write("no name", &gzip(b"*1\r\n$3\r\nONE\r\n"), 50);
+    assert_eq!(["dump.rdb.gz", "", "no name"].map(|it| data.read(it)), ["dump", "dump", "ONE"]);
+    assert_eq!(show(Files::piped("-", &mut &*members)), "dump");
+    data.write("appendonly.aof", b"*1\r\n$3\r\nNOW\r\n", 40);
+    assert_eq!(data.read(""), "NOW", "a compressed file beside it is a backup");
+}
+
+#[test]
+fn gzip_that_is_cut_off_or_damaged_is_refused_whole() {
+    let data = Data(TempDir::new().unwrap());
+    let packed = gzip(&[DUMP, &b"*1\r\n$3\r\nONE\r\n".repeat(100)].concat());
+    let mut flipped = packed.clone();
+    flipped[packed.len() - 5] ^= 1;
+    for bytes in (2..packed.len()).map(|length| &packed[..length]).chain([&*flipped]) {
+        data.write("a.gz", bytes, 50);
+        for read in [data.read("a.gz"), show(Files::piped("-", &mut &*bytes))] {
+            assert!(read.contains("is cut off or damaged"), "{} bytes: {read}", bytes.len());
+        }
+    }
+}
+
+#[test]
+fn the_parts_of_an_aof_may_each_be_compressed() {
+    let data = Data::new();
+    for name in ["a.manifest", "a.2.base.rdb", "a.3.incr.aof"] {
+        let name = format!("appendonlydir/{name}");
+        data.write(&format!("{name}.gz"), &gzip(&fs::read(data.0.path().join(&name)).unwrap()), 50);
+        data.remove(&name);
+    }
+    for name in ["", "appendonlydir/a.3.incr.aof.gz", "appendonlydir/a.manifest.gz"] {
+        assert_eq!(data.read(name), WHOLE, "{name}");
+    }
+    data.remove("appendonlydir/a.manifest.gz");
+    assert!(data.read("appendonlydir/a.3.incr.aof.gz").contains("only a part"));
+}
+
+#[test]
+fn other_packings_are_refused_with_the_pipe_to_type() {
+    let data = Data(TempDir::new().unwrap());
+    let tar = [&[b'x'; 257][..], b"ustar"].concat();
+    for (bytes, command) in [
+        (&b"\x28\xb5\x2f\xfd"[..], "zstd -dc '"),
+        (b"\xfd7zXZ\0", "xz -dc '"),
+        (b"BZh9", "bzip2 -dc '"),
+        (b"PK\x03\x04", "unzip -p '"),
+        (&tar, "tar -xOf '"),
+        (&gzip(&tar), "tar -xOf '"),
+    ] {
+        data.write("last night", bytes, 50);
+        let read = data.read("last night");
+        assert!(read.contains(command) && read.ends_with(" | warlock-admin import -"), "{read}");
+    }
+    assert_eq!(show(Files::piped("-", &mut &b""[..])), "the pipe is empty");
 }
