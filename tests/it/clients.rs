@@ -15,6 +15,7 @@ mod libraries;
 mod locking;
 mod logins;
 mod moving;
+mod one_server;
 mod protocol;
 mod secured;
 mod supervision;

@@ -34,11 +34,13 @@ some commands. For arguments near 2^32 and 2^63, the error text may differ.
 ";
 
 const LONGEST: &str = "Strings are limited to 128 MiB instead of 512 MiB.";
-const CLIENT: &str = "`LIST`, `KILL`, `PAUSE`, `UNBLOCK` and `REDIRECT` see only the connections \
-                      of this node. `TRACKING` sends one invalidation per key, and may send extra \
-                      ones: for a change that a read has already seen, for `SWAPDB`, and for a \
-                      change to a consumer group. `UNBLOCK` does not end a `WAIT` or a pause. \
-                      `CACHING` is not allowed in a transaction.";
+const CLIENT: &str = "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` take `SCOPE NODE` or \
+                      `SCOPE CLUSTER`. `LIST` and `KILL` have the filters of Valkey 9, except \
+                      `CAPA`. A pause holds no connection command and no renewal of a lease. \
+                      `REDIRECT` must name a connection to the same node. `TRACKING` may send \
+                      extra invalidations: for a change that a read has already seen, for \
+                      `SWAPDB`, and for a change to a consumer group. `UNBLOCK` does not end a \
+                      `WAIT` or a pause. `CACHING` is not allowed in a transaction.";
 const PATTERN: &str = "A part of a pattern between two `*` is limited to 64 characters if it \
                        contains `?` or `[]`.";
 const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work, or at 32 to 128 \

@@ -107,3 +107,25 @@ pub const TOKEN_TTL_MAX_S: u64 = 30 * 86_400;
 
 /// Bits of a proposal's sequence number that count within one boot: far more than a process uses.
 pub(crate) const SEQUENCE_BITS: u32 = 40;
+
+/// A `CLIENT` command that covers the cluster fails once a member has sent nothing for so long.
+pub const QUERY_PATIENCE: Span = Span::from_millis(3_000);
+
+/// Bytes of its filters, which must fit into a note: some 2,000 client ids.
+pub const QUERY_LENGTH_MAX: usize = 32 * 1024;
+
+/// A member carries it out only if the sender has confirmed it within so long. One that resumes
+/// after a pause thus ignores what has waited in its sockets.
+pub const QUERY_FRESH: Span = Span::from_millis(500);
+
+/// Results that a member keeps for senders that ask again, each for a few seconds.
+pub const QUERY_RESULTS_MAX: usize = 16 * 1024;
+
+/// Lists of the cluster's clients that a node gathers at a time. Each may take megabytes.
+pub const LISTS_GATHERED_MAX: usize = 8;
+
+/// Lists of its own clients that a member keeps at a time: enough for seven nodes that gather.
+pub const LISTS_KEPT_MAX: usize = 8 * LISTS_GATHERED_MAX;
+
+/// Pauses of the cluster that a member remembers. Those that end first are forgotten first.
+pub const PAUSES_MAX: usize = 1024;

@@ -5,6 +5,7 @@ pub mod logins;
 pub mod notes;
 pub mod opening;
 pub mod operations;
+pub mod queries;
 pub(crate) mod replies;
 pub(crate) mod restrictions;
 pub mod roles;

@@ -15,6 +15,7 @@ pub use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{Directive, Event};
 
 use crate::api::operations::Operation;
+use crate::api::queries::{Query, QueryId};
 
 /// Commands for the log that one worker parsed in one turn, of any number of connections.
 #[derive(Debug, Default)]
@@ -79,6 +80,25 @@ pub enum WorkerRequest {
         /// What to do.
         operation: Operation,
     },
+    /// Have the members carry out a query. [`Answer::Operated`] has their results, one after the
+    /// other.
+    Query {
+        /// Index of the asking worker.
+        worker: usize,
+        /// The connection that waits.
+        connection: ConnectionId,
+        /// What to do.
+        query: Box<Query>,
+    },
+    /// Answers [`Answer::Asked`].
+    Served {
+        /// The query.
+        id: QueryId,
+        /// Its result.
+        result: Bytes,
+        /// It is complete only when the log has answered all that was sent before.
+        awaits_log: bool,
+    },
     /// The client of this connection sends nothing more, and may have given up: what of it waits
     /// for a master is not to be executed. It comes behind the commands that it is about.
     HungUp {
@@ -91,7 +111,7 @@ pub enum WorkerRequest {
     Cancel(ConnectionId),
     /// Tell all workers this: it is for connections that any of them may have.
     Tell(Vec<Bulletin>),
-    /// The connection has closed: drop its [`Self::Wait`] or [`Self::Operate`].
+    /// The connection has closed: drop its [`Self::Wait`], [`Self::Operate`] or [`Self::Query`].
     Forget {
         /// Index of the asking worker.
         worker: usize,
@@ -122,7 +142,16 @@ pub enum Answer {
         /// How many followers hold it.
         replicas: u64,
     },
-    /// Answers [`WorkerRequest::Operate`].
+    /// A member, possibly this one, wants a query carried out.
+    Asked {
+        /// Repeated in [`WorkerRequest::Served`]; `None` if nobody waits for the result.
+        id: Option<QueryId>,
+        /// What to do.
+        query: Box<Query>,
+        /// When a pause begins.
+        at: Instant,
+    },
+    /// Answers [`WorkerRequest::Operate`] and [`WorkerRequest::Query`].
     Operated {
         /// The connection that waits.
         connection: ConnectionId,
@@ -134,12 +163,12 @@ pub enum Answer {
 /// News for blocked, subscribed or tracking clients that does not come from the log.
 #[derive(Debug)]
 pub enum Bulletin {
-    /// A key has changed that was tracked for a connection; any key, without one.
+    /// Keys have changed that were tracked for a connection.
     Invalidated {
         /// The connection that such news is redirected to.
         connection: ConnectionId,
-        /// The key.
-        key: Option<Vec<u8>>,
+        /// The keys; `None` stands for all.
+        keys: Option<Vec<Vec<u8>>>,
     },
     /// The line that `MONITOR` shows for a command.
     Monitored(Vec<u8>),
@@ -204,7 +233,7 @@ impl Replies {
     }
 
     /// Gives all replies and events to `take`, in the order of the log.
-    pub fn deliver(&self, mut take: impl FnMut(Delivery<'_>)) {
+    pub fn deliver<'a>(&'a self, mut take: impl FnMut(Delivery<'a>)) {
         let events = self.events.as_ref().map_or(&[][..], |events| &events.list);
         let (mut marks, mut told) = (self.marks.iter().peekable(), 0);
         for (place, (connection, bytes)) in self.iter().enumerate() {

@@ -56,6 +56,10 @@ impl HeldBack {
         Some((due, chunk))
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.chunks.len()
+    }
+
     /// Replaces the commands of clients that hung up by one that does nothing.
     fn strike(&self, chunk: &mut Chunk) {
         let is_gone = |connection| self.hung_up.contains(&(chunk.worker, connection));

@@ -83,6 +83,12 @@ impl Proposer {
         self.pending.is_empty()
     }
 
+    /// How many chunks it has taken, and how many of them are resolved.
+    pub(crate) fn progress(&self) -> (u64, u64) {
+        let submitted = self.next_ticket - 1;
+        (submitted + self.held_back.count() as u64, submitted - self.pending.len() as u64)
+    }
+
     pub(crate) const fn next_ticket(&self) -> u64 {
         self.next_ticket
     }

@@ -221,6 +221,9 @@ pub const DISMISSAL_MAX: Span = Span::from_millis(1000);
 /// connection: some 30 bytes each. Beyond that all of these are told to forget everything.
 pub const TRACKED_MAX: usize = 2_000_000;
 
+/// Changed keys that a worker gathers for its `BCAST` clients before it sends them: 4 MiB.
+pub const GATHERED_KEYS_MAX: usize = 256 * 1024;
+
 /// Prefixes that one connection may track.
 pub const PREFIXES_MAX: usize = 128;
 

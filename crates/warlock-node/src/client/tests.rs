@@ -2,6 +2,8 @@
 
 mod acl;
 mod arrivals;
+mod clients;
+mod cluster;
 mod commands;
 mod config;
 mod dates;
@@ -75,6 +77,10 @@ impl Desk {
     }
 
     fn at_version(limits: Limits, version: u32) -> Self {
+        Self::of_node(1, Pose::Own, limits, version)
+    }
+
+    fn of_node(node: u16, pose: Pose, limits: Limits, version: u32) -> Self {
         let clock = Clock::default();
         let (mut applier, reader) = warlock_store::new(warlock_store::limits::SHARDS);
         applier.request_feature_version(version);
@@ -84,13 +90,13 @@ impl Desk {
         shared.recovered.store(true, Ordering::Relaxed);
         let identity = Identity {
             cluster: "test".to_owned(),
-            node: 1,
+            node,
             version: "0.0.1".to_owned(),
             data_dir: PathBuf::from("/var/lib/warlock"),
             settings_file: None,
             run_id: "0".repeat(40),
             started: Instant::from_nanos(0),
-            pose: Pose::Own,
+            pose,
         };
         let surroundings = Box::new(clock.clone());
         let front = Arc::new(Front::new(limits, identity, 6379, 1, surroundings));

@@ -7,6 +7,7 @@ pub(crate) mod disaster;
 pub(crate) mod error;
 pub(crate) mod operator;
 pub(crate) mod proof;
+pub(crate) mod queries;
 pub(crate) mod recovery;
 pub(crate) mod rejection;
 pub(crate) mod starts;

@@ -13,6 +13,7 @@ use crate::api::worker::Bulletin;
 use crate::apply::liveness::SKIPPED;
 use crate::apply::machine::{Decided, Work};
 use crate::apply::runner::SLOW_BATCH;
+use crate::cluster::queries::Queries;
 use crate::health::divergence::Divergence;
 use crate::snapshot::job::SnapshotJob;
 
@@ -84,6 +85,9 @@ impl Host {
         self.check_memory(now, out);
         self.continue_eviction(now, progress.victims, out);
         self.propose(now, out);
+        if self.queries.awaits_log() {
+            self.with_queries(now, out, Queries::go_on);
+        }
         self.report_liveness(now, out);
         self.continue_lock_work(now, out);
         if !self.uploads.is_idle() {

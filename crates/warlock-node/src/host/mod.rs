@@ -12,6 +12,7 @@
 //! | `snapshots` | snapshots, write-backs, backups and truncation to the disk |
 //! | `health` | facts about this node and its peers to `status` |
 //! | `operating` | requests of operators to the leader |
+//! | `querying` | `CLIENT` commands to the other members |
 
 mod applying;
 mod effect;
@@ -19,6 +20,7 @@ mod evicting;
 mod health;
 mod operating;
 mod proposing;
+mod querying;
 mod snapshots;
 
 use std::sync::Arc;
@@ -40,6 +42,7 @@ use crate::apply::uploads::Uploads;
 use crate::apply::waits::{ReadTickets, Replication, Wait};
 use crate::cluster::operator::changes::PendingChanges;
 use crate::cluster::operator::reset::Reset;
+use crate::cluster::queries::Queries;
 use crate::cluster::succession::Succession;
 use crate::health::capacity::Capacity;
 use crate::health::disk_reads::DiskReads;
@@ -120,6 +123,7 @@ pub struct Host {
     succession: Succession,
     changes: PendingChanges,
     reset: Reset,
+    queries: Queries,
 }
 
 impl Host {
@@ -141,6 +145,7 @@ impl Host {
         Self {
             node: options.node,
             workers: machine.workers(),
+            queries: Queries::new(machine.workers()),
             divergence: Divergence::new(shared.store.has_redis(), options.follows_reset),
             access_version: shared.store.access_version(),
             shared,
@@ -191,7 +196,14 @@ impl Host {
             WorkerRequest::Operate { worker, connection, operation } => {
                 self.operate(now, (worker, connection), operation, out);
             }
+            WorkerRequest::Query { worker, connection, query } => {
+                self.with_queries(now, out, |it, at| it.ask(at, (worker, connection), *query));
+            }
+            WorkerRequest::Served { id, result, awaits_log } => {
+                self.with_queries(now, out, |it, at| it.handle_served(at, id, result, awaits_log));
+            }
             WorkerRequest::Forget { worker, connection } => {
+                self.queries.forget((worker, connection));
                 self.changes.forget((worker, connection));
                 out.extend(self.backups.forget((worker, connection)).map(Effect::Snapshot));
                 self.cancel_upload(now, worker, connection, out);
@@ -260,9 +272,11 @@ impl Host {
     }
 
     /// Handles a note of another member's host.
-    pub fn handle_note(&mut self, now: Instant, from: NodeId, note: &Note, _out: &mut Vec<Effect>) {
+    pub fn handle_note(&mut self, now: Instant, from: NodeId, note: &Note, out: &mut Vec<Effect>) {
         match note.kind {
-            NoteKind::Clients => tracing::debug!(%from, "ignoring a note"),
+            NoteKind::Clients => {
+                self.with_queries(now, out, |it, at| it.handle_note(at, from, &note.body));
+            }
             NoteKind::Usage => self.merge_uses(now, &note.body),
         }
     }
@@ -286,6 +300,7 @@ impl Host {
         self.propose_acts(now, out);
         self.share_uses(now, out);
         self.give_up_reset(now, out);
+        self.with_queries(now, out, Queries::handle_tick);
         answer_all(self.replication.take_due(now, &self.overview), out);
         self.pace_uploads(now, out);
         self.refuse_slow_uploads(now, out);

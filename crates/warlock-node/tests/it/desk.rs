@@ -101,6 +101,8 @@ impl Desk {
             WorkerRequest::Tell(bulletins) => Answer::Told(bulletins.into()),
             WorkerRequest::HungUp { .. }
             | WorkerRequest::Forget { .. }
+            | WorkerRequest::Query { .. }
+            | WorkerRequest::Served { .. }
             | WorkerRequest::Cancel(_) => return,
         };
         self.turn.take_answer(answer, &mut self.connection);

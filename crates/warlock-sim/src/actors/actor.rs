@@ -229,8 +229,8 @@ impl Actor {
             journal.tally.dismissed += 1;
             return false;
         }
-        if let Some(heard) = self.unasked(value) {
-            self.hear(heard, journal);
+        if let Some(all) = self.unasked(value) {
+            all.into_iter().for_each(|heard| self.hear(heard, journal));
             return true;
         }
         let Some(expected) = self.connection.expected.pop_front() else {
@@ -318,7 +318,7 @@ impl Actor {
     }
 
     /// What a push says, if it is one that confirms nothing.
-    fn unasked(&self, value: &Value) -> Option<Heard> {
+    fn unasked(&self, value: &Value) -> Option<Vec<Heard>> {
         let ((Value::Push(words), _) | (Value::Array(words), Role::Subscriber)) =
             (value, self.role)
         else {
@@ -326,14 +326,16 @@ impl Actor {
         };
         let Some(Value::Bulk(kind)) = words.first() else { return None };
         if kind.ends_with(b"message") {
-            return Some(Heard::Message(named(value).unwrap_or(DeedId(usize::MAX))));
+            return Some(vec![Heard::Message(named(value).unwrap_or(DeedId(usize::MAX)))]);
         }
-        let key = match words.get(1) {
-            Some(Value::Array(keys)) => (0..CACHED_KEYS)
-                .find(|key| keys.contains(&Value::Bulk(format!("k{key}").into_bytes()))),
-            _ => None,
+        let number = |name: &Value| {
+            (0..CACHED_KEYS).find(|key| *name == Value::Bulk(format!("k{key}").into_bytes()))
         };
-        (kind == b"invalidate").then_some(Heard::Invalidation(key))
+        let keys = match words.get(1) {
+            Some(Value::Array(keys)) => keys.iter().map(number).collect(),
+            _ => vec![None],
+        };
+        (kind == b"invalidate").then(|| keys.into_iter().map(Heard::Invalidation).collect())
     }
 
     fn hear(&mut self, heard: Heard, journal: &mut Journal) {

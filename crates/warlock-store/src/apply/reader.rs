@@ -235,6 +235,18 @@ impl Reader {
         prefetch::commands(&self.shared, None, reads);
     }
 
+    /// Like [`CommandSpec::only_reads`], and also for a script or function that this node knows to
+    /// have the flag `no-writes`.
+    #[must_use]
+    pub fn only_reads(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {
+        let scope = || Scope::of_reader(&self.shared, 0, 0, None);
+        match (spec.name, request.arg(1).filter(|_| self.shared.hasher().is_seeded())) {
+            ("evalsha", Some(sha)) => commands::scripting::known_only_reads(&mut scope(), sha),
+            ("fcall", Some(name)) => commands::functions::only_reads(&mut scope(), name),
+            _ => spec.only_reads(request),
+        }
+    }
+
     /// Bytes that `key` holds in database `db`, expired or not; 0 if it is not there.
     #[must_use]
     pub fn value_length(&self, db: u8, key: &[u8]) -> usize {

@@ -114,6 +114,12 @@ fn call(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     step.run_script(Call { invocation, name: function.name.as_bytes(), flags, only_reads })
 }
 
+/// Whether the function with this name exists, and has the flag `no-writes`.
+pub(crate) fn only_reads(scope: &mut Scope<'_>, name: &[u8]) -> bool {
+    let found = field(scope, FUNCTIONS, &name.to_ascii_lowercase()).ok().flatten();
+    found.as_deref().and_then(decode).is_some_and(|it| Flags::from_byte(it.flags).only_reads())
+}
+
 fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     let mut all = Libraries::read(step.scope)?;

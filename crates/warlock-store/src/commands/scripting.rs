@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use warlock_lua::Chunk;
+use warlock_resp::Request;
 
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS, refuse};
 use crate::base::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
 use crate::commands::script_host::{Call, Known, Sha};
-use crate::commands::table::{CommandSpec, write};
+use crate::commands::table::{Class, CommandSpec, write};
 use crate::features::scripts::{Flags, Invocation, sha1_hex};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
@@ -220,6 +221,31 @@ fn with_source<T>(
 fn parse_sha(word: &[u8]) -> Option<Sha> {
     let digits: [u8; 40] = word.try_into().ok()?;
     Some(Sha(digits.map(|digit| digit.to_ascii_lowercase())))
+}
+
+impl CommandSpec {
+    /// Whether the request itself shows that it changes no key and publishes nothing, although it
+    /// may pass the log.
+    #[must_use]
+    pub fn only_reads(&self, request: &Request<'_>) -> bool {
+        let spec = self.specific(request).unwrap_or(self);
+        match self.name {
+            _ if spec.class != Class::Write => true,
+            "eval" => request.arg(1).is_some_and(declares_no_writes),
+            "script" | "function" => !spec.has_flag("write"),
+            _ => spec.has_flag("readonly") || spec.is_subscription(),
+        }
+    }
+}
+
+/// Whether the script with this SHA-1 is known, and has the flag `no-writes`.
+pub(crate) fn known_only_reads(scope: &mut Scope<'_>, sha: &[u8]) -> bool {
+    parse_sha(sha)
+        .is_some_and(|sha| matches!(with_source(scope, sha, declares_no_writes), Ok(Some(true))))
+}
+
+fn declares_no_writes(source: &[u8]) -> bool {
+    matches!(parse_flags(source), Ok(Some(flags)) if flags.only_reads())
 }
 
 /// What a first line such as `#!lua flags=no-writes` says, if there is one.

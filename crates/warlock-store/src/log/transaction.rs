@@ -22,6 +22,12 @@ impl Transaction {
         self.watched.push([&[db], &slot.to_le_bytes()[..], key].concat());
     }
 
+    /// The number of watched keys.
+    #[must_use]
+    pub const fn watched_count(&self) -> usize {
+        self.watched.len()
+    }
+
     /// Has the transaction fail if one of `keys` changes after a [`Directive::Watch`] with the
     /// returned content. `number` rises with each call for a `connection`. If the state has given
     /// the registration up, it is a [`watch`](Self::watch) from `slot` on.

@@ -8,6 +8,7 @@ use warlock_store::access::{self, Account, Act, Change};
 use warlock_store::{Args, CommandError, CommandSpec, Transaction};
 
 use crate::api::operations::Operation;
+use crate::api::queries::Query;
 use crate::api::shared::Shared;
 use crate::api::status::Status;
 use crate::api::worker::ConnectionId;
@@ -97,6 +98,8 @@ pub(crate) enum Next {
     Pause(Pause),
     /// Cancels the `blocked` commands of killed connections, and possibly `closes` itself.
     Kill { blocked: Vec<ConnectionId>, closes: bool },
+    /// Has all members carry out a query, then replies, and possibly `closes`.
+    Query { query: Box<Query>, reply: OperationReply, closes: bool },
     /// Stops tracking keys.
     Untrack,
     /// Tracks keys once the log has confirmed it. The log gives the reply.

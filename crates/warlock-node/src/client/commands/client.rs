@@ -1,16 +1,12 @@
-//! `CLIENT`: names, lists, kills and pauses the connections of this node.
+//! `CLIENT`: the subcommands about the connection itself, and the rows of those about others.
 
-use std::collections::BTreeSet;
+mod filter;
+mod others;
 
-use warlock_resp::decimal;
-use warlock_store::access::Users;
-use warlock_store::{Args, CommandError};
-
-use super::call::{Call, DONE, Next, Outcome, SYNTAX, parse_timeout};
+use self::others::{kill, list, pause, unblock, unpause};
+use super::call::{Call, DONE, Outcome, SYNTAX};
 use super::row::{Row, family, help, subcommand};
-use crate::client::front::orders::Pause;
-use crate::client::front::registry::Client;
-use crate::client::limits::PAUSE_MAX;
+use crate::client::front::registry::Mark;
 use crate::client::state::Replies;
 
 pub(super) const CLIENT: &str = "noscript loading stale";
@@ -30,30 +26,36 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("6.2.0", "O(1)", "Returns information about the current client connection"),
     subcommand("client|list", -2, list, CLIENT_ADMIN).tips("nondeterministic_output")
         .docs("2.4.0", "O(N) for N clients", "Get the list of client connections")
-        .usage("[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]"),
+        .usage("[ID client-id [client-id ...]] [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] \
+                [USER username] [ADDR addr] [LADDR laddr] [SKIPME <YES | NO>] [MAXAGE maxage] \
+                [IDLE idle] [NAME name] [FLAGS flags] [LIB-NAME libname] [LIB-VER libver] \
+                [DB db] [IP ip] [SCOPE <NODE | CLUSTER>]"),
     help("client|help", "5.0.0"),
     subcommand("client|setinfo", 4, set_info, CLIENT)
         .docs("7.2.0", "O(1)", "Set information specific to the client or connection")
         .usage("<LIB-NAME libname | LIB-VER libver>"),
     subcommand("client|kill", -3, kill, CLIENT_ADMIN)
-        .docs("2.4.0", "O(N) for N clients", "Close connections of clients to this node")
+        .docs("2.4.0", "O(N) for N clients", "Close connections of clients")
         .usage("<ip:port | <ID client-id | TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB> | \
-                USER username | ADDR addr | LADDR laddr | SKIPME <YES | NO>>>"),
-    subcommand("client|no-evict", 3, accept_switch, CLIENT_ADMIN)
+                USER username | ADDR addr | LADDR laddr | SKIPME <YES | NO> | MAXAGE maxage | \
+                IDLE idle | NAME name | FLAGS flags | LIB-NAME libname | LIB-VER libver | DB db | \
+                IP ip>> [SCOPE <NODE | CLUSTER>]"),
+    subcommand("client|no-evict", 3, |call| switch(call, Mark::NoEvict), CLIENT_ADMIN)
         .docs("7.0.0", "O(1)", "Accepted, as no connection is closed to make room for data")
         .usage("<ON | OFF>"),
-    subcommand("client|no-touch", 3, no_touch, CLIENT)
+    subcommand("client|no-touch", 3, |call| switch(call, Mark::NoTouch), CLIENT)
         .docs("7.2.0", "O(1)", "Keep reads from counting as uses of keys").usage("<ON | OFF>"),
     subcommand("client|pause", -3, pause, CLIENT_ADMIN)
-        .docs("3.0.0", "O(1)", "Let commands on data wait, on all connections to this node")
-        .usage("timeout [WRITE | ALL]"),
-    subcommand("client|unpause", 2, unpause, CLIENT_ADMIN)
-        .docs("6.2.0", "O(N) for N paused clients", "End what CLIENT PAUSE began"),
+        .docs("3.0.0", "O(1)", "Let commands on data wait, on all connections")
+        .usage("timeout [WRITE | ALL] [SCOPE <NODE | CLUSTER>]"),
+    subcommand("client|unpause", -2, unpause, CLIENT_ADMIN)
+        .docs("6.2.0", "O(N) for N paused clients", "End what CLIENT PAUSE began")
+        .usage("[SCOPE <NODE | CLUSTER>]"),
     subcommand("client|reply", 3, reply, CLIENT)
         .docs("3.2.0", "O(1)", "Choose which commands get a reply").usage("<ON | OFF | SKIP>"),
     subcommand("client|unblock", -3, unblock, CLIENT_ADMIN)
-        .docs("5.0.0", "O(log(N)) for N clients", "End the wait of a client of this node")
-        .usage("client-id [TIMEOUT | ERROR]"),
+        .docs("5.0.0", "O(log(N)) for N clients", "End the wait of a blocked client")
+        .usage("client-id [TIMEOUT | ERROR] [SCOPE <NODE | CLUSTER>]"),
     subcommand("client|close-reason", 3, close_reason, CLIENT)
         .docs("0.2.0", "O(1)", "Get an error reply when the node ends a wait or a subscription")
         .usage("<ON | OFF>"),
@@ -84,24 +86,6 @@ fn info(call: &mut Call<'_>) -> Outcome {
     call.text(&text)
 }
 
-fn list(call: &mut Call<'_>) -> Outcome {
-    call.connection.client.publish_summary(call.connection.summary(false));
-    let mut clients = call.node.front.registry.all();
-    if call.args.len() == 2 && call.args.takes("TYPE") {
-        let kind = Type::parse(call.args.next()?)?;
-        clients.retain(|client| Type::of(client) == kind);
-    } else if call.args.len() >= 2 && call.args.takes("ID") {
-        let ids: Option<BTreeSet<u64>> = call.args.rest().map(parse_id).collect();
-        let ids = ids.ok_or("ERR Invalid client ID")?;
-        clients.retain(|client| ids.contains(&client.id()));
-    } else {
-        call.args.end()?;
-    }
-    let mut text = String::new();
-    clients.iter().for_each(|client| client.describe(call.node.now, &mut text));
-    call.text(&text)
-}
-
 fn set_info(call: &mut Call<'_>) -> Outcome {
     let (option, value) = (call.args.next()?, call.args.next()?);
     let length_max = call.node.front.limits.name_length;
@@ -117,54 +101,12 @@ fn set_info(call: &mut Call<'_>) -> Outcome {
     call.ok()
 }
 
-fn kill(call: &mut Call<'_>) -> Outcome {
-    let is_old_form = call.args.len() == 1;
-    let filter = match is_old_form {
-        true => KillFilter { peer: Some(call.args.next()?), ..KillFilter::default() },
-        false => KillFilter::parse(&mut call.args, &call.connection.login.access().users)?,
-    };
-    let own_id = call.connection.client.id();
-    let mut clients = call.node.front.registry.all();
-    clients.retain(|client| filter.matches(client) && !(filter.skips_own && client.id() == own_id));
-    if is_old_form && clients.is_empty() {
-        return Err("ERR No such client".into());
-    }
-    let mut blocked = Vec::new();
-    for client in clients.iter().filter(|client| client.id() != own_id) {
-        client.kill();
-        // The caller's next push must not go to a client that its worker has not closed yet.
-        blocked.extend(client.summary().is_blocked.then(|| client.connection()));
-    }
-    call.node.front.orders.issue();
-    let replied = if is_old_form { call.ok() } else { call.integer(clients.len()) };
-    replied.and(Ok(Next::Kill { blocked, closes: clients.iter().any(|it| it.id() == own_id) }))
-}
-
-fn no_touch(call: &mut Call<'_>) -> Outcome {
+fn switch(call: &mut Call<'_>, mark: Mark) -> Outcome {
     let is_on = call.args.takes("ON");
     if !is_on && !call.args.takes("OFF") {
         return Err(SYNTAX);
     }
-    call.connection.is_no_touch = is_on;
-    call.ok()
-}
-
-/// Warlock evicts no connections, so this switch changes nothing.
-fn accept_switch(call: &mut Call<'_>) -> Outcome {
-    if call.args.takes("ON") || call.args.takes("OFF") { call.ok() } else { Err(SYNTAX) }
-}
-
-fn pause(call: &mut Call<'_>) -> Outcome {
-    let timeout = call.args.next()?;
-    let all = call.args.takes("ALL") || !call.args.takes("WRITE");
-    call.args.end().map_err(|_| "ERR CLIENT PAUSE mode must be WRITE or ALL")?;
-    let span = parse_timeout(timeout)?.min(PAUSE_MAX);
-    tracing::warn!(all, milliseconds = span.millis(), "CLIENT PAUSE: pausing this node's clients");
-    call.ok().and(Ok(Next::Pause(Pause { until: call.node.now.after(span), all })))
-}
-
-fn unpause(call: &mut Call<'_>) -> Outcome {
-    call.node.front.orders.end_pause();
+    call.connection.marks = call.connection.marks.with(mark, is_on);
     call.ok()
 }
 
@@ -189,16 +131,6 @@ fn close_reason(call: &mut Call<'_>) -> Outcome {
     call.ok()
 }
 
-fn unblock(call: &mut Call<'_>) -> Outcome {
-    let id = call.args.next_integer();
-    let is_error = !call.args.takes("TIMEOUT") && call.args.takes("ERROR");
-    call.args.end().map_err(|_| "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")?;
-    match call.node.front.registry.find(id?) {
-        Some(client) => Ok(Next::Unblock { connection: client.connection(), is_error }),
-        None => call.integer(0),
-    }
-}
-
 /// Accepts a name as Redis does: nothing in it can break a line of `CLIENT LIST`. `what` is the
 /// subject of the error reply.
 pub(super) fn parse_name(name: &[u8], what: &str, length_max: usize) -> Result<String, String> {
@@ -209,80 +141,6 @@ pub(super) fn parse_name(name: &[u8], what: &str, length_max: usize) -> Result<S
         return Err(format!("ERR {what} cannot be longer than {length_max} bytes."));
     }
     Ok(String::from_utf8_lossy(name).into_owned())
-}
-
-fn parse_id(text: &[u8]) -> Option<u64> {
-    u64::try_from(decimal::parse(text)?).ok()
-}
-
-/// The conditions of `CLIENT KILL`. A connection must meet all of them.
-#[derive(Default)]
-struct KillFilter<'a> {
-    id: Option<u64>,
-    kind: Option<Type>,
-    user: Option<&'a [u8]>,
-    peer: Option<&'a [u8]>,
-    local: Option<&'a [u8]>,
-    skips_own: bool,
-}
-
-impl<'a> KillFilter<'a> {
-    fn parse(args: &mut Args<'a>, users: &Users) -> Result<Self, CommandError> {
-        let mut filter = Self { skips_own: true, ..Self::default() };
-        while let Ok(option) = args.next() {
-            let value = args.next()?;
-            match option.to_ascii_uppercase().as_slice() {
-                b"ID" => {
-                    let id = parse_id(value).filter(|id| *id > 0);
-                    filter.id = Some(id.ok_or("ERR client-id should be greater than 0")?);
-                }
-                b"TYPE" => filter.kind = Some(Type::parse(value)?),
-                b"USER" if users.named(value).is_some() => filter.user = Some(value),
-                b"USER" => {
-                    let user = String::from_utf8_lossy(value);
-                    return Err(format!("ERR No such user '{user}'").into());
-                }
-                b"ADDR" => filter.peer = Some(value),
-                b"LADDR" => filter.local = Some(value),
-                b"SKIPME" if value.eq_ignore_ascii_case(b"yes") => filter.skips_own = true,
-                b"SKIPME" if value.eq_ignore_ascii_case(b"no") => filter.skips_own = false,
-                _ => return Err(SYNTAX),
-            }
-        }
-        Ok(filter)
-    }
-
-    fn matches(&self, client: &Client) -> bool {
-        self.kind.is_none_or(|kind| kind == Type::of(client))
-            && self.user.is_none_or(|user| user == client.names().user().as_bytes())
-            && self.id.is_none_or(|id| id == client.id())
-            && self.peer.is_none_or(|peer| peer == client.peer().to_string().as_bytes())
-            && self.local.is_none_or(|local| local == client.local().to_string().as_bytes())
-    }
-}
-
-/// A type of client.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Type {
-    Normal,
-    Subscriber,
-    /// A Redis master or replica. No connection has this type.
-    Server,
-}
-
-impl Type {
-    fn of(client: &Client) -> Self {
-        if client.summary().is_subscribed() { Self::Subscriber } else { Self::Normal }
-    }
-
-    fn parse(name: &[u8]) -> Result<Self, String> {
-        match &name.to_ascii_lowercase()[..] {
-            b"normal" => Ok(Self::Normal),
-            b"pubsub" => Ok(Self::Subscriber),
-            b"master" | b"replica" | b"slave" => Ok(Self::Server),
-            _ => Err(format!("ERR Unknown client type '{}'", String::from_utf8_lossy(name))),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use super::info::REDIS_VERSION;
 use super::login::log_in;
 use super::row::{Row, command};
 use super::server::module_list;
+use crate::client::front::registry::Marks;
 use crate::client::state::login::Bar;
 use crate::client::state::{ReadLevel, Replies};
 
@@ -161,8 +162,7 @@ fn reset(call: &mut Call<'_>) -> Outcome {
     if state.replies != Replies::Skip {
         state.replies = Replies::All;
     }
-    state.wants_close_reason = false;
-    state.is_no_touch = false;
+    (state.wants_close_reason, state.marks) = (false, Marks::default());
     state.transaction.discard();
     state.login.reset(call.node.now);
     state.publish_login();

@@ -2,9 +2,10 @@
 
 use warlock_store::CommandError;
 
-use super::call::{Call, DONE, Next, Outcome, SYNTAX};
+use super::call::{Call, DONE, Next, NodeView, Outcome, SYNTAX};
 use super::client::CLIENT;
 use super::row::{Row, subcommand};
+use crate::api::queries::node_of;
 use crate::client::limits::{PREFIX_LENGTH_MAX, PREFIXES_MAX};
 use crate::client::state::tracking::{Mode, Tracking};
 
@@ -37,10 +38,9 @@ fn tracking(call: &mut Call<'_>) -> Outcome {
                 return Err("ERR A client can only redirect to a single other client".into());
             }
             b"REDIRECT" => {
-                let client = call.node.front.registry.find(call.args.next_integer()?);
-                let client =
-                    client.ok_or("ERR The client ID you want redirect to does not exist")?;
-                wanted.redirect = Some(client);
+                let id = call.args.next_integer()?;
+                let client = call.node.front.registry.find(id);
+                wanted.redirect = Some(client.ok_or_else(|| no_redirect(id, call.node))?);
             }
             _ => return Err(SYNTAX),
         }
@@ -57,6 +57,21 @@ fn tracking(call: &mut Call<'_>) -> Outcome {
     let rights = (call.node.shared.store.access_version(), call.connection.login.user());
     wanted.rights = present.map_or(rights, |present| present.rights);
     Ok(Next::Track(Box::new(wanted)))
+}
+
+/// The error for a `REDIRECT` to a client that this node does not have.
+fn no_redirect(id: i64, node: NodeView<'_>) -> String {
+    const UNKNOWN: &str = "ERR The client ID you want redirect to does not exist";
+    let (status, owner) = (node.status(), u64::try_from(id).ok().map(node_of));
+    let is_peer = |id: u16| id != status.local && status.nodes.iter().any(|it| it.id == id);
+    match owner.filter(|owner| is_peer(owner.number())) {
+        Some(owner) => format!(
+            "{UNKNOWN} on n{}: it belongs to {owner}, and invalidations do not cross nodes. Open \
+             both connections to one node, or use RESP3 without REDIRECT",
+            status.local
+        ),
+        None => UNKNOWN.to_owned(),
+    }
 }
 
 /// The one mode that the options name, if the connection may switch to it.
@@ -147,7 +162,7 @@ fn info(call: &mut Call<'_>) -> Outcome {
             ("optout", mode == Mode::OptOut),
             ("caching-no", mode == Mode::OptOut && is_exception),
             ("noloop", tracking.skips_own),
-            ("broken_redirect", tracking.redirect.as_ref().is_some_and(|it| it.is_closed())),
+            ("broken_redirect", tracking.is_broken()),
         ];
         flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect()
     });

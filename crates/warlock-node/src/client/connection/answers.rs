@@ -9,6 +9,7 @@ use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
 use crate::client::commands::{NodeView, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
 use crate::client::worker::Turn;
+use crate::client::worker::tracked_keys::Gathered;
 
 /// The connections of one worker, wherever their owner keeps them.
 pub trait Connections {
@@ -32,13 +33,20 @@ impl Turn {
         match answer {
             Answer::Replies(replies) => {
                 courier.turn.batcher.answered(replies.count(), courier.turn.now);
+                let mut gathered = Gathered::default();
                 replies.deliver(|delivery| match delivery {
                     Delivery::Reply(id, bytes) => {
-                        courier.answer(id, |it, turn| it.on_reply(bytes, turn));
+                        courier.invalidate_gathered(&mut gathered, Some(id));
+                        match courier.connections.touch(id, true) {
+                            Some(connection) => connection.pipeline.on_reply(bytes, courier.turn),
+                            None => courier.turn.take_stray_reply(id, bytes),
+                        }
                     }
-                    Delivery::Event(event) => courier.event(event),
+                    Delivery::Event(event) => courier.event(event, &mut gathered),
                 });
+                courier.invalidate_gathered(&mut gathered, None);
             }
+            Answer::Asked { id, query, at } => courier.turn.serve(id, &query, at),
             Answer::Told(bulletins) => bulletins.iter().for_each(|it| courier.bulletin(it)),
             Answer::Indexed { ticket, allowed } => courier.indexed(ticket, allowed),
             Answer::Held { connection, replicas } => {
@@ -119,9 +127,10 @@ impl<C: Connections> Courier<'_, C> {
         }
     }
 
-    fn event(&mut self, event: &Event) {
+    fn event<'e>(&mut self, event: &'e Event, gathered: &mut Gathered<'e>) {
         match event {
             Event::Woken { connection, reply } => {
+                self.invalidate_gathered(gathered, Some(*connection));
                 self.push(*connection, |it, turn| it.on_woken(reply, turn));
             }
             Event::Forgotten { connection, reason } => {
@@ -129,22 +138,14 @@ impl<C: Connections> Courier<'_, C> {
             }
             Event::Message { to, push } => {
                 for id in to.iter() {
+                    self.invalidate_gathered(gathered, Some(*id));
                     self.push(*id, |it, turn| it.on_message(push, turn));
                 }
             }
             Event::Subscribed { connection, counts } => {
                 self.push(*connection, |it, _| it.on_subscribed(*counts));
             }
-            Event::Changed { db, key, by } => {
-                let hash = self.turn.shared.store.hash(key);
-                for id in self.turn.tracked.take(key, hash) {
-                    match self.push(id, |it, turn| it.disclosure(*db, key, hash, turn)) {
-                        Some(Disclosure::Name) => self.invalidate(id, Some(key), *by == Some(id)),
-                        Some(Disclosure::Flush) => self.invalidate(id, None, false),
-                        Some(Disclosure::Nothing) | None => {}
-                    }
-                }
-            }
+            Event::Changed { db, key, by } => self.changed(*db, key, *by, gathered),
             Event::Flushed => self.invalidate_all(),
             Event::Logged(_) | Event::Forced(_) => {}
             Event::Denied(refusal) => self.denied(refusal),
@@ -172,8 +173,10 @@ impl<C: Connections> Courier<'_, C> {
 
     fn bulletin(&mut self, bulletin: &Bulletin) {
         match bulletin {
-            Bulletin::Invalidated { connection, key } => {
-                self.push(*connection, |it, turn| it.on_invalidated(key.as_deref(), turn));
+            Bulletin::Invalidated { connection, keys } => {
+                let keys: Option<Vec<&[u8]>> =
+                    keys.as_ref().map(|keys| keys.iter().map(Vec::as_slice).collect());
+                self.push(*connection, |it, turn| it.on_invalidated(keys.as_deref(), turn));
             }
             Bulletin::Monitored(line) => self.monitored(line),
             Bulletin::AccessChanged => {
@@ -201,13 +204,48 @@ impl<C: Connections> Courier<'_, C> {
         }
     }
 
+    /// Tells the connections that track a key of its change, now or with the `gathered` keys.
+    fn changed<'e>(
+        &mut self,
+        db: u8,
+        key: &'e [u8],
+        by: Option<ConnectionId>,
+        gathered: &mut Gathered<'e>,
+    ) {
+        let hash = self.turn.shared.store.hash(key);
+        for (id, prefix) in self.turn.tracked.take(key, hash) {
+            let disclosure = self.push(id, |it, turn| it.disclosure((db, key, hash), by, turn));
+            match (disclosure, prefix) {
+                (Some(Disclosure::Name), None) => self.invalidate(id, Some(&[key])),
+                (Some(Disclosure::Name), Some(prefix)) => {
+                    let listener = self.push(id, |it, _| it.listener()).unwrap_or(id);
+                    if gathered.add(listener, (id, prefix), key) {
+                        self.invalidate_gathered(gathered, None);
+                    }
+                }
+                (Some(Disclosure::Flush), _) => self.invalidate(id, None),
+                (Some(Disclosure::Nothing) | None, _) => {}
+            }
+        }
+    }
+
+    /// Sends the gathered keys to one `listener`, or to all.
+    #[inline]
+    fn invalidate_gathered(&mut self, gathered: &mut Gathered<'_>, listener: Option<ConnectionId>) {
+        if !gathered.is_empty() {
+            for (id, keys) in gathered.take(listener) {
+                self.invalidate(id, Some(&keys));
+            }
+        }
+    }
+
     /// Sends an invalidation to a tracking connection, or to the one that it redirects to.
-    fn invalidate(&mut self, id: ConnectionId, key: Option<&[u8]>, is_own_change: bool) {
-        let redirect = self.push(id, |it, turn| it.on_changed(key, is_own_change, turn));
+    fn invalidate(&mut self, id: ConnectionId, keys: Option<&[&[u8]]>) {
+        let redirect = self.push(id, |it, turn| it.on_changed(keys, turn));
         let Some(Some(connection)) = redirect else { return };
-        if self.push(connection, |it, turn| it.on_invalidated(key, turn)).is_none() {
-            let key = key.map(<[u8]>::to_vec);
-            self.turn.subscribers.broadcast(Bulletin::Invalidated { connection, key });
+        if self.push(connection, |it, turn| it.on_invalidated(keys, turn)).is_none() {
+            let keys = keys.map(|keys| keys.iter().map(|key| key.to_vec()).collect());
+            self.turn.subscribers.broadcast(Bulletin::Invalidated { connection, keys });
         }
     }
 
@@ -215,7 +253,7 @@ impl<C: Connections> Courier<'_, C> {
     fn invalidate_all(&mut self) {
         self.turn.tracked.clear();
         for id in self.turn.subscribers.bound().clone() {
-            self.invalidate(id, None, false);
+            self.invalidate(id, None);
         }
     }
 

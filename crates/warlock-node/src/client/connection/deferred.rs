@@ -51,6 +51,11 @@ impl Deferred {
         self.others == 0
     }
 
+    /// Whether any may change the store.
+    pub(super) fn has_barrier(&self) -> bool {
+        self.before_barrier() < self.items.len()
+    }
+
     /// How many commands stand before the first that a ticket asked for now would not cover.
     pub(super) fn before_barrier(&self) -> usize {
         let barrier = self.items.iter().position(|item| item.kind == DeferredKind::Barrier);

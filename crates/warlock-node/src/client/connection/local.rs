@@ -67,13 +67,15 @@ impl Pipeline {
                 return Step::Blocked;
             }
             Next::Reset => self.unsubscribe_all(turn),
-            Next::Pause(pause) => turn.orders.begin_pause(&turn.front.orders, pause, turn.now),
+            Next::Pause(pause) => turn.begin_pause(pause),
             Next::Kill { blocked, closes } => {
-                for id in blocked {
-                    turn.batcher.flush(turn.now);
-                    turn.batcher.ask(|_| WorkerRequest::Cancel(id));
-                }
+                turn.cancel_killed(&blocked);
                 return if closes { Step::Last } else { Step::Done };
+            }
+            Next::Query { query, reply, closes } => {
+                self.wait.closes = closes;
+                turn.batcher.ask(|worker| WorkerRequest::Query { worker, connection, query });
+                return self.await_host(spec, Awaiting::Operation(reply), turn);
             }
             Next::Untrack => self.state.track(None, &mut turn.tracked),
             Next::Track(tracking) => {
@@ -154,6 +156,10 @@ impl Pipeline {
         if let Some(Awaiting::Operation(reply)) = self.wait.awaiting() {
             if let Some(act) = self.wait.record.take().filter(|_| outcome.is_ok()) {
                 record(&act, turn);
+            }
+            if self.wait.closes {
+                self.drop_deferred();
+                self.closing.begin_without_fault();
             }
             self.end_host_wait(turn, |writer| match outcome {
                 Ok(content) => reply(&content, writer),

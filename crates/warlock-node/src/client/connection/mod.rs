@@ -31,7 +31,7 @@ use warlock_store::limits::LOOKED_AHEAD;
 pub use self::answers::Connections;
 use self::closing::Fault;
 use self::pipeline::Pipeline;
-use super::front::registry::{Client, Usage};
+use super::front::registry::{Client, Mark, Usage};
 use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
 use super::state::login::{Bar, Login};
 use super::state::origin::Origin;
@@ -65,7 +65,7 @@ impl Connection {
     /// A new connection of `client`. A worker never reuses an `id`.
     #[must_use]
     pub fn new(id: ConnectionId, client: Arc<Client>, turn: &Turn) -> Self {
-        client.assign(id);
+        client.assign(turn.batcher.worker(), id);
         let login = Login::new(Origin::default(), turn.shared.store.access(), turn.now);
         let authenticated = login.is_let_in();
         let pipeline = Pipeline::new(id, client, login, turn.now);
@@ -118,7 +118,7 @@ impl Connection {
 
     /// Takes bytes from the client, cut at any point.
     pub fn receive(&mut self, bytes: &[u8], spans: &mut RequestSpans, turn: &mut Turn) {
-        self.client().touch(turn.now);
+        self.client().note_input(bytes.len(), turn.now);
         self.pipeline.arrivals.note_read(turn.now);
         turn.stats.count_input(bytes.len());
         if self.input.is_empty() {
@@ -171,7 +171,9 @@ impl Connection {
 
     /// Sends what `stream` takes in one call. A broken connection is an error; a full one is not.
     pub fn flush(&mut self, stream: &mut impl Write, turn: &mut Turn) -> io::Result<()> {
-        turn.stats.count_output(self.pipeline.output.flush(stream, turn.now)?);
+        let sent = self.pipeline.output.flush(stream, turn.now)?;
+        turn.stats.count_output(sent);
+        self.client().note_output(sent);
         Ok(())
     }
 
@@ -188,8 +190,10 @@ impl Connection {
 
     /// Publishes what `CLIENT LIST` shows of the connection.
     pub fn publish(&mut self) {
+        let mut summary = self.pipeline.state.summary(self.is_parked());
+        summary.marks = summary.marks.with(Mark::Paused, self.pipeline.wait.is_paused());
         let usage = Usage {
-            summary: self.pipeline.state.summary(self.is_parked()),
+            summary,
             input: self.input.len() + self.pipeline.buffered_bytes(),
             output: self.unsent(),
             waiting: self.pipeline.unanswered(),
@@ -370,6 +374,7 @@ impl Connection {
                 }
             }
         }
+        self.client().note_commands(commands);
         turn.stats.took(turn.front.now().since(began));
         start
     }

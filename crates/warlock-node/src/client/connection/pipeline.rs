@@ -90,6 +90,7 @@ impl Pipeline {
                     deferred.pop();
                     // The request may have been refused halfway.
                     self.listing = None;
+                    self.wait.note_paused(false, &turn.front);
                     self.read_grant.spend();
                 }
                 Step::Last => {
@@ -202,9 +203,9 @@ impl Pipeline {
     /// `CLIENT PAUSE` holds them and the client may have given up.
     pub(super) fn hang_up(&mut self, turn: &mut Turn) -> bool {
         self.report_hang_up(turn);
-        let has_writes = self.deferred.as_ref().is_some_and(|deferred| !deferred.only_reads());
-        let is_paused = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read })
-            && !self.wait.is_for_host();
+        let has_writes = self.deferred.as_ref().is_some_and(|deferred| deferred.has_barrier());
+        let will_pause = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read });
+        let is_paused = self.wait.is_paused() || (will_pause && !self.wait.is_for_host());
         if is_paused {
             self.drop_deferred_and_close();
         }
@@ -225,6 +226,7 @@ impl Pipeline {
             turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection });
         }
         self.wait.end(&turn.front);
+        self.wait.note_paused(false, &turn.front);
         turn.batcher.release(self.in_flight.bytes());
         self.unsubscribe_all(turn);
         turn.subscribers.remove(connection, &turn.shared);
@@ -242,20 +244,40 @@ impl Pipeline {
     /// connection, or for proxied reads.
     #[inline]
     pub(super) fn must_wait(
+        &mut self,
+        spec: &'static CommandSpec,
+        route: Route,
+        request: Request<'_>,
+        turn: &Turn,
+    ) -> bool {
+        let is_paused =
+            turn.orders.pauses(Class::Write) && self.is_paused(spec, route, request, turn);
+        self.wait.note_paused(is_paused, &turn.front);
+        if is_paused {
+            self.state.note_command(spec, request);
+        }
+        is_paused
+            || self.subscriptions.delays(spec.bond(&request))
+            || (self.in_flight.proxied_batch().is_some() && route != Route::Read)
+    }
+
+    /// Whether the pause in force holds a request. It never holds the renewal of a lease: the lease
+    /// runs on during the pause, so its holder would lose it.
+    #[cold]
+    fn is_paused(
         &self,
         spec: &CommandSpec,
         route: Route,
         request: Request<'_>,
         turn: &Turn,
     ) -> bool {
-        let class = match (route, self.state.transaction.has_writes()) {
-            (Route::Here(Needs::Transaction), true) => Class::Write,
-            (Route::Here(Needs::Transaction), false) => Class::Read,
-            _ => spec.class_of(&request),
+        let writes = match (route, spec.class_of(&request)) {
+            (Route::Here(Needs::Transaction), _) => self.state.transaction.has_writes(),
+            (_, Class::Connection(_)) => return false,
+            _ if matches!(spec.name, "session.renew" | "lock.extend") => return false,
+            _ => !turn.shared.store.only_reads(spec, &request),
         };
-        turn.orders.pauses(class)
-            || self.subscriptions.delays(spec.bond(&request))
-            || (self.in_flight.proxied_batch().is_some() && route != Route::Read)
+        writes || turn.orders.pauses(Class::Read)
     }
 
     /// Whether the next request must not be parsed now.

@@ -161,50 +161,48 @@ impl Pipeline {
     }
 
     /// What the client may learn of a change of a tracked key, which has this hash (A5). The users
-    /// that decide are at least as new as the change.
+    /// that decide are at least as new as the change, which the connection `by` has made.
     pub(super) fn disclosure(
         &mut self,
-        db: u8,
-        key: &[u8],
-        hash: u64,
+        (db, key, hash): (u8, &[u8], u64),
+        by: Option<ConnectionId>,
         turn: &mut Turn,
     ) -> Disclosure {
         let is_let_in = self.follow_users(turn);
         let tracking = self.state.tracking.as_mut().filter(|_| is_let_in);
         let Some(tracking) = tracking else { return Disclosure::Nothing };
         let (access, user) = (self.state.login.access(), self.state.login.user());
-        if access.users.acting(user).is_ok_and(|account| account.may_read_key(db, key)) {
+        let may_read = access.users.acting(user).is_ok_and(|it| it.may_read_key(db, key));
+        if may_read && !(tracking.skips_own && by == Some(self.id)) {
             return Disclosure::Name;
         }
-        // The client may have the key of another database in its cache.
+        // The client keeps its own change, or the key of another database, in its cache.
         if tracking.mode != Mode::Broadcast {
             turn.tracked.remember([hash], self.id);
         }
-        tracking.hide((access.version, user))
+        if may_read { Disclosure::Nothing } else { tracking.hide((access.version, user)) }
     }
 
-    /// Handles a change of a tracked key, or of all keys. Returns the connection that gets the
+    /// The connection that gets the invalidations of this one.
+    pub(super) fn listener(&self) -> ConnectionId {
+        let redirect = self.state.tracking.as_ref().and_then(|it| it.redirect.as_ref());
+        redirect.map_or(self.id, |client| client.connection())
+    }
+
+    /// Handles a change of tracked keys, or of all keys. Returns the connection that gets the
     /// invalidation if that is another one.
     pub(super) fn on_changed(
         &mut self,
-        key: Option<&[u8]>,
-        is_own_change: bool,
+        keys: Option<&[&[u8]]>,
         turn: &mut Turn,
     ) -> Option<ConnectionId> {
         let tracking = self.state.tracking.as_ref()?;
-        if is_own_change && tracking.skips_own {
-            // The client keeps the key in its cache, so it must hear of the next change.
-            if tracking.mode != Mode::Broadcast {
-                turn.tracked.remember(key.map(|key| turn.shared.store.hash(key)), self.id);
-            }
-            return None;
-        }
         if let Some(other) = tracking.redirect.as_ref().filter(|other| !other.is_closed()) {
             return Some(other.connection());
         }
         let (id, is_resp3) = (self.state.redirection(), self.state.protocol == Protocol::Resp3);
         if is_resp3 && id == 0 {
-            self.on_invalidated(key, turn);
+            self.on_invalidated(keys, turn);
         } else if is_resp3 && self.has_room(0, usize::MAX, turn) {
             let mut reply = self.reply();
             reply.push(2);
@@ -215,12 +213,13 @@ impl Pipeline {
     }
 
     /// Pushes an invalidation. In RESP2 only a subscriber can receive one.
-    pub(super) fn on_invalidated(&mut self, key: Option<&[u8]>, turn: &mut Turn) {
-        /// About the length of an invalidation without its key, in bytes.
-        const AROUND_KEY: usize = 64;
+    pub(super) fn on_invalidated(&mut self, keys: Option<&[&[u8]]>, turn: &mut Turn) {
+        /// About the bytes that an invalidation needs besides its keys, and for each of them.
+        const AROUND: (usize, usize) = (56, 8);
         let can_hear = self.state.protocol == Protocol::Resp3 || self.state.is_subscribed();
-        if can_hear && self.has_room(key.map_or(0, <[u8]>::len) + AROUND_KEY, usize::MAX, turn) {
-            invalidate(key, &mut self.reply());
+        let length: usize = keys.unwrap_or_default().iter().map(|key| key.len() + AROUND.1).sum();
+        if can_hear && self.has_room(length + AROUND.0, usize::MAX, turn) {
+            invalidate(keys, &mut self.reply());
         }
     }
 
@@ -264,7 +263,7 @@ impl Pipeline {
         match self.state.tracking.as_ref().map(|tracking| &tracking.redirect) {
             Some(Some(other)) => {
                 let connection = other.connection();
-                turn.subscribers.broadcast(Bulletin::Invalidated { connection, key: None });
+                turn.subscribers.broadcast(Bulletin::Invalidated { connection, keys: None });
             }
             Some(None) if self.state.protocol == Protocol::Resp3 => {
                 invalidate(None, &mut self.reply());
@@ -278,17 +277,17 @@ impl Pipeline {
     }
 }
 
-fn invalidate(key: Option<&[u8]>, reply: &mut ReplyWriter<'_>) {
+fn invalidate(keys: Option<&[&[u8]]>, reply: &mut ReplyWriter<'_>) {
     let words: &[&[u8]] = match reply.protocol() {
         Protocol::Resp2 => &[b"message", b"__redis__:invalidate"],
         Protocol::Resp3 => &[b"invalidate"],
     };
     reply.push(words.len() + 1);
     words.iter().for_each(|word| reply.bulk(word));
-    match key {
-        Some(key) => {
-            reply.array(1);
-            reply.bulk(key);
+    match keys {
+        Some(keys) => {
+            reply.array(keys.len());
+            keys.iter().for_each(|key| reply.bulk(key));
         }
         None => reply.null(),
     }

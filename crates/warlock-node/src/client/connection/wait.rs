@@ -1,5 +1,6 @@
 //! The one command of a connection that may wait for a long time.
 
+use std::mem;
 use std::sync::atomic::Ordering;
 
 use warlock_store::CommandSpec;
@@ -23,6 +24,10 @@ pub(super) enum Awaiting {
 #[derive(Debug, Default)]
 pub(super) struct Wait {
     awaiting: Option<Awaiting>,
+    /// `CLIENT PAUSE` holds the first deferred request.
+    is_paused: bool,
+    /// The connection closes after the awaited reply.
+    pub(super) closes: bool,
     /// What the audit trail gets if the awaited operation succeeds.
     pub(super) record: Option<Box<Act>>,
     /// The last operation that was recorded before its outcome.
@@ -40,6 +45,19 @@ impl Wait {
         if self.awaiting.take().is_some() {
             front.blocked.fetch_sub(1, Ordering::Relaxed);
         }
+    }
+
+    #[inline]
+    pub(super) fn note_paused(&mut self, is_paused: bool, front: &Front) {
+        match (mem::replace(&mut self.is_paused, is_paused), is_paused) {
+            (false, true) => _ = front.blocked.fetch_add(1, Ordering::Relaxed),
+            (true, false) => _ = front.blocked.fetch_sub(1, Ordering::Relaxed),
+            _ => {}
+        }
+    }
+
+    pub(super) const fn is_paused(&self) -> bool {
+        self.is_paused
     }
 
     pub(super) const fn awaiting(&self) -> Option<Awaiting> {

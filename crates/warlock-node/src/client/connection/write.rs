@@ -12,6 +12,7 @@ use super::subscriptions::{Conclusion, Pending};
 use super::wait::Awaiting;
 use crate::api::limits::WEIGHT_MAX;
 use crate::api::replies::UNKNOWN;
+use crate::client::front::registry::Mark;
 use crate::client::limits::READS_THROUGH_LOG;
 use crate::client::worker::Turn;
 
@@ -50,7 +51,7 @@ impl Pipeline {
             !turn.orders.pauses(Class::Write)
                 && !self.wait.is_blocked()
                 // In the log a read counts as a use.
-                && !self.state.is_no_touch
+                && !self.state.marks.has(Mark::NoTouch)
                 && !self.state.login.awaits_act()
                 && self.state.login.is_current(&turn.shared.store)
                 && !self.subscriptions.delays(None)

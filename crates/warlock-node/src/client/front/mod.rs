@@ -4,6 +4,7 @@ pub(super) mod denials;
 pub(super) mod endpoint;
 pub(super) mod orders;
 pub(super) mod registry;
+pub(super) mod selection;
 pub(super) mod slow_log;
 pub(super) mod stats;
 pub(super) mod tuning;
@@ -23,6 +24,7 @@ use self::slow_log::SlowLog;
 use self::stats::Totals;
 use self::tuning::{LogLevel, Tuning};
 use super::limits::{Limits, REQUEST_LENGTH_MAX};
+use crate::api::queries::client_id;
 
 /// The state that the workers and connections of a node share.
 #[derive(Debug)]
@@ -44,8 +46,8 @@ pub struct Front {
     pub(super) surroundings: Box<dyn Surroundings>,
     pub(super) registry: Registry,
     pub(super) orders: Orders,
-    next_client: AtomicU64,
-    /// Connections that are blocked on a key, in `WAIT` or in an operation.
+    accepted: AtomicU64,
+    /// Connections that are blocked on a key, in `WAIT`, in an operation or by a pause.
     pub(super) blocked: AtomicU64,
     /// Connections in `MONITOR`.
     pub(super) monitors: AtomicU64,
@@ -69,7 +71,7 @@ impl Front {
     ) -> Self {
         limits.request.request_length = limits.request.request_length.min(REQUEST_LENGTH_MAX);
         Self {
-            next_client: AtomicU64::new(u64::from(identity.node) * CLIENTS_APART + 1),
+            accepted: AtomicU64::new(0),
             tuning: Tuning::new(&limits),
             limits,
             identity,
@@ -98,7 +100,12 @@ impl Front {
         file: i32,
         now: Instant,
     ) -> Arc<Client> {
-        let number = self.next_client.fetch_add(1, Ordering::Relaxed);
+        let next = || client_id(self.identity.node, self.accepted.fetch_add(1, Ordering::Relaxed));
+        let mut number = next();
+        // Ids repeat after 137 billion connections.
+        while self.registry.find(number.cast_signed()).is_some() {
+            number = next();
+        }
         let client = Arc::new(Client::new(number, peer.into(), local.into(), file, now));
         self.registry.open(Arc::clone(&client));
         client
@@ -140,10 +147,6 @@ pub struct UnixSocket {
     /// The permissions of that file.
     pub mode: u32,
 }
-
-/// The distance between the client ids of two nodes. An id that is sent to the wrong node, as in
-/// `CLIENT KILL`, then matches no client there.
-const CLIENTS_APART: u64 = 1_000_000_000;
 
 /// The clocks and process facts that the daemon or the simulator provides.
 pub trait Surroundings: Debug + Send + Sync + 'static {

@@ -37,8 +37,12 @@ impl Orders {
         let present = pause.filter(|present| present.until > now).unwrap_or(wanted);
         let joined =
             Pause { until: present.until.max(wanted.until), all: present.all || wanted.all };
-        *pause = Some(joined);
+        let is_new = pause.replace(joined) != Some(joined);
         drop(pause);
+        if is_new {
+            let (all, milliseconds) = (joined.all, joined.until.since(now).millis());
+            tracing::warn!(all, milliseconds, "CLIENT PAUSE: pausing this node's clients");
+        }
         self.issue();
         joined
     }

@@ -32,6 +32,8 @@ pub struct Client {
     /// When the last request came, in nanoseconds of the clock, or [`NEVER`].
     seen: AtomicU64,
     connection: AtomicU64,
+    worker: AtomicUsize,
+    traffic: Traffic,
     summary: Mutex<Summary>,
     input: AtomicUsize,
     output: AtomicUsize,
@@ -39,6 +41,22 @@ pub struct Client {
     /// Another client wants the connection to end.
     killed: AtomicBool,
     closed: AtomicBool,
+}
+
+/// What a connection has carried. Only its worker writes these counters.
+#[derive(Debug, Default)]
+struct Traffic {
+    input: AtomicU64,
+    output: AtomicU64,
+    reads: AtomicU64,
+    commands: AtomicU64,
+    /// How often one or more commands were parsed together.
+    pipelines: AtomicU64,
+}
+
+/// Adds to a counter that has one writer, and so needs no locked instruction.
+fn add(counter: &AtomicU64, amount: usize) {
+    counter.store(counter.load(Ordering::Relaxed) + amount as u64, Ordering::Relaxed);
 }
 
 /// The names of a client, which seldom change.
@@ -73,9 +91,12 @@ pub(crate) struct Summary {
     pub(crate) subscriptions: [usize; 3],
     /// The id of the client that is told of tracked keys: 0 for this one, -1 without tracking.
     pub(crate) redirection: i64,
+    /// The commands that it has queued and their bytes, if a transaction is open.
+    pub(crate) queued: Option<(usize, usize)>,
+    pub(crate) watched: usize,
+    /// It is blocked in the state machine.
     pub(crate) is_blocked: bool,
-    pub(crate) is_monitor: bool,
-    pub(crate) is_no_touch: bool,
+    pub(crate) marks: Marks,
 }
 
 impl Summary {
@@ -85,27 +106,41 @@ impl Summary {
         protocol: Protocol::Resp2,
         subscriptions: [0; 3],
         redirection: -1,
+        queued: None,
+        watched: 0,
         is_blocked: false,
-        is_monitor: false,
-        is_no_touch: false,
+        marks: Marks(0),
     };
 
     pub(crate) fn is_subscribed(&self) -> bool {
         self.subscriptions != [0; 3]
     }
+}
 
-    /// In the letters of Redis.
-    fn flags(&self, is_unix: bool) -> String {
-        let flags = [
-            ('O', self.is_monitor),
-            ('P', self.is_subscribed()),
-            ('b', self.is_blocked),
-            ('t', self.redirection >= 0),
-            ('U', is_unix),
-            ('T', self.is_no_touch),
-        ];
-        let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|it| it.0).collect();
-        if flags.is_empty() { "N".to_owned() } else { flags }
+/// A state of a connection that its flags show.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Mark {
+    Monitor,
+    Paused,
+    BrokenRedirect,
+    Broadcast,
+    ReadOnly,
+    NoEvict,
+    NoTouch,
+}
+
+/// A set of [`Mark`]s.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Marks(u8);
+
+impl Marks {
+    pub(crate) const fn with(self, mark: Mark, is_set: bool) -> Self {
+        let bit = 1 << mark as u8;
+        Self(if is_set { self.0 | bit } else { self.0 & !bit })
+    }
+
+    pub(crate) const fn has(self, mark: Mark) -> bool {
+        self.0 & (1 << mark as u8) != 0
     }
 }
 
@@ -132,6 +167,8 @@ impl Client {
             names: Mutex::default(),
             seen: AtomicU64::new(NEVER),
             connection: AtomicU64::new(0),
+            worker: AtomicUsize::new(0),
+            traffic: Traffic::default(),
             summary: Mutex::new(Summary::NEW),
             input: AtomicUsize::new(0),
             output: AtomicUsize::new(0),
@@ -141,7 +178,7 @@ impl Client {
         }
     }
 
-    /// Number of the connection, from 1, unique while the process runs.
+    /// The id of the connection. No other open connection to the cluster has it.
     #[must_use]
     pub const fn id(&self) -> u64 {
         self.id
@@ -171,8 +208,25 @@ impl Client {
         self.killed.load(Ordering::Acquire)
     }
 
-    pub(crate) fn touch(&self, now: Instant) {
+    /// Records that the client has sent so many bytes.
+    pub(crate) fn note_input(&self, bytes: usize, now: Instant) {
         self.seen.store(now.nanos(), Ordering::Relaxed);
+        add(&self.traffic.input, bytes);
+        add(&self.traffic.reads, 1);
+    }
+
+    pub(crate) fn note_output(&self, bytes: usize) {
+        add(&self.traffic.output, bytes);
+    }
+
+    /// Records that so many commands were parsed together.
+    pub(crate) fn note_commands(&self, commands: usize) {
+        add(&self.traffic.commands, commands);
+        add(&self.traffic.pipelines, commands.min(1));
+    }
+
+    pub(crate) const fn opened(&self) -> Instant {
+        self.opened
     }
 
     /// When the client last sent something.
@@ -188,8 +242,9 @@ impl Client {
         self.seen.load(Ordering::Relaxed) == NEVER && now.since(self.opened) < ARRIVAL_MAX
     }
 
-    /// Records the id that its worker uses, before the first request.
-    pub(crate) fn assign(&self, connection: ConnectionId) {
+    /// Records its worker and the id that it has there, before the first request.
+    pub(crate) fn assign(&self, worker: usize, connection: ConnectionId) {
+        self.worker.store(worker, Ordering::Relaxed);
         self.connection.store(connection.0, Ordering::Release);
     }
 
@@ -225,20 +280,49 @@ impl Client {
         change(&mut self.names.lock());
     }
 
+    /// The flags of the connection, in the letters of Redis.
+    pub(crate) fn flags(&self, summary: &Summary) -> String {
+        let has = |mark| summary.marks.has(mark);
+        let flags = [
+            ('O', has(Mark::Monitor)),
+            ('P', summary.is_subscribed()),
+            ('x', summary.queued.is_some()),
+            ('b', summary.is_blocked || has(Mark::Paused)),
+            ('t', summary.redirection >= 0),
+            ('R', has(Mark::BrokenRedirect)),
+            ('B', has(Mark::Broadcast)),
+            ('U', self.peer.is_unix()),
+            ('r', has(Mark::ReadOnly)),
+            ('e', has(Mark::NoEvict)),
+            ('T', has(Mark::NoTouch)),
+        ];
+        let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|it| it.0).collect();
+        if flags.is_empty() { "N".to_owned() } else { flags }
+    }
+
     /// Appends the line of this connection in `CLIENT LIST`.
     pub(crate) fn describe(&self, now: Instant, out: &mut String) {
         let names = self.names();
         let seconds = |since: Instant| now.since(since).millis() / 1000;
         let (input, output) = self.buffered();
-        let summary = self.summary();
-        let Summary { subscriptions: [channels, patterns, shard], redirection, .. } = summary;
+        let (summary, waiting) = (self.summary(), self.waiting.load(Ordering::Relaxed));
+        let Summary { subscriptions: [channels, patterns, shard], redirection, watched, .. } =
+            summary;
         let command = if summary.command.is_empty() { "NULL" } else { summary.command };
+        let (queued, queued_bytes) =
+            summary.queued.map_or((-1, 0), |(count, bytes)| (count.cast_signed(), bytes));
+        let Traffic { input: received, output: sent, reads, commands, pipelines } = &self.traffic;
+        let [received, sent, reads, commands, pipelines] =
+            [received, sent, reads, commands, pipelines].map(|it| it.load(Ordering::Relaxed));
         writeln!(
             out,
             "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={channels} \
-             psub={patterns} ssub={shard} multi=-1 qbuf={input} qbuf-free=0 argv-mem=0 multi-mem=0 \
-             rbs=0 rbp=0 obl={output} oll={} omem={output} tot-mem={} events=r cmd={command} \
-             user={} redir={redirection} resp={} lib-name={} lib-ver={}",
+             psub={patterns} ssub={shard} multi={queued} watch={watched} qbuf={input} qbuf-free=0 \
+             argv-mem=0 multi-mem={queued_bytes} rbs=0 rbp=0 obl={output} oll={waiting} \
+             omem={output} omem-shared=0 omem-unshared={output} tot-mem={} events=r cmd={command} \
+             user={} redir={redirection} resp={} lib-name={} lib-ver={} io-thread={} \
+             tot-net-in={received} tot-net-out={sent} tot-cmds={} read-events={reads} \
+             avg-pipeline-len-sum={commands} avg-pipeline-len-cnt={pipelines}",
             self.id,
             self.peer,
             self.local,
@@ -246,14 +330,15 @@ impl Client {
             names.name,
             seconds(self.opened),
             seconds(self.seen()),
-            summary.flags(self.peer.is_unix()),
+            self.flags(&summary),
             summary.database,
-            self.waiting.load(Ordering::Relaxed),
             size_of::<Self>() + input + output,
             names.user(),
             if summary.protocol == Protocol::Resp2 { 2 } else { 3 },
             names.library,
             names.library_version,
+            self.worker.load(Ordering::Relaxed),
+            commands.saturating_sub(waiting as u64),
         )
         .expect("writing to a string does not fail");
     }

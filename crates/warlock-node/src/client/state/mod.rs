@@ -12,9 +12,9 @@ use warlock_resp::{Protocol, Request};
 use warlock_store::{CommandSpec, Reader};
 
 use self::login::Login;
-use self::tracking::Tracking;
+use self::tracking::{Mode, Tracking};
 use self::transaction::TransactionState;
-use super::front::registry::{Client, Summary};
+use super::front::registry::{Client, Mark, Marks, Summary};
 use super::worker::tracked_keys::TrackedKeys;
 
 /// The number of databases of a cluster.
@@ -39,12 +39,12 @@ pub(crate) struct ConnectionState {
     pub(super) subscriptions: [usize; 3],
     pub(super) tracking: Option<Box<Tracking>>,
     pub(super) is_monitor: bool,
+    /// The switches `CLIENT NO-EVICT` and `CLIENT NO-TOUCH`.
+    pub(super) marks: Marks,
     /// The connection is over the connection limit, and may run only connection commands.
     pub(super) is_spare: bool,
     /// It gets an error reply when the node has to end its wait or its subscriptions.
     pub(super) wants_close_reason: bool,
-    /// Its reads do not count as uses of their keys (`CLIENT NO-TOUCH`).
-    pub(super) is_no_touch: bool,
 }
 
 impl ConnectionState {
@@ -62,9 +62,9 @@ impl ConnectionState {
             subscriptions: [0; 3],
             tracking: None,
             is_monitor: false,
+            marks: Marks::default(),
             is_spare: false,
             wants_close_reason: false,
-            is_no_touch: false,
         }
     }
 
@@ -100,18 +100,24 @@ impl ConnectionState {
 
     /// What `CLIENT LIST` shows of these settings.
     pub(super) fn summary(&self, is_blocked: bool) -> Summary {
-        let Self { command, database, protocol, subscriptions, is_monitor, is_no_touch, .. } =
-            *self;
-        let redirection = self.redirection();
+        let Self { command, database, protocol, subscriptions, .. } = *self;
+        let tracking = self.tracking.as_deref();
+        let marks = self
+            .marks
+            .with(Mark::Monitor, self.is_monitor)
+            .with(Mark::ReadOnly, self.reads != ReadLevel::Linearizable)
+            .with(Mark::Broadcast, tracking.is_some_and(|it| it.mode == Mode::Broadcast))
+            .with(Mark::BrokenRedirect, tracking.is_some_and(Tracking::is_broken));
         Summary {
             command,
             database,
             protocol,
             subscriptions,
-            redirection,
+            redirection: self.redirection(),
+            queued: self.transaction.queued(),
+            watched: self.transaction.watched(),
             is_blocked,
-            is_monitor,
-            is_no_touch,
+            marks,
         }
     }
 
@@ -124,7 +130,11 @@ impl ConnectionState {
     /// The handle through which this connection reads `store`.
     #[inline]
     pub(super) fn reader<'s>(&self, store: &'s Reader) -> Cow<'s, Reader> {
-        if self.is_no_touch { Cow::Owned(store.without_uses()) } else { Cow::Borrowed(store) }
+        if self.marks.has(Mark::NoTouch) {
+            Cow::Owned(store.without_uses())
+        } else {
+            Cow::Borrowed(store)
+        }
     }
 
     pub(super) fn is_subscribed(&self) -> bool {

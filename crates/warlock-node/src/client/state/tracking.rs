@@ -44,6 +44,11 @@ impl Tracking {
         if before == rights { Disclosure::Nothing } else { Disclosure::Flush }
     }
 
+    /// Whether the client that it redirects to has closed.
+    pub(crate) fn is_broken(&self) -> bool {
+        self.redirect.as_ref().is_some_and(|client| client.is_closed())
+    }
+
     /// Whether the keys of the next read are tracked.
     pub(crate) const fn tracks_next(&self) -> bool {
         match self.mode {

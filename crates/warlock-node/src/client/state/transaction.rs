@@ -26,6 +26,7 @@ struct Open {
     /// A command was refused, so `EXEC` will abort.
     is_doomed: bool,
     has_writes: bool,
+    commands: usize,
     /// Bytes of the values that the queued commands may visit.
     value_bytes: usize,
 }
@@ -79,7 +80,7 @@ impl TransactionState {
             Class::Write if spec.bond(&request) == Some(Bond::Listens) => {
                 refusal = Some(NOT_ALLOWED);
             }
-            Class::Write => open.has_writes = true,
+            Class::Write => open.has_writes |= !spec.only_reads(&request),
             Class::Read | Class::Connection(_) => {}
         }
         if self.next.length() + request.args().map(<[u8]>::len).sum::<usize>() > length_max {
@@ -89,6 +90,7 @@ impl TransactionState {
             open.is_doomed = true;
             return Err(text);
         }
+        open.commands += 1;
         self.next.push(open.database, &request);
         Ok(())
     }
@@ -155,6 +157,16 @@ impl TransactionState {
     /// Whether the database of the next command depends on a transaction in the log.
     pub(crate) const fn awaits_database(&self) -> bool {
         self.selects.is_some()
+    }
+
+    /// The number of queued commands and their bytes, if a transaction is open.
+    pub(crate) fn queued(&self) -> Option<(usize, usize)> {
+        self.open.as_ref().map(|open| (open.commands, self.queued_bytes()))
+    }
+
+    /// The number of watched keys.
+    pub(crate) const fn watched(&self) -> usize {
+        self.next.watched_count()
     }
 
     pub(crate) fn queued_bytes(&self) -> usize {

@@ -56,6 +56,25 @@ fn what_comes_behind_a_parked_command_waits() {
 }
 
 #[test]
+fn a_broadcast_client_gets_one_invalidation_for_each_prefix_and_before_later_messages() {
+    let all = |keys: &[&str]| keys.iter().copied().flat_map(changed).collect::<Vec<_>>();
+    let push = |keys: &[&str]| {
+        let names: Vec<_> = keys.iter().map(|key| format!("${}\r\n{key}\r\n", key.len())).collect();
+        format!(">2\r\n$10\r\ninvalidate\r\n*{}\r\n{}", keys.len(), names.concat())
+    };
+    let mut desk = Desk::after("CLIENT TRACKING ON BCAST PREFIX a PREFIX b");
+    desk.tell(all(&["b1", "a2", "c", "a1", "a2"]));
+    assert_eq!(desk.replies(), push(&["a1", "a2"]) + &push(&["b1"]));
+
+    desk.receive("BLPOP q 0\r\n");
+    desk.execute();
+    let mut events = all(&["a1", "a2"]);
+    events.insert(1, Event::Woken { connection: OWN, reply: b"+woken\r\n".to_vec() });
+    desk.tell(events);
+    assert_eq!(desk.replies(), push(&["a1"]) + "+woken\r\n" + &push(&["a2"]));
+}
+
+#[test]
 fn a_parked_client_that_hangs_up_is_cancelled() {
     let mut desk = Desk::after("BLPOP q 0");
     desk.connection.end(&mut desk.turn);

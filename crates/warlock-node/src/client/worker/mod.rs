@@ -6,12 +6,14 @@ pub(super) mod conditions;
 mod held_lines;
 mod memory_budget;
 pub(super) mod polling;
+mod queries;
 mod read_indexes;
 pub(super) mod reads;
 pub(super) mod subscribers;
 mod time_slice;
 pub(super) mod tracked_keys;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use warlock_paxos::Instant;
@@ -30,6 +32,7 @@ use self::tracked_keys::TrackedKeys;
 use super::front::Front;
 use super::front::orders::WorkerOrders;
 use super::front::stats::Stats;
+use crate::api::queries::QueryId;
 use crate::api::shared::Shared;
 use crate::api::stalls::{LastStall, TurnCell};
 use crate::api::worker::{ConnectionId, WorkerRequest};
@@ -63,6 +66,8 @@ pub struct Turn {
     pub(super) oversized: LogThrottle,
     /// The last turn that took so long that requests waited in their sockets.
     pub(super) stall: LastStall,
+    /// The queries whose directives are in the log, in order.
+    unblocks: VecDeque<Option<QueryId>>,
     cell: Arc<TurnCell>,
     /// The cache of [`Self::log_time_us`].
     log_time_us: Option<u64>,
@@ -88,6 +93,7 @@ impl Turn {
             deferred_spans: RequestSpans::default(),
             oversized: LogThrottle::default(),
             stall: LastStall::default(),
+            unblocks: VecDeque::new(),
             cell: shared.stalls.add_worker(),
             log_time_us: None,
             front,

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::worker::ConnectionId;
-use crate::client::limits::TRACKED_MAX;
+use crate::client::limits::{GATHERED_KEYS_MAX, TRACKED_MAX};
 
 #[derive(Debug, Default)]
 pub(crate) struct TrackedKeys {
@@ -25,14 +25,21 @@ impl TrackedKeys {
         self.keys.extend(hashes.into_iter().map(|hash| (hash, id)));
     }
 
-    /// The connections to notify of a changed key. One that read it is notified only once.
-    pub(crate) fn take(&mut self, key: &[u8], hash: u64) -> Vec<ConnectionId> {
+    /// The connections to notify of a changed key, each with the prefix by which it tracks the key,
+    /// if any. One that read the key is notified only once.
+    pub(crate) fn take<'k>(
+        &mut self,
+        key: &'k [u8],
+        hash: u64,
+    ) -> Vec<(ConnectionId, Option<&'k [u8]>)> {
         let readers = (hash, ConnectionId(0))..=(hash, ConnectionId(u64::MAX));
-        let readers = self.keys.extract_if(readers, |_| true).map(|(_, id)| id);
-        let readers = readers.filter(|id| !self.broadcast.contains(id));
-        let prefixes = self.prefixes.range(..=key.len());
-        let others = prefixes.filter_map(|(length, prefixes)| prefixes.get(&key[..*length]));
-        readers.chain(others.flatten().copied()).collect()
+        let readers = self.keys.extract_if(readers, |_| true).map(|(_, id)| (id, None));
+        let mut found: Vec<_> = readers.filter(|(id, _)| !self.broadcast.contains(id)).collect();
+        for (length, prefixes) in self.prefixes.range(..=key.len()) {
+            let prefix = &key[..*length];
+            found.extend(prefixes.get(prefix).into_iter().flatten().map(|id| (*id, Some(prefix))));
+        }
+        found
     }
 
     /// Drops the keys of connections that are not `open` if the table is full. Returns whether it
@@ -64,5 +71,53 @@ impl TrackedKeys {
         if of_length.is_empty() {
             self.prefixes.remove(&prefix.len());
         }
+    }
+}
+
+/// The changed keys of one batch for connections in `BCAST` mode. As in Redis, such a connection
+/// gets one invalidation for each of its prefixes, with every key once and in order. It gets
+/// them early if something else follows that might tell it of the change.
+#[derive(Debug, Default)]
+pub(crate) struct Gathered<'k> {
+    /// By the connection that gets them, which `REDIRECT` makes another than the one that tracks.
+    keys: BTreeMap<ConnectionId, ByPrefix<'k>>,
+    count: usize,
+}
+
+/// Keys by the connection that tracks them, and by its prefix.
+type ByPrefix<'k> = BTreeMap<(ConnectionId, &'k [u8]), Vec<&'k [u8]>>;
+
+impl<'k> Gathered<'k> {
+    /// Adds a key. Returns whether there are so many that they have to be sent now.
+    pub(crate) fn add(
+        &mut self,
+        listener: ConnectionId,
+        tracker: (ConnectionId, &'k [u8]),
+        key: &'k [u8],
+    ) -> bool {
+        self.keys.entry(listener).or_default().entry(tracker).or_default().push(key);
+        self.count += 1;
+        self.count >= GATHERED_KEYS_MAX
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Takes the invalidations for one listener, or for all: the tracker and the keys of each.
+    pub(crate) fn take(
+        &mut self,
+        listener: Option<ConnectionId>,
+    ) -> Vec<(ConnectionId, Vec<&'k [u8]>)> {
+        let range = listener.map_or(ConnectionId(0)..=ConnectionId(u64::MAX), |id| id..=id);
+        let mut taken = Vec::new();
+        for ((tracker, _), mut keys) in self.keys.extract_if(range, |_, _| true).flat_map(|it| it.1)
+        {
+            self.count -= keys.len();
+            keys.sort_unstable();
+            keys.dedup();
+            taken.push((tracker, keys));
+        }
+        taken
     }
 }

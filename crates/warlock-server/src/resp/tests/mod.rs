@@ -74,7 +74,10 @@ impl Core {
                 self.tickets.push((worker, ticket));
             }
             WorkerRequest::Wait { .. } => self.waits += 1,
-            WorkerRequest::Operate { .. } | WorkerRequest::HungUp { .. } => {}
+            WorkerRequest::Operate { .. }
+            | WorkerRequest::HungUp { .. }
+            | WorkerRequest::Query { .. }
+            | WorkerRequest::Served { .. } => {}
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) | WorkerRequest::Forget { .. } => {
                 self.forgotten += 1;
             }
@@ -85,6 +88,8 @@ impl Core {
             WorkerRequest::Wait { .. } => self.hold_waits,
             WorkerRequest::Operate { .. }
             | WorkerRequest::HungUp { .. }
+            | WorkerRequest::Query { .. }
+            | WorkerRequest::Served { .. }
             | WorkerRequest::Forget { .. } => false,
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) => false,
         };
@@ -110,6 +115,8 @@ impl Core {
             }
             WorkerRequest::HungUp { .. }
             | WorkerRequest::Forget { .. }
+            | WorkerRequest::Query { .. }
+            | WorkerRequest::Served { .. }
             | WorkerRequest::Cancel(_)
             | WorkerRequest::Tell(_) => {}
         }

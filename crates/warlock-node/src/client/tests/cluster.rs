@@ -1,0 +1,355 @@
+//! `CLIENT` commands that cover three nodes, over a network that a test plays.
+
+use std::collections::VecDeque;
+
+use warlock_paxos::{Membership, NodeId, SplitMix64, View};
+
+use super::*;
+use crate::api::limits::{LISTS_GATHERED_MAX, QUERY_LENGTH_MAX, QUERY_PATIENCE};
+use crate::api::notes::NOTE_BODY_MAX;
+use crate::api::queries::{Filter, Query};
+use crate::api::status::{NodeStatus, Role, State};
+use crate::cluster::queries::{Actions, Queries, Situation};
+
+const OK: &str = "+OK\r\n";
+const TICK: u64 = 100;
+
+struct Member {
+    desk: Desk,
+    queries: Queries,
+    /// The chunks that it has taken for the log, and those that are answered.
+    chunks: (u64, u64),
+}
+
+impl Member {
+    fn new(index: usize) -> Self {
+        let local = node(index).number();
+        let desk = Desk::of_node(local, Pose::Master, Limits::DEFAULT, 2);
+        desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX)));
+        let nodes = (1..=3).map(node_status).collect();
+        *desk.turn.shared.status.lock() = Arc::new(Status { local, nodes, ..status() });
+        Self { desk, queries: Queries::new(1), chunks: (0, 0) }
+    }
+}
+
+struct Cluster {
+    members: Vec<Member>,
+    membership: Membership,
+    millis: u64,
+    /// Sender, receiver and body.
+    notes: VecDeque<(usize, usize, Bytes)>,
+    /// Pairs of members between which nothing passes, and the notes that wait there.
+    cuts: Vec<[usize; 2]>,
+    held: Vec<(usize, usize, Bytes)>,
+    /// Whether the heartbeats have shown those cuts.
+    are_cuts_known: bool,
+    /// Decides which notes are lost or repeated.
+    chance: Option<SplitMix64>,
+}
+
+impl Cluster {
+    fn new() -> Self {
+        Self {
+            members: (0..3).map(Member::new).collect(),
+            membership: Membership::new(View::new(1), (0..3).map(node)),
+            millis: 0,
+            notes: VecDeque::new(),
+            cuts: Vec::new(),
+            held: Vec::new(),
+            are_cuts_known: true,
+            chance: None,
+        }
+    }
+
+    /// A cluster whose third member is cut off.
+    fn of_two() -> Self {
+        Self { cuts: vec![[0, 2], [1, 2]], ..Self::new() }
+    }
+
+    fn heal(&mut self) {
+        self.cuts.clear();
+        self.notes.extend(mem::take(&mut self.held));
+    }
+
+    /// Sends a command to a member, and lets time pass until it replies.
+    fn ask(&mut self, index: usize, line: &str) -> String {
+        let mut reply = self.send(index, line);
+        while reply.is_empty() {
+            assert!(self.millis < 600_000, "no reply to {line}");
+            self.pass(TICK);
+            reply = self.members[index].desk.replies();
+        }
+        reply
+    }
+
+    fn send(&mut self, index: usize, line: &str) -> String {
+        let at_once = self.members[index].desk.ask(line);
+        self.end_turn(index);
+        self.deliver();
+        at_once + &self.members[index].desk.replies()
+    }
+
+    fn pass(&mut self, millis: u64) {
+        for _ in 0..millis / TICK {
+            self.millis += TICK;
+            for index in 0..3 {
+                self.members[index].desk.clock.set(Span::from_millis(self.millis).nanos());
+                self.host(index, Queries::handle_tick);
+            }
+            self.deliver();
+        }
+    }
+
+    fn deliver(&mut self) {
+        while let Some((from, to, body)) = self.notes.pop_front() {
+            assert!(body.len() <= NOTE_BODY_MAX);
+            match self.chance.as_mut().map(|chance| chance.next_u64() % 8) {
+                _ if self.is_cut(from, to) => {
+                    self.held.push((from, to, body));
+                    continue;
+                }
+                Some(0) => continue,
+                Some(1) => self.notes.push_back((from, to, body.clone())),
+                Some(_) | None => {}
+            }
+            self.host(to, |queries, at| queries.handle_note(at, node(from), &body));
+        }
+    }
+
+    /// Plays the host of a member, and then its worker.
+    fn host(&mut self, index: usize, act: impl FnOnce(&mut Queries, &Situation<'_>) -> Actions) {
+        let is_heard = |other: &usize| !(self.are_cuts_known && self.is_cut(index, *other));
+        let heard = (0..3).filter(is_heard).map(node).collect();
+        let Member { desk, queries, chunks } = &mut self.members[index];
+        let (now, local, membership) = (desk.turn.front.now(), node(index), &self.membership);
+        let at = Situation { now, local, membership, heard, chunks: *chunks, is_uploading: false };
+        let Actions { notes, answers } = act(queries, &at);
+        self.notes
+            .extend(notes.into_iter().map(|(to, it)| (index, usize::from(to.number()) - 1, it)));
+        desk.turn.begin();
+        answers.into_iter().for_each(|(_, answer)| desk.answer(answer));
+        desk.turn.follow_orders();
+        self.end_turn(index);
+    }
+
+    fn end_turn(&mut self, index: usize) {
+        self.members[index].desk.finish();
+        for ask in mem::take(&mut self.members[index].desk.asks) {
+            if let WorkerRequest::Query { worker, connection, query } = ask {
+                self.host(index, |it, at| it.ask(at, (worker, connection), *query));
+            } else if let WorkerRequest::Served { id, result, awaits_log } = ask {
+                self.host(index, |it, at| it.handle_served(at, id, result, awaits_log));
+            } else {
+                self.members[index].chunks.0 += 1;
+            }
+        }
+    }
+
+    fn is_cut(&self, one: usize, other: usize) -> bool {
+        self.cuts.contains(&[one.min(other), one.max(other)])
+    }
+
+    /// Adds an idle client to a member.
+    fn connect(&self, index: usize, port: u16) -> Arc<Client> {
+        let (address, turn) =
+            (SocketAddr::from(([192, 0, 2, 1], port)), &self.members[index].desk.turn);
+        turn.front.enter(address, address, 4, turn.now)
+    }
+
+    /// The millisecond at which the pause of each member ends.
+    fn pauses(&self) -> [Option<u64>; 3] {
+        let millis = |until: Instant| until.nanos() / 1_000_000;
+        [0, 1, 2].map(|index| self.members[index].desk.turn.paused_until().map(millis))
+    }
+}
+
+fn node(index: usize) -> NodeId {
+    NodeId::new(u16::try_from(index + 1).unwrap())
+}
+
+fn node_status(id: u16) -> NodeStatus {
+    NodeStatus {
+        id,
+        addr: String::new(),
+        peer: String::new(),
+        role: Role::Follower,
+        state: State::Up,
+        trouble: None,
+        applied: 0,
+        lag: 0,
+        lease_ms_left: None,
+        clock_ahead_ms: None,
+        snapshot: None,
+        disk_full: false,
+        memory_full: false,
+        feature_version_max: Some(2),
+        upgrade_manual: false,
+        encrypted: None,
+        backend: String::new(),
+        version: String::new(),
+    }
+}
+
+fn ids(list: &str) -> Vec<u64> {
+    assert!(list.starts_with('$'), "{list}");
+    let id = |line: &str| line.strip_prefix("id=")?.split(' ').next()?.parse().ok();
+    list.lines().filter_map(id).collect()
+}
+
+#[test]
+fn a_list_has_each_of_ten_thousand_clients_once_although_notes_are_lost_and_repeated() {
+    let mut cluster = Cluster { chance: Some(SplitMix64::new(1)), ..Cluster::new() };
+    let mut expected = vec![1_000_000_001, 2_000_000_001];
+    expected.extend((0..10_000).map(|port| cluster.connect(1, port).id()));
+    expected.push(3_000_000_001);
+    assert!(ids(&cluster.ask(0, "CLIENT LIST")) == expected);
+    assert_eq!(ids(&cluster.ask(2, "CLIENT LIST SCOPE NODE")), [3_000_000_001]);
+    assert_eq!(ids(&cluster.ask(2, "CLIENT LIST ID 2000000005 9")), [2_000_000_005]);
+}
+
+#[test]
+fn a_kill_counts_each_client_once_although_notes_are_lost_and_repeated() {
+    for seed in 0..20 {
+        let mut cluster = Cluster { chance: Some(SplitMix64::new(seed)), ..Cluster::new() };
+        let victims = [0, 1, 2, 2].map(|index| cluster.connect(index, 7));
+        assert_eq!(cluster.ask(0, "CLIENT KILL IP 192.0.2.1"), ":4\r\n", "seed {seed}");
+        assert!(victims.iter().all(|it| it.is_killed()));
+    }
+}
+
+#[test]
+fn a_client_that_kills_itself_gets_its_reply_and_no_more() {
+    let mut cluster = Cluster::new();
+    assert_eq!(cluster.ask(1, "CLIENT KILL SKIPME no\r\nPING"), ":3\r\n");
+    let desk = &cluster.members[1].desk;
+    assert!(desk.connection.is_done(&desk.turn));
+}
+
+#[test]
+fn a_member_that_hangs_is_left_out_of_a_list_once_nobody_hears_it() {
+    let mut cluster = Cluster { are_cuts_known: false, ..Cluster::of_two() };
+    assert_eq!(cluster.send(0, "CLIENT LIST"), "");
+    cluster.pass(500);
+    assert_eq!(cluster.members[0].desk.replies(), "");
+    cluster.are_cuts_known = true;
+    cluster.pass(TICK);
+    let both = [1_000_000_001, 2_000_000_001];
+    assert_eq!(ids(&cluster.members[0].desk.replies()), both);
+    assert_eq!(ids(&cluster.send(1, "CLIENT LIST")), both, "without a wait");
+}
+
+#[test]
+fn a_list_fails_without_a_member_that_may_be_serving() {
+    let mut cluster = Cluster::of_two();
+    let reply = cluster.send(2, "CLIENT LIST");
+    assert!(reply.starts_with("-ERR no answer from n1, n2: the list"), "{reply}");
+    cluster.cuts = vec![[0, 2]];
+    let reply = cluster.ask(0, "CLIENT LIST");
+    assert!(reply.starts_with("-ERR no answer from n3: the list"), "{reply}");
+    assert_eq!(cluster.millis, QUERY_PATIENCE.millis());
+}
+
+#[test]
+fn a_kill_or_unblock_fails_for_a_member_that_is_down_and_does_nothing_there_later() {
+    let mut cluster = Cluster::of_two();
+    let [one, other, _, spared] =
+        [(1, 7), (1, 8), (1, 9), (2, 6)].map(|(at, it)| cluster.connect(at, it));
+    assert_eq!(cluster.ask(0, &format!("CLIENT KILL ID {}", one.id())), ":1\r\n");
+    assert_eq!(cluster.ask(0, "CLIENT KILL 192.0.2.1:8"), OK);
+    let reply = cluster.ask(0, "CLIENT KILL IP 192.0.2.1");
+    assert!(
+        reply.starts_with("-ERR no answer from n3") && reply.ends_with("closed 1\r\n"),
+        "{reply}"
+    );
+    let reply = cluster.ask(0, &format!("CLIENT UNBLOCK {}", spared.id()));
+    assert!(reply.starts_with("-ERR no answer from n3"), "{reply}");
+    assert_eq!(cluster.ask(0, "CLIENT UNBLOCK 2000000099"), ":0\r\n");
+    cluster.heal();
+    cluster.pass(1000);
+    assert!(one.is_killed() && other.is_killed() && !spared.is_killed());
+}
+
+#[test]
+fn a_pause_is_confirmed_only_after_the_writes_that_were_under_way() {
+    let mut cluster = Cluster::new();
+    cluster.send(1, "SET k v");
+    assert_eq!(cluster.send(0, "CLIENT PAUSE 5000 WRITE"), "");
+    assert_eq!(cluster.pauses(), [Some(5000); 3]);
+    cluster.members[1].chunks.1 += 1;
+    cluster.pass(TICK);
+    assert_eq!(cluster.members[0].desk.replies(), OK);
+    assert_eq!(cluster.ask(2, "CLIENT UNPAUSE"), OK);
+    cluster.pass(1000);
+    assert_eq!(cluster.pauses(), [None; 3]);
+}
+
+#[test]
+fn a_member_that_returns_or_restarts_is_paused_for_the_time_that_is_left() {
+    let mut cluster = Cluster::of_two();
+    assert_eq!(cluster.ask(0, "CLIENT PAUSE 5000"), OK);
+    cluster.pass(1000);
+    assert_eq!(cluster.pauses(), [Some(5000), Some(5000), None]);
+    cluster.heal();
+    cluster.members[0] = Member::new(0);
+    cluster.pass(TICK);
+    assert_eq!(cluster.pauses(), [Some(5000); 3]);
+    assert_eq!(cluster.ask(1, "CLIENT UNPAUSE SCOPE NODE"), OK);
+    cluster.pass(1000);
+    assert_eq!(cluster.pauses(), [Some(5000), None, Some(5000)]);
+}
+
+#[test]
+fn a_member_that_returns_follows_no_pause_that_is_over() {
+    let mut cluster = Cluster::of_two();
+    assert_eq!(cluster.ask(0, "CLIENT PAUSE 1000"), OK);
+    cluster.pass(1000);
+    cluster.heal();
+    cluster.pass(TICK);
+    assert_eq!(cluster.pauses(), [None; 3]);
+
+    assert_eq!(cluster.ask(0, "CLIENT PAUSE 60000"), OK);
+    cluster.cuts = Cluster::of_two().cuts;
+    assert_eq!(cluster.ask(1, "CLIENT UNPAUSE"), OK);
+    cluster.pass(10_000);
+    assert_eq!(cluster.pauses(), [None, None, Some(61_100)]);
+    cluster.heal();
+    cluster.pass(TICK);
+    assert_eq!(cluster.pauses(), [None; 3]);
+}
+
+#[test]
+fn with_a_member_of_the_old_release_the_default_is_the_node() {
+    let mut cluster = Cluster::new();
+    let mut nodes: Vec<_> = (1..=3).map(node_status).collect();
+    nodes[2].feature_version_max = Some(1);
+    *cluster.members[0].desk.turn.shared.status.lock() = Arc::new(Status { nodes, ..status() });
+    assert_eq!(ids(&cluster.ask(0, "CLIENT LIST")), [1_000_000_001]);
+    let reply = cluster.ask(0, "CLIENT PAUSE 1000 SCOPE CLUSTER");
+    assert!(reply.starts_with("-ERR") && reply.ends_with("upgrade n3\r\n"), "{reply}");
+    assert_eq!(cluster.pauses(), [None; 3]);
+}
+
+#[test]
+fn filters_and_lists_at_a_time_have_limits() {
+    let mut cluster = Cluster::new();
+    let named = |length: usize| format!("CLIENT LIST NAME {}", "n".repeat(length));
+    let around = r#"{"List":{"wanted":[{"Name":""}],"unwanted":[]}}"#.len();
+    assert!(ids(&cluster.ask(0, &named(QUERY_LENGTH_MAX - around))).is_empty());
+    assert!(cluster.ask(0, &named(QUERY_LENGTH_MAX - around + 1)).starts_with("-ERR the filters"));
+
+    let mut cluster = Cluster { are_cuts_known: false, ..Cluster::of_two() };
+    for _ in 0..LISTS_GATHERED_MAX {
+        cluster.host(0, |it, at| it.ask(at, (0, ConnectionId(9)), Query::List(Filter::default())));
+    }
+    cluster.send(0, "CLIENT LIST");
+    assert_eq!(cluster.held.len(), LISTS_GATHERED_MAX, "the last one waits for its turn");
+    cluster.are_cuts_known = true;
+    cluster.pass(TICK);
+    assert_eq!(ids(&cluster.members[0].desk.replies()).len(), 2);
+}
+
+#[test]
+fn a_redirect_to_another_node_names_the_cause() {
+    let reply = Cluster::new().ask(0, "CLIENT TRACKING ON REDIRECT 2000000001");
+    assert!(reply.contains("does not exist on n1: it belongs to n2"), "{reply}");
+}

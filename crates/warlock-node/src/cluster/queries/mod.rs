@@ -1,0 +1,208 @@
+//! Has all members carry out a [query](crate::api::queries), by notes between their hosts.
+//!
+//! ```text
+//! asker                         member
+//!   Ask            ------------>
+//!                  <------------  Challenge: its clock
+//!   Ask with that clock -------->  the workers carry it out, once
+//!                  <------------  Hears: the members that it hears
+//!                  <------------  Part of the result; an Ask fetches the next
+//! ```
+//!
+//! The asker repeats what gets no answer. The challenge shows that a command is recent without
+//! comparing two clocks. A node treats itself like any other member.
+
+mod asking;
+mod letter;
+mod pauses;
+mod serving;
+
+use bytes::Bytes;
+use warlock_paxos::{Instant, Membership, NodeId, Span};
+
+use self::asking::Asking;
+use self::letter::{Head, Letter, Post};
+use self::pauses::Pauses;
+use self::serving::{Serving, Verdict};
+use crate::api::queries::{Query, QueryId};
+use crate::api::worker::{Answer, ConnectionId};
+
+/// What this node knows at one moment.
+#[derive(Debug)]
+pub(crate) struct Situation<'a> {
+    pub(crate) now: Instant,
+    pub(crate) local: NodeId,
+    pub(crate) membership: &'a Membership,
+    /// The members that answer heartbeats, and this node.
+    pub(crate) heard: Vec<NodeId>,
+    /// How many chunks this node has taken for the log, and how many of those have their answer.
+    pub(crate) chunks: (u64, u64),
+    /// A long command is on its way into the log, and not counted among the chunks.
+    pub(crate) is_uploading: bool,
+}
+
+/// What the host has to do.
+#[derive(Debug, Default)]
+pub(crate) struct Actions {
+    /// The bodies of notes, with their receivers.
+    pub(crate) notes: Vec<(NodeId, Bytes)>,
+    /// Answers, with their workers.
+    pub(crate) answers: Vec<(usize, Answer)>,
+}
+
+/// The queries that this node asks and serves.
+#[derive(Debug)]
+pub(crate) struct Queries {
+    workers: usize,
+    asking: Asking,
+    serving: Serving,
+    pauses: Pauses,
+    post: Post,
+}
+
+impl Queries {
+    pub(crate) fn new(workers: usize) -> Self {
+        let (asking, serving, pauses, post) = Default::default();
+        Self { workers, asking, serving, pauses, post }
+    }
+
+    /// Takes the query of a client of this node.
+    pub(crate) fn ask(
+        &mut self,
+        at: &Situation<'_>,
+        asker: (usize, ConnectionId),
+        query: Query,
+    ) -> Actions {
+        self.asking.begin(at, asker, query);
+        self.go_on(at)
+    }
+
+    /// Drops the query of a closed connection.
+    pub(crate) fn forget(&mut self, asker: (usize, ConnectionId)) {
+        self.asking.forget(asker);
+    }
+
+    /// Takes a note of another node.
+    pub(crate) fn handle_note(
+        &mut self,
+        at: &Situation<'_>,
+        from: NodeId,
+        body: &Bytes,
+    ) -> Actions {
+        let mut out = Actions::default();
+        if let Some(letter) = Letter::decode(body).filter(|_| at.membership.is_member(from)) {
+            self.read(at, from, letter, &mut out);
+        }
+        self.deliver(at, out)
+    }
+
+    /// Takes the result of a worker.
+    pub(crate) fn handle_served(
+        &mut self,
+        at: &Situation<'_>,
+        id: QueryId,
+        result: Bytes,
+        awaits_log: bool,
+    ) -> Actions {
+        self.serving.note_result(at, id, result, awaits_log);
+        self.go_on(at)
+    }
+
+    /// Repeats what has no answer, and tells the other members of the pause in force.
+    pub(crate) fn handle_tick(&mut self, at: &Situation<'_>) -> Actions {
+        self.serving.expire(at.now);
+        self.pauses.expire(at.now);
+        self.asking.probe(&mut self.post);
+        for (id, query) in self.pauses.to_spread(at.now) {
+            for member in at.membership.members().iter().filter(|it| it.node != at.local) {
+                self.post.send(
+                    member.node,
+                    Head::Ask { id, echo: None, offset: 0, query: query.clone() },
+                );
+            }
+        }
+        self.go_on(at)
+    }
+
+    /// Sends the results that no longer wait for the log, and the questions that are due.
+    pub(crate) fn go_on(&mut self, at: &Situation<'_>) -> Actions {
+        self.serving.settle(at, &mut self.post);
+        self.deliver(at, Actions::default())
+    }
+
+    /// Whether a result waits for the log.
+    pub(crate) fn awaits_log(&self) -> bool {
+        self.serving.awaits_log()
+    }
+
+    /// Empties the post, and answers the clients whose queries are decided.
+    fn deliver(&mut self, at: &Situation<'_>, mut out: Actions) -> Actions {
+        loop {
+            self.asking.go_on(at, &mut self.post, &mut out.answers);
+            if self.post.is_empty() {
+                return out;
+            }
+            while let Some((to, letter)) = self.post.take() {
+                match to == at.local {
+                    true => self.read(at, to, letter, &mut out),
+                    false => out.notes.push((to, letter.encode())),
+                }
+            }
+        }
+    }
+
+    fn read(&mut self, at: &Situation<'_>, from: NodeId, letter: Letter, out: &mut Actions) {
+        match letter.head {
+            Head::Ask { id, .. } if self.pauses.is_ended(id) => {
+                self.post.send(from, Head::Ended { id })
+            }
+            Head::Ask { id, echo, offset, query } => {
+                let workers = if is_for_all_workers(&query) { self.workers } else { 1 };
+                match self.serving.admit(at.now, id, echo, &query, workers) {
+                    Verdict::New => self.carry_out(at.now, Some(id), &query, out),
+                    Verdict::Known => self.serving.send(at, from, id, offset, &mut self.post),
+                    Verdict::Unconfirmed => {
+                        self.post.send(from, Head::Challenge { id, clock: at.now.nanos() });
+                    }
+                    Verdict::NoRoom => {}
+                }
+            }
+            Head::Challenge { id, clock } => {
+                let asked = self.asking.open_question(at.now, id, from);
+                let spread = || self.pauses.remainder(at.now, id).map(|query| (query, 0));
+                if let Some((query, offset)) = asked.or_else(spread) {
+                    self.post.send(from, Head::Ask { id, echo: Some(clock), offset, query });
+                }
+            }
+            Head::Part { id, part } => self.asking.note_part(at.now, id, from, part, &letter.bytes),
+            Head::Probe { id } => self.post.send(from, Head::hears(id, &at.heard)),
+            Head::Hears { id, nodes } => self.asking.note_heard(id, from, nodes),
+            Head::Ended { id } => {
+                self.asking.note_needless(id, from);
+                if self.pauses.end(at.now, id) {
+                    self.carry_out(at.now, None, &Query::Unpause, out);
+                }
+            }
+        }
+    }
+
+    fn carry_out(&mut self, now: Instant, id: Option<QueryId>, query: &Query, out: &mut Actions) {
+        match (query, id) {
+            (&Query::Pause { millis, all }, Some(id)) => {
+                self.pauses.begin(id, now.after(Span::from_millis(millis)), all);
+            }
+            (Query::Unpause, _) => self.pauses.end_all(),
+            _ => {}
+        }
+        let workers = if is_for_all_workers(query) { self.workers } else { 1 };
+        let asked =
+            |worker| (worker, Answer::Asked { id, query: Box::new(query.clone()), at: now });
+        out.answers.extend((0..workers).map(asked));
+    }
+}
+
+/// A pause is in force only when every worker follows it. Its end takes the same way, so that it
+/// cannot overtake the pause.
+const fn is_for_all_workers(query: &Query) -> bool {
+    matches!(query, Query::Pause { .. } | Query::Unpause)
+}

@@ -1,0 +1,140 @@
+//! The queries that this node carries out, and their results.
+//!
+//! A result is kept while its asker may repeat the question, so no command has its effect twice. A
+//! list has no effect, and is dropped with its last part.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use warlock_paxos::{Instant, NodeId};
+
+use super::Situation;
+use super::letter::{Head, PART_LENGTH, Part, Post};
+use crate::api::limits::{LISTS_KEPT_MAX, QUERY_FRESH, QUERY_PATIENCE, QUERY_RESULTS_MAX};
+use crate::api::queries::{Query, QueryId};
+
+#[derive(Debug, Default)]
+pub(super) struct Serving {
+    entries: BTreeMap<QueryId, Entry>,
+    /// The entries that the workers are done with, and the chunks that must have their answer.
+    settling: BTreeMap<QueryId, u64>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    is_list: bool,
+    is_pause: bool,
+    made: Instant,
+    asked: Instant,
+    /// Workers that have not answered.
+    workers: usize,
+    result: Bytes,
+}
+
+/// What a question is to this node.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Verdict {
+    /// The workers have to carry it out.
+    New,
+    Known,
+    /// It may be old, so it needs a challenge.
+    Unconfirmed,
+    /// The asker has to repeat it.
+    NoRoom,
+}
+
+impl Serving {
+    /// Takes a question that so many `workers` would have to answer.
+    pub(super) fn admit(
+        &mut self,
+        now: Instant,
+        id: QueryId,
+        echo: Option<u64>,
+        query: &Query,
+        workers: usize,
+    ) -> Verdict {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            entry.asked = now;
+            return Verdict::Known;
+        }
+        let is_fresh = |echo: Instant| echo <= now && now.since(echo) <= QUERY_FRESH;
+        if !echo.map(Instant::from_nanos).is_some_and(is_fresh) {
+            return Verdict::Unconfirmed;
+        }
+        let (is_list, is_pause) =
+            (matches!(query, Query::List(_)), matches!(query, Query::Pause { .. }));
+        let lists = || self.entries.values().filter(|entry| entry.is_list).count();
+        if self.entries.len() >= QUERY_RESULTS_MAX || (is_list && lists() >= LISTS_KEPT_MAX) {
+            return Verdict::NoRoom;
+        }
+        let entry =
+            Entry { is_list, is_pause, made: now, asked: now, workers, result: Bytes::new() };
+        self.entries.insert(id, entry);
+        Verdict::New
+    }
+
+    /// Takes the result of one worker.
+    pub(super) fn note_result(
+        &mut self,
+        at: &Situation<'_>,
+        id: QueryId,
+        result: Bytes,
+        awaits_log: bool,
+    ) {
+        let Some(entry) = self.entries.get_mut(&id).filter(|it| it.workers > 0) else { return };
+        (entry.workers, entry.result) = (entry.workers - 1, result);
+        if entry.workers == 0 {
+            self.settling.insert(id, if awaits_log { at.chunks.0 } else { 0 });
+        }
+    }
+
+    /// Sends the results that no longer wait for the log.
+    pub(super) fn settle(&mut self, at: &Situation<'_>, post: &mut Post) {
+        let (taken, answered) = at.chunks;
+        let is_settled = |id: &QueryId, chunks: &mut u64| {
+            let must_wait = at.is_uploading && self.entries.get(id).is_some_and(|it| it.is_pause);
+            if must_wait {
+                *chunks = taken;
+            }
+            !must_wait && *chunks <= answered
+        };
+        let settled: Vec<_> = self.settling.extract_if(.., is_settled).collect();
+        for (id, _) in settled {
+            self.send(at, NodeId::new(id.node), id, 0, post);
+        }
+    }
+
+    /// Sends the part of a result that begins at `offset`, if the result is complete.
+    pub(super) fn send(
+        &mut self,
+        at: &Situation<'_>,
+        to: NodeId,
+        id: QueryId,
+        offset: usize,
+        post: &mut Post,
+    ) {
+        let entry = self.entries.get(&id).filter(|it| it.workers == 0);
+        let Some(entry) = entry.filter(|_| !self.settling.contains_key(&id)) else { return };
+        let total = entry.result.len();
+        let (offset, made) = (offset.min(total), entry.made.nanos());
+        let end = total.min(offset + PART_LENGTH);
+        if end == total {
+            post.send(to, Head::hears(id, &at.heard));
+        }
+        let head = Head::Part { id, part: Part { made, offset, total } };
+        post.send_with(to, head, entry.result.slice(offset..end));
+        if end == total && entry.is_list {
+            self.entries.remove(&id);
+        }
+    }
+
+    /// Drops the results that nobody can ask for any more.
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.entries.retain(|_, entry| now.since(entry.asked) <= QUERY_PATIENCE.plus(QUERY_FRESH));
+        self.settling.retain(|id, _| self.entries.contains_key(id));
+    }
+
+    pub(super) fn awaits_log(&self) -> bool {
+        !self.settling.is_empty()
+    }
+}

@@ -1,0 +1,33 @@
+//! Dispatch for the `CLIENT` commands that cover the cluster.
+
+use warlock_paxos::Instant;
+
+use super::{Effect, Host, answer_all};
+use crate::api::notes::{Note, NoteKind};
+use crate::cluster::queries::{Actions, Queries, Situation};
+
+impl Host {
+    /// Shows the queries what this node knows, and carries out what they return.
+    pub(super) fn with_queries(
+        &mut self,
+        now: Instant,
+        out: &mut Vec<Effect>,
+        act: impl FnOnce(&mut Queries, &Situation<'_>) -> Actions,
+    ) {
+        let membership = self.overview.membership();
+        let members = membership.members().iter().map(|member| member.node);
+        let situation = Situation {
+            now,
+            local: self.node,
+            membership,
+            heard: members.filter(|node| self.overview.answers(now, *node)).collect(),
+            chunks: self.proposer.progress(),
+            is_uploading: !self.uploads.is_idle(),
+        };
+        let Actions { notes, answers } = act(&mut self.queries, &situation);
+        for (to, body) in notes {
+            out.push(Effect::SendNote { to, note: Note { kind: NoteKind::Clients, body } });
+        }
+        answer_all(answers, out);
+    }
+}
