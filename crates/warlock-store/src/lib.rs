@@ -51,7 +51,7 @@ pub use base::number::first_release_float_sum;
 pub use base::pattern::Pattern;
 pub use commands::Args;
 pub use commands::executor::parse_database;
-pub use commands::legacy::FEATURE_VERSION;
+pub use commands::legacy::{FEATURE_VERSION, REDIS_VERSION};
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::table::{
@@ -59,7 +59,7 @@ pub use commands::table::{
     authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use keyspace::clients::{ClientCounts, Presence, Process};
-pub use keyspace::events::{Event, LOST_REPLY};
+pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use keyspace::refusals::{Addressee, Context, Refusal};
 pub use keyspace::settings::Settings;
 pub use keyspace::shared::Checkpoint;
@@ -67,7 +67,7 @@ pub use keyspace::state::Replaced;
 pub use keyspace::usage::Sampler;
 pub use log::directive::Directive;
 pub use log::entry;
-pub use log::transaction::Transaction;
+pub use log::transaction::{Stop, Transaction};
 pub use snapshot::install::Restored;
 pub use snapshot::restore::{Audit, Contents, Restore};
 pub use snapshot::write::{SnapshotStep, SnapshotStream};

@@ -40,7 +40,7 @@ const CLIENT: &str = "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` take `SCO
                       `REDIRECT` must name a connection to the same node. `TRACKING` may send \
                       extra invalidations: for a change that a read has already seen, for \
                       `SWAPDB`, and for a change to a consumer group. `UNBLOCK` does not end a \
-                      `WAIT` or a pause. `CACHING` is not allowed in a transaction.";
+                      `WAIT` or a pause.";
 const PATTERN: &str = "A part of a pattern between two `*` is limited to 64 characters if it \
                        contains `?` or `[]`.";
 const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work, or at 32 to 128 \
@@ -48,8 +48,9 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       garbage collection, so a script may reach twice the limit. The scripts of \
                       one transaction share that memory: their replies count towards it, and so \
                       does the data that they add beyond their arguments. A script gets `-BUSY` if \
-                      earlier scripts in its batch ran too long. It can call only data commands, \
-                      `SELECT`, `PING` and `ECHO`, and only its declared keys are tracked. Lua \
+                      earlier scripts in its batch ran too long. `INFO` and the like describe \
+                      [the cluster](../internals/scripts.md#what-a-script-learns-of-the-server), \
+                      not a node. Only the declared keys of a script are tracked. Lua \
                       differs as follows: `pairs` iterates in insertion order; `table.sort` is \
                       stable; `#` may stop at a different hole; tables are never weak; a zero byte \
                       does not end a string in `%s` or in a status reply; a pattern has at most \
@@ -104,7 +105,9 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("eval", SCRIPT),
     (
         "exec",
-        "A transaction can contain only data commands, `SELECT`, `PING`, `ECHO` and `UNWATCH`.",
+        "Commands about the connection or the node run right after the others. `CLIENT REPLY` is \
+         refused, and so is a data command after a login as another user. See \
+         [Transactions](../concepts/guarantees.md#transactions).",
     ),
     (
         "fcall",
@@ -192,9 +195,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("srandmember", REPEATED),
     (
         "subscribe",
-        "Goes through the log like a write, and is not allowed in a transaction. Channel names are \
-         limited to 16 KiB. A subscriber that would miss a message is disconnected. \
-         The same applies to the other subscribe commands.",
+        "Goes through the log like a write. Channel names are limited to 16 KiB. A subscriber that \
+         would miss a message is disconnected. The same applies to the other subscribe commands.",
     ),
     ("time", "Returns the cluster's wall-clock time, which is the same on all nodes."),
     (

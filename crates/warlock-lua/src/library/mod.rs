@@ -33,11 +33,11 @@ pub(crate) struct Native(
 /// The library that the [`Host`](crate::Host) provides.
 #[derive(Debug)]
 pub struct HostLibrary {
-    /// The global that holds it.
-    pub name: &'static str,
+    /// The globals that hold it.
+    pub names: &'static [&'static str],
     /// Its fields.
     pub fields: Vec<(&'static str, Export)>,
-    /// Its fields under [`Vm::restrict_globals`], where it is the only global.
+    /// Its fields under [`Vm::restrict_globals`], where there are no other globals.
     pub restricted: Vec<(&'static str, Export)>,
 }
 
@@ -88,9 +88,10 @@ pub(crate) fn install(heap: &mut Heap, host: &HostLibrary) -> Result<Libraries, 
         ("struct", table_of(heap, structs::FUNCTIONS)?),
         ("cjson", json::install(heap)?),
         ("cmsgpack", table_of(heap, msgpack::FUNCTIONS)?),
-        (host.name, export(heap, &host.fields)?),
     ];
-    for (name, library) in libraries {
+    let of_host = export(heap, &host.fields)?;
+    let of_host = host.names.iter().map(|name| (*name, of_host));
+    for (name, library) in libraries.into_iter().chain(of_host) {
         heap.set_field(globals, name, Value::Table(library))?;
         if let Some((_, version)) = VERSIONS.iter().find(|(versioned, _)| *versioned == name) {
             for (field, text) in [("_NAME", name), ("_VERSION", version)] {
@@ -107,7 +108,9 @@ pub(crate) fn install(heap: &mut Heap, host: &HostLibrary) -> Result<Libraries, 
         }
     }
     let (restricted, library) = (heap.new_table(Vec::new())?, export(heap, &host.restricted)?);
-    heap.set_field(restricted, host.name, Value::Table(library))?;
+    for name in host.names {
+        heap.set_field(restricted, name, Value::Table(library))?;
+    }
     let strict = table_of(heap, base::STRICT)?;
     for table in [globals, restricted, library] {
         heap.tables[table].metatable = Some(strict);

@@ -227,6 +227,13 @@ pub const GATHERED_KEYS_MAX: usize = 256 * 1024;
 /// Prefixes that one connection may track.
 pub const PREFIXES_MAX: usize = 128;
 
+/// Connection commands in one transaction. The log holds up all writes while it applies their acts.
+pub(super) const QUEUED_HERE_MAX: usize = 1000;
+
+/// Once the reply to `EXEC` has no room left, a connection command in it may still reply so many
+/// bytes, which tell whether it has had its effect.
+pub(super) const ELEMENT_ALWAYS: usize = 512;
+
 /// Bytes of each of them.
 pub const PREFIX_LENGTH_MAX: usize = 256;
 

@@ -11,6 +11,7 @@ mod listening;
 mod listing;
 mod logins;
 mod server;
+mod transactions;
 
 use std::mem;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -106,7 +106,12 @@ impl Actor {
         commands.iter().for_each(|command| self.ask(command, Expected::Aside));
         if matches!(self.role, Role::Subscriber | Role::Tracker) {
             let plain = self.random.pick(&["SUBSCRIBE news", "PSUBSCRIBE ne?s"]);
-            for command in [plain, "SSUBSCRIBE news", "PSUBSCRIBE __keyspace@0__:#*"] {
+            if self.random.chance(300) {
+                self.transact(plain, Expected::Subscribed);
+            } else {
+                self.ask(plain, Expected::Subscribed);
+            }
+            for command in ["SSUBSCRIBE news", "PSUBSCRIBE __keyspace@0__:#*"] {
                 self.ask(command, Expected::Subscribed);
             }
         }
@@ -229,9 +234,11 @@ impl Actor {
         self.ask(&format!("SET hoard{written} {value} PX {}", 2 * LOCK_MS), Expected::Aside);
     }
 
-    /// Asks for a command in a transaction that goes through the log.
+    /// Asks for a command in a transaction that goes through the log. Its node may have a part in
+    /// it too, and may have to wait for that.
     fn transact(&mut self, command: &str, expected: Expected) {
-        for command in ["MULTI", ANY_WRITE, command] {
+        let beside = self.random.pick(&[ANY_WRITE, ANY_WRITE, "CLIENT GETNAME", "WAIT 9 0"]);
+        for command in ["MULTI", beside, command] {
             self.ask(command, Expected::Aside);
         }
         self.ask("EXEC", expected);

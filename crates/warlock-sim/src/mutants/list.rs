@@ -431,6 +431,7 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("scripts", "HalfScript", "a script over its budget is not rolled back"),
     simulated("scripts", "TrialIsFinal", "a script fails when its trial budget runs out"),
     simulated("scripts", "ScriptChanceOfNode", "random numbers in a script differ between nodes"),
+    simulated("scripts", "ScriptInfoOfNode", "INFO in a script tells of the node that runs it"),
     simulated("locks", "LineJumped", "a new request overtakes the queue of a lock"),
     stored("locks", "TokenOfRequest", "a token is assigned at request, not at grant", LOCKS),
     stored("locks", "TokenOfClock", "a token depends on the clock alone", LOCKS),

@@ -2,6 +2,7 @@
 
 mod saving;
 mod status;
+mod stops;
 
 use std::sync::Arc;
 
@@ -170,7 +171,7 @@ impl Applier {
         }
         self.keyspace.shared.publish_clock(clock);
         self.raise_version(slot);
-        self.executor.scripts.begin_batch();
+        self.executor.scripts.begin_batch(Version(self.keyspace.shared.version()));
         self.executor.pipeline.begin_batch(&mut self.keyspace);
         self.expire(EXPIRED_PER_BATCH);
         if std::mem::take(&mut self.has_new_master) {
@@ -267,9 +268,10 @@ impl Applier {
             }
             Kind::Command(db) => self.command(head, db, request, reply),
             Kind::Transaction => {
-                let mut scope = self.keyspace.scope(0);
-                scope.seed = self.executor.seed;
-                transact(&mut scope, &mut self.executor, request, reply);
+                let stops = transact(&mut self.keyspace, &mut self.executor, request, reply);
+                if !stops.is_empty() {
+                    self.settle(stops);
+                }
             }
             Kind::Directive => self.direct(self.directive(request), reply),
         }

@@ -321,6 +321,13 @@ impl Reader {
         Version(self.shared.version()).has_directive(b"WATCH")
     }
 
+    /// Whether the feature version in force lets a transaction subscribe, and have
+    /// [stops](crate::Stop).
+    #[must_use]
+    pub fn has_stops(&self) -> bool {
+        Version(self.shared.version()).has_stops()
+    }
+
     /// The feature version in force.
     #[must_use]
     pub fn feature_version(&self) -> u32 {
@@ -389,7 +396,7 @@ impl Reader {
     /// The value that a client has set for a parameter without an effect.
     #[must_use]
     pub fn remembered(&self, name: &str) -> Option<String> {
-        self.shared.settings.read().remembered.get(name).cloned()
+        self.shared.settings.read().remembered(name)
     }
 
     /// The users and the security policy.

@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
-use warlock_resp::{Request, RequestSpans, mutant};
+use warlock_resp::{RequestSpans, mutant};
 
-use crate::access::{Access, Account, Denial};
+use crate::access::{Access, Account, Act, Denial};
 use crate::base::limits::CLIENTS;
 use crate::commands::executor::CommandSet;
 use crate::commands::judge::judge_words;
+use crate::commands::table::authorize_name;
 use crate::features::clients::blocked::end_wait;
 use crate::features::clients::subscriptions;
 use crate::features::locks::{Claim, Locks, WHOLE, withdraw_queued};
@@ -23,7 +24,7 @@ use crate::keyspace::scope::Scope;
 use crate::keyspace::state::State;
 use crate::log::directive::Directive;
 use crate::log::entry::{Entries, User};
-use crate::log::transaction::Registration;
+use crate::log::transaction::{Part, Registration, Stop};
 
 /// Checks a directive that stands for a command of a client. Those of nodes need no right, and an
 /// act names its own command.
@@ -59,10 +60,10 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
 ///
 /// # Errors
 /// The error reply.
-pub(super) fn judge_transaction<'r>(
+pub(super) fn judge_transaction(
     scope: &mut Scope<'_>,
     known: &CommandSet,
-    mut commands: impl Iterator<Item = (u8, Request<'r>)>,
+    parts: &[Part<'_>],
 ) -> Result<(), String> {
     let (shared, state) = (scope.shared, scope.state_mut());
     if state.access.users.acting(state.user).is_ok_and(Account::is_unrestricted) {
@@ -70,10 +71,13 @@ pub(super) fn judge_transaction<'r>(
     }
     judge_words(&state.access, (state.user, 0), &[b"exec"])
         .map_err(|denial| state.deny(&denial, Context::Transaction))?;
-    let verdict = commands.try_for_each(|(db, request)| match known.check(shared, &request) {
-        Ok(spec) => known.judge(state, (spec, &request), db.into()),
-        // It gets its own error, and does nothing.
-        Err(_) => Ok(()),
+    let verdict = parts.iter().try_for_each(|part| {
+        let Some((db, request)) = part.command() else { return judge_stop(state, part.stop()) };
+        match known.check(shared, &request) {
+            Ok(spec) => known.judge(state, (spec, &request), db.into()),
+            // It gets its own error, and does nothing.
+            Err(_) => Ok(()),
+        }
     });
     verdict.map_err(|denial| {
         state.deny(&denial, Context::Transaction);
@@ -85,6 +89,13 @@ pub(super) fn judge_transaction<'r>(
         };
         format!("{RULES_CHANGED} no permission to {reason}")
     })
+}
+
+/// Checks an act in a transaction. The client's node judges the commands of other stops.
+fn judge_stop(state: &State, stop: Option<Stop<'_>>) -> Result<(), Denial> {
+    let Some(Stop::Act(act)) = stop else { return Ok(()) };
+    let Some(command) = Act::decode(act).and_then(|act| act.command) else { return Ok(()) };
+    authorize_name(state.access.users.acting(state.user)?, &command)
 }
 
 /// Ends the waits and subscriptions that the users `before` allowed and the present ones do not.

@@ -1,78 +1,132 @@
 //! Executes a transaction as one step: no client sees some of its commands without the others.
 
-use warlock_resp::{ReplyWriter, Request, mutant};
+use std::mem;
+
+use warlock_resp::{Protocol, ReplyWriter, Request, mutant};
 
 use super::rights::judge_transaction;
+use crate::access::{Act, Change};
 use crate::base::error::OVERFULL;
 use crate::base::limits::TRANSACTION_WORK_MAX;
 use crate::base::placement::ODD;
 use crate::commands::Step;
+use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
-use crate::commands::table::{Class, lookup};
-use crate::features::watches;
+use crate::commands::legacy::Version;
+use crate::commands::table::{Class, CommandSpec, ConnectionCommand, lookup};
+use crate::features::clients::blocked::BlockMode;
+use crate::features::{clients, watches};
+use crate::keyspace::Keyspace;
+use crate::keyspace::events::KeyCounts;
 use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Entries;
-use crate::log::transaction;
+use crate::log::transaction::{self, Part, Stop};
 
-/// Executes the entry of a [`Transaction`](transaction::Transaction).
-#[expect(clippy::disallowed_methods, reason = "they decide only what reads reply")]
+/// What is left to do for a [`Stop`] once its transaction has taken effect.
+#[derive(Debug)]
+pub(super) enum Passed {
+    /// Nothing. The keys are counted only if the client is of this node.
+    Look(Option<Box<KeyCounts>>),
+    Act(Vec<u8>),
+    Track,
+}
+
+/// Executes the entry of a [`Transaction`](transaction::Transaction). Returns its stops if it has
+/// taken effect.
 pub(super) fn transact(
-    scope: &mut Scope<'_>,
+    keyspace: &mut Keyspace,
     executor: &mut Executor,
     request: &Request<'_>,
     reply: &mut ReplyWriter<'_>,
-) {
-    let bytes = request.arg(1).unwrap_or_default();
-    let Some(commands) = transaction::commands(bytes) else {
-        return reply.error("ERR the transaction was damaged on its way into the log");
+) -> Vec<Passed> {
+    let (bytes, scope) = (request.arg(1).unwrap_or_default(), &mut keyspace.scope(0));
+    let has_stops = Version(scope.shared.version()).has_stops();
+    let Some(parts) = transaction::parts(bytes, has_stops) else {
+        reply.error("ERR the transaction was damaged on its way into the log");
+        return Vec::new();
     };
-    let requests = commands.iter().map(|(db, spans, bytes)| (*db, spans.request(bytes)));
-    if let Err(text) = judge_transaction(scope, &executor.commands, requests) {
-        return reply.error(&text);
+    scope.seed = executor.seed;
+    if let Err(text) = judge_transaction(scope, &executor.commands, &parts) {
+        reply.error(&text);
+        return Vec::new();
     }
-    let seed = scope.seed;
     // The writes of a first try would count as changes, on this replica only.
-    let has_passed = std::mem::take(&mut executor.is_resuming);
+    let has_passed = mem::take(&mut executor.is_resuming);
     if !has_passed && watches::conclude(scope, request.args().skip(2)) && !mutant!(ConflictMissed) {
-        return reply.null_array();
+        reply.null_array();
+        return Vec::new();
     }
-    let position = reply.position();
-    reply.array(commands.len());
-    let Some((_, first, bytes)) = commands.first() else { return };
+    let subscribes = |part: &Part<'_>| {
+        let spec = part.command().and_then(|(_, request)| lookup(request.name()));
+        spec.is_some_and(CommandSpec::is_subscription)
+    };
+    let subscriber = scope.state().caller.filter(|_| has_stops && parts.iter().any(subscribes));
+    if let Some(caller) = subscriber {
+        // The first subscriber of a process ends the waits of the last one, and that stays.
+        if executor.scripts.refuse_trial() {
+            return Vec::new();
+        }
+        clients::enter(scope, caller);
+    }
+    let (position, notified) = (reply.position(), scope.state().settings.notified);
+    reply.array(parts.iter().filter(|part| part.command().is_some()).count());
+    let Some(first) = parts.first() else { return Vec::new() };
     scope.begin_changes();
     scope.budget = Budget::of(TRANSACTION_WORK_MAX);
-    let mut step = Step::new(scope, Some(executor), first.request(bytes), reply);
+    let step = &mut Step::new(scope, Some(executor), first.request(), reply);
+    let outcome = run(step, &parts, subscriber.is_some());
+    step.scope.state_mut().settings.notified = notified;
+    match outcome {
+        Ok(_) => step.scope.end_changes(),
+        Err(text) => {
+            step.scope.undo_changes();
+            step.reply.take_back_to(position);
+            step.reply.error(text);
+        }
+    }
+    outcome.unwrap_or_default()
+}
+
+/// Goes through the parts. After an error, all that they have done has to be taken back.
+#[expect(clippy::disallowed_methods, reason = "they decide only what reads reply")]
+fn run<'s>(
+    step: &mut Step<'s, '_, '_>,
+    parts: &'s [Part<'s>],
+    may_subscribe: bool,
+) -> Result<Vec<Passed>, &'static str> {
     // What a backing Redis has done cannot be taken back.
     let has_redis = step.scope.shared.redis.is_some();
-    let protocol = step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
-    for (index, (db, spans, bytes)) in (1..).zip(&commands) {
+    let (seed, mut passed) = (step.scope.seed, Vec::new());
+    for (index, part) in (1..).zip(parts) {
+        let Some((db, request)) = part.command() else {
+            passed.extend(part.stop().map(|stop| pass(step, stop)));
+            continue;
+        };
         if has_redis && step.executor().pipeline.is_empty() {
-            let rest = (Entries::new(bytes), !step.reply.is_for_nobody());
+            let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
+            let protocol =
+                step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
             let (executor, scope) = step.executor_and_scope();
             executor.send_ahead(scope, [rest].into_iter(), Some(protocol));
         }
-        step.request = spans.request(bytes);
-        step.scope.select(usize::from(*db));
+        step.request = request;
+        step.scope.select(usize::from(db));
         // A replica that skips reads must draw the same random numbers as the others.
         step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
         step.reply.begin_part();
         let lacks_memory = lookup(step.request.name()).is_some_and(|it| step.lacks_memory(it));
         if lacks_memory && !has_redis && !mutant!(HalfTransaction) {
-            step.scope.undo_changes();
-            step.reply.take_back_to(position);
-            return step.reply.error(OVERFULL);
+            return Err(OVERFULL);
         }
-        execute(&mut step);
+        execute(step, may_subscribe);
         if step.scope.is_exhausted() && !has_redis {
-            step.scope.undo_changes();
-            step.reply.take_back_to(position);
             let lacks_memory = step.scope.script_bytes == u64::MAX;
-            return step.reply.error(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER });
+            return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER });
         }
         // All replies are one to the client. What is for nobody has no room at all.
         step.reply_max = step.reply_max.saturating_sub(step.reply.length()).max(1);
     }
-    step.scope.end_changes();
+    Ok(passed)
 }
 
 const TOO_MUCH_TOGETHER: &str = "ERR the transaction would work on too many elements, and hold up \
@@ -81,14 +135,58 @@ const TOO_MUCH_TOGETHER: &str = "ERR the transaction would work on too many elem
 const TOO_LARGE: &str = "ERR the scripts of the transaction need too much memory together: it was \
                          not executed. Do less in one transaction";
 
-fn execute(step: &mut Step<'_, '_, '_>) {
+fn execute(step: &mut Step<'_, '_, '_>, may_subscribe: bool) {
     let (shared, request) = (step.scope.shared, step.request);
     let spec = match step.executor().commands.check_decided(shared, &request) {
         Ok(spec) => spec,
         Err(text) => return step.reply.error(&text),
     };
+    let subscribes = may_subscribe && spec.is_subscription();
+    step.block_mode = if subscribes { BlockMode::Allowed } else { BlockMode::Never };
     match spec.class {
         Class::Read | Class::Write => step.run(spec),
+        Class::Connection(ConnectionCommand::Ping) if may_subscribe && lacks_pushes(step.scope) => {
+            step.reply.array(2);
+            step.reply.bulk(b"pong");
+            step.reply.bulk(request.arg(1).unwrap_or_default());
+        }
         Class::Connection(command) => answer_here(step, command),
+    }
+}
+
+/// Whether the caller is subscribed in RESP2, where `PING` replies in the form of a message.
+fn lacks_pushes(scope: &Scope<'_>) -> bool {
+    let (caller, clients) = (scope.state().caller, &scope.state().clients);
+    caller.is_some_and(|it| {
+        it.protocol == Protocol::Resp2
+            && clients.topics.counts(clients.client(it.connection)) != [0; 3]
+    })
+}
+
+/// Does what later commands must find of a stop.
+fn pass(step: &mut Step<'_, '_, '_>, stop: Stop<'_>) -> Passed {
+    let state = step.scope.state_mut();
+    match stop {
+        Stop::Count if state.author.is_some() => {
+            Passed::Look(Some(Box::new(key_counts(step.scope))))
+        }
+        Stop::Look | Stop::Count => Passed::Look(None),
+        Stop::Speak(protocol) => {
+            state.caller.iter_mut().for_each(|caller| caller.protocol = protocol);
+            step.reply.set_protocol(protocol);
+            Passed::Look(None)
+        }
+        Stop::Act(act) => {
+            // The act is applied later, but these commands are already to be notified as it says.
+            for change in Act::decode(act).into_iter().flat_map(|act| act.changes) {
+                if let Change::Settings(new) = change
+                    && let Some(settings) = state.settings.clone().changed(&new, |_| true)
+                {
+                    state.settings.notified = settings.notified;
+                }
+            }
+            Passed::Act(act.to_vec())
+        }
+        Stop::Track => Passed::Track,
     }
 }

@@ -287,6 +287,9 @@ pub(crate) const REMEMBERED_LENGTH: usize = 16 * 1024;
 pub(crate) const EXCHANGE_WORK: u64 = 128;
 pub(crate) const HEAVY_EXCHANGE_WORK: u64 = 4 * EXCHANGE_WORK;
 
+/// What it costs a script, as work, that a command or a section of `INFO` is described.
+pub(crate) const DESCRIPTION_WORK: u64 = 32;
+
 const _: () = assert!(SHARDS.is_power_of_two());
 const _: () = assert!(DATABASES <= u8::MAX as usize);
 

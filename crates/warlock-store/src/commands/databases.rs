@@ -4,6 +4,9 @@ use super::{CommandError, Outcome, Step, parse_integer};
 use crate::base::limits::DATABASES;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::watches::note_replacement;
+use crate::keyspace::events::KeyCounts;
+use crate::keyspace::scope::Scope;
+use crate::storage::redis::exchange::Exchange;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dbsize", 1, dbsize, "fast", "server")
@@ -35,6 +38,23 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 fn dbsize(step: &mut Step<'_, '_, '_>) -> Outcome {
     let keys = step.scope.keys()?;
     step.reply_integer(i64::try_from(keys).unwrap_or(i64::MAX))
+}
+
+/// Counts the keys of all databases, for a step. A backing Redis must not be ahead of it.
+pub(crate) fn key_counts(scope: &Scope<'_>) -> KeyCounts {
+    let sizes = scope.shared.redis.as_ref().map(|redis| {
+        let mut exchange = Exchange::default();
+        for db in 0..DATABASES {
+            exchange.push_plain(db, &[b"DBSIZE"]);
+        }
+        redis.execute(exchange)
+    });
+    let state = scope.state();
+    std::array::from_fn(|db| {
+        let own = &state.stats.databases[state.order.table(db)];
+        let size = sizes.as_ref().and_then(|sizes| sizes.integer(db));
+        (size.map_or(own.keys, i64::unsigned_abs), own.volatile)
+    })
 }
 
 /// `ASYNC` and `SYNC` are accepted; both are atomic, and the memory is freed in the background.

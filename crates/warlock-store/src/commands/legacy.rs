@@ -8,11 +8,15 @@
 
 use super::Function;
 use super::table::CommandSpec;
+use crate::features::scripts::Dialect;
 use crate::keyspace::shared::FIRST_VERSION;
 
 /// The newest feature version that this program supports. All changes of the state machine between
 /// two releases share one version.
 pub const FEATURE_VERSION: u32 = 2;
+
+/// The version of Redis that clients and scripts are told. They choose features by it.
+pub const REDIS_VERSION: &str = "7.2.4";
 
 /// How one feature version differs from the next.
 struct Differences {
@@ -118,6 +122,29 @@ impl Version {
     /// in memory counts towards the limit of the next.
     pub(crate) const fn shares_script_memory(self) -> bool {
         self.0 > FIRST_VERSION
+    }
+
+    /// Whether a transaction may subscribe, and have [stops](crate::Stop).
+    pub(crate) const fn has_stops(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// Whether a script may call `INFO` and the other commands about the server.
+    pub(crate) const fn describes_server(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// The `redis` library of scripts.
+    pub(crate) const fn dialect(self) -> Dialect {
+        if self.0 > FIRST_VERSION {
+            Dialect {
+                redis_version: REDIS_VERSION,
+                redis_version_number: 0x07_02_04,
+                has_server: true,
+            }
+        } else {
+            Dialect { redis_version: "7.2.4", redis_version_number: 0x07_02_04, has_server: false }
+        }
     }
 
     /// What executes the command in this version.

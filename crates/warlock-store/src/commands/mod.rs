@@ -29,6 +29,7 @@ mod random;
 pub(crate) mod ranges;
 pub(crate) mod scan;
 pub(crate) mod script_host;
+mod script_server;
 pub(crate) mod scripting;
 pub(crate) mod sessions;
 pub(crate) mod set;

@@ -1,6 +1,6 @@
 //! Commands on channels.
 
-use super::{CommandError, Outcome, SYNTAX, Step};
+use super::{CommandError, Outcome, SYNTAX, Step, refuse};
 use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::clients::subscriptions;
@@ -87,12 +87,16 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 fn ssubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
+    if subscriber(step).is_ok() && is_in_transaction(step) {
+        return refuse("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
+    }
     begin(step, Topic::ShardChannel, "ssubscribe")
 }
 
 fn begin(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     let (caller, names) = (subscriber(step)?, step.args(1).rest());
     step.scope.state().clients.topics.admit(step.scope.is_overfull(), topic, names.clone())?;
+    group_confirmations(step, names.len());
     for name in names {
         let counts = subscriptions::subscribe(step.scope, caller, topic, name);
         confirm(step, (topic, word), Some(name), counts);
@@ -114,6 +118,7 @@ fn end(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
     let (caller, named) = (subscriber(step)?, step.args(1));
     let all =
         if named.is_empty() { subscriptions::names(step.scope, caller, topic) } else { Vec::new() };
+    group_confirmations(step, (all.len() + named.len()).max(1));
     for name in all.iter().map(|name| &**name).chain(named.rest()) {
         let counts = subscriptions::unsubscribe(step.scope, caller, topic, name);
         confirm(step, (topic, word), Some(name), counts);
@@ -127,6 +132,19 @@ fn end(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
 
 fn subscriber(step: &Step<'_, '_, '_>) -> Outcome<Caller> {
     step.caller().ok_or(CommandError::refused("ERR Command not allowed inside a transaction"))
+}
+
+/// No script can subscribe, so nothing else may be taken back here.
+fn is_in_transaction(step: &Step<'_, '_, '_>) -> bool {
+    step.scope.state().undo.is_some()
+}
+
+/// Makes one element of the confirmations in a transaction, so that the client's node can tell
+/// which reply belongs to which command. The node removes the header.
+fn group_confirmations(step: &mut Step<'_, '_, '_>, count: usize) {
+    if is_in_transaction(step) {
+        step.reply.array(count);
+    }
 }
 
 /// Shard channels are counted by themselves.

@@ -18,6 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
 use super::legacy::Version;
+use super::script_server;
 use crate::access::{Account, Denial};
 use crate::base::limits::{
     BATCH_FUEL, COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
@@ -26,7 +27,9 @@ use crate::base::limits::{
 use crate::base::placement::ODD;
 use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check, check_version};
 use crate::commands::{CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step, refuse, to_usize};
-use crate::features::scripts::{Dispatcher, Failure, Flags, Interpreter, Invocation, Registered};
+use crate::features::scripts::{
+    Dialect, Dispatcher, Failure, Flags, Interpreter, Invocation, Registered,
+};
 use crate::keyspace::events::Event;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::{Budget, Scope};
@@ -34,6 +37,8 @@ use crate::keyspace::scope::{Budget, Scope};
 /// The interpreter, compiled scripts and fuel counters of a replica.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts {
+    /// That of the interpreter and of what is compiled.
+    dialect: Option<Dialect>,
     interpreter: Option<Box<Interpreter>>,
     compiled: BTreeMap<Sha, Arc<Chunk>>,
     compiled_bytes: usize,
@@ -75,8 +80,19 @@ pub(crate) struct Call<'a> {
 }
 
 impl Scripts {
-    pub(crate) const fn begin_batch(&mut self) {
+    pub(crate) fn begin_batch(&mut self, version: Version) {
         self.spent = 0;
+        let dialect = Some(version.dialect());
+        if self.dialect != dialect {
+            // Compiled code remembers where the fields of libraries are.
+            *self = Self { dialect, ..Self::default() };
+        }
+    }
+
+    /// Ends a trial without success, if one runs. Returns whether the entry has to come again.
+    pub(crate) const fn refuse_trial(&mut self) -> bool {
+        self.is_deferred = self.trial.is_some();
+        self.is_deferred
     }
 
     /// Limits the scripts of the next entry to `fuel`.
@@ -215,7 +231,7 @@ impl Step<'_, '_, '_> {
         ) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (db, budget, seed) = (self.scope.db, self.scope.budget, self.scope.seed);
-        let charges_errors = Version(self.scope.shared.version()).shares_script_memory();
+        let version = Version(self.scope.shared.version());
         let memory = self.scope.shared.work_max() * MEMORY_PER_SCRIPT_WORK;
         let memory = memory.saturating_sub(self.scope.script_bytes);
         let executor = self.executor.as_deref_mut().expect(IN_LOG);
@@ -223,14 +239,16 @@ impl Step<'_, '_, '_> {
         let full = BATCH_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
         let (is_tried, fuel) = (scripts.trial.is_some(), scripts.trial.unwrap_or(full).min(full));
         let mut allowance = Allowance { fuel, memory: to_usize(memory) };
-        let mut interpreter =
-            scripts.interpreter.take().unwrap_or_else(|| Box::new(Interpreter::new()));
+        let mut interpreter = scripts
+            .interpreter
+            .take()
+            .unwrap_or_else(|| Box::new(Interpreter::new(version.dialect())));
         #[expect(clippy::disallowed_methods, reason = "it decides which node logs, not the result")]
         let lines = if self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
         let mut host =
             Commands { scope: self.scope, executor, seed, only_reads, may_grow, is_tried, lines };
         let mut result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
-        if charges_errors {
+        if version.shares_script_memory() {
             result = result.map_err(|failure| pay_for_error(failure, &mut allowance));
         }
         let (scripts, used) = (&mut self.executor().scripts, fuel - allowance.fuel);
@@ -311,10 +329,14 @@ impl Commands<'_, '_> {
     }
 
     fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, Cow<'static, str>> {
-        use ConnectionCommand::{Echo, Ping, Select};
+        use ConnectionCommand::{Echo, Other, Ping, Select};
         let spec = self.find(request)?;
         let class = spec.class_of(&request);
         let is_allowed = match class {
+            Class::Connection(Other) => {
+                Version(self.scope.shared.version()).describes_server()
+                    && script_server::function(spec, &request).is_some()
+            }
             Class::Connection(command) => matches!(command, Echo | Ping | Select),
             Class::Read | Class::Write => !spec.specific(&request).unwrap_or(spec).is_unscriptable,
         };
@@ -366,6 +388,7 @@ impl Dispatcher for Commands<'_, '_> {
         // The limit of this node would make a difference between replicas.
         step.reply_max = REPLY_LENGTH_MAX;
         match spec.class_of(&request) {
+            Class::Connection(ConnectionCommand::Other) => script_server::answer(&mut step, spec),
             Class::Connection(command) => answer_here(&mut step, command),
             Class::Read | Class::Write
                 if step.scope.shared.redis.is_some() && spec.is_proxied() =>

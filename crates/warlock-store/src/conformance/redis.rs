@@ -20,6 +20,7 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     every_command_does_what_it_does_in_memory(make);
     deadlines_follow_their_keys_however_commands_are_sent(make);
     scripts_see_no_order_and_no_chance_of_the_side_server(make);
+    scripts_count_the_keys_of_the_side_server_and_never_wait(make);
     no_spelling_lets_a_side_server_go_its_own_way(make);
     keys_end_with_their_session(make);
     super::redis_rules::check(make);
@@ -93,6 +94,19 @@ fn scripts_see_no_order_and_no_chance_of_the_side_server(make: &impl Fn() -> (Ap
         ["'keys','*'", "'smembers','set'", "'hgetall','hash'", "'hvals','hash'"].map(call)
     });
     assert!(one == two && one.iter().all(|reply| reply.len() > 5000));
+}
+
+fn scripts_count_the_keys_of_the_side_server_and_never_wait(make: &impl Fn() -> (Applier, Reader)) {
+    let [own, expected] = [make(), new(SHARDS)].map(Replica::new).map(|mut replica| {
+        for line in ["SET a 1 EX 100", "XADD s 1 f v", "SWAPDB 0 3", "SET b 1"] {
+            replica.text(line);
+        }
+        let script = "EVAL redis.call('incr','n')return(redis.call(unpack(ARGV))) 0";
+        ["INFO keyspace", "XREAD BLOCK 0 STREAMS s $"]
+            .map(|it| replica.text(&format!("{script} {it}")))
+    });
+    assert_eq!(own, expected);
+    assert!(own[0].contains("db0:keys=2,expires=0") && own[0].contains("db3:keys=2,expires=1"));
 }
 
 fn no_spelling_lets_a_side_server_go_its_own_way(make: &impl Fn() -> (Applier, Reader)) {

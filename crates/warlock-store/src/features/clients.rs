@@ -106,7 +106,7 @@ pub(crate) fn time_out(keyspace: &mut Keyspace, most: usize) {
 }
 
 /// The client that sent the step. Its process is known from now on.
-fn enter(scope: &mut Scope<'_>, caller: Caller) -> Client {
+pub(crate) fn enter(scope: &mut Scope<'_>, caller: Caller) -> Client {
     let origin = scope.state().clients.origin();
     if !scope.state().clients.is_known(origin) {
         forget_node(scope, origin.node);

@@ -8,8 +8,9 @@ use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
 use super::refusals::{Addressee, Context, Refusal};
-use crate::access::Denial;
-use crate::base::limits::{DENIALS_PER_ENTRY, LOGGED_LENGTH, WOKEN_ALWAYS};
+use super::settings::Settings;
+use crate::access::{Access, Denial};
+use crate::base::limits::{DATABASES, DENIALS_PER_ENTRY, LOGGED_LENGTH, WOKEN_ALWAYS};
 use crate::log::entry::ConnectionId;
 
 /// A notification for clients of this node.
@@ -44,6 +45,13 @@ pub enum Event {
         /// How many: channels, patterns, shard channels.
         counts: [usize; 3],
     },
+    /// A transaction with [stops](crate::Stop) was executed. Its reply comes next.
+    Glimpsed {
+        /// The client.
+        connection: ConnectionId,
+        /// One for each stop.
+        glimpses: Vec<Arc<Glimpse>>,
+    },
     /// A key is not what it was.
     Changed {
         /// Its database.
@@ -72,6 +80,22 @@ pub enum Event {
     },
 }
 
+/// What a connection command in a transaction finds of the state, at its place.
+#[derive(PartialEq, Eq, Debug)]
+pub struct Glimpse {
+    /// The cluster settings.
+    pub settings: Settings,
+    /// The users and the security policy.
+    pub access: Arc<Access>,
+    /// Only at a [`Stop::Count`](crate::Stop::Count).
+    pub key_counts: Option<KeyCounts>,
+    /// The reply to the directive of the stop, if it has one.
+    pub reply: Vec<u8>,
+}
+
+/// For each database: how many keys it has, and how many of them have a deadline.
+pub type KeyCounts = [(u64, u64); DATABASES];
+
 impl Event {
     /// About what it takes in memory, in bytes.
     #[must_use]
@@ -82,6 +106,7 @@ impl Event {
                 | Self::Message { push: bytes, .. }
                 | Self::Changed { key: bytes, .. } => bytes.capacity(),
                 Self::Logged(line) | Self::Forced(line) => line.capacity(),
+                Self::Glimpsed { glimpses, .. } => glimpses.len() * size_of::<Glimpse>(),
                 Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
                 Self::Forgotten { .. }
                 | Self::Subscribed { .. }

@@ -45,6 +45,12 @@ impl Settings {
         }
     }
 
+    /// The value that a client has set for a parameter without an effect.
+    #[must_use]
+    pub fn remembered(&self, name: &str) -> Option<String> {
+        self.remembered.get(name).cloned()
+    }
+
     /// Changes a setting.
     ///
     /// # Errors

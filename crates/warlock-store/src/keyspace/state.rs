@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use warlock_resp::mutant;
 
-use super::clients::Clients;
+use super::clients::topics::Topic;
+use super::clients::{Client, Clients};
 use super::events::Events;
 use super::image::{Image, Past};
 use super::refusals::Context;
@@ -84,6 +85,18 @@ pub(crate) struct Undo {
     /// Each database once. A snapshot gets them when the transaction has ended: until then all
     /// shards are locked.
     pub(crate) flushed: Vec<Flushed>,
+    /// Subscriptions that were begun or ended, in that order.
+    pub(crate) subscriptions: Vec<Subscription>,
+}
+
+/// An entry of the index of subscriptions, as it was before a change.
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    client: Client,
+    topic: Topic,
+    name: Vec<u8>,
+    /// `None` if there was no such subscription.
+    user: Option<User>,
 }
 
 impl Undo {
@@ -172,7 +185,26 @@ impl State {
         }
     }
 
-    /// The same for a whole database. The caller has locked all shards for writing.
+    /// Saves a subscription that is about to change, for undo. Its record is saved as an item.
+    pub(crate) fn keep_subscription(&mut self, client: Client, topic: Topic, name: &[u8]) {
+        if let Some(undo) = &mut self.undo {
+            let user = self.clients.topics.user(client, topic, name);
+            undo.subscriptions.push(Subscription { client, topic, name: name.to_vec(), user });
+        }
+    }
+
+    /// Puts these saved subscriptions back into the index.
+    pub(crate) fn restore_subscriptions(&mut self, saved: Vec<Subscription>) {
+        for Subscription { client, topic, name, user } in saved.into_iter().rev() {
+            let (is_own, topics) = (self.clients.is_own(client), &mut self.clients.topics);
+            match user {
+                Some(user) => topics.insert((client, user), topic, &name, is_own),
+                None => topics.remove(client, topic, &name, is_own),
+            };
+        }
+    }
+
+    /// Saves a whole database, as `keep` an item. The caller has locked all shards for writing.
     pub(crate) fn keep_flushed(&mut self, flushed: Flushed) {
         if let Some(undo) = &mut self.undo {
             if !undo.has_flushed(flushed.table) && !mutant!(FlushStays) {

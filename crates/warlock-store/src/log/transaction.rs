@@ -1,6 +1,6 @@
 //! The encoding of a transaction as one log entry.
 
-use warlock_resp::{Request, RequestSpans};
+use warlock_resp::{Protocol, Request, RequestSpans};
 
 use super::entry::{self, ConnectionId, Entries, Head, Kind};
 use crate::base::limits::DATABASES;
@@ -66,6 +66,12 @@ impl Transaction {
         self.count += 1;
     }
 
+    /// Adds a stop. That needs [feature version 2](crate::Reader::has_stops), and a named caller.
+    pub fn push_stop(&mut self, stop: Stop<'_>) {
+        entry::encode(Head::of(Kind::Directive), stop.words().into_iter(), &mut self.commands);
+        self.count += 1;
+    }
+
     /// Whether there is nothing to execute and nothing to check.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -87,17 +93,85 @@ impl Transaction {
 
 const NAME: &[u8] = b"EXEC";
 
-/// Decodes the commands of a transaction: for each its database, its arguments, and the bytes that
-/// these refer to. `None` if they are malformed.
-pub(crate) fn commands(bytes: &[u8]) -> Option<Vec<(u8, RequestSpans, &[u8])>> {
+/// The place of a connection command in a transaction. It adds nothing to the reply: the client's
+/// node gets a [`Glimpse`](crate::Glimpse), runs the command, and puts its reply in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stop<'a> {
+    /// Changes nothing.
+    Look,
+    /// The same, and counts the keys.
+    Count,
+    /// Later commands reply in this protocol.
+    Speak(Protocol),
+    /// A [`Directive::Admin`](crate::Directive::Admin), applied after the last command.
+    Act(&'a [u8]),
+    /// A [`Directive::Track`](crate::Directive::Track), likewise.
+    Track,
+}
+
+impl<'a> Stop<'a> {
+    const fn words(self) -> [&'a [u8]; 2] {
+        match self {
+            Self::Look => [b"LOOK", b""],
+            Self::Count => [b"COUNT", b""],
+            Self::Speak(Protocol::Resp2) => [b"SPEAK", b"2"],
+            Self::Speak(Protocol::Resp3) => [b"SPEAK", b"3"],
+            Self::Act(act) => [b"ADMIN", act],
+            Self::Track => [b"TRACK", b""],
+        }
+    }
+
+    fn parse(request: Request<'a>) -> Option<Self> {
+        Some(match (request.name(), request.arg(1)?) {
+            (b"LOOK", _) => Self::Look,
+            (b"COUNT", _) => Self::Count,
+            (b"SPEAK", b"2") => Self::Speak(Protocol::Resp2),
+            (b"SPEAK", b"3") => Self::Speak(Protocol::Resp3),
+            (b"ADMIN", act) => Self::Act(act),
+            (b"TRACK", _) => Self::Track,
+            _ => return None,
+        })
+    }
+}
+
+/// A command or a stop of a decoded transaction.
+#[derive(Debug)]
+pub(crate) struct Part<'a> {
+    /// The database of a command.
+    db: Option<u8>,
+    spans: RequestSpans,
+    /// The encoding of this part and of all later ones.
+    pub(crate) rest: &'a [u8],
+}
+
+impl Part<'_> {
+    pub(crate) fn request(&self) -> Request<'_> {
+        self.spans.request(self.rest)
+    }
+
+    /// The database and the words of a command.
+    pub(crate) fn command(&self) -> Option<(u8, Request<'_>)> {
+        Some((self.db?, self.request()))
+    }
+
+    pub(crate) fn stop(&self) -> Option<Stop<'_>> {
+        self.db.is_none().then(|| Stop::parse(self.request()))?
+    }
+}
+
+/// Decodes the parts of a transaction. `None` if they are malformed.
+pub(crate) fn parts(bytes: &[u8], has_stops: bool) -> Option<Vec<Part<'_>>> {
     let (mut entries, mut all) = (Entries::new(bytes), Vec::new());
     loop {
-        let (mut spans, entry) = (RequestSpans::default(), entries.rest());
+        let (mut spans, rest) = (RequestSpans::default(), entries.rest());
         let Some(next) = entries.next(&mut spans) else { return Some(all) };
-        match next.ok()?.0.kind {
-            Kind::Command(db) if usize::from(db) < DATABASES => all.push((db, spans, entry)),
+        let (head, request) = next.ok()?;
+        let db = match head.kind {
+            Kind::Command(db) if usize::from(db) < DATABASES => Some(db),
+            Kind::Directive if has_stops && Stop::parse(request).is_some() => None,
             Kind::Command(_) | Kind::Transaction | Kind::Directive => return None,
-        }
+        };
+        all.push(Part { db, spans, rest });
     }
 }
 

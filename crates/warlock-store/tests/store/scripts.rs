@@ -1,5 +1,7 @@
 //! Scripts that go wrong, by accident or on purpose: each ends, alike on all replicas.
 
+mod server;
+
 use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Replica, with_request};
 use warlock_store::entry::{Head, Kind};

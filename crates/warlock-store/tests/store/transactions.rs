@@ -362,3 +362,31 @@ fn a_long_string_is_not_copied_to_find_that_it_is_something_else() {
         assert!(taken.bytes_total < 100_000, "{line}: {taken:?}");
     }
 }
+
+#[test]
+fn subscriptions_are_taken_back_with_their_transaction() {
+    let mut trio = crate::trio::Trio::new();
+    trio.ask(11, "SUBSCRIBE kept");
+    let changes = ["UNSUBSCRIBE", "SUBSCRIBE new", "PSUBSCRIBE n*", "PUBLISH new x"];
+    let excessive = [&changes[..], &["EVAL return(string.rep(1,2^31-1)) 0"]].concat();
+    assert_eq!(trio.transact(11, &excessive), "-ERR");
+    assert_eq!(trio.told(), crate::trio::NOTHING);
+    for _ in 0..2 {
+        assert_eq!(trio.ask(21, "PUBSUB NUMSUB kept new"), "[kept 1 new 0]");
+        assert_eq!(trio.ask(21, "PUBSUB NUMPAT"), "0");
+        trio.restore();
+    }
+    let confirmations = "[[unsubscribe kept 0]] [[subscribe new 1]] [[psubscribe n* 2]]";
+    assert_eq!(trio.transact(11, &changes), format!("[{confirmations} 2]"));
+}
+
+#[test]
+fn feature_version_1_knows_no_stops() {
+    let (mut replica, mut transaction) = (Replica::new(small()), Transaction::default());
+    replica.applier.request_feature_version(1);
+    push(&mut transaction, 0, "INCR n");
+    transaction.push_stop(warlock_store::Stop::Look);
+    assert!(run(&mut replica, &transaction).starts_with("-ERR the transaction was damaged"));
+    replica.applier.request_feature_version(2);
+    assert_eq!(run(&mut replica, &transaction), "*1\r\n:1\r\n");
+}

@@ -141,7 +141,10 @@ impl Trio {
             Event::Message { to, push } => {
                 to.iter().map(|to| format!("{} {}", to.0, show(&push))).collect()
             }
-            Event::Subscribed { .. } | Event::Logged { .. } | Event::Forced(_) => Vec::new(),
+            Event::Subscribed { .. }
+            | Event::Glimpsed { .. }
+            | Event::Logged { .. }
+            | Event::Forced(_) => Vec::new(),
             Event::Changed { key, .. } => vec![format!("changed {}", key.escape_ascii())],
             Event::Denied(it) => {
                 vec![format!("{} denied {} {:?}", it.addressee.connection.0, it.user, it.context)]

@@ -26,7 +26,7 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("acl|cat", -2, categories, ANYBODY)
         .docs("6.0.0", "O(N) for N commands", "List the categories, or the commands of one")
         .usage("[category]"),
-    subcommand("acl|deluser", -3, delete_users, ADMIN).needs(Needs::FreshState)
+    subcommand("acl|deluser", -3, delete_users, ADMIN).needs(Needs::FreshState).acts()
         .docs("6.0.0", "O(N) for N users", "Delete users, and close their connections")
         .usage("username [username ...]"),
     subcommand("acl|dryrun", -4, dry_run, ADMIN).needs(Needs::FreshState)
@@ -39,11 +39,11 @@ pub(super) const COMMANDS: &[Row] = &[
     help("acl|help", "6.0.0"),
     subcommand("acl|list", 2, |call| list(call, Account::line), ADMIN).needs(Needs::FreshState)
         .docs("6.0.0", "O(N) for N users", "List the users with their rules"),
-    subcommand("acl|load", 2, load, ADMIN).needs(Needs::FreshState)
+    subcommand("acl|load", 2, load, ADMIN).needs(Needs::FreshState).acts()
         .docs("6.0.0", "O(N) for N users", "Replace all users by those in this node's file"),
     subcommand("acl|save", 2, save, ADMIN).needs(Needs::Quorum)
         .docs("6.0.0", "O(N) for N users", "Write all users to this node's file"),
-    subcommand("acl|setuser", -3, set_user, ADMIN).needs(Needs::FreshState)
+    subcommand("acl|setuser", -3, set_user, ADMIN).needs(Needs::FreshState).acts()
         .docs("6.0.0", "O(N) for N users", "Create or change a user on all nodes")
         .usage("username [rule [rule ...]]"),
     subcommand("acl|users", 2, |call| list(call, |it| it.name().into()), ADMIN)
@@ -216,7 +216,7 @@ fn list(call: &mut Call<'_>, show: fn(&Account) -> Vec<u8>) -> Outcome {
 
 /// The users of a command that needs a quorum. A node that is loading has not waited for one.
 fn access(call: &Call<'_>) -> Result<Arc<Access>, &'static str> {
-    if call.node.is_loading { Err(LOADING) } else { Ok(call.node.shared.store.access()) }
+    if call.node.is_loading { Err(LOADING) } else { Ok(call.node.access()) }
 }
 
 fn too_many_arguments(call: &Call<'_>) -> CommandError {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{ReplyWriter, Request, decimal};
-use warlock_store::access::{self, Account, Act, Change};
-use warlock_store::{Args, CommandError, CommandSpec, Transaction};
+use warlock_store::access::{self, Access, Account, Act, Change};
+use warlock_store::{Args, CommandError, CommandSpec, Glimpse, Settings, Transaction};
 
 use crate::api::operations::Operation;
 use crate::api::queries::Query;
@@ -15,7 +15,9 @@ use crate::api::worker::ConnectionId;
 use crate::client::front::orders::Pause;
 use crate::client::front::{Front, Pose};
 use crate::client::state::ConnectionState;
+use crate::client::state::agenda::Agenda;
 use crate::client::state::tracking::Tracking;
+use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 use crate::client::worker::subscribers::Subscribers;
 
@@ -70,6 +72,16 @@ impl Call<'_> {
         Next::Record(self.record(text))
     }
 
+    /// Whether the command is part of a transaction that has been executed.
+    pub(super) const fn is_in_transaction(&self) -> bool {
+        matches!(self.connection.transaction.occasion, Occasion::Executed(_))
+    }
+
+    /// Whether the command is being queued, so that it may only return its act.
+    pub(super) const fn is_being_queued(&self) -> bool {
+        matches!(self.connection.transaction.occasion, Occasion::Queued)
+    }
+
     /// Replies with a text for people.
     pub(super) fn text(&mut self, text: &str) -> Outcome {
         self.reply.verbatim("txt", text.as_bytes());
@@ -117,7 +129,7 @@ pub(crate) enum Next {
     /// Registers these encoded keys of a `WATCH`. The log gives the reply.
     Watch(Vec<u8>),
     /// Executes a transaction that may visit `value_bytes`. The log gives the reply.
-    Execute { transaction: Transaction, value_bytes: usize },
+    Execute { transaction: Transaction, agenda: Agenda, value_bytes: usize },
     /// Waits until so many followers hold the writes, then replies.
     AwaitReplicas { replicas: u64, deadline: Option<Instant>, reply: ReplicasReply },
     /// Has the host carry out an operation, then replies. A success is put on `record`.
@@ -140,12 +152,34 @@ pub(crate) struct NodeView<'a> {
     /// When the worker's turn began.
     pub(crate) now: Instant,
     pub(crate) is_loading: bool,
+    /// In a transaction: the state at the place of the command.
+    pub(crate) glimpse: Option<&'a Glimpse>,
 }
 
 impl<'a> NodeView<'a> {
     pub(crate) fn of(turn: &'a Turn) -> Self {
         let is_loading = turn.conditions.is_loading();
-        Self { front: &turn.front, shared: &turn.shared, now: turn.now, is_loading }
+        Self { front: &turn.front, shared: &turn.shared, now: turn.now, is_loading, glimpse: None }
+    }
+
+    /// The cluster settings.
+    pub(super) fn settings(self) -> Settings {
+        self.glimpse.map_or_else(|| self.shared.store.settings(), |it| it.settings.clone())
+    }
+
+    /// The users and the security policy.
+    pub(super) fn access(self) -> Arc<Access> {
+        self.glimpse.map_or_else(|| self.shared.store.access(), |it| Arc::clone(&it.access))
+    }
+
+    /// How many keys a database has, and how many of them have a deadline.
+    pub(super) fn key_counts(self, database: u8) -> (u64, u64) {
+        match self.glimpse.and_then(|it| it.key_counts.as_ref()) {
+            Some(counts) => counts[usize::from(database)],
+            None => {
+                (self.shared.store.keys(database), self.shared.store.keys_with_expiry(database))
+            }
+        }
     }
 
     /// The cluster as the host last described it.

@@ -32,7 +32,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("2.0.0", "O(1)", "Reset the statistics that INFO reports"),
     subcommand("config|rewrite", 2, rewrite, SETTINGS)
         .docs("2.8.0", "O(1)", "Refused: people write the settings file"),
-    subcommand("config|set", -4, set, SETTINGS)
+    subcommand("config|set", -4, set, SETTINGS).acts()
         .needs_if(Needs::FreshState, security::is_named)
         .tips("request_policy:all_nodes response_policy:all_succeeded")
         .docs("2.0.0", "O(N) for N settings", "Change what a running node can change")

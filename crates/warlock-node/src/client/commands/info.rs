@@ -191,7 +191,7 @@ fn memory(node: NodeView<'_>, page: &mut Page) {
     page.size("total_system_memory", process.machine_bytes);
     page.line("mem_clients_normal", super::memory::buffered(node));
     page.size("maxmemory", node.front.limits.data);
-    page.line("maxmemory_policy", node.shared.store.settings().get("maxmemory-policy"));
+    page.line("maxmemory_policy", node.settings().get("maxmemory-policy"));
     page.line("mem_allocator", "libc");
 }
 
@@ -329,11 +329,9 @@ fn error_stats(node: NodeView<'_>, page: &mut Page) {
 }
 
 fn keyspace(node: NodeView<'_>, page: &mut Page) {
-    let store = &node.shared.store;
     for database in 0..DATABASES {
-        let keys = store.keys(database);
+        let (keys, expires) = node.key_counts(database);
         if keys > 0 {
-            let expires = store.keys_with_expiry(database);
             let counts = format_args!("keys={keys},expires={expires},avg_ttl=0");
             page.line(&format!("db{database}"), counts);
         }

@@ -18,6 +18,9 @@ pub(super) const COMMANDS: &[Row] = &[
 ];
 
 fn monitor(call: &mut Call<'_>) -> Outcome {
+    if call.is_in_transaction() {
+        return Err("ERR MONITOR isn't allowed for DENY BLOCKING client".into());
+    }
     call.subscribers.set_monitor(call.connection.client.connection(), true, call.node.front);
     call.connection.is_monitor = true;
     call.ok()

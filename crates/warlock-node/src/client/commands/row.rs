@@ -17,6 +17,7 @@ pub(super) struct Row {
     /// Whether a request has these needs; otherwise it has none.
     pub(super) has_needs: fn(Request<'_>) -> bool,
     pub(super) is_never_queued: bool,
+    pub(super) acts: bool,
     pub(super) suits_subscribers: bool,
 }
 
@@ -65,6 +66,7 @@ pub(super) const fn command(
         needs: Needs::Nothing,
         has_needs: |_| true,
         is_never_queued: false,
+        acts: false,
         suits_subscribers: false,
     }
 }
@@ -138,6 +140,12 @@ impl Row {
     /// Lets the function run at once between `MULTI` and `EXEC`.
     pub(super) const fn never_queued(self) -> Self {
         Self { is_never_queued: true, ..self }
+    }
+
+    /// Declares that the function may return an act, which a transaction then includes. For that it
+    /// is also called [when it is queued](Call::is_being_queued).
+    pub(super) const fn acts(self) -> Self {
+        Self { acts: true, ..self }
     }
 
     /// Allows the command on a RESP2 connection that is subscribed.

@@ -62,8 +62,10 @@ fn save_in_background(call: &mut Call<'_>) -> Outcome {
     call.args.end()?;
     match (is_taking_snapshot(call), is_scheduled) {
         (true, false) => Err("ERR Background save already in progress".into()),
-        (true, true) => request_snapshot(call, "Background saving scheduled"),
-        (false, _) => request_snapshot(call, "Background saving started"),
+        (false, _) if !call.is_in_transaction() => {
+            request_snapshot(call, "Background saving started")
+        }
+        _ => request_snapshot(call, "Background saving scheduled"),
     }
 }
 
@@ -72,7 +74,8 @@ fn rewrite_log(call: &mut Call<'_>) -> Outcome {
     if is_taking_snapshot(call) {
         return Err("ERR Background append only file rewriting already in progress".into());
     }
-    request_snapshot(call, "Background append only file rewriting started")
+    let state = if call.is_in_transaction() { "scheduled" } else { "started" };
+    request_snapshot(call, &format!("Background append only file rewriting {state}"))
 }
 
 pub(super) fn request_snapshot(call: &mut Call<'_>, reply: &str) -> Outcome {

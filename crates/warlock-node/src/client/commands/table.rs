@@ -11,6 +11,7 @@ use super::ROWS;
 use super::call::{Call, Next, NodeView};
 use super::row::{Needs, Row};
 use crate::client::state::ConnectionState;
+use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 
 /// The command that a request names.
@@ -70,6 +71,12 @@ const DIAGNOSTICS: &[&str] = &[
     "warlock|version",
 ];
 
+const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
+const NEEDS_ALL_REPLIES: &str = "ERR Command not allowed inside a transaction: the reply to EXEC \
+                                 has one element for each command. Send CLIENT REPLY before MULTI";
+const NO_STEP: &str = "ERR Command not allowed inside a transaction: it cannot take effect \
+                       together with other commands. Send it by itself";
+
 /// Finds the command of a request and checks its arity, or returns the error reply.
 #[inline]
 pub(crate) fn look_up(request: Request<'_>, store: &Reader) -> Result<Command, String> {
@@ -112,11 +119,16 @@ impl Command {
     ) -> Next {
         let row = self.row.expect("only connection commands run here");
         let Turn { front, shared, now, conditions, subscribers, .. } = turn;
+        let (now, is_loading) = (*now, conditions.is_loading());
+        let glimpse = match &state.transaction.occasion {
+            Occasion::Executed(glimpse) => glimpse.clone(),
+            Occasion::Alone | Occasion::Queued => None,
+        };
         let mut call = Call {
             args: Args::new(request, if row.spec.name.contains('|') { 2 } else { 1 }),
             reply: ReplyWriter::new(out, state.protocol),
             connection: state,
-            node: NodeView { front, shared, now: *now, is_loading: conditions.is_loading() },
+            node: NodeView { front, shared, now, is_loading, glimpse: glimpse.as_deref() },
             subscribers,
             request,
             spec: self.spec,
@@ -166,6 +178,30 @@ impl Command {
 
     pub(crate) fn is_never_queued(self) -> bool {
         self.row.is_some_and(|row| row.is_never_queued)
+    }
+
+    /// The name of the command or subcommand, if that is a connection command.
+    pub(crate) fn name_of_row(self) -> Option<&'static str> {
+        self.row.map(|row| row.spec.name)
+    }
+
+    /// Whether a transaction includes its [act](super::Next::Act).
+    pub(crate) fn acts(self) -> bool {
+        self.row.is_some_and(|row| row.acts)
+    }
+
+    /// Why it cannot be part of a transaction, as the error reply.
+    pub(crate) fn refusal_in_transaction(self) -> Option<&'static str> {
+        let row = self.row?;
+        match row.spec.name.split_once('|').unwrap_or_default() {
+            _ if row.spec.has_flag("no_multi") => Some(NOT_ALLOWED),
+            ("client", "reply") => Some(NEEDS_ALL_REPLIES),
+            ("warlock", "digest" | "help" | "members" | "membership" | "status" | "version") => {
+                None
+            }
+            ("warlock", _) => Some(NO_STEP),
+            _ => (row.needs == Needs::Host).then_some(NO_STEP),
+        }
     }
 
     pub(crate) fn runs_while_loading(self) -> bool {

@@ -31,12 +31,13 @@ fn multi(call: &mut Call<'_>) -> Outcome {
 }
 
 fn exec(call: &mut Call<'_>) -> Outcome {
-    let (transaction, value_bytes) = call.connection.transaction.end(call.connection.database)?;
-    if transaction.is_empty() {
+    let (transaction, agenda, value_bytes) =
+        call.connection.transaction.end(call.connection.database)?;
+    if transaction.is_empty() && agenda.is_empty() {
         call.reply.array(0);
         return DONE;
     }
-    Ok(Next::Execute { transaction, value_bytes })
+    Ok(Next::Execute { transaction, agenda, value_bytes })
 }
 
 fn discard(call: &mut Call<'_>) -> Outcome {

@@ -41,5 +41,7 @@ fn wait_for_disks(call: &mut Call<'_>) -> Outcome {
 fn await_replicas(call: &mut Call<'_>, replicas: u64, reply: ReplicasReply) -> Outcome {
     let timeout = parse_timeout(call.args.next()?)?;
     let deadline = (timeout > Span::ZERO).then(|| call.node.now.after(timeout));
+    // As in Redis, a transaction does not wait, and is told the present number.
+    let replicas = if call.is_in_transaction() { 0 } else { replicas };
     Ok(Next::AwaitReplicas { replicas, deadline, reply })
 }

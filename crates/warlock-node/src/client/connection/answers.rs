@@ -145,6 +145,9 @@ impl<C: Connections> Courier<'_, C> {
             Event::Subscribed { connection, counts } => {
                 self.push(*connection, |it, _| it.on_subscribed(*counts));
             }
+            Event::Glimpsed { connection, glimpses } => {
+                self.answer(*connection, |it, _| it.on_glimpsed(glimpses));
+            }
             Event::Changed { db, key, by } => self.changed(*db, key, *by, gathered),
             Event::Flushed => self.invalidate_all(),
             Event::Logged(_) | Event::Forced(_) => {}

@@ -35,29 +35,12 @@ impl Pipeline {
         self.follow_up(command.spec, next, turn)
     }
 
-    /// Handles a request between `MULTI` and `EXEC`. Nothing goes to the log until `EXEC`, so all
-    /// earlier requests have their replies.
-    pub(super) fn queue(
+    pub(super) fn follow_up(
         &mut self,
-        command: Command,
-        request: Request<'_>,
+        spec: &'static CommandSpec,
+        next: Next,
         turn: &mut Turn,
     ) -> Step {
-        let value_bytes = self.value_bytes(command.spec, request, turn);
-        self.state.transaction.note_values(value_bytes);
-        if command.is_never_queued() {
-            return self.run_here(command, Needs::Nothing, request, turn);
-        }
-        self.state.note_command(command.spec, request);
-        let length_max = turn.front.limits.request.request_length;
-        match self.state.transaction.queue(command.spec, request, length_max) {
-            Ok(()) => self.reply().simple("QUEUED"),
-            Err(text) => self.reply().error(text),
-        }
-        Step::Done
-    }
-
-    fn follow_up(&mut self, spec: &'static CommandSpec, next: Next, turn: &mut Turn) -> Step {
         let connection = self.id;
         match next {
             Next::Continue => {}
@@ -95,7 +78,8 @@ impl Pipeline {
                 self.submit_act(spec, &act, turn);
             }
             Next::Watch(keys) => self.submit_directive(spec, Directive::Watch(&keys), turn),
-            Next::Execute { transaction, value_bytes } => {
+            Next::Execute { transaction, agenda, value_bytes } => {
+                self.expect_execution(agenda, turn);
                 self.submit_transaction(spec, &transaction, value_bytes, turn);
             }
             Next::AwaitReplicas { replicas, deadline, reply } => {
@@ -176,9 +160,11 @@ impl Pipeline {
         let start = self.output.buffer().len();
         answer(&mut self.reply());
         turn.stats.replied(None, &self.output.buffer()[start..]);
-        self.end_reply(start);
-        if let Some(deferred) = &mut self.deferred {
-            deferred.pop();
+        if self.execution.is_some() {
+            self.take_element(start, turn);
+        } else {
+            self.end_reply(start);
+            self.deferred.iter_mut().for_each(|deferred| deferred.pop());
         }
         self.advance(turn);
     }

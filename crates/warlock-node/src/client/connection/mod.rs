@@ -5,6 +5,7 @@ mod answers;
 mod arrivals;
 mod closing;
 mod deferred;
+mod exec;
 mod in_flight;
 mod listing;
 mod local;

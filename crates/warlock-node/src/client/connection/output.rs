@@ -10,6 +10,8 @@ use crate::client::limits::{BUFFER_RETAINED, SENDS_FIRST_MIN};
 #[derive(Debug)]
 pub(super) struct Output {
     bytes: Vec<u8>,
+    /// What has to stand behind a reply that is not complete yet.
+    held: Option<Vec<u8>>,
     /// Bytes at the front that have been sent.
     sent: usize,
     /// Length of the newest reply from the log. Its content may exist nowhere else any more, so it
@@ -27,6 +29,7 @@ impl Output {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
             bytes: Vec::new(),
+            held: None,
             sent: 0,
             newest_reply: 0,
             progress: now,
@@ -38,6 +41,21 @@ impl Output {
     pub(super) fn append_from_log(&mut self, reply: &[u8]) {
         self.bytes.extend_from_slice(reply);
         self.newest_reply = reply.len();
+    }
+
+    /// Keeps back all that is written from now on.
+    pub(super) fn hold(&mut self) {
+        self.held.get_or_insert_default();
+    }
+
+    /// Appends what was kept back.
+    pub(super) fn release(&mut self) {
+        self.bytes.extend(self.held.take().unwrap_or_default());
+    }
+
+    /// Bytes that are kept back.
+    pub(super) fn held(&self) -> usize {
+        self.held.as_ref().map_or(0, Vec::len)
     }
 
     pub(super) fn check_progress(&mut self, now: Instant) {
@@ -62,7 +80,7 @@ impl Output {
 
     /// Where to append replies.
     pub(super) fn buffer(&mut self) -> &mut Vec<u8> {
-        &mut self.bytes
+        self.held.as_mut().unwrap_or(&mut self.bytes)
     }
 
     /// Bytes that have not been sent.

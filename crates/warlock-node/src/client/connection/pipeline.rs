@@ -16,6 +16,7 @@ use super::admit::Admitted;
 use super::arrivals::Arrivals;
 use super::closing::{Closing, Fault};
 use super::deferred::{Deferred, DeferredKind};
+use super::exec::Execution;
 use super::in_flight::InFlight;
 use super::listing::RunningListing;
 use super::output::Output;
@@ -46,6 +47,8 @@ pub(crate) struct Pipeline {
     pub(super) read_grant: ReadGrant,
     /// The work on the first deferred request, if that lists many keys.
     pub(super) listing: Option<Box<RunningListing>>,
+    /// The transaction with connection commands that has no reply yet. All else waits for it.
+    pub(super) execution: Option<Box<Execution>>,
     pub(super) wait: Wait,
     pub(super) subscriptions: Subscriptions,
     pub(super) closing: Closing,
@@ -64,6 +67,7 @@ impl Pipeline {
             deferred: None,
             read_grant: ReadGrant::default(),
             listing: None,
+            execution: None,
             wait: Wait::default(),
             subscriptions: Subscriptions::default(),
             closing: Closing::default(),
@@ -74,6 +78,9 @@ impl Pipeline {
     /// Runs the deferred requests that no longer have to wait.
     pub(super) fn advance(&mut self, turn: &mut Turn) {
         self.state.login.delay(None);
+        if self.execution.is_some() && !self.complete_execution(turn) {
+            return;
+        }
         let Some(mut deferred) = self.deferred.take() else { return self.report_fault() };
         let all = deferred.len();
         let began = (all > 0).then(|| turn.front.now());
@@ -320,7 +327,8 @@ impl Pipeline {
 
     /// The number of requests without a reply.
     pub(super) fn unanswered(&self) -> usize {
-        self.in_flight.unanswered() + usize::from(self.wait.is_blocked()) + self.deferred_count()
+        let begun = self.in_flight.unanswered().max(usize::from(self.execution.is_some()));
+        begun + usize::from(self.wait.is_blocked()) + self.deferred_count()
     }
 
     pub(super) fn awaits_log(&self) -> bool {
@@ -335,9 +343,10 @@ impl Pipeline {
         self.deferred.as_ref().map_or(0, |deferred| deferred.bytes())
     }
 
-    /// Bytes of the requests that are deferred or queued in a transaction.
+    /// Bytes of the requests that are deferred, and of a transaction that has no reply yet.
     pub(super) fn buffered_bytes(&self) -> usize {
-        self.deferred_bytes() + self.state.transaction.queued_bytes()
+        let executed = self.execution.as_ref().map_or(0, |it| it.memory() + self.output.held());
+        self.deferred_bytes() + self.state.transaction.queued_bytes() + executed
     }
 
     pub(super) const fn caller(&self) -> Caller {

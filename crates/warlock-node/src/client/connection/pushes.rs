@@ -123,7 +123,11 @@ impl Pipeline {
         }
     }
 
-    pub(super) const fn on_subscribed(&mut self, counts: [usize; 3]) {
+    pub(super) fn on_subscribed(&mut self, counts: [usize; 3]) {
+        if self.execution.is_some() {
+            // What the transaction itself publishes comes behind its reply.
+            self.output.hold();
+        }
         if self.subscriptions.is_active() {
             self.state.subscriptions = counts;
         }
@@ -226,7 +230,8 @@ impl Pipeline {
     /// Whether the client gets a push of `length` bytes. It is dismissed instead if it has `most`
     /// unsent bytes already, or if the worker has no memory left.
     fn has_room(&mut self, length: usize, most: usize, turn: &mut Turn) -> bool {
-        let (pending, most) = (self.output.pending(), most.min(turn.front.limits.output_hard));
+        let pending = self.output.pending() + self.output.held();
+        let most = most.min(turn.front.limits.output_hard);
         if self.subscriptions.is_dismissed() || self.closing.has_begun() {
             return false;
         }

@@ -60,7 +60,7 @@ impl Pipeline {
 
     /// Runs the oldest request that has not run yet, unless it must wait.
     pub(super) fn step(&mut self, request: Request<'_>, turn: &mut Turn) -> Step {
-        if self.wait.is_waiting() || self.state.login.awaits_act() {
+        if self.wait.is_waiting() || self.state.login.awaits_act() || self.execution.is_some() {
             return Step::Blocked;
         }
         if !self.follow_users(turn) {

@@ -168,8 +168,7 @@ impl Pipeline {
 
     /// Takes the outcome of that act, whose reply the client has.
     #[cold]
-    pub(super) fn end_act(&mut self, reply: &[u8], turn: &mut Turn) {
-        let has_succeeded = !reply.starts_with(b"-");
+    pub(super) fn end_act(&mut self, has_succeeded: bool, turn: &mut Turn) {
         self.state.login.end_act(has_succeeded, turn.shared.store.access(), turn.now);
         self.enforce_login(turn);
     }

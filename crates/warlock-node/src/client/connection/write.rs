@@ -50,6 +50,7 @@ impl Pipeline {
         let may_pass = self.deferred.as_ref().is_some_and(|reads| {
             !turn.orders.pauses(Class::Write)
                 && !self.wait.is_blocked()
+                && self.execution.is_none()
                 // In the log a read counts as a use.
                 && !self.state.marks.has(Mark::NoTouch)
                 && !self.state.login.awaits_act()
@@ -119,7 +120,8 @@ impl Pipeline {
     ) {
         let weight = weight(transaction.length(), value_bytes, turn);
         self.in_flight.note_weight(weight);
-        let (caller, head) = (self.caller(), self.head(Kind::Transaction, false, turn));
+        let needs_caller = self.execution.is_some();
+        let (caller, head) = (self.caller(), self.head(Kind::Transaction, needs_caller, turn));
         let head = Head { arrival: self.arrival(turn), ..head };
         let length = turn.batcher.submit(caller, head, transaction.words(), weight, turn.now);
         self.note_submitted(spec, length, false, turn);
@@ -191,7 +193,8 @@ impl Pipeline {
             self.deliver(spec, reply, turn);
         }
         if is_last && self.state.login.awaits_act() {
-            self.end_act(reply, turn);
+            let of_acts = self.execution.as_ref().and_then(|it| it.has_ended_anonymity());
+            self.end_act(of_acts.unwrap_or(!reply.starts_with(b"-")), turn);
         }
         match self.subscriptions.conclude(reply, is_last) {
             Conclusion::Unchanged => {}
@@ -208,6 +211,10 @@ impl Pipeline {
                 }
             }
         }
+        if self.execution.is_some() {
+            // Before the next event, which may concern what the transaction has begun to track.
+            self.complete_execution(turn);
+        }
     }
 
     /// Gives the client a reply from the log, and starts tracking the keys that its command read.
@@ -222,7 +229,9 @@ impl Pipeline {
         }
         self.state.replies.begin();
         // The confirmation of a subscription counts as a message, which `CLIENT REPLY` lets pass.
-        if self.state.replies.end() || (spec.is_subscription() && !reply.starts_with(b"-")) {
+        if self.execution.is_some() {
+            self.take_from_log(reply, turn);
+        } else if self.state.replies.end() || (spec.is_subscription() && !reply.starts_with(b"-")) {
             self.output.append_from_log(reply);
         }
         if let Some(tracking) = &mut self.state.tracking {

@@ -1,21 +1,49 @@
 //! The commands that a connection queues between `MULTI` and `EXEC`, and the keys it watches.
 
 use std::mem;
+use std::sync::Arc;
 
-use warlock_resp::Request;
+use warlock_resp::{Protocol, Request};
 use warlock_store::entry::ConnectionId;
-use warlock_store::{Bond, Class, CommandSpec, ConnectionCommand, Transaction, parse_database};
+use warlock_store::{
+    Class, CommandSpec, ConnectionCommand, Glimpse, Stop, Transaction, parse_database,
+};
+
+use super::agenda::{Agenda, Queued, Share, Task};
+use crate::client::limits::QUEUED_HERE_MAX;
+
+const OPEN: &str = "commands are queued only after MULTI";
+const TOO_LONG: &str = "ERR the transaction is longer than client.request_bytes_max";
+const TOO_MANY: &str = "ERR a transaction has at most 1000 commands about the connection or the \
+                        server: send fewer at once";
+const SEALED: &str = "ERR Command not allowed inside a transaction after a change of the user or \
+                      the protocol: send AUTH or HELLO before MULTI";
 
 /// The transaction of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct TransactionState {
     /// The watched keys and the queued commands.
     next: Transaction,
+    agenda: Agenda,
     open: Option<Open>,
+    /// Why the function of a connection command is being called.
+    pub(crate) occasion: Occasion,
     /// The database that the transaction in the log selects if it is executed.
     selects: Option<u8>,
     /// How many `WATCH` commands it has sent to the log.
     registrations: u64,
+}
+
+/// Why the function of a connection command is called.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Occasion {
+    /// The client has sent the command by itself.
+    #[default]
+    Alone,
+    /// It is being queued, and only its act is wanted. It must have no effect.
+    Queued,
+    /// Its transaction was executed, and has found this at its place.
+    Executed(Option<Arc<Glimpse>>),
 }
 
 /// A transaction between `MULTI` and `EXEC`.
@@ -26,7 +54,12 @@ struct Open {
     /// A command was refused, so `EXEC` will abort.
     is_doomed: bool,
     has_writes: bool,
-    commands: usize,
+    /// It takes no more commands for the log.
+    is_sealed: bool,
+    /// How many queued commands the log answers.
+    replies: usize,
+    /// The protocol of the next reply, if a queued command has chosen one.
+    protocol: Option<Protocol>,
     /// Bytes of the values that the queued commands may visit.
     value_bytes: usize,
 }
@@ -58,41 +91,85 @@ impl TransactionState {
         self.next.distrust_registrations();
     }
 
-    /// Queues a command, unless the transaction would exceed `length_max` bytes.
+    /// Queues a command for the log, unless the transaction would exceed `length_max` bytes.
     ///
     /// # Errors
-    /// The error reply. The transaction is doomed then.
+    /// The error reply.
     pub(crate) fn queue(
         &mut self,
         spec: &CommandSpec,
         request: Request<'_>,
         length_max: usize,
     ) -> Result<(), &'static str> {
-        const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
-        let open = self.open.as_mut().expect("commands are queued only after MULTI");
-        let mut refusal = None;
+        self.check_length(request, length_max)?;
+        let open = self.open.as_mut().expect(OPEN);
+        if open.is_sealed {
+            return Err(SEALED);
+        }
         match spec.class_of(&request) {
-            Class::Connection(ConnectionCommand::Other) => refusal = Some(NOT_ALLOWED),
             // As in Redis, an invalid index is reported only when the command is executed.
             Class::Connection(ConnectionCommand::Select) => {
                 open.database = parse_database(&request[1]).unwrap_or(open.database);
             }
-            Class::Write if spec.bond(&request) == Some(Bond::Listens) => {
-                refusal = Some(NOT_ALLOWED);
-            }
+            Class::Write if spec.is_subscription() => self.agenda.push(open.replies, Task::Confirm),
             Class::Write => open.has_writes |= !spec.only_reads(&request),
             Class::Read | Class::Connection(_) => {}
         }
-        if self.next.length() + request.args().map(<[u8]>::len).sum::<usize>() > length_max {
-            refusal.get_or_insert("ERR the transaction is longer than client.request_bytes_max");
-        }
-        if let Some(text) = refusal {
-            open.is_doomed = true;
-            return Err(text);
-        }
-        open.commands += 1;
+        open.replies += 1;
         self.next.push(open.database, &request);
         Ok(())
+    }
+
+    /// Queues a command that the node runs itself, within the same limit.
+    ///
+    /// # Errors
+    /// The error reply.
+    pub(crate) fn queue_here(
+        &mut self,
+        request: Request<'_>,
+        (share, stop): (Share, Stop<'_>),
+        length_max: usize,
+    ) -> Result<(), &'static str> {
+        if self.agenda.commands() >= QUEUED_HERE_MAX {
+            return Err(TOO_MANY);
+        }
+        let open = self.open.as_mut().expect(OPEN);
+        if let Stop::Speak(protocol) = stop {
+            open.protocol = Some(protocol);
+        }
+        if share != Share::None {
+            self.next.push_stop(stop);
+        }
+        let (place, queued) = (open.replies, Queued::new(request, open.database, share));
+        // An act may be much longer than its request, so the stop counts too.
+        self.check_length(request, length_max)?;
+        self.agenda.push(place, Task::Run(Box::new(queued)));
+        Ok(())
+    }
+
+    fn check_length(&self, request: Request<'_>, length_max: usize) -> Result<(), &'static str> {
+        let length = self.queued_bytes() + request.args().map(<[u8]>::len).sum::<usize>();
+        if length > length_max { Err(TOO_LONG) } else { Ok(()) }
+    }
+
+    /// Records that a queued command may change which keys are tracked.
+    pub(crate) const fn note_tracking(&mut self) {
+        self.agenda.note_tracking();
+    }
+
+    /// Records the hashes of the keys that the next command reads, if that may matter.
+    pub(crate) fn note_read(&mut self, keys: impl FnOnce() -> Vec<u64>) {
+        if let Some(open) = self.open.as_ref().filter(|_| self.agenda.concerns_tracking()) {
+            self.agenda.push(open.replies, Task::Track(keys()));
+        }
+    }
+
+    /// Records that a queued command may change the user or the protocol without the log knowing.
+    /// Nothing that the log does may follow it.
+    pub(crate) const fn seal(&mut self) {
+        if let Some(open) = &mut self.open {
+            open.is_sealed = true;
+        }
     }
 
     /// Adds to the bytes of values that the open transaction may visit.
@@ -116,19 +193,22 @@ impl TransactionState {
         text
     }
 
-    /// Ends the transaction of a connection that has selected `database`. Returns it with the bytes
-    /// of the values that it may visit.
+    /// Ends the transaction of a connection that has selected `database`. Returns it with its
+    /// agenda, and the bytes of the values that it may visit.
     ///
     /// # Errors
     /// The error reply.
-    pub(crate) fn end(&mut self, database: u8) -> Result<(Transaction, usize), &'static str> {
+    pub(crate) fn end(
+        &mut self,
+        database: u8,
+    ) -> Result<(Transaction, Agenda, usize), &'static str> {
         let open = self.open.take().ok_or("ERR EXEC without MULTI")?;
-        let transaction = mem::take(&mut self.next);
+        let (transaction, agenda) = (mem::take(&mut self.next), mem::take(&mut self.agenda));
         if open.is_doomed {
             return Err("EXECABORT Transaction discarded because of previous errors.");
         }
         self.selects = Some(open.database).filter(|it| *it != database);
-        Ok((transaction, open.value_bytes))
+        Ok((transaction, agenda, open.value_bytes))
     }
 
     /// Takes a reply from the log. Returns the database to select if it completes an `EXEC`.
@@ -150,6 +230,15 @@ impl TransactionState {
         self.open.map(|open| open.database)
     }
 
+    /// The protocol of the next queued command, if an earlier one has chosen it.
+    pub(crate) fn protocol(&self) -> Option<Protocol> {
+        self.open?.protocol
+    }
+
+    pub(crate) fn is_sealed(&self) -> bool {
+        self.open.is_some_and(|open| open.is_sealed)
+    }
+
     pub(crate) fn has_writes(&self) -> bool {
         self.open.is_some_and(|open| open.has_writes)
     }
@@ -161,7 +250,7 @@ impl TransactionState {
 
     /// The number of queued commands and their bytes, if a transaction is open.
     pub(crate) fn queued(&self) -> Option<(usize, usize)> {
-        self.open.as_ref().map(|open| (open.commands, self.queued_bytes()))
+        self.open.as_ref().map(|open| (open.replies + self.agenda.commands(), self.queued_bytes()))
     }
 
     /// The number of watched keys.
@@ -170,6 +259,6 @@ impl TransactionState {
     }
 
     pub(crate) fn queued_bytes(&self) -> usize {
-        self.next.length()
+        self.next.length() + self.agenda.bytes()
     }
 }

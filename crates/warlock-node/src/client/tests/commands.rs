@@ -12,16 +12,12 @@ fn a_command_is_admitted_before_it_is_queued() {
 }
 
 #[test]
-fn only_connection_commands_that_the_state_machine_answers_are_queued() {
+fn command_list_has_subcommands_and_filters() {
     let mut desk = Desk::new();
-    let queued = desk.ask("MULTI\r\nPING\r\nECHO a\r\nSELECT 1\r\nUNWATCH");
-    assert_eq!(queued, format!("+OK\r\n{}", "+QUEUED\r\n".repeat(4)));
-    assert_eq!(desk.ask("MULTI"), "-ERR MULTI calls can not be nested\r\n");
-    assert_eq!(desk.ask("WATCH k"), "-ERR WATCH inside MULTI is not allowed\r\n");
-    for line in ["LOLWUT", "CLIENT ID", "MEMORY STATS", "WAIT 0 0", "WARLOCK READY"] {
-        assert_eq!(desk.ask(line), "-ERR Command not allowed inside a transaction\r\n", "{line}");
-    }
-    assert_eq!(desk.ask("DISCARD\r\nPING"), "+OK\r\n+PONG\r\n");
+    assert_eq!(desk.ask("COMMAND LIST FILTERBY PATTERN CLIENT|K*"), "*1\r\n$11\r\nclient|kill\r\n");
+    assert!(desk.ask("COMMAND LIST").contains("\r\nconfig|get\r\n"));
+    assert!(desk.ask("COMMAND LIST FILTERBY ACLCAT Scripting").contains("\r\nscript|load\r\n"));
+    assert_eq!(desk.ask("COMMAND LIST FILTERBY MODULE x"), "*0\r\n");
 }
 
 #[test]

@@ -391,15 +391,17 @@ fn request(words: &[&[u8]]) -> Vec<u8> {
 }
 
 /// A pipeline whose read goes through the log, followed by commands whose effect depends on their
-/// place in the batch and on the feature version.
+/// place in the batch, on the feature version, and on what scripts are told of the server.
 fn choice_behind_read() -> Vec<Asked> {
     const BY_VERSION: &[u8] =
         b"redis.call('SET', 'said', redis.pcall('WARLOCK', 'UPGRADE', 1).err)";
-    let commands: [&[&[u8]]; 4] = [
+    const OF_SERVER: &[u8] = b"redis.call('SET', 'info', cmsgpack.pack(redis.pcall('INFO')))";
+    let commands: [&[&[u8]]; 5] = [
         &[b"SADD", b"pool", b"1", b"2", b"3", b"4", b"5", b"6"],
         &[b"SMEMBERS", b"pool"],
         &[b"SPOP", b"pool"],
         &[b"EVAL", BY_VERSION, b"0"],
+        &[b"EVAL", OF_SERVER, b"0"],
     ];
     commands.map(|words| Asked::aside(Shape::Any, request(words))).into()
 }

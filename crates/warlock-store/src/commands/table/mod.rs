@@ -25,8 +25,8 @@ pub use authorize::{acl_categories, authorize, authorize_name};
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};
 pub use key_slot::key_slot;
-pub(crate) use reply::help_in;
 pub use reply::{command_reply, help_reply};
+pub(crate) use reply::{command_reply_in, help_in};
 
 /// What the state machine does with a connection command in a transaction or a script.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

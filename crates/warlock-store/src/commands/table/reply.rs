@@ -12,6 +12,16 @@ use crate::commands::legacy::Version;
 /// Answers `COMMAND` and its subcommands but `HELP`, for the commands in `table`. The request must
 /// have passed [`CommandSpec::check`].
 pub fn command_reply(table: &[CommandSpec], request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
+    command_reply_in(Version::NEWEST, table, request, reply);
+}
+
+/// Like [`command_reply`], with the subcommands that `version` has.
+pub(crate) fn command_reply_in(
+    version: Version,
+    table: &[CommandSpec],
+    request: &Request<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
     if request.len() > 2 + NAMED_MAX {
         return reply.error("ERR too many commands are named at once");
     }
@@ -21,8 +31,8 @@ pub fn command_reply(table: &[CommandSpec], request: &Request<'_>, reply: &mut R
             let found = described(table, request);
             reply.array(found.len());
             for spec in found {
-                match spec {
-                    Some(spec) => info(spec, reply),
+                match spec.filter(|spec| version.has_command(spec)) {
+                    Some(spec) => info(version, spec, reply),
                     None => reply.null(),
                 }
             }
@@ -34,7 +44,7 @@ pub fn command_reply(table: &[CommandSpec], request: &Request<'_>, reply: &mut R
                 docs(spec, reply);
             }
         }
-        Some(b"list") => list(table, request, reply),
+        Some(b"list") => list(version, table, request, reply),
         Some(b"getkeys") => get_keys(table, request, false, reply),
         Some(b"getkeysandflags") => get_keys(table, request, true, reply),
         _ => reply.error("ERR syntax error"),
@@ -74,7 +84,12 @@ pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWri
 }
 
 /// `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`
-fn list(table: &[CommandSpec], request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
+fn list(
+    version: Version,
+    table: &[CommandSpec],
+    request: &Request<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
     let filter: Option<(Vec<u8>, &[u8])> = match request.len() {
         2 => None,
         5 if request[2].eq_ignore_ascii_case(b"FILTERBY") => {
@@ -90,12 +105,13 @@ fn list(table: &[CommandSpec], request: &Request<'_>, reply: &mut ReplyWriter<'_
             categories.any(|category| category.as_bytes().eq_ignore_ascii_case(name))
         }),
         Some((kind, name)) if kind == b"pattern" => {
-            let wanted = Pattern::parse(name);
+            let wanted = Pattern::parse(&name.to_ascii_lowercase());
             Box::new(move |spec| wanted.as_ref().is_some_and(|it| it.matches(spec.name.as_bytes())))
         }
         Some(_) => return reply.error("ERR syntax error"),
     };
-    let listed: Vec<_> = table.iter().filter(|spec| wanted(spec)).collect();
+    let all = table.iter().flat_map(|spec| [spec].into_iter().chain(spec.subcommands));
+    let listed: Vec<_> = all.filter(|spec| version.has_command(spec) && wanted(spec)).collect();
     reply.array(listed.len());
     for spec in listed {
         reply.bulk(spec.name.as_bytes());
@@ -152,7 +168,7 @@ fn lookup_full<'t>(table: &'t [CommandSpec], name: &[u8]) -> Option<&'t CommandS
     }
 }
 
-fn info(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+fn info(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.array(10);
     reply.bulk(spec.name.as_bytes());
     reply.integer(i64::from(spec.arity));
@@ -171,9 +187,10 @@ fn info(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     for keys in spec.keys.iter().flatten() {
         key_spec(keys, reply);
     }
-    reply.array(spec.subcommands.len());
-    for sub in spec.subcommands {
-        info(sub, reply);
+    let subcommands = spec.subcommands.iter().filter(|sub| version.has_command(sub));
+    reply.array(subcommands.clone().count());
+    for sub in subcommands {
+        info(version, sub, reply);
     }
 }
 

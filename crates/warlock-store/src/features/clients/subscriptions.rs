@@ -41,6 +41,7 @@ pub(crate) fn subscribe(
 ) -> [usize; 3] {
     let client = enter(scope, caller);
     let (is_own, user) = (scope.state().clients.is_own(client), scope.state().user);
+    scope.state_mut().keep_subscription(client, topic, name);
     if scope.state_mut().clients.topics.insert((client, user), topic, name, is_own) {
         put_record(scope, &key(client, topic, name), Some(&encode_user(user)));
     }
@@ -87,6 +88,7 @@ pub(crate) fn dismiss(scope: &mut Scope<'_>, client: Client, reason: &'static st
 
 fn end_subscription(scope: &mut Scope<'_>, client: Client, topic: Topic, name: &[u8]) {
     let is_own = scope.state().clients.is_own(client);
+    scope.state_mut().keep_subscription(client, topic, name);
     if scope.state_mut().clients.topics.remove(client, topic, name, is_own) {
         put_record(scope, &key(client, topic, name), None);
     }

@@ -10,7 +10,7 @@ use warlock_lua::{Allowance, Chunk, Exhausted, Fault, Value, Vm};
 use warlock_resp::{ReplyWriter, Request};
 
 use self::redis::{Buffers, Redis, RunState};
-pub(crate) use self::redis::{Flags, Registered, is_name, sha1_hex};
+pub(crate) use self::redis::{Dialect, Flags, Registered, is_name, sha1_hex};
 
 /// Why a script has no result.
 #[derive(Debug)]
@@ -65,8 +65,8 @@ pub(crate) struct Interpreter {
 }
 
 impl Interpreter {
-    pub(crate) fn new() -> Self {
-        Self { lua: warlock_lua::Interpreter::new(&redis::library()), buffers: None }
+    pub(crate) fn new(dialect: Dialect) -> Self {
+        Self { lua: warlock_lua::Interpreter::new(&redis::library(dialect)), buffers: None }
     }
 
     /// Runs a script or a function, writes its result, and deducts its cost from `allowance`.
@@ -183,7 +183,8 @@ mod tests {
             redis.replicate_commands()
             return table.concat(all, ',') .. tostring(redis.call('get', KEYS[1]))";
         let chunk = Arc::new(compile("script", source.as_bytes()).unwrap());
-        let mut interpreter = Interpreter::new();
+        let dialect = Dialect { redis_version: "", redis_version_number: 0, has_server: true };
+        let mut interpreter = Interpreter::new(dialect);
         let runs = [(); 2].map(|()| {
             let invocation =
                 Invocation { chunk: &chunk, function: None, keys: &[b"key"], arguments: &[] };

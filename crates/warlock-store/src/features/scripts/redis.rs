@@ -34,9 +34,25 @@ const FUNCTIONS: &[(&str, Function)] = &[
 
 const REGISTER: &str = "register_function";
 
-const CONSTANTS: [(&str, Export); 6] = [
-    ("REDIS_VERSION", Export::Text("7.2.4")),
-    ("REDIS_VERSION_NUM", Export::Integer(0x07_02_04)),
+/// What the library is called, and what it says of the server. It belongs to a feature version.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Dialect {
+    /// The version of Redis whose commands there are.
+    pub(crate) redis_version: &'static str,
+    /// The same with a byte for each part.
+    pub(crate) redis_version_number: i64,
+    /// The library is also called `server`, and has the constants of Valkey.
+    pub(crate) has_server: bool,
+}
+
+/// Of Valkey, the commands of its first release are there, which are those of Redis 7.2.
+const OF_VALKEY: [(&str, Export); 3] = [
+    ("SERVER_NAME", Export::Text("warlock")),
+    ("VALKEY_VERSION", Export::Text("7.2.5")),
+    ("VALKEY_VERSION_NUM", Export::Integer(0x07_02_05)),
+];
+
+const LEVELS: [(&str, Export); 4] = [
     ("LOG_DEBUG", Export::Integer(0)),
     ("LOG_VERBOSE", Export::Integer(1)),
     ("LOG_NOTICE", Export::Integer(2)),
@@ -47,12 +63,20 @@ const REPLICATION: [(&str, i64); 5] =
     [("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2), ("REPL_REPLICA", 2), ("REPL_ALL", 3)];
 
 /// The top level of a library of functions runs restricted: it can only log and register.
-pub(super) fn library() -> HostLibrary {
+pub(super) fn library(dialect: Dialect) -> HostLibrary {
+    let version = [
+        ("REDIS_VERSION", Export::Text(dialect.redis_version)),
+        ("REDIS_VERSION_NUM", Export::Integer(dialect.redis_version_number)),
+    ];
+    let of_valkey = OF_VALKEY.into_iter().filter(|_| dialect.has_server);
+    let constants = version.into_iter().chain(LEVELS).chain(of_valkey);
     let functions = || (0..).zip(FUNCTIONS).map(|(number, it)| (it.0, Export::Function(number)));
     let replication = REPLICATION.map(|(name, number)| (name, Export::Integer(number)));
-    let fields = functions().filter(|it| it.0 != REGISTER).chain(CONSTANTS).chain(replication);
-    let restricted = functions().filter(|it| ["log", REGISTER].contains(&it.0)).chain(CONSTANTS);
-    HostLibrary { name: "redis", fields: fields.collect(), restricted: restricted.collect() }
+    let fields =
+        functions().filter(|it| it.0 != REGISTER).chain(constants.clone()).chain(replication);
+    let restricted = functions().filter(|it| ["log", REGISTER].contains(&it.0)).chain(constants);
+    let names: &[&str] = if dialect.has_server { &["redis", "server"] } else { &["redis"] };
+    HostLibrary { names, fields: fields.collect(), restricted: restricted.collect() }
 }
 
 /// The implementation of the library for one run.

@@ -177,6 +177,11 @@ impl Topics {
         names.into_iter().flat_map(Names::keys).cloned().collect()
     }
 
+    /// The user as whom the client has this subscription, if it has it.
+    pub(crate) fn user(&self, client: Client, topic: Topic, name: &[u8]) -> Option<User> {
+        self.by_client.get(&client)?[topic as usize].get(name).copied()
+    }
+
     /// All subscriptions with their users, client by client.
     pub(crate) fn all(&self) -> impl Iterator<Item = (Client, Topic, &[u8], User)> {
         self.by_client.iter().flat_map(|(client, names)| {

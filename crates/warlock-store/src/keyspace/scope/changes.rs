@@ -310,7 +310,8 @@ impl Scope<'_> {
         let (keys, flushed) = (std::mem::take(&mut self.state_mut().spare), Vec::new());
         let watched_changes = self.state().clients.watches.changes();
         let newcomers = self.state().newcomers.len();
-        let undo = Undo { order, events, watched_changes, newcomers, keys, flushed };
+        let subscriptions = Vec::new();
+        let undo = Undo { order, events, watched_changes, newcomers, keys, flushed, subscriptions };
         self.state_mut().undo = Some(undo);
     }
 
@@ -324,10 +325,11 @@ impl Scope<'_> {
 
     /// Takes back what has changed since [`begin_changes`](Self::begin_changes).
     pub(crate) fn undo_changes(&mut self) {
-        let Undo { order, events, watched_changes, newcomers, keys, flushed } =
+        let Undo { order, events, watched_changes, newcomers, keys, flushed, subscriptions } =
             self.state_mut().undo.take().expect(BEGUN);
         self.state_mut().newcomers.truncate(newcomers);
         self.state_mut().clients.watches.take_back_to(watched_changes);
+        self.state_mut().restore_subscriptions(subscriptions);
         if !mutant!(UndoneIsTold) {
             self.state_mut().events.take_back_to(events);
         }

@@ -33,14 +33,18 @@ impl Entry {
         match self {
             Self::Parameter((name, _, Change::Cluster)) => {
                 let local = changed.filter(|_| !store.has_setting(name));
-                local.unwrap_or_else(|| store.settings().get(name))
+                local.unwrap_or_else(|| node.settings().get(name))
             }
             Self::Parameter((name, _, Change::Security)) => {
-                store.access().policy.get(name).to_owned()
+                node.access().policy.get(name).to_owned()
             }
             Self::Parameter((_, value, _)) => changed.unwrap_or_else(|| value(node.front)),
             Self::Knob((name, default, _)) => {
-                store.remembered(name).or(changed).unwrap_or_else(|| (*default).to_owned())
+                let remembered = node.glimpse.map(|it| it.settings.remembered(name));
+                remembered
+                    .unwrap_or_else(|| store.remembered(name))
+                    .or(changed)
+                    .unwrap_or_else(|| (*default).to_owned())
             }
         }
     }

@@ -45,6 +45,7 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
         }
     }
     let Plan { adjustments, settings, named, mut changes } = plan;
+    let adjustments = adjustments.into_iter().filter(|_| !call.is_being_queued());
     for (name, before, Adjustment { shown, apply }) in adjustments {
         apply(node.front);
         tracing::info!(name, before, now = shown, "CONFIG SET changed this node");

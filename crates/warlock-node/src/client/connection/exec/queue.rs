@@ -1,0 +1,142 @@
+//! Takes the requests between `MULTI` and `EXEC`.
+
+use warlock_resp::{Protocol, Request};
+use warlock_store::access::{Account, Act};
+use warlock_store::{Class, ConnectionCommand, Stop};
+
+use crate::client::commands::{Command, Needs, Next};
+use crate::client::connection::pipeline::Pipeline;
+use crate::client::connection::request::Step;
+use crate::client::state::agenda::Share;
+use crate::client::state::transaction::Occasion;
+use crate::client::worker::Turn;
+
+const NOT_UPGRADED: &str = "ERR Command not allowed inside a transaction: that needs a newer \
+                            feature version. See `warlock-admin upgrade status`";
+
+impl Pipeline {
+    /// Handles a request between `MULTI` and `EXEC`. Nothing goes to the log until `EXEC`, so all
+    /// earlier requests have their replies.
+    pub(in crate::client::connection) fn queue(
+        &mut self,
+        command: Command,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        if command.is_never_queued() {
+            return self.run_here(command, Needs::Nothing, request, turn);
+        }
+        self.state.note_command(command.spec, request);
+        let queued = match command.spec.class_of(&request) {
+            Class::Connection(ConnectionCommand::Other) => self.queue_here(command, request, turn),
+            Class::Connection(_) | Class::Read | Class::Write => {
+                self.queue_for_log(command, request, turn)
+            }
+        };
+        match queued {
+            Ok(()) => self.reply().simple("QUEUED"),
+            Err(text) => {
+                let text = self.state.transaction.note_refusal(None, text.to_owned());
+                self.reply().error(&text);
+            }
+        }
+        Step::Done
+    }
+
+    fn queue_for_log(
+        &mut self,
+        Command { spec, .. }: Command,
+        request: Request<'_>,
+        turn: &Turn,
+    ) -> Result<(), &'static str> {
+        let store = &turn.shared.store;
+        if spec.is_subscription() && !store.has_stops() {
+            return Err(NOT_UPGRADED);
+        }
+        let value_bytes = self.value_bytes(spec, request, turn);
+        let transaction = &mut self.state.transaction;
+        transaction.note_values(value_bytes);
+        if spec.class == Class::Read || spec.group == "scripting" {
+            transaction
+                .note_read(|| spec.keys_named(&request).iter().map(|it| store.hash(it)).collect());
+        }
+        transaction.queue(spec, request, turn.front.limits.request.request_length)
+    }
+
+    fn queue_here(
+        &mut self,
+        command: Command,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Result<(), &'static str> {
+        command.refusal_in_transaction().map_or(Ok(()), Err)?;
+        let (name, has_stops) = (command.name_of_row(), turn.shared.store.has_stops());
+        let is_for_log = has_stops && !self.state.transaction.is_sealed();
+        let act = (is_for_log && command.acts()).then(|| self.act_of(command, request, turn));
+        let login = &self.state.login;
+        let act = act.flatten().map(|act| {
+            (login.is_anonymous() && act.ends_anonymity(&login.access().users), act.encode())
+        });
+        let is_on = request.arg(2).is_some_and(|word| word.eq_ignore_ascii_case(b"ON"));
+        let (share, stop) = match (name, &act, protocol_of(command, request)) {
+            _ if !has_stops => (Share::None, Stop::Look),
+            (_, &Some((ends_anonymity, ref act)), _) => {
+                (Share::Act { ends_anonymity }, Stop::Act(act))
+            }
+            (Some("client|tracking"), ..) if is_for_log && is_on => (Share::Tracking, Stop::Track),
+            (Some("info"), ..) => (Share::Glimpse, Stop::Count),
+            // With an option it might fail.
+            (.., Some(protocol)) if request.len() == 2 => (Share::Glimpse, Stop::Speak(protocol)),
+            _ => (Share::Glimpse, Stop::Look),
+        };
+        let transaction = &mut self.state.transaction;
+        transaction.queue_here(request, (share, stop), turn.front.limits.request.request_length)?;
+        if matches!(name, Some("client|caching" | "client|tracking")) {
+            transaction.note_tracking();
+        }
+        let spoken = transaction.protocol().unwrap_or(self.state.protocol);
+        if protocol_of(command, request).is_some_and(|wanted| wanted != spoken)
+            || user_of(command, request).is_some_and(|user| user != login.name().as_bytes())
+        {
+            transaction.seal();
+        }
+        Ok(())
+    }
+
+    /// The act that a command would send to the log. If it has none, it is run like any other.
+    fn act_of(
+        &mut self,
+        command: Command,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Option<Box<Act>> {
+        self.state.transaction.occasion = Occasion::Queued;
+        let next = command.call(request, &mut self.state, &mut Vec::new(), turn);
+        self.state.transaction.occasion = Occasion::Alone;
+        if let Next::Act(act) = next { Some(act) } else { None }
+    }
+}
+
+/// The protocol that a request asks for.
+fn protocol_of(command: Command, request: Request<'_>) -> Option<Protocol> {
+    match (command.spec.name, request.arg(1)?) {
+        ("hello", b"2") => Some(Protocol::Resp2),
+        ("hello", b"3") => Some(Protocol::Resp3),
+        _ => None,
+    }
+}
+
+/// The user as whom a request asks to log in. Of several in one `HELLO`, an empty name.
+fn user_of(command: Command, request: Request<'_>) -> Option<&[u8]> {
+    match command.spec.name {
+        "auth" if request.len() == 2 => Some(Account::DEFAULT_NAME.as_bytes()),
+        "auth" => request.arg(1),
+        "hello" => {
+            let mut places =
+                (2..request.len()).filter(|it| request[*it].eq_ignore_ascii_case(b"AUTH"));
+            let user = request.arg(places.next()? + 1)?;
+            Some(if places.next().is_none() { user } else { b"" })
+        }
+        _ => None,
+    }
+}
