@@ -178,6 +178,8 @@ impl Generator {
         for name in ["maxmemory-samples", "lfu-log-factor", "lfu-decay-time"] {
             self.run(&format!("CONFIG SET {name} {number}"));
         }
+        let lock_bytes = self.draw.one(&["200", "100"]);
+        self.run(&format!("CONFIG SET maxmemory-lock-bytes {lock_bytes} maxmemory 1gb"));
         let names = self.draw.one(&["vadd", "ft.add,ft.create"]);
         let reply = self.node.pipeline(&[words(&format!("CONFIG SET module-commands {names}"))]);
         let reply = text(&reply[0]);

@@ -189,6 +189,8 @@ pub struct Counters {
     pub snapshot_streams: AtomicU64,
     /// Bytes that the files of the log take on the disk; goes up and down.
     pub log_bytes: AtomicU64,
+    /// The largest size that the data has had after a batch, in bytes.
+    pub used_bytes_peak: AtomicU64,
 }
 
 /// The snapshots that a node took since its start.

@@ -43,6 +43,8 @@ pub(crate) struct Capacity {
     is_log_blocked: bool,
     disk_log: LogThrottle,
     memory_max: u64,
+    /// What `CONFIG SET maxmemory` has put in its place.
+    cluster_memory_max: Option<u64>,
     is_memory_full: bool,
     memory_log: LogThrottle,
     /// When this node, as master, last proposed its limits.
@@ -99,17 +101,32 @@ impl Capacity {
         self.is_log_blocked = false;
     }
 
+    /// Records the memory limit of the whole cluster, if it has one.
+    pub(crate) fn note_cluster_limit(&mut self, limit: Option<u64>) {
+        if mem::replace(&mut self.cluster_memory_max, limit) != limit
+            && let Some(maxmemory) = limit.filter(|limit| *limit != self.memory_max)
+        {
+            tracing::warn!(
+                maxmemory,
+                memory_max = self.memory_max,
+                "CONFIG SET maxmemory overrides backend.memory_max: `CONFIG SET maxmemory 0` ends \
+                 that"
+            );
+        }
+    }
+
     /// Records the bytes that the state uses. Returns whether the shortage has changed. Memory does
     /// not become full while the next batches evict keys.
     pub(crate) fn note_memory(&mut self, now: Instant, used: u64, is_evicting: bool) -> bool {
-        let is_full = used >= self.memory_max && (self.is_memory_full || !is_evicting);
+        let memory_max = self.cluster_memory_max.unwrap_or(self.memory_max);
+        let is_full = used >= memory_max && (self.is_memory_full || !is_evicting);
         if mem::replace(&mut self.is_memory_full, is_full) == is_full {
             return false;
         }
         if is_full && self.memory_log.lasts(now) {
             tracing::error!(
                 used,
-                memory_max = self.memory_max,
+                memory_max,
                 "the memory limit is reached: delete keys, or raise backend.memory_max on all nodes"
             );
         } else if !is_full && self.memory_log.ends() {
@@ -126,7 +143,7 @@ impl Capacity {
         state: &Applier,
         lacks_room: bool,
     ) -> Option<Chunk> {
-        let known = state.memory_max().unwrap_or(u64::MAX);
+        let known = state.master_memory_max().unwrap_or(u64::MAX);
         if (known, state.lacks_room()) == (self.memory_max, lacks_room) {
             self.limits_proposed = None;
             return None;

@@ -125,6 +125,8 @@ impl Host {
     pub(super) fn check_memory(&mut self, now: Instant, out: &mut Vec<Effect>) {
         let used = self.shared.store.used_bytes();
         let is_evicting = self.runner.applier().is_none_or(|applier| applier.is_evicting());
+        self.shared.counters.used_bytes_peak.fetch_max(used, Ordering::Relaxed);
+        self.capacity.note_cluster_limit(self.shared.store.memory_max());
         if self.capacity.note_memory(now, used, is_evicting) {
             self.report_shortage(now, out);
         }

@@ -24,7 +24,7 @@ use crate::features::clients::{self, queues, subscriptions};
 use crate::features::eviction::chooser::Chooser;
 use crate::features::eviction::victims;
 use crate::features::locks::{self, Delay, LockSummary};
-use crate::features::{audit, eviction, parts, settings, watches};
+use crate::features::{audit, eviction, parts, pins, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
@@ -432,7 +432,8 @@ impl Applier {
     pub fn end_batch(&mut self) {
         let Batch { slot, seed, commands, used_bytes } =
             self.batch.expect("P5: a batch ends that began");
-        self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands, used_bytes);
+        let is_unpinning = pins::continue_pass(&mut self.keyspace);
+        self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands, used_bytes) || is_unpinning;
         self.serve_blocked(Living::Nobody);
         if !self.keyspace.state.clients.watches.is_empty() {
             watches::end_batch(&mut self.keyspace.scope(CLIENTS));
@@ -461,7 +462,10 @@ impl Applier {
     fn raise_version(&mut self, slot: u64) {
         let before = Version(self.keyspace.shared.version());
         settings::raise_version(&mut self.keyspace, self.requested_version);
-        if slot > FIRST_SLOT && !before.admits_only_known_to_redis() {
+        if slot == FIRST_SLOT {
+            let exists = self.setting_exists();
+            settings::found(&mut self.keyspace, &exists);
+        } else if !before.admits_only_known_to_redis() {
             let exists = self.setting_exists();
             settings::inherit_module_commands(&mut self.keyspace, &exists);
         }

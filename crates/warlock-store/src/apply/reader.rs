@@ -15,6 +15,7 @@ use crate::commands::table::{Class, CommandSpec};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::prefetch;
+use crate::keyspace::room::Need;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
 use crate::keyspace::shared::{Checkpoint, Shared};
@@ -397,6 +398,20 @@ impl Reader {
     #[must_use]
     pub fn remembered(&self, name: &str) -> Option<String> {
         self.shared.settings.read().remembered(name)
+    }
+
+    /// The limit that `CONFIG SET maxmemory` has put in the place of those of the nodes.
+    #[must_use]
+    pub fn memory_max(&self) -> Option<u64> {
+        self.shared.settings.read().memory_max
+    }
+
+    /// Whether `request` may take a lock from the reserve of a full cache. The log decides.
+    #[must_use]
+    pub fn may_use_reserve(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {
+        let settings = self.shared.settings.read();
+        let lock_bytes = settings.lock_bytes.filter(|_| settings.keeps_reserve());
+        lock_bytes.is_some_and(|bytes| spec.need(request, bytes) != Need::Data)
     }
 
     /// The users and the security policy.

@@ -18,6 +18,16 @@ impl Deadline {
         Self(if is_date { ms | DATE } else { ms })
     }
 
+    /// The deadline of the keys of a session, which never arrives.
+    pub(crate) fn of_session(id: u64) -> Self {
+        Self::new(MARKS + id % SESSIONS, false)
+    }
+
+    /// The session that a key with this deadline may belong to.
+    pub(crate) fn session(self) -> Option<u64> {
+        self.ms().checked_sub(MARKS).filter(|id| *id < SESSIONS && !self.is_date())
+    }
+
     pub(crate) const MAX_MS: u64 = DATE - 1;
 
     pub(crate) const fn from_bytes(bytes: [u8; 8]) -> Self {
@@ -126,6 +136,10 @@ pub(crate) enum Presence {
 }
 
 const DATE: u64 = 1 << 63;
+
+/// From here on deadlines stand for sessions: 146 million years from now, in milliseconds.
+const MARKS: u64 = 1 << 62;
+const SESSIONS: u64 = 1 << 53;
 /// In a millisecond.
 pub(crate) const MICROSECONDS: u64 = 1000;
 

@@ -134,6 +134,19 @@ pub(crate) const USE_BUCKETS_PER_STEP: usize = 8192;
 /// Uses of keys that a replica tells another one at once. Each takes ten bytes.
 pub const USE_SAMPLES_MAX: usize = 4096;
 
+/// Bytes of the largest value that counts as a lock in a new cluster: `maxmemory-lock-bytes`.
+pub(crate) const LOCK_BYTES: u64 = 256;
+
+/// A collection that counts as a lock may be so many times as large as a string.
+pub(crate) const LOCK_ELEMENTS: u64 = 16;
+
+/// A lock with a shorter TTL has a share of the reserve that entries of a cache cannot take.
+pub(crate) const SHORT_LOCK_MS: i64 = 5 * 60 * 1000;
+
+/// The reserve for locks in a full cache is one part in so many of the limit, or so many bytes.
+pub(crate) const RESERVE_SHARE: u64 = 16;
+pub(crate) const RESERVE_BYTES_LEAST: u64 = 1024 * 1024;
+
 /// Bytes of a command that may wait: it is part of the state meanwhile.
 pub const BLOCKED_LENGTH_MAX: usize = 1024 * 1024;
 

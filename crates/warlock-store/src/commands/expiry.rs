@@ -4,7 +4,7 @@ use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::deadline::{Clock, Deadline};
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::locks::{Locks, Session};
+use crate::features::locks::Locks;
 use crate::keyspace::scope::Scope;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -159,7 +159,7 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64)
 
 /// When the session ends that a key with this deadline belongs to, if there is one.
 pub(super) fn of_session(deadline: Deadline, scope: &mut Scope<'_>) -> Outcome<Option<Deadline>> {
-    let Some(id) = Session::marked(deadline) else { return Ok(None) };
+    let Some(id) = deadline.session() else { return Ok(None) };
     let session = Locks::with(scope, |locks| locks.session_record(id))?;
     Ok(session.map(|session| Deadline::new(session.deadline_ms, false)))
 }

@@ -43,7 +43,7 @@ static EARLIER: &[Differences] = &[
         missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "EVICT", "MODULES", "WATCH"],
         missing_settings: &[
             "module-commands",
-            "remembered",
+            "remembered", "maxmemory", "maxmemory-lock-bytes",
             "maxmemory-samples",
             "lfu-log-factor",
             "lfu-decay-time",

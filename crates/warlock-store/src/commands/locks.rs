@@ -17,6 +17,7 @@ use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
 use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
 use crate::keyspace::clients::Client;
 use crate::keyspace::events::Event;
+use crate::keyspace::room::Need;
 use crate::keyspace::sight::Sight;
 use crate::log::entry::User;
 
@@ -112,7 +113,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
     }
     if let [name] = &claim.names[..]
         && !locks.has_line(name)?
-        && !locks.scope.lacks_room()
+        && !locks.scope.lacks_room_for(Need::NativeLock)
     {
         // Most locks are free, and then there is no earlier claim to look at.
         locks.refuse_if_late(&claim)?;
@@ -126,7 +127,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
         locks.end(number, &old, EXPIRED)?;
     }
     // The command lacks the flag `denyoom`, because a repeated claim needs no room.
-    if locks.scope.lacks_room() {
+    if locks.scope.lacks_room_for(Need::NativeLock) {
         return refuse(NO_ROOM);
     }
     locks.has_room(&claim)?;

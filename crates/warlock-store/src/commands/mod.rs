@@ -182,7 +182,15 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
 
     /// Whether its request needs memory that there is not.
     pub(crate) fn lacks_memory(&self, spec: &CommandSpec) -> bool {
-        self.scope.is_overfull() && spec.has_flag("denyoom") && !spec.renews(&self.request)
+        let state = self.scope.state();
+        // A script that has begun to write is not stopped halfway for the sake of the reserve.
+        let is_short =
+            self.scope.is_overfull() || (state.is_on_reserve() && !self.scope.is_scripted);
+        let need = || spec.need(&self.request, state.settings.lock_bytes.unwrap_or(0));
+        is_short
+            && spec.has_flag("denyoom")
+            && !spec.renews(&self.request)
+            && !state.has_reserve_for(need())
     }
 
     /// The client that sent the command, unless that is part of a transaction.

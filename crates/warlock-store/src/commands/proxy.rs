@@ -27,11 +27,11 @@ use super::streams::Reading;
 use super::{
     IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set, to_usize,
 };
+use crate::base::deadline::Deadline;
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
 use crate::base::number::parse_double;
 use crate::commands::table::{Class, CommandSpec};
 use crate::features::clients::blocked::{BlockMode, Wait};
-use crate::features::locks::Session;
 use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::scope::Scope;
@@ -241,7 +241,7 @@ impl Step<'_, '_, '_> {
             set::check_options(request)?;
             let (id, _) = sessions::named(self, self.arg(place + 1))?;
             rewritten.put(place, "PXAT");
-            rewritten.put_deadline(place + 1, Some(Session::mark(id)), self.scope);
+            rewritten.put_deadline(place + 1, Some(Deadline::of_session(id)), self.scope);
         }
         if spec.name == "restore" {
             rewritten.put(3, dump::rewritten(self, spec)?);

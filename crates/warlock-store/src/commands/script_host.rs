@@ -32,6 +32,7 @@ use crate::features::scripts::{
 };
 use crate::keyspace::events::Event;
 use crate::keyspace::refusals::Context;
+use crate::keyspace::room::Need;
 use crate::keyspace::scope::{Budget, Scope};
 
 /// The interpreter, compiled scripts and fuel counters of a replica.
@@ -151,10 +152,14 @@ impl Step<'_, '_, '_> {
     /// Runs a script or a function, and replies what it returns.
     pub(crate) fn run_script(&mut self, call: Call<'_>) -> Outcome {
         let Call { invocation, name, flags, only_reads } = call;
+        let bytes: u64 = invocation.arguments.iter().map(|word| word.len() as u64).sum();
+        let is_small = Some(bytes) <= self.scope.state().settings.lock_bytes;
+        let need = if is_small { Need::Script } else { Need::Data };
+        let may_grow = flags.is_some() || self.scope.state().has_reserve_for(need);
         let only_reads = match flags {
             Some(flags) if flags.only_reads() => true,
             Some(_) if only_reads => return refuse(NOT_READ_ONLY),
-            Some(flags) if !flags.ignores_memory() && self.scope.lacks_room() => {
+            Some(flags) if !flags.ignores_memory() && self.scope.lacks_room_for(need) => {
                 return refuse(NO_ROOM);
             }
             Some(_) | None => only_reads,
@@ -165,10 +170,9 @@ impl Step<'_, '_, '_> {
             self.scope.begin_changes();
         }
         let used_bytes = self.scope.state().stats.used_bytes;
-        let result =
-            self.interpret(only_reads, flags.is_some(), |interpreter, allowance, host, reply| {
-                interpreter.run(invocation, allowance, host, reply)
-            });
+        let result = self.interpret(only_reads, may_grow, |interpreter, allowance, host, reply| {
+            interpreter.run(invocation, allowance, host, reply)
+        });
         let can_undo = self.scope.shared.redis.is_none() && !mutant!(HalfScript);
         match (&result, is_alone) {
             (Err(Failure::Exhausted(_)), true) if can_undo => self.scope.undo_changes(),

@@ -5,8 +5,8 @@ use warlock_resp::Request;
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
 use super::{Outcome, SYNTAX, Step, reply_string, sessions};
+use crate::base::deadline::Deadline;
 use crate::commands::table::{CommandSpec, write};
-use crate::features::locks::Session;
 use crate::keyspace::events::Notification;
 use crate::value::string::Text;
 
@@ -56,7 +56,7 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
     let options = Options::parse(step.args(3))?;
     let mut deadline = match &options.life {
         Life::Until(expiry) => Some(expiry.deadline(step.scope)?),
-        Life::Session(id) => Some(Session::mark(sessions::named(step, id)?.0)),
+        Life::Session(id) => Some(Deadline::of_session(sessions::named(step, id)?.0)),
         Life::Unsaid | Life::Keep => None,
     };
     if options.looks_at_old() {

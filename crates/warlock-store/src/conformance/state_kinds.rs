@@ -99,7 +99,7 @@ fn kinds_of_record(db: usize, item: &Item, hasher: Hasher) -> Vec<String> {
 }
 
 fn kinds_of_key(item: &Item) -> Vec<String> {
-    let expiry = item.deadline().map(|deadline| match Session::marked(deadline) {
+    let expiry = item.deadline().map(|deadline| match deadline.session() {
         Some(_) => SESSION_KEY,
         None if deadline.is_date() => DATE,
         None => TTL,

@@ -5,6 +5,7 @@ pub(crate) mod clients;
 pub(crate) mod eviction;
 pub(crate) mod locks;
 pub(crate) mod parts;
+pub(crate) mod pins;
 pub(crate) mod scripts;
 pub(crate) mod settings;
 pub(crate) mod shadows;

@@ -3,16 +3,23 @@
 use warlock_resp::ReplyWriter;
 
 use super::parts::STRINGS;
-use crate::base::limits::PARTS;
+use super::pins;
+use crate::base::limits::{self, PARTS};
 use crate::keyspace::Keyspace;
-use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Policy, Settings};
+use crate::keyspace::room::Shortage;
+use crate::keyspace::settings::{LOCK_BYTES, MODULE_COMMANDS, ModuleCommands, Policy, Settings};
 use crate::keyspace::shared::FIRST_VERSION;
+use crate::keyspace::state::State;
 
 /// Tells whether the feature version in force has the setting with this name.
 pub(crate) type Exists<'a> = &'a dyn Fn(&str) -> bool;
 
 pub(crate) fn limit_memory(keyspace: &mut Keyspace, bytes: &[u8], exists: Exists<'_>) {
-    put(keyspace, LIMIT, bytes);
+    let State { stats, settings, .. } = &keyspace.state;
+    let limit = settings.memory_max.or(number(bytes, 0));
+    let is_full = bytes.len() == FULL_AT && limit.is_some_and(|most| stats.used_bytes >= most);
+    let full_at = (is_full && exists(LOCK_BYTES)).then_some(stats.used_bytes.to_le_bytes());
+    put(keyspace, LIMIT, &[bytes, full_at.as_slice().as_flattened()].concat());
     load(keyspace, exists);
 }
 
@@ -66,7 +73,21 @@ pub(crate) fn inherit_module_commands(keyspace: &mut Keyspace, exists: Exists<'_
     }
 }
 
+/// Gives a new cluster the settings that an upgraded one gets only from its operator.
+pub(crate) fn found(keyspace: &mut Keyspace, exists: Exists<'_>) {
+    if exists(LOCK_BYTES) {
+        let settings = Settings { lock_bytes: Some(limits::LOCK_BYTES), ..Settings::default() };
+        put(keyspace, SETTINGS, &settings.encode([LOCK_BYTES].into_iter()));
+        load(keyspace, exists);
+    }
+}
+
 pub(crate) fn store(keyspace: &mut Keyspace, settings: &Settings, exists: Exists<'_>) {
+    let [old, new] =
+        [&keyspace.state.settings, settings].map(|it| it.lock_bytes.unwrap_or(u64::MAX));
+    if new < old {
+        pins::begin_pass(keyspace);
+    }
     let names = Settings::NAMES.into_iter().filter(|name| exists(name));
     put(keyspace, SETTINGS, &settings.encode(names));
     load(keyspace, exists);
@@ -76,12 +97,19 @@ pub(crate) fn store(keyspace: &mut Keyspace, settings: &Settings, exists: Exists
 pub(crate) fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     let [limit, settings] = [LIMIT, SETTINGS].map(|name| get(keyspace, name));
     let Keyspace { shared, state } = keyspace;
-    state.memory_max = limit.first_chunk().copied().map(u64::from_le_bytes);
-    state.lacks_room = limit.len() > size_of::<u64>();
     state.settings = Settings::default().changed(&settings, exists).unwrap_or_default();
+    state.master_memory_max = number(&limit, 0);
+    state.memory_max = state.settings.memory_max.or(state.master_memory_max);
+    let full_at = number(&limit, FULL_AT).filter(|_| exists(LOCK_BYTES));
+    state.shortage = (limit.len() >= FULL_AT).then_some(Shortage { full_at });
     shared.limit_work(state.memory_max);
     shared.usage.set_ranking(state.settings.ranking());
     shared.settings.write().clone_from(&state.settings);
+    pins::load(keyspace);
+}
+
+fn number(bytes: &[u8], offset: usize) -> Option<u64> {
+    bytes.get(offset..)?.first_chunk().copied().map(u64::from_le_bytes)
 }
 
 /// Puts a higher feature version into force. It is recorded in the state, so that it is part of
@@ -109,6 +137,9 @@ pub(crate) fn put(keyspace: &mut Keyspace, name: &[u8], value: &[u8]) {
     let mut scope = keyspace.scope(PARTS);
     scope.put_string(scope.key(name), value, None);
 }
+
+/// The record `LIMIT` has the limit, one byte during a shortage, and from here its `full_at`.
+const FULL_AT: usize = size_of::<u64>() + 1;
 
 /// Keys of the hidden database.
 const LIMIT: &[u8] = b"LIMIT";

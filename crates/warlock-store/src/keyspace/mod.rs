@@ -7,6 +7,7 @@ pub(crate) mod prefetch;
 pub(crate) mod read_view;
 pub(crate) mod records;
 pub(crate) mod refusals;
+pub(crate) mod room;
 pub(crate) mod scope;
 pub(crate) mod settings;
 pub(crate) mod shared;

@@ -21,6 +21,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("LIMIT"), "memory limit"),
     (PARTS, Keys::Named("SETTINGS"), "settings"),
     (PARTS, Keys::Named("VERSION"), "feature version"),
+    (PARTS, Keys::Named("UNPINNING"), "pass over pinned keys"),
     (PARTS, Keys::Named("ACCESS"), "users"),
     (PARTS, Keys::Named("AUDITED"), "audit count"),
     (PARTS, Keys::Tagged(b'a'), "audit record"),

@@ -26,6 +26,7 @@ use crate::base::error::{CommandError, Outcome, TOO_MUCH};
 use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
 use crate::base::placement::{Hasher, Key, ODD, Order};
 use crate::keyspace::events::Notification;
+use crate::keyspace::room::Need;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::sight::{Asker, Sight};
@@ -193,9 +194,14 @@ impl<'a> Scope<'a> {
     /// Whether disks are full, or the data takes as much as it may and nothing is evicted.
     pub(crate) fn lacks_room(&self) -> bool {
         let state = self.state();
-        state.lacks_room
+        state.shortage.is_some()
             || state.is_overfull()
             || (state.is_full() && state.settings.eviction == Policy::None)
+    }
+
+    /// The same for a command that may use the reserve for locks.
+    pub(crate) fn lacks_room_for(&self, need: Need) -> bool {
+        self.lacks_room() && !self.state().has_reserve_for(need)
     }
 
     /// The number of keys that have not expired.

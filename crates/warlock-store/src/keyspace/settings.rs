@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use warlock_resp::decimal;
+use warlock_resp::units::parse_size;
 
 use super::events::Classes;
 use crate::base::limits::{MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH};
@@ -17,12 +18,16 @@ pub struct Settings {
     pub(crate) tuning: Tuning,
     pub(crate) module_commands: ModuleCommands,
     pub(crate) remembered: Remembered,
+    /// The memory limit, if an operator has replaced that of the nodes.
+    pub(crate) memory_max: Option<u64>,
+    /// Bytes of the largest value that counts as a lock. Without a limit there is no reserve.
+    pub(crate) lock_bytes: Option<u64>,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 7] =
-        [NOTIFIED, EVICTION, SAMPLES, LOG_FACTOR, DECAY_TIME, MODULE_COMMANDS, Self::REMEMBERED];
+    pub const NAMES: [&str; 9] =
+        [NOTIFIED, EVICTION, MEMORY_MAX, LOCK_BYTES, SAMPLES, LOG_FACTOR, DECAY_TIME, MODULE_COMMANDS, Self::REMEMBERED];
 
     /// The setting that holds parameters without an effect, as `name=value` with spaces between
     /// them. A change adds to those that it has.
@@ -41,6 +46,8 @@ impl Settings {
             DECAY_TIME => self.tuning.decay_minutes.to_string(),
             MODULE_COMMANDS => self.module_commands.to_string(),
             Self::REMEMBERED => self.remembered.to_string(),
+            MEMORY_MAX => self.memory_max.unwrap_or(0).to_string(),
+            LOCK_BYTES => self.lock_bytes.map_or(UNLIMITED.to_owned(), |it| it.to_string()),
             _ => self.eviction.name().to_owned(),
         }
     }
@@ -64,9 +71,16 @@ impl Settings {
             EVICTION => self.eviction = Policy::parse(value)?,
             MODULE_COMMANDS => self.module_commands = ModuleCommands::parse(value)?,
             Self::REMEMBERED => self.remembered = self.remembered.with(value)?,
+            MEMORY_MAX => self.memory_max = parse_memory_max(value)?,
+            LOCK_BYTES => self.lock_bytes = parse_lock_bytes(value)?,
             _ => return Err("there is no such setting"),
         }
         Ok(())
+    }
+
+    /// Whether locks get memory beyond the limit when nothing is left to evict.
+    pub(crate) fn keeps_reserve(&self) -> bool {
+        self.eviction != Policy::None && self.lock_bytes.is_some()
     }
 
     /// Encodes the settings with these names for [`Directive::Configure`](crate::Directive).
@@ -126,6 +140,23 @@ impl fmt::Display for Remembered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let pairs = self.0.iter().map(|(name, value)| format!("{name}={value}"));
         f.write_str(&Vec::from_iter(pairs).join(" "))
+    }
+}
+
+fn parse_memory_max(text: &[u8]) -> Result<Option<u64>, &'static str> {
+    match parse_size(text).map_err(|_| "argument must be a memory value, such as 512mb")? {
+        0 => Ok(None),
+        1..MIB => Err("a limit below 1mb leaves no room for data: add the unit, as in 512mb"),
+        bytes @ MIB..=MEMORY_MAX_MOST => Ok(Some(bytes)),
+        _ => Err("argument must be at most 64tb"),
+    }
+}
+
+fn parse_lock_bytes(text: &[u8]) -> Result<Option<u64>, &'static str> {
+    match parse_size(text) {
+        Ok(bytes @ ..=MIB) => Ok(Some(bytes)),
+        _ if text.eq_ignore_ascii_case(UNLIMITED.as_bytes()) => Ok(None),
+        _ => Err("argument must be a size of at most 1mb, or unlimited"),
     }
 }
 
@@ -276,7 +307,13 @@ const LOG_FACTOR: &str = "lfu-log-factor";
 const DECAY_TIME: &str = "lfu-decay-time";
 const NOTIFIED: &str = "notify-keyspace-events";
 const EVICTION: &str = "maxmemory-policy";
+const MEMORY_MAX: &str = "maxmemory";
+pub(crate) const LOCK_BYTES: &str = "maxmemory-lock-bytes";
 pub(crate) const MODULE_COMMANDS: &str = "module-commands";
+
+const UNLIMITED: &str = "unlimited";
+const MIB: u64 = 1 << 20;
+const MEMORY_MAX_MOST: u64 = 64 << 40;
 
 #[cfg(test)]
 mod tests {

@@ -9,6 +9,7 @@ use super::clients::{Client, Clients};
 use super::events::Events;
 use super::image::{Image, Past};
 use super::refusals::Context;
+use super::room::{Need, Shortage};
 use super::settings::Settings;
 use super::shared::Checkpoint;
 use super::stats::{DatabaseStats, KeyspaceStats};
@@ -34,7 +35,10 @@ pub(crate) struct State {
     /// Bytes that the data may take, if the log has said that.
     pub(crate) memory_max: Option<u64>,
     /// Nodes reject commands that need space. They cannot see those in scripts, so the state must.
-    pub(crate) lacks_room: bool,
+    pub(crate) shortage: Option<Shortage>,
+    /// The limit of the master, which holds unless the settings have one.
+    pub(crate) master_memory_max: Option<u64>,
+    pub(crate) unpinning: Option<PassPosition>,
     pub(crate) settings: Settings,
     pub(crate) access: Arc<Access>,
     pub(crate) clients: Clients,
@@ -60,6 +64,14 @@ pub(crate) struct State {
     pub(crate) spare: Past,
     /// What `FLUSHALL` and `FLUSHDB` took out of the state.
     pub(crate) replaced: Option<Replaced>,
+}
+
+/// Where a [pass over all keys](crate::features::pins) continues.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PassPosition {
+    pub(crate) table: usize,
+    pub(crate) shard: usize,
+    pub(crate) hash: u64,
 }
 
 /// What commands on locks know of the current entry and its batch.
@@ -163,6 +175,18 @@ impl State {
     pub(crate) fn is_overfull(&self) -> bool {
         let limit = |most: u64| most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE));
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= limit(most))
+    }
+
+    /// Whether this is a cache with nothing left to evict, which must keep its reserve for locks.
+    pub(crate) fn is_on_reserve(&self) -> bool {
+        self.shortage.is_some() && self.is_full() && self.settings.keeps_reserve()
+    }
+
+    /// Whether the reserve for locks has room for this need.
+    pub(crate) fn has_reserve_for(&self, need: Need) -> bool {
+        let full_at = self.shortage.and_then(|it| it.full_at).filter(|_| need != Need::Data);
+        let end = full_at.zip(self.memory_max).map(|(at, most)| at + need.reserve(most));
+        self.settings.keeps_reserve() && end.is_some_and(|end| self.stats.used_bytes < end)
     }
 
     /// Whether a snapshot or a transaction needs the old versions of keys.

@@ -37,7 +37,7 @@ fn locks_stay_whatever_was_done_to_them() {
             "SET a longer-token XX PX 6000",
             "SETNX b token",
             "PEXPIRE b 5000",
-            "SETRANGE b 5000 x",
+            "SETRANGE b 200 x",
             "SET old token NX PX 5000",
             "RENAME old c",
             "SET d token NX",

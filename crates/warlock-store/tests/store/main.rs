@@ -8,6 +8,7 @@ mod dumps;
 mod eviction;
 mod expiry;
 mod locks;
+mod locks_in_caches;
 mod lua;
 mod messages;
 mod model;

@@ -187,6 +187,11 @@ impl<'a> NodeView<'a> {
         Arc::clone(&self.shared.status.lock())
     }
 
+    /// Bytes that the data may take: the limit of the cluster, or else that of this node.
+    pub(super) fn memory_max(self) -> u64 {
+        self.shared.store.memory_max().unwrap_or(self.front.limits.data)
+    }
+
     /// Whether the feature version in force has users.
     pub(super) fn has_users(self) -> bool {
         self.shared.store.feature_version() >= access::FEATURE_VERSION

@@ -181,16 +181,17 @@ fn memory(node: NodeView<'_>, page: &mut Page) {
     let process = node.front.surroundings.process();
     let resident = process.resident_bytes;
     let dataset = node.shared.store.used_bytes();
-    page.size("used_memory", resident);
+    let peak = node.shared.counters.used_bytes_peak.load(Ordering::Relaxed).max(dataset);
+    page.size("used_memory", dataset);
     page.size("used_memory_rss", resident);
-    page.size("used_memory_peak", process.resident_bytes_max);
-    page.line("used_memory_peak_perc", percent(resident, process.resident_bytes_max));
+    page.size("used_memory_peak", peak);
+    page.line("used_memory_peak_perc", percent(dataset, peak));
     page.line("used_memory_overhead", resident.saturating_sub(dataset));
     page.line("used_memory_dataset", dataset);
     page.line("used_memory_dataset_perc", percent(dataset, resident));
     page.size("total_system_memory", process.machine_bytes);
     page.line("mem_clients_normal", super::memory::buffered(node));
-    page.size("maxmemory", node.front.limits.data);
+    page.size("maxmemory", node.memory_max());
     page.line("maxmemory_policy", node.settings().get("maxmemory-policy"));
     page.line("mem_allocator", "libc");
 }

@@ -44,10 +44,16 @@ impl Applier {
         self.keyspace.state.memory_max
     }
 
+    /// The limit that a master has last recorded. `CONFIG SET maxmemory` takes precedence.
+    #[must_use]
+    pub const fn master_memory_max(&self) -> Option<u64> {
+        self.keyspace.state.master_memory_max
+    }
+
     /// Whether the log has recorded that too many nodes are out of disk space or memory.
     #[must_use]
     pub const fn lacks_room(&self) -> bool {
-        self.keyspace.state.lacks_room
+        self.keyspace.state.shortage.is_some()
     }
 
     /// Whether the data is still too large, so that the next batch continues to evict.

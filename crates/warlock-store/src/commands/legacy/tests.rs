@@ -102,6 +102,20 @@ fn a_missing_setting_is_neither_accepted_nor_stored() {
 }
 
 #[test]
+fn an_upgraded_cluster_protects_values_of_any_size() {
+    for (founded, expected) in [(1, "unlimited"), (FEATURE_VERSION, "256")] {
+        let mut replica = Replica::new(crate::new(4));
+        for version in [founded, FEATURE_VERSION] {
+            replica.applier.request_feature_version(version);
+            replica.batch(|_| ());
+        }
+        let chunks: Vec<_> = replica.applier.snapshot().collect();
+        replica.restore(&chunks).unwrap();
+        assert_eq!(replica.reader.settings().get("maxmemory-lock-bytes"), expected);
+    }
+}
+
+#[test]
 fn the_version_is_part_of_the_state_and_never_falls() {
     let [mut old, mut new] = [1, FEATURE_VERSION].map(|version| {
         let mut replica = Replica::new(crate::new(4));

@@ -7,6 +7,7 @@
 mod authorize;
 mod check;
 mod key_slot;
+mod need;
 mod reply;
 pub(super) mod reserved;
 pub mod usage;
@@ -416,16 +417,6 @@ impl CommandSpec {
             let is_it = |word: &[u8]| word.eq_ignore_ascii_case(option.as_bytes());
             option.is_empty() || request.args().skip(3).any(is_it)
         })
-    }
-
-    /// Whether `request` can only replace a value by one that is no longer. This lets the holder of
-    /// a lock renew it, however little room there is.
-    #[must_use]
-    pub fn renews(&self, request: &Request<'_>) -> bool {
-        let mut words = request.args().skip(3);
-        let compared = words.find(|word| word.eq_ignore_ascii_case(b"IFEQ")).and(words.next());
-        let value = request.arg(2).unwrap_or_default();
-        self.name == "set" && compared.is_some_and(|compared| value.len() <= compared.len())
     }
 
     /// Whether `COMMAND` says this word of it, such as `denyoom`.

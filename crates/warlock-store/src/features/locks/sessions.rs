@@ -31,18 +31,6 @@ pub(crate) struct Session {
     pub(crate) user: User,
 }
 
-impl Session {
-    /// The deadline of the keys of a session.
-    pub(crate) fn mark(id: u64) -> Deadline {
-        Deadline::new(MARKS + id % NUMBERS, false)
-    }
-
-    /// The session that a key with this deadline may belong to.
-    pub(crate) fn marked(deadline: Deadline) -> Option<u64> {
-        deadline.ms().checked_sub(MARKS).filter(|id| *id < NUMBERS && !deadline.is_date())
-    }
-}
-
 impl Locks<'_, '_> {
     /// Begins a session; returns its number.
     pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Outcome<u64> {
@@ -72,7 +60,7 @@ impl Locks<'_, '_> {
         }
         let key_work = if is_first { 0 } else { KEY_WORK };
         if self.scope.shared.redis.is_some() {
-            let mark = Session::mark(id);
+            let mark = Deadline::of_session(id);
             let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
             if !is_first {
                 *most = EXPIRED_PER_BATCH.min(*most);
@@ -137,7 +125,7 @@ impl Locks<'_, '_> {
 
     /// Removes a key of a session; returns whether there was one.
     fn remove_key(&mut self, id: u64) -> bool {
-        let (mark, stats) = (Session::mark(id), &self.scope.state().stats.databases);
+        let (mark, stats) = (Deadline::of_session(id), &self.scope.state().stats.databases);
         let found = (0..DATABASES).find_map(|it| Some((it, stats[it].deadlines.any_at(mark)?)));
         let Some((table, hash)) = found else { return false };
         self.scope.select_table(table);
@@ -155,10 +143,6 @@ const BELONGINGS: u8 = b'B';
 
 /// What it costs to remove a key.
 const KEY_WORK: u64 = 6;
-
-/// From here on deadlines stand for sessions: 146 million years from now, in milliseconds.
-const MARKS: u64 = 1 << 62;
-const NUMBERS: u64 = 1 << 53;
 
 pub(crate) const NO_SESSION: &str =
     "NOSESSION the session is over, or never was: what it held is gone. Open a new one";

@@ -12,6 +12,7 @@ use crate::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, TABLES};
 use crate::base::placement::Key;
 use crate::keyspace::clients::watches::Place;
 use crate::keyspace::events::{Event, Notification};
+use crate::keyspace::room::may_be_lock;
 use crate::keyspace::state::{Flushed, State, Undo};
 use crate::keyspace::stats::{Contribution, DatabaseStats};
 use crate::storage::Table;
@@ -158,12 +159,19 @@ impl Scope<'_> {
         }
     }
 
-    /// Keeps `key`, which must be there, from being evicted for as long as it is: it may be a lock.
+    /// Keeps `key`, which must be there, from being evicted while it [may be a lock](may_be_lock).
     pub(crate) fn pin(&mut self, key: Key<'_>) {
+        let lock_bytes = self.state().settings.lock_bytes;
         self.change(key, |old| {
-            old.expect(SEEN).set_pinned(!mutant!(LockEvicted));
+            let item = old.expect(SEEN);
+            item.set_pinned(may_be_lock(item, lock_bytes) && !mutant!(LockEvicted));
             None
         });
+    }
+
+    /// Lets `key`, which must have an item, be evicted.
+    pub(crate) fn unpin(&mut self, key: Key<'_>) {
+        self.replace(key, None, Pin::Dropped, |_| None);
     }
 
     /// Gives the item of `source`, which must be there, the key `target` in database `db`.
@@ -343,7 +351,7 @@ impl Scope<'_> {
             // Nothing of the present item stays, not even its pin.
             self.take(key);
             if let Some(item) = before.item().cloned() {
-                self.change(key, |_| Some(item));
+                self.replace(key, None, Pin::Kept, |_| Some(item));
             }
         }
     }
@@ -415,7 +423,8 @@ impl Scope<'_> {
         stub.map(|stub| Contribution::of_stub(&stub, db))
     }
 
-    /// Changes the item of `key` in place, or puts what `edit` returns instead. A pin stays.
+    /// Changes the item of `key` in place, or puts what `edit` returns instead. A pin stays,
+    /// unless the change leaves a value that is too large for a lock.
     fn change(
         &mut self,
         key: Key<'_>,
@@ -431,6 +440,21 @@ impl Scope<'_> {
         stubbed: Option<Contribution>,
         edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
     ) -> Change {
+        let (change, is_outgrown) = self.replace(key, stubbed, Pin::Kept, edit);
+        if is_outgrown && change.differs {
+            self.unpin(key);
+        }
+        change
+    }
+
+    /// The same, whatever the size. Also returns whether the item is pinned and too large for that.
+    fn replace(
+        &mut self,
+        key: Key<'_>,
+        stubbed: Option<Contribution>,
+        pin: Pin,
+        edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
+    ) -> (Change, bool) {
         let (db, hasher, clock) = (self.table, self.hasher, self.moment.log);
         // What a script makes may be a lock.
         let pins = self.is_scripted;
@@ -448,10 +472,12 @@ impl Scope<'_> {
             item.set_pinned(false);
         }
         let is_pinned = present.as_deref().filter(|_| !has_expired).map_or(pins, Item::is_pinned);
-        let share = |item: &mut Item| {
-            if is_pinned {
-                item.set_pinned(true);
+        let (mut is_outgrown, lock_bytes) = (false, state.settings.lock_bytes);
+        let mut share = |item: &mut Item| {
+            if is_pinned || pin == Pin::Dropped {
+                item.set_pinned(pin == Pin::Kept);
             }
+            is_outgrown = item.is_pinned() && !may_be_lock(item, lock_bytes);
             item.note_kept_for(state.images);
             Contribution::of(item, db)
         };
@@ -485,7 +511,7 @@ impl Scope<'_> {
         let (exists, differs) =
             (after.is_some(), before.map(|it| it.digest) != after.map(|it| it.digest));
         let is_new = differs && (before.is_none() || has_expired);
-        Change { has_expired, is_new, exists, differs }
+        (Change { has_expired, is_new, exists, differs }, is_outgrown)
     }
 
     /// Removes the item of `key`, due or not.
@@ -521,6 +547,13 @@ impl Scope<'_> {
         let Role::Writer(state) = &mut self.role else { unreachable!("{WRITER}") };
         (&mut *self.locks[lock].1.tables[self.table], state)
     }
+}
+
+/// What a change does to the pin of its key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Pin {
+    Kept,
+    Dropped,
 }
 
 /// The effect of a change on a key.

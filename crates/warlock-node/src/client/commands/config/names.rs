@@ -31,6 +31,7 @@ impl Entry {
     pub(super) fn value(self, node: NodeView<'_>) -> String {
         let (store, changed) = (&node.shared.store, node.front.tuning.changed_value(self.name()));
         match self {
+            Self::Parameter(("maxmemory", ..)) => node.memory_max().to_string(),
             Self::Parameter((name, _, Change::Cluster)) => {
                 let local = changed.filter(|_| !store.has_setting(name));
                 local.unwrap_or_else(|| node.settings().get(name))

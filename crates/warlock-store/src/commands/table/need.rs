@@ -1,0 +1,41 @@
+//! Tells the commands that need memory from those that may take or renew a lock.
+
+use warlock_resp::{Request, decimal};
+
+use super::CommandSpec;
+use crate::base::limits::SHORT_LOCK_MS;
+use crate::keyspace::room::Need;
+
+impl CommandSpec {
+    /// Whether `request` can only replace a value by one that is no longer. This lets the holder of
+    /// a lock renew it, however little room there is.
+    #[must_use]
+    pub fn renews(&self, request: &Request<'_>) -> bool {
+        let value = request.arg(2).unwrap_or_default();
+        self.name == "set" && option(request, "IFEQ").is_some_and(|old| value.len() <= old.len())
+    }
+
+    /// What `request` needs memory for, if the value of a lock has at most `lock_bytes`.
+    pub(crate) fn need(&self, request: &Request<'_>, lock_bytes: u64) -> Need {
+        let is_small = request.arg(2).is_some_and(|value| value.len() as u64 <= lock_bytes);
+        let has = |name: &[u8]| request.args().skip(3).any(|word| word.eq_ignore_ascii_case(name));
+        let number = |name| decimal::parse(option(request, name)?);
+        let ttl_ms = || number("PX").or_else(|| number("EX")?.checked_mul(1000));
+        match self.name {
+            "session.open" => Need::NativeLock,
+            "set" if is_small && has(b"SESSION") => Need::ShortLock,
+            "set" if is_small && has(b"NX") => match ttl_ms() {
+                Some(..SHORT_LOCK_MS) => Need::ShortLock,
+                Some(_) | None => Need::LongLock,
+            },
+            "setnx" if is_small => Need::LongLock,
+            _ => Need::Data,
+        }
+    }
+}
+
+/// The word behind an option of `SET`.
+fn option<'a>(request: &Request<'a>, name: &str) -> Option<&'a [u8]> {
+    let mut words = request.args().skip(3);
+    words.find(|word| word.eq_ignore_ascii_case(name.as_bytes())).and(words.next())
+}
