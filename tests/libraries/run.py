@@ -41,6 +41,7 @@ TESTS = [
     Test("rq", "frameworks.py", "pypi rq", False),
     Test("bullmq", "libraries.js", "npm bullmq", True),
     Test("django-redis", "frameworks.py", "pypi django-redis", True),
+    Test("django-eviction", "caches.py", "pypi django-redis", True),
     Test("connect-redis", "libraries.js", "npm connect-redis", False),
     Test("limits", "frameworks.py", "pypi limits", True),
     Test("rate-limiter-flexible", "libraries.js", "npm rate-limiter-flexible", True),

@@ -433,7 +433,8 @@ impl Applier {
         let Batch { slot, seed, commands, used_bytes } =
             self.batch.expect("P5: a batch ends that began");
         let is_unpinning = pins::continue_pass(&mut self.keyspace);
-        self.is_evicting = eviction::evict(&mut self.keyspace, seed, commands, used_bytes) || is_unpinning;
+        self.is_evicting =
+            eviction::evict(&mut self.keyspace, seed, commands, used_bytes) || is_unpinning;
         self.serve_blocked(Living::Nobody);
         if !self.keyspace.state.clients.watches.is_empty() {
             watches::end_batch(&mut self.keyspace.scope(CLIENTS));

@@ -43,7 +43,9 @@ static EARLIER: &[Differences] = &[
         missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "EVICT", "MODULES", "WATCH"],
         missing_settings: &[
             "module-commands",
-            "remembered", "maxmemory", "maxmemory-lock-bytes",
+            "remembered",
+            "maxmemory",
+            "maxmemory-lock-bytes",
             "maxmemory-samples",
             "lfu-log-factor",
             "lfu-decay-time",

@@ -26,8 +26,17 @@ pub struct Settings {
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 9] =
-        [NOTIFIED, EVICTION, MEMORY_MAX, LOCK_BYTES, SAMPLES, LOG_FACTOR, DECAY_TIME, MODULE_COMMANDS, Self::REMEMBERED];
+    pub const NAMES: [&str; 9] = [
+        NOTIFIED,
+        EVICTION,
+        MEMORY_MAX,
+        LOCK_BYTES,
+        SAMPLES,
+        LOG_FACTOR,
+        DECAY_TIME,
+        MODULE_COMMANDS,
+        Self::REMEMBERED,
+    ];
 
     /// The setting that holds parameters without an effect, as `name=value` with spaces between
     /// them. A change adds to those that it has.

@@ -77,7 +77,12 @@ impl Plan {
             }
             // A tool that repeats the limit of the node must not make it that of the cluster.
             Change::Cluster
-                if name == "maxmemory" && node.shared.store.memory_max().is_none() && is_same(value, &current) => return Ok(()),
+                if name == "maxmemory"
+                    && node.shared.store.memory_max().is_none()
+                    && is_same(value, &current) =>
+            {
+                return Ok(());
+            }
             Change::Cluster if has_setting(node, name) => {
                 self.add_setting(name, value).map_err(|why| refusal(name, why))?;
                 // An eviction policy may be newer than its setting.
