@@ -87,6 +87,12 @@ impl Settings {
         Ok(())
     }
 
+    /// The limit that `CONFIG SET maxmemory` has put in the place of those of the nodes.
+    #[must_use]
+    pub const fn memory_max(&self) -> Option<u64> {
+        self.memory_max
+    }
+
     /// Whether locks get memory beyond the limit when nothing is left to evict.
     pub(crate) fn keeps_reserve(&self) -> bool {
         self.eviction != Policy::None && self.lock_bytes.is_some()

@@ -189,7 +189,7 @@ impl<'a> NodeView<'a> {
 
     /// Bytes that the data may take: the limit of the cluster, or else that of this node.
     pub(super) fn memory_max(self) -> u64 {
-        self.shared.store.memory_max().unwrap_or(self.front.limits.data)
+        self.settings().memory_max().unwrap_or(self.front.limits.data)
     }
 
     /// Whether the feature version in force has users.
