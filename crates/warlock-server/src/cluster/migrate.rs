@@ -19,7 +19,7 @@ use warlock_wal::{FsDisk, IDENTITY_FILE, Lineage, Rivals};
 pub(crate) use self::files::{follow_join_file, is_migrating};
 pub(super) use self::files::{remove_join_file, remove_placeholder};
 use super::directory;
-use super::offline::{InDirectory, OfflineError, block_on, claim_against, give_to_owner};
+use super::offline::{self, InDirectory, OfflineError, block_on, claim_against, give_to_owner};
 use super::rivals::Contest;
 use crate::first_release::{self, Contents, Identity, ReadError};
 use crate::peer::{self, HandshakeError};
@@ -173,9 +173,10 @@ impl Inspected<'_> {
         let kept = convert::convert(settings, disk, contents.state, lineage, progress);
         give_to_owner(&settings.data_dir);
         Ok(format!(
-            "{node} is now a cluster of one node with {keys} keys. The old files are kept in {}.\n\
+            "{node} is now a cluster of one node with {}. The old files are kept in {}.\n\
              Start it as usual. On each other node, run this and then start it as usual:\n  \
              warlockd migrate --config FILE --join {address} --yes\n",
+            offline::keys(keys as u64),
             kept.map_err(|error| unfit(settings, Unfit::Conversion(error)))?.display()
         ))
     }

@@ -116,3 +116,8 @@ pub(super) fn give_to_owner(directory: &Path) {
         }
     }
 }
+
+/// A number of keys, with its noun.
+pub(super) fn keys(count: u64) -> String {
+    format!("{count} key{}", if count == 1 { "" } else { "s" })
+}

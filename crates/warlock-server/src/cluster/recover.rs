@@ -292,7 +292,12 @@ impl fmt::Display for Survey<'_> {
         let (last, date) = (survivor.slot.position() - 1, survivor.date());
         writeln!(f, "{node} has cluster {cluster:?} up to s{last}, as of {date}")?;
         if let (now, count @ 1..) = self.expired {
-            writeln!(f, "  {count} keys have expired by this machine's clock, {}", Date(now))?;
+            writeln!(
+                f,
+                "  {} expired by this machine's clock, {}",
+                offline::keys(count),
+                Date(now)
+            )?;
         }
         for note in &survivor.notes {
             writeln!(f, "  {note}")?;

@@ -97,11 +97,12 @@ pub(crate) fn restore(
         redis::make_directory(&settings.data_dir).in_directory(settings)?;
     }
     offline::give_to_owner(&settings.data_dir);
+    let keys =
+        backup.contents.keys.map(|it| format!(": {}", offline::keys(it))).unwrap_or_default();
     Ok(format!(
-        "{} keys of cluster {:?} as of {} are in {}\nKeys that have expired by this machine's \
-         clock, which shows {}, are removed when the node starts.\nLocks and sessions are those of \
-         the backup: stop all clients that hold later ones.\n{tokens}{warning}{}{}",
-        backup.contents.keys.map_or_else(|| "The".to_owned(), |keys| keys.to_string()),
+        "The data of cluster {:?} as of {} is in {}{keys}\nKeys that have expired by this \
+         machine's clock, which shows {}, are removed when the node starts.\nLocks and sessions \
+         are those of the backup: stop all clients that hold later ones.\n{tokens}{warning}{}{}",
         backup.meta.cluster,
         backup.date(),
         settings.data_dir.display(),

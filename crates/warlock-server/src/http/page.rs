@@ -44,7 +44,7 @@ pub(super) fn render(status: &Status, unready: Option<&str>) -> String {
         table {
             thead { tr {
                 @for title in ["Node", "Role", "State", "Clients", "Peers"] { th { (title) } }
-                @for title in ["Applied", "Lag", "Lease left"] { th.number { (title) } }
+                @for title in ["Applied", "Behind", "Lease left"] { th.number { (title) } }
                 th { "Backend" } th { "Version" }
             } }
             tbody { @for node in &status.nodes { (row(node)) } }

@@ -1,9 +1,11 @@
 //! The listener's side of the handshake: admits members, and answers single requests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
 use warlock_node::{
     BootstrapReply, Credential, JoinReply, JoinRequest, JoinToken, Rejection, StartRejection,
 };
@@ -19,6 +21,9 @@ use super::limits::HANDSHAKE_TIME_MAX;
 use super::request::NO_WARRANT;
 use super::secure::{Session, Stream, Terms};
 use super::{death_notice, newcomer};
+
+/// The interval at which a handshake looks whether the node has learned of its dialer.
+const MEMBERSHIP_PAUSE: Duration = Duration::from_millis(2);
 
 /// An incoming connection from a member, after its handshake.
 pub(super) struct Inbound {
@@ -141,6 +146,7 @@ async fn admit_member(
 ) -> Result<Inbound, Closed> {
     let node = hello.identity.node;
     let mut rejection = None;
+    await_membership(context, hello).await;
     let (link, boot) = match check(context, hello, &mut rejection) {
         Ok(checked) => checked,
         Err(mismatch) => {
@@ -165,6 +171,27 @@ async fn admit_member(
     exchange.write(stream, acceptance(context).encode()).await?;
     link.lane(lane).outbox.peer_seen.notify_one();
     Ok(Inbound { link, lane, number, boot, terms })
+}
+
+/// Waits a moment for the newer membership that the dialer has, if that makes it a peer. At the
+/// start of a cluster, and after a join, some member is always the first to know.
+async fn await_membership(context: &Context, hello: &Hello) {
+    let LocalIdentity { node, incarnation, .. } = hello.identity;
+    let Some(record) = hello.record.as_ref() else { return };
+    let is_newer = record.view > context.membership.lock().view();
+    if !is_newer || context.link(node).is_some() || hello.check(&context.local).is_err() {
+        return;
+    }
+    context.report_membership(node, Some(record.clone()));
+    let is_peer =
+        || context.link(node).is_some() && context.membership.lock().admits(node, incarnation);
+    let learned = async {
+        while !is_peer() {
+            sleep(MEMBERSHIP_PAUSE).await;
+        }
+    };
+    // If it does not come, the refusal says so.
+    let _ = timeout(HANDSHAKE_TIME_MAX / 4, learned).await;
 }
 
 /// Reads up to the hello, revealing nothing. The dialer proves that it belongs to this cluster, or

@@ -26,8 +26,8 @@ use self::writer::{WriteError, on_thread};
 use super::signals::{STOPPING, Signals, ended_by};
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::Status;
-use crate::output::Output;
 use crate::output::failure::Failure;
+use crate::output::{Output, counted};
 
 /// How long a node may take to reply while the source is being chosen.
 const REQUEST_MAX: Duration = Duration::from_secs(2);
@@ -70,9 +70,10 @@ impl Facts {
 
     fn text(&self) -> String {
         let Self { file, cluster, applied, date, keys, digest, bytes, node, .. } = self;
-        let keys = keys.map_or_else(|| "an unknown number of".to_owned(), |keys| keys.to_string());
+        let keys = keys
+            .map_or_else(|| "an unknown number of keys".to_owned(), |keys| counted(keys, "key"));
         let mut text = format!(
-            "{file}: cluster {cluster} up to s{applied}, as of {date}\n{keys} keys, {bytes} bytes, \
+            "{file}: cluster {cluster} up to s{applied}, as of {date}\n{keys}, {bytes} bytes, \
              digest {digest}, from n{node}\n"
         );
         if self.confirmed == Some(false) {
