@@ -2,13 +2,14 @@
 //! about.
 //!
 //! The data is text in parts that a NUL byte separates: the file, then `NAME=value` for variables
-//! of the environment and `--name=value` for flags.
+//! of the environment and `--name=value` for flags. The file is also read as a redis.conf.
 #![no_main]
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use libfuzzer_sys::fuzz_target;
 
+use settings::redis::{Includes, translate};
 use settings::{ClusterStart, Layers, Problem, keys};
 
 // The sources and not the crate, so that no executor and no web framework is built for them.
@@ -19,6 +20,7 @@ mod settings;
 fuzz_target!(|text: &str| {
     let mut parts = text.split('\0');
     let file = parts.next().unwrap_or_default().to_owned();
+    check_translation(&file);
     let mut layers = Layers { file: Some((PathBuf::from("warlock.toml"), file)), ..<_>::default() };
     for part in parts {
         let (name, value) = part.split_once('=').unwrap_or((part, ""));
@@ -48,6 +50,18 @@ fuzz_target!(|text: &str| {
         }
     }
 });
+
+/// What a redis.conf is translated to must be TOML.
+fn check_translation(text: &str) {
+    match translate(Path::new("redis.conf"), text, Includes::Skip) {
+        Ok(translation) => {
+            let parsed = toml::de::DeTable::parse(&translation.toml);
+            assert!(parsed.is_ok(), "{parsed:?}: {}", translation.toml);
+            translation.differences.iter().for_each(|difference| check_line(difference));
+        }
+        Err(problems) => problems.0.iter().for_each(check_problem),
+    }
+}
 
 fn check_problem(problem: &Problem) {
     check_line(&problem.to_string());

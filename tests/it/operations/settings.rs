@@ -32,7 +32,7 @@ const FILES: &[(&str, &str, &[&str])] = &[
     ("node_id = 1", "node_id = [1", &["FILE:", "not TOML"]),
     ("data_dir = \"DATA\"", "data_dir = \"\"", &["FILE:2", "data_dir = \"\""]),
     (":6979", ":0", &["FILE:3", "client.listen = \"127.0.0.1:0\"", "port from 1 to 65535"]),
-    ("127.0.0.1:6979", "localhost", &["FILE:3", "client.listen = \"localhost\"", "IP address"]),
+    ("127.0.0.1:6979", "10.0.1", &["FILE:3", "client.listen = \"10.0.1\"", "IP address"]),
     (":6979", ":9979", &["FILE:5", "http.listen = \"127.0.0.1:9979\"", "client.listen"]),
     ("client.listen", "client.lisen", &["FILE:3", "client.lisen", "\"client.listen\"?"]),
     (
@@ -156,10 +156,24 @@ fn a_file_without_its_flag_is_given_the_flag() {
 }
 
 #[test]
+fn a_redis_conf_is_converted_by_check_config_alone() {
+    let case = Case::new("");
+    fs::write(case.directory.path().join("6379"), "port 6979\ndaemonize yes\n").unwrap();
+    for arguments in [&["6379", "--port", "1"][..], &["--config", "6379"]] {
+        case.assert_refused(&case.run(arguments, &[]), &["warlockd check-config 6379 > "]);
+    }
+    let converted = case.run(&["check-config", "6379"], &[]);
+    assert_eq!(converted.code, Some(0), "{}", converted.log);
+    fs::write(&case.file, converted.log).unwrap();
+    let checked = case.run(&["check-config", "w.toml"], &[]);
+    assert!(checked.log.contains("clients 0.0.0.0:6979 and [::]:6979"), "{}", checked.log);
+}
+
+#[test]
 fn wrong_variables_are_refused() {
     for (name, value, expected) in [
         ("WARLOCK_NODE_ID", "none", ["WARLOCK_NODE_ID", "\"none\""]),
-        ("WARLOCK_CLIENT_LISTEN", "here", ["WARLOCK_CLIENT_LISTEN", "\"here\""]),
+        ("WARLOCK_CLIENT_LISTEN", "here?", ["WARLOCK_CLIENT_LISTEN", "\"here?\""]),
         ("WARLOCK_CLIENT_LISTNE", "127.0.0.1:1", ["WARLOCK_CLIENT_LISTNE", "CLIENT_LISTEN"]),
     ] {
         let case = Case::new(GOOD);

@@ -3,6 +3,7 @@
 pub(crate) mod failure;
 pub(crate) mod reply;
 mod table;
+#[path = "../../../warlock-server/src/cli/wrap.rs"]
 mod wrap;
 
 use std::env;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use warlock_store::Reader;
+use warlock_store::entry::User;
 
 /// Whom a node refuses, and until when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub enum Until {
     Member,
     /// The log has applied the charter with this id.
     Founded(u128),
+    /// Clients need a password, as the settings of the node ask.
+    Password,
 }
 
 /// The closure of a node, if it has one.
@@ -31,15 +34,33 @@ pub enum Until {
 pub struct Opening {
     /// Spares an open node the lock.
     is_closed: AtomicBool,
-    closure: Mutex<Option<Closure>>,
+    reasons: Mutex<Reasons>,
+}
+
+#[derive(Debug, Default)]
+struct Reasons {
+    closure: Option<Closure>,
+    /// The node is also closed whenever its state lets clients in without a login.
+    needs_password: bool,
 }
 
 impl Opening {
     /// Replaces the closure.
     pub fn set(&self, closure: Option<Closure>) {
-        let mut own = self.closure.lock();
-        *own = closure;
-        self.is_closed.store(own.is_some(), Ordering::Release);
+        let mut own = self.reasons.lock();
+        own.closure = closure;
+        self.publish(&own);
+    }
+
+    /// Says whether the node serves only a state in which clients must log in.
+    pub fn require_password(&self, needs_password: bool) {
+        let mut own = self.reasons.lock();
+        own.needs_password = needs_password;
+        self.publish(&own);
+    }
+
+    fn publish(&self, own: &Reasons) {
+        self.is_closed.store(own.closure.is_some() || own.needs_password, Ordering::Release);
     }
 
     /// The closure, unless the state has ended it. Read the users only after this call.
@@ -48,13 +69,17 @@ impl Opening {
         if !self.is_closed.load(Ordering::Acquire) {
             return None;
         }
-        let (mut own, access) = (self.closure.lock(), store.access());
-        own.take_if(|it| match it.until {
-            Until::Member => false,
+        let (mut own, access) = (self.reasons.lock(), store.access());
+        own.closure.take_if(|it| match it.until {
+            Until::Member | Until::Password => false,
             Until::Founded(id) => access.founded == Some(id),
         });
-        self.is_closed.store(own.is_some(), Ordering::Release);
-        *own
+        self.publish(&own);
+        if own.needs_password && access.users.acting(User::ANONYMOUS).is_ok() {
+            let until = own.closure.map_or(Until::Password, |it| it.until);
+            return Some(Closure { is_total: true, until });
+        }
+        own.closure
     }
 }
 
@@ -70,6 +95,11 @@ impl Closure {
             Until::Founded(_) => {
                 "this node is closed until the security settings of its new cluster are in force, \
                  which needs all initial members"
+            }
+            Until::Password => {
+                "this node is closed until its cluster has a password, because security.password \
+                 is set. A master with that setting sets it; or run CONFIG SET requirepass on \
+                 another node"
             }
         }
     }

@@ -39,21 +39,27 @@ pub struct Terms {
     pub has_token: bool,
     /// The SHA-256 of the users in `security.users_file`.
     pub users: Option<[u8; 32]>,
+    /// The SHA-256 of what `security.password` and the replicated settings in `[cluster]` change.
+    pub presets: Option<[u8; 32]>,
 }
 
 impl Terms {
     /// Appends them to `out`.
     pub fn encode(self, out: &mut Vec<u8>) {
-        out.extend([self.is_protected, self.has_token, self.users.is_some()].map(u8::from));
-        out.extend(self.users.into_iter().flatten());
+        let digests = u8::from(self.users.is_some()) | u8::from(self.presets.is_some()) << 1;
+        out.extend([self.is_protected.into(), self.has_token.into(), digests]);
+        out.extend([self.users, self.presets].into_iter().flatten().flatten());
     }
 
     /// Takes what [`encode`](Self::encode) wrote from the front of `from`.
     pub fn decode(from: &mut &[u8]) -> Option<Self> {
-        let flags: [u8; 3] = from.split_off(..3)?.try_into().ok()?;
-        let [is_protected, has_token, has_users] = flags.map(|flag| flag != 0);
-        let users = if has_users { Some(from.split_off(..32)?.try_into().ok()?) } else { None };
-        Some(Self { is_protected, has_token, users })
+        let [protected, token, digests]: [u8; 3] = from.split_off(..3)?.try_into().ok()?;
+        let mut digest = |bit: u8| match digests & bit {
+            0 => Some(None),
+            _ => from.split_off(..32)?.try_into().ok().map(Some),
+        };
+        let (users, presets) = (digest(1)?, digest(2)?);
+        Some(Self { is_protected: protected != 0, has_token: token != 0, users, presets })
     }
 }
 
@@ -441,6 +447,7 @@ fn difference(own: &Statement, said: &Statement) -> Option<String> {
 
 /// In what the security settings of two founders differ.
 fn other_terms(own: &Statement, said: &Statement) -> Option<String> {
+    const PRESETS: &str = "security.password, cluster.eviction or cluster.keyspace_events";
     let (here, there) = (own.terms, said.terms);
     let (key, is_set_here, is_set_there) = match () {
         () if here.has_token != there.has_token => {
@@ -452,10 +459,14 @@ fn other_terms(own: &Statement, said: &Statement) -> Option<String> {
         () if here.users != there.users => {
             ("security.users_file", here.users.is_some(), there.users.is_some())
         }
+        () if here.presets != there.presets => {
+            (PRESETS, here.presets.is_some(), there.presets.is_some())
+        }
         () => return None,
     };
     let (with, without) = if is_set_here { (own.node, said.node) } else { (said.node, own.node) };
     let how = match is_set_here && is_set_there {
+        true if key == PRESETS => format!("{with} and {without} have different values"),
         true => format!("{with} and {without} have different users"),
         false => format!("it is set on {with}, but not on {without}, or {without} is older"),
     };

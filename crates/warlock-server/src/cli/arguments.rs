@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use super::dev;
 use crate::settings::{Key, RETIRED, counterpart, keys};
 
-/// Settings that were given as flags, by key.
+/// Settings that were given as flags, by key or by the name of a flag of `redis-server`.
 pub(super) type Flags = Vec<(String, String)>;
 
 const ABOUT: &str =
@@ -19,32 +19,77 @@ const ABOUT: &str =
 const LONG_ABOUT: &str = "\
 A strongly consistent lock manager and key-value store that speaks the Redis protocol.
 
-Each warlockd process is one node. A cluster of 3, 5 or 7 nodes keeps working while any minority
+Each warlockd process is one node. A cluster of 3, 5 or 7 nodes keeps working while any minority \
 fails. Any Redis client can connect to any node.";
+
+/// The answer to `-h`, which fits a screen of 24 lines and 80 columns.
+pub(super) const SHORT_HELP: &str = "\
+A consistent lock manager and key-value store that speaks the Redis protocol
+
+Usage: warlockd [OPTIONS] [COMMAND]
+
+Commands (without one, warlockd runs a node):
+  dev           Run a development cluster on this machine until Ctrl-C
+  check-config  Check a settings file, or convert a redis.conf
+  restore       Start a new cluster of this node from a backup
+  recover       Continue after a majority was permanently lost
+  migrate       Convert a data directory of the first release
+  reset-admin   Make an administrator, when nobody can log in
+  completions   Print the completion script for a shell
+
+Options:
+  --config <FILE>      Read settings from this TOML file
+  --bootstrap          Start a new cluster of this node alone
+  --join <HOST:PORT>   Join the cluster of the member with this peer address
+  --<SETTING> <VALUE>  Override a setting, as in --client.listen 0.0.0.0:6379
+  --port, --dir, ...   As for redis-server
+  -V, --version        Print the version
+  --help               Print all settings and flags, with examples
+";
+
+/// The common flags of `redis-server`, for help, manual page and completions. They are taken out of
+/// the command line before clap sees it, like the uncommon ones.
+const REDIS_FLAGS: [(&str, &str, &str); 8] = [
+    ("port", "PORT", "The port of client.listen. Without --config, it moves the other ports too"),
+    ("bind", "HOST", "The hosts of client.listen. One with a leading - may be missing"),
+    ("dir", "DIR", "Sets data_dir"),
+    ("maxmemory", "SIZE", "Sets backend.memory_max"),
+    ("maxmemory-policy", "POLICY", "Sets cluster.eviction"),
+    ("requirepass", "PASSWORD", "Sets security.password"),
+    ("unixsocket", "FILE", "Sets client.unix_socket"),
+    ("unixsocketperm", "OCTAL", "Sets client.unix_socket_mode"),
+];
 
 const EXAMPLES: &str = "\
 Examples:
-  warlockd                                      run a single node for development
-  warlockd dev                                  run a cluster of 3 nodes on this machine
-  warlockd check-config w.toml                  check a settings file
-  warlockd --config w.toml                      run a node
-  warlockd --config w.toml --bootstrap          run the first node of a new cluster
-  warlockd --config w.toml --join node1:7379    run a node that joins the cluster of node1
-  warlockd --config w.toml --log.level debug    override a setting with a flag
-  WARLOCK_NODE_ID=2 warlockd --config w.toml    override a setting with a variable
-  warlockd restore all.backup --config w.toml   start a new cluster from a backup
-  warlockd recover --config w.toml              continue after losing a majority permanently
-  warlockd migrate --config w.toml              convert a data directory of the first release
+  warlockd                                     run one node for development
+  warlockd --port 6380 --dir ./data            the same, as for redis-server
+  warlockd dev                                 run 3 nodes on this machine
+  warlockd check-config redis.conf > w.toml    convert the settings of Redis
+  warlockd check-config w.toml                 check a settings file
+  warlockd --config w.toml                     run a node
+  warlockd --config w.toml --bootstrap         run the first node of a cluster
+  warlockd --config w.toml --join node1:7379   join the cluster of node1
+  warlockd --config w.toml --log.level debug   override a setting by a flag
+  WARLOCK_NODE_ID=2 warlockd --config w.toml   override a setting by a variable
+  warlockd restore all.backup --config w.toml  start a cluster from a backup
+  warlockd recover --config w.toml             continue without a majority
+  warlockd migrate --config w.toml             convert data of the first release
 
 Precedence:
-A flag (--client.listen) overrides its environment variable (WARLOCK_CLIENT_LISTEN), which
+A flag (--client.listen) overrides its variable (WARLOCK_CLIENT_LISTEN), which
 overrides the settings file, which overrides the default.
 
+Spelling:
+Sizes and times may have units, as in 512mb or 5s. In the name of a flag, - and
+_ are the same. Any other flag of redis-server is translated, accepted with a
+note, or refused with the reason.
+
 Exit status:
-  0  orderly stop (SIGTERM, Ctrl-C): leadership is transferred, and clients get their replies
+  0  orderly stop (SIGTERM, Ctrl-C), after a transfer of leadership
   1  the node failed; the reason is on standard error
   2  the command line or the settings are invalid
-  3  restarting does not help: the node was removed from its cluster, or is too old for it";
+  3  restarting does not help: the node was removed, or is too old";
 
 #[derive(Debug, Parser)]
 #[command(name = "warlockd", version = env!("VERSION_AND_COMMIT"))]
@@ -82,9 +127,12 @@ pub(super) enum Action {
     /// Each change of master and each exit of a node then prints a line. Settings given as flags
     /// apply to every node. Each node reserves 320 MB of disk.
     Dev(dev::DevOptions),
-    /// Check a settings file, and show where it is wrong
+    /// Check a settings file, or convert a redis.conf
+    ///
+    /// For a redis.conf or valkey.conf, it prints the matching settings as TOML. Comments name the
+    /// directives that have no counterpart. A password is printed as its hash.
     CheckConfig {
-        /// The TOML file
+        /// The TOML file, or a redis.conf
         file: PathBuf,
     },
     /// Start a new cluster of this node from a backup
@@ -217,6 +265,10 @@ pub(super) fn command() -> clap::Command {
             .help_heading("Settings")
             .allow_negative_numbers(true)
             .hide(!is_shown)
+            .hide_short_help(true)
+    };
+    let of_redis = |(name, value, help): (&'static str, &'static str, &'static str)| {
+        Arg::new(name).long(name).value_name(value).help(help).help_heading("As for redis-server")
     };
     let retired = || RETIRED.iter().map(|path| Arg::new(path).long(path).hide(true));
     let with_settings = |command: clap::Command| {
@@ -229,6 +281,7 @@ pub(super) fn command() -> clap::Command {
         command.args(keys().iter().map(|key| flag(key, is_shown(key)))).args(retired())
     };
     Cli::command()
+        .args(REDIS_FLAGS.map(of_redis))
         .args(keys().iter().map(|key| flag(key, true)))
         .args(retired())
         .mut_subcommands(with_settings)

@@ -6,22 +6,27 @@ mod dev;
 pub(crate) mod manual;
 mod node;
 mod offline;
+mod spelling;
+mod wrap;
 
 use std::ffi::OsString;
 use std::fmt::Display;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
 use clap::FromArgMatches;
-use clap::error::ContextKind;
+use clap::error::{ContextKind, ErrorKind};
 use warlock_errors::DaemonExit;
 
 use self::arguments::{Action, Cli, Flags, command};
 use self::dev::{DevError, DevOptions};
+use self::spelling::Line;
 use crate::process::program;
 use crate::process::watcher::{self, WATCH_FLAG};
-use crate::tls::files::Files;
+
+/// The columns of a terminal whose size is unknown.
+const USUAL_WIDTH: usize = 80;
 
 /// A message for standard error, and the exit status.
 struct Failure(DaemonExit, String);
@@ -52,26 +57,27 @@ fn run() -> Result<(), Failure> {
     if let Some(id) = first.and_then(|it| it.to_str()?.strip_prefix(WATCH_FLAG)?.parse().ok()) {
         return Ok(watcher::watch(id)?);
     }
-    let matches = match command().try_get_matches() {
+    let line = Line::sort(&command(), std::env::args_os()).map_err(|it| Failure::usage(&it))?;
+    let matches = match command().try_get_matches_from(&line.words) {
         Ok(matches) => matches,
-        Err(error) if !error.use_stderr() && names_host(std::env::args_os().skip(1)) => {
+        Err(error) if !error.use_stderr() && names_host(line.words.iter().skip(1).cloned()) => {
             return Err(Failure::usage(
                 "-h takes no value: set the address with --client.listen HOST:PORT, or see --help",
             ));
+        }
+        Err(error) if error.kind() == ErrorKind::DisplayHelp && line.asks_for_short_help() => {
+            return print(fitted(arguments::SHORT_HELP).as_bytes());
         }
         Err(error) => return show_usage(&arguments::with_counterpart(error)),
     };
     let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let mut flags = arguments::setting_flags(&matches);
+    flags.extend(line.redis_flags);
     flags.extend(arguments::start_flags(cli.bootstrap, cli.join.clone()));
     match cli.command.take() {
         None => node::run(cli, flags),
         Some(Action::Dev(options)) => run_dev(options, flags),
-        Some(Action::CheckConfig { file }) => {
-            let settings = config::read(Some(&file), flags)?;
-            Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
-            print(config::summary(&file, &settings)?.as_bytes())
-        }
+        Some(Action::CheckConfig { file }) => config::check(&file, flags),
         Some(Action::Restore(arguments)) => offline::restore(arguments, cli, flags),
         Some(Action::Recover(arguments)) => offline::recover(arguments, cli, flags),
         Some(Action::Migrate(arguments)) => offline::migrate(arguments, cli, flags),
@@ -90,12 +96,34 @@ fn names_host(words: impl Iterator<Item = OsString>) -> bool {
 
 /// Prints clap's error, the help or the version.
 fn show_usage(error: &clap::Error) -> Result<(), Failure> {
-    let _ = error.print();
     let named = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
-    let file = named.filter(|name| name.ends_with(".toml") || Path::new(name).is_file());
-    let hint =
-        file.map(|file| format!("to run a node with these settings: warlockd --config {file}"));
-    if error.use_stderr() { Err(Failure::usage(&hint.unwrap_or_default())) } else { Ok(()) }
+    let is_file = |name: &String| {
+        name.ends_with(".toml") || name.ends_with(".conf") || Path::new(name).is_file()
+    };
+    if let Some(file) = named.filter(is_file) {
+        return Err(config::without_flag(Path::new(&file)));
+    }
+    let is_terminal =
+        if error.use_stderr() { io::stderr().is_terminal() } else { io::stdout().is_terminal() };
+    let variable = |name| std::env::var_os(name).unwrap_or_default();
+    let text = match is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb" {
+        true => fitted(&error.render().ansi().to_string()),
+        false => fitted(&error.render().to_string()),
+    };
+    if !error.use_stderr() {
+        return print(text.as_bytes());
+    }
+    let _ = io::stderr().write_all(text.as_bytes());
+    Err(Failure::usage(""))
+}
+
+/// The text with its lines broken between words, for the terminal on which it will be read. In a
+/// pipe to a pager, that is the terminal of standard error.
+fn fitted(text: &str) -> String {
+    let stated = || std::env::var("COLUMNS").ok()?.parse().ok().filter(|columns| *columns > 0);
+    let width = wrap::terminal_width(io::stdout()).or_else(stated);
+    let width = width.or_else(|| wrap::terminal_width(io::stderr()));
+    wrap::wrap(text, Some(width.unwrap_or(USUAL_WIDTH)))
 }
 
 fn run_dev(mut options: DevOptions, settings: Flags) -> Result<(), Failure> {

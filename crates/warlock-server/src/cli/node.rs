@@ -35,7 +35,7 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
         follow_join_file(&mut settings);
     }
     let log = Log::start(&settings.log, settings.node_id)?;
-    for doubt in settings.doubts() {
+    for doubt in config::doubts(&settings) {
         tracing::warn!("{doubt}");
     }
     if cli.exit_with_stdin {

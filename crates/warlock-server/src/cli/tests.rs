@@ -1,13 +1,19 @@
 use clap_complete::Shell;
 
-use super::arguments::{command, setting_flags, with_counterpart};
+use super::arguments::{SHORT_HELP, command, setting_flags, with_counterpart};
 use super::config::summary;
 use super::*;
 use crate::settings::{Layers, keys};
 
+fn sorted(arguments: &[&str]) -> Result<Line, String> {
+    Line::sort(&command(), std::iter::once(&"warlockd").chain(arguments).map(OsString::from))
+}
+
 fn flags(arguments: &[&str]) -> Vec<(String, String)> {
-    let line = std::iter::once(&"warlockd").chain(arguments);
-    setting_flags(&command().try_get_matches_from(line).unwrap())
+    let line = sorted(arguments).unwrap();
+    let mut flags = setting_flags(&command().try_get_matches_from(line.words).unwrap());
+    flags.extend(line.redis_flags);
+    flags
 }
 
 #[test]
@@ -24,7 +30,7 @@ fn only_a_final_h_asks_for_help() {
 
 #[test]
 fn flags_of_redis_lead_to_their_counterparts() {
-    for flag in ["--port", "--client.port"] {
+    for flag in ["--client.bind", "--client.port"] {
         let error = command().try_get_matches_from(["warlockd", flag, "1"]).unwrap_err();
         let text = with_counterpart(error).to_string();
         assert!(text.contains("'--client.listen'") && !text.contains("role"), "{text}");
@@ -37,8 +43,59 @@ fn every_setting_is_a_flag_before_and_after_subcommands() {
         let flag = format!("--{}", key.flag());
         let expected = vec![(key.path.to_owned(), "x".to_owned())];
         assert_eq!(flags(&[&flag, "x"]), expected);
-        assert_eq!(flags(&["dev", &flag, "x"]), expected);
+        assert_eq!(flags(&[&format!("{}=x", flag.replace(['_', '.'], "-"))]), expected);
+        assert_eq!(flags(&["restore", "f", &flag.replace('_', "-"), "x"]), expected);
         assert_eq!(flags(&[&flag, "x", "check-config", "f"]), expected);
+    }
+}
+
+#[test]
+fn flags_of_redis_take_their_words() {
+    for (arguments, expected) in [
+        (&["--bind", "127.0.0.1", "-::1", "--port=1"][..], "bind=127.0.0.1 -::1|port=1"),
+        (&["redis-server", "--save", "60", "1", "--save", "", "--save"], "save=60 1|save=|save="),
+        (&["--MaxMemory_Policy", "x", "--dir", "dev"], "maxmemory-policy=x|dir=dev"),
+        (&["--requirepass 'a b'", "--save", "", "dev"], "requirepass=a b|save="),
+        (
+            &["--requirepass", "--a=b", "--security.password", "-c"],
+            "security.password=-c|requirepass=--a=b",
+        ),
+        (&["check-config", "--requirepass", "a", "f"], "requirepass=a"),
+        (&["--cluster.name", "redis-server", "--bootstrap=true"], "cluster.name=redis-server"),
+        (&["reset-admin", "--user", "me"], ""),
+    ] {
+        let found: Vec<_> = flags(arguments).iter().map(|(a, b)| format!("{a}={b}")).collect();
+        assert_eq!(found.join("|"), expected);
+    }
+    let words = sorted(&["dev", "--data_dir", "d", "--port", "1", "--base_port=2"]).unwrap().words;
+    assert_eq!(words, ["warlockd", "dev", "--data-dir=d", "--base-port=1", "--base-port=2"]);
+    for arguments in [&["--requirepass", "--port", "1"][..], &["--port"], &["--bind", "-h"]] {
+        assert!(sorted(arguments).unwrap_err().starts_with("a value is required"));
+    }
+    assert!(sorted(&["--requirepass", "a", "b"]).unwrap_err().contains("in quotes"));
+    assert_eq!(sorted(&["--requirpass a"]).unwrap().words, ["warlockd", "--requirpass"]);
+}
+
+#[test]
+fn short_help_fits_a_screen_and_names_every_command() {
+    assert!(SHORT_HELP.lines().count() < 24 && SHORT_HELP.lines().all(|line| line.len() <= 80));
+    for visible in command().get_subcommands_mut().filter(|it| !it.is_hide_set()) {
+        assert!(SHORT_HELP.contains(&format!("\n  {} ", visible.get_name())), "{visible}");
+        let help = wrap::wrap(&visible.render_help().to_string(), Some(80));
+        assert!(help.lines().count() < 24, "{help}");
+    }
+}
+
+#[test]
+fn help_breaks_only_between_words() {
+    let help = command().render_long_help().to_string();
+    for width in [30, 50, 80] {
+        let wrapped = wrap::wrap(&help, Some(width));
+        assert!(wrapped.split_whitespace().eq(help.split_whitespace()));
+        assert!(
+            wrapped.lines().all(|line| line.len() <= width || !line.contains(' ')),
+            "{wrapped}"
+        );
     }
 }
 

@@ -1,18 +1,20 @@
 //! Opens the ports of a node.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use warlock_paxos::Span;
 
 use super::RunError;
 use crate::http::HttpServer;
 use crate::process::clock;
 use crate::resp::{self, SocketFile, SocketFileError};
-use crate::settings::Settings;
+use crate::settings::{ClientSettings, Listen, Settings};
 use crate::tls::Certificates;
 
 /// How long the previous process may take to release a port.
@@ -45,6 +47,43 @@ pub(super) async fn listen<T>(
     }
 }
 
+/// Opens the addresses of `client.listen`, except for optional ones that the machine lacks.
+pub(super) async fn listen_for_clients(
+    client: &ClientSettings,
+) -> Result<Vec<TcpListener>, RunError> {
+    let has_four = client.addresses().any(|address| address.is_ipv4());
+    let bind = async |address: SocketAddr| match has_four && address.is_ipv6() {
+        true => bind_only_six(address),
+        false => TcpListener::bind(address),
+    };
+    let is_lacking = |error: &io::Error| {
+        let lacking = [Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT, Errno::PROTONOSUPPORT];
+        Errno::from_io_error(error).is_some_and(|it| lacking.contains(&it))
+    };
+    let mut opened = vec![listen("client.listen", client.listen, &bind).await?];
+    for &Listen { address, is_optional } in &client.listen_further {
+        match listen("client.listen", address, &bind).await {
+            Err(RunError::Listen { error, .. }) if is_optional && is_lacking(&error) => {
+                tracing::info!(%address, %error, "an optional address of client.listen is skipped");
+            }
+            listener => opened.push(listener?),
+        }
+    }
+    Ok(opened)
+}
+
+/// By default `[::]` also takes the port of every IPv4 address.
+fn bind_only_six(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket =
+        net::socket_with(AddressFamily::INET6, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    sockopt::set_ipv6_v6only(&socket, true)?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    net::bind(&socket, &address)?;
+    // The front end lengthens the queue.
+    net::listen(&socket, 128)?;
+    Ok(socket.into())
+}
+
 /// Opens `client.unix_socket`, with the same patience, if it is set and its place is as
 /// `in_data_dir` says. A socket in there has to wait until the directory has been created.
 pub(super) async fn listen_locally(
@@ -60,5 +99,27 @@ pub(super) async fn listen_locally(
             opened => return opened.map(Some).map_err(|it| RunError::Socket(path.clone(), it)),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+    use crate::tls::testing::settings;
+
+    #[tokio::test]
+    async fn only_an_optional_address_may_be_missing() {
+        let at = |ip: Ipv4Addr, is_optional| Listen { address: (ip, 0).into(), is_optional };
+        let (second, foreign) = (Ipv4Addr::new(127, 0, 0, 2), Ipv4Addr::new(192, 0, 2, 1));
+        let mut client = settings(&[]).client;
+        client.listen.set_port(0);
+        client.listen_further = vec![at(foreign, true), at(second, true)];
+        let opened = listen_for_clients(&client).await.unwrap();
+        let ips = opened.iter().map(|it| it.local_addr().unwrap().ip());
+        assert!(ips.eq([Ipv4Addr::LOCALHOST, second]));
+        client.listen_further = vec![at(foreign, false)];
+        assert!(listen_for_clients(&client).await.is_err());
     }
 }

@@ -29,7 +29,7 @@ use crate::tls::Certificates;
 use crate::tls::files::Files;
 use crate::{http, resp};
 pub(crate) use error::{Restart, RunError};
-use listeners::{Listeners, listen, listen_locally};
+use listeners::{Listeners, listen, listen_for_clients, listen_locally};
 use running::Running;
 
 /// Runs a node until it is told to stop. With `forget`, it discards its state below that slot.
@@ -69,7 +69,7 @@ async fn run_node(
     redis::await_server(&settings);
     http.show_backend_wait(false);
     let shutdown = Shutdown::install()?.without_terminal()?;
-    let client = listen("client.listen", settings.client.listen, bind).await?;
+    let client = listen_for_clients(&settings.client).await?;
     let bind = async |address| tokio::net::TcpListener::bind(address).await;
     let peer = listen("peer.listen", settings.peer.listen, bind).await?;
     let socket = listen_locally(&settings, false).await?;

@@ -169,6 +169,7 @@ fn secure(
     (credentials, protection): (&Credentials, &Protection),
 ) -> std::io::Result<Omens> {
     shared.opening.set(protection.closure);
+    shared.opening.require_password(settings.security.password.is_some());
     let keyring = Arc::clone(credentials.keyring());
     listeners.certificates.follow(Arc::clone(shared), move |it| keyring.authority_key(it));
     security::start(settings, shared, Arc::clone(credentials.keyring()))?;

@@ -1,4 +1,4 @@
-//! Where clients connect: the TCP port, and the Unix socket if there is one.
+//! Where clients connect: the TCP ports, and the Unix socket if there is one.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -17,44 +17,53 @@ use super::wire::Wire;
 const KEEPALIVE: Duration = Duration::from_secs(300);
 
 pub(crate) struct Listeners {
-    tcp: TcpListener,
+    /// The first is that of the main address.
+    tcp: Vec<TcpListener>,
     unix: Option<SocketFile>,
-    /// They take turns, so that a crowd at one does not keep clients out of the other.
-    is_unix_first: bool,
+    /// They take turns, so that a crowd at one does not keep clients out of another.
+    turn: usize,
 }
 
 impl Listeners {
-    pub(crate) fn new(tcp: std::net::TcpListener, unix: Option<SocketFile>) -> io::Result<Self> {
-        tcp.set_nonblocking(true)?;
-        // The standard library's queue is short for clients that all reconnect at once.
-        rustix::net::listen(&tcp, BACKLOG)?;
-        Ok(Self { tcp: TcpListener::from_std(tcp), unix, is_unix_first: false })
+    pub(crate) fn new(
+        tcp: Vec<std::net::TcpListener>,
+        unix: Option<SocketFile>,
+    ) -> io::Result<Self> {
+        for tcp in &tcp {
+            tcp.set_nonblocking(true)?;
+            // The standard library's queue is short for clients that all reconnect at once.
+            rustix::net::listen(tcp, BACKLOG)?;
+        }
+        Ok(Self { tcp: tcp.into_iter().map(TcpListener::from_std).collect(), unix, turn: 0 })
     }
 
     pub(super) fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         if let Some(unix) = &mut self.unix {
             registry.register(&mut unix.listener, token, Interest::READABLE)?;
         }
-        registry.register(&mut self.tcp, token, Interest::READABLE)
+        self.tcp.iter_mut().try_for_each(|tcp| registry.register(tcp, token, Interest::READABLE))
     }
 
-    /// The next client and its address. `WouldBlock` means that none waits at either listener.
+    /// The next client and its address. `WouldBlock` means that none waits at any listener.
     pub(super) fn accept(&mut self) -> io::Result<(Wire, Endpoint)> {
-        self.is_unix_first = !self.is_unix_first;
-        match self.accept_from(self.is_unix_first) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                self.accept_from(!self.is_unix_first)
+        let count = self.tcp.len() + 1;
+        for _ in 0..count {
+            self.turn = (self.turn + 1) % count;
+            match self.accept_from(self.turn) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                accepted => return accepted,
             }
-            accepted => accepted,
         }
+        Err(ErrorKind::WouldBlock.into())
     }
 
-    fn accept_from(&self, is_unix: bool) -> io::Result<(Wire, Endpoint)> {
-        if is_unix {
+    /// The Unix socket has the place behind the TCP ports.
+    fn accept_from(&self, place: usize) -> io::Result<(Wire, Endpoint)> {
+        let Some(tcp) = self.tcp.get(place) else {
             let unix = self.unix.as_ref().ok_or(ErrorKind::WouldBlock)?;
             return Ok((Wire::Unix(unix.listener.accept()?.0), Endpoint::Unix(unix.socket.path)));
-        }
-        let (stream, peer) = self.tcp.accept()?;
+        };
+        let (stream, peer) = tcp.accept()?;
         if let Err(error) = prepare(&stream) {
             tracing::debug!(%error, %peer, "cannot set up a client's socket");
         }
@@ -62,7 +71,7 @@ impl Listeners {
     }
 
     pub(super) fn address(&self) -> io::Result<SocketAddr> {
-        self.tcp.local_addr()
+        self.tcp.first().ok_or(ErrorKind::NotFound)?.local_addr()
     }
 
     pub(super) fn unix_socket(&self) -> Option<UnixSocket> {

@@ -30,7 +30,8 @@ pub(crate) fn start(
     keyring: Arc<Keyring>,
 ) -> io::Result<()> {
     let is_remote = |it: std::net::SocketAddr| !it.ip().to_canonical().is_loopback();
-    let (clients, peers) = (is_remote(settings.client.listen), is_remote(settings.peer.listen));
+    let (clients, peers) =
+        (settings.client.addresses().any(is_remote), is_remote(settings.peer.listen));
     shared.exposure.get_or_init(|| Exposure { clients, peers });
     shared.secrets.get_or_init(|| Box::new(NodeSecrets::new(settings, keyring)));
     let audit = settings.audit.file.as_deref().map(AuditFile::open).transpose()?;

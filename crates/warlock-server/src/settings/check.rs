@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 
 use warlock_paxos::NodeId;
 
-use super::problem::Problem;
+use super::number::plain;
+use super::password::Password;
+use super::problem::{Place, Problem};
 use super::value::Values;
 use super::{BackendKind, ClusterStart, Durability, Settings, security};
 
@@ -13,6 +15,12 @@ const HEARTBEATS_PER_LEASE_MIN: u64 = 4;
 
 /// Bytes of the path of a Unix socket that Linux takes.
 const SOCKET_PATH_LENGTH_MAX: usize = 107;
+
+/// Bytes of data with which no node is of use: they hold some fifteen short keys.
+const DATA_USELESS: u64 = 1024;
+
+/// A limit of memory below so many bytes probably lacks its unit.
+const MEMORY_DOUBTFUL: u64 = 1_000_000;
 
 /// Every relation that does not hold. Needs a value for every key, but for the members of a node
 /// that is one already: what the settings say of them has no meaning any more.
@@ -23,6 +31,19 @@ pub(super) fn relations(values: &Values, is_member: bool) -> Vec<Problem> {
     }
     listeners(values, &mut problems);
     problems.extend(security::relations(values));
+    if (1..=DATA_USELESS).contains(&values.number("backend.memory_max")) {
+        let complaint = lacks_unit(values, "backend.memory_max");
+        let complaint = complaint.unwrap_or_else(|| "write a larger size, such as 512mb".into());
+        problems.push(
+            values.problem("backend.memory_max", format!("leaves no room for data: {complaint}")),
+        );
+    }
+    let evicts = !["", "noeviction"].contains(&values.text("cluster.eviction"));
+    if evicts && values.text("backend.kind") == "redis" {
+        let complaint =
+            "backend.kind = \"redis\" evicts nothing: choose another backend".to_owned();
+        problems.push(values.problem("cluster.eviction", complaint));
+    }
     let lease = values.number("consensus.lease_ms");
     let heartbeat = values.number("consensus.heartbeat_ms");
     if heartbeat * HEARTBEATS_PER_LEASE_MIN > lease {
@@ -40,6 +61,31 @@ pub(super) fn relations(values: &Values, is_member: bool) -> Vec<Problem> {
         ));
     }
     problems
+}
+
+/// What is allowed, but given in a way that is probably not meant.
+pub(super) fn cautions(values: &Values) -> Vec<String> {
+    let doubtful = ["backend.memory_max", "client.memory_max"].into_iter();
+    let doubtful = doubtful.filter_map(|it| Some(values.problem(it, lacks_unit(values, it)?)));
+    let mut cautions: Vec<String> = doubtful.map(|it| it.to_string()).collect();
+    let password = values.text("security.password");
+    match (Password::parse(password.as_bytes()), values.origin("security.password").1) {
+        // A script may have expanded a variable that is not set.
+        (None, Place::Flag(_) | Place::Environment(_)) => {
+            cautions.push("security.password is empty, so it protects nothing".to_owned());
+        }
+        (Some(hash), Place::Flag(flag)) if hash.hashed() != password => cautions.push(format!(
+            "other users of this machine can read --{flag} in the list of processes: prefer the \
+             variable WARLOCK_SECURITY_PASSWORD"
+        )),
+        _ => {}
+    }
+    cautions
+}
+
+fn lacks_unit(values: &Values, path: &'static str) -> Option<String> {
+    let number = plain(values.origin(path).0).filter(|it| (1..MEMORY_DOUBTFUL).contains(it))?;
+    Some(format!("a number without a unit is bytes; did you mean {number}mb?"))
 }
 
 fn membership(values: &Values, problems: &mut Vec<Problem>) {
@@ -115,7 +161,8 @@ fn listeners(values: &Values, problems: &mut Vec<Problem>) {
     let paths = ["client.listen", "peer.listen", "http.listen"];
     for (position, later) in paths.iter().enumerate() {
         for earlier in &paths[..position] {
-            if collide(values.socket(earlier), values.socket(later)) {
+            let later_address = values.socket(later);
+            if values.listen(earlier).iter().any(|it| collide(it.address, later_address)) {
                 let complaint =
                     format!("{earlier} already takes that address: choose another port");
                 problems.push(values.problem(later, complaint));

@@ -2,6 +2,9 @@
 
 use warlock_node::client::limits::REQUEST_LENGTH_MAX;
 
+use super::address::Service::{self, Clients, Http, Peers};
+use super::number::TimeUnit::{self, Microseconds, Milliseconds};
+
 /// One setting.
 #[derive(Debug)]
 pub struct Key {
@@ -18,6 +21,10 @@ pub struct Key {
 pub(super) enum Kind {
     /// A whole number from the first to the second.
     Number(u64, u64),
+    /// The same in bytes, or with a unit.
+    Size(u64, u64),
+    /// The same in this unit of time, or with another.
+    Time(u64, u64, TimeUnit),
     /// A fraction from zero to below this many thousandths.
     Ratio(u64),
     /// 1 to 64 letters, digits, `.`, `_` and `-`.
@@ -32,14 +39,18 @@ pub(super) enum Kind {
     Hosts,
     /// Any text, or none.
     Text,
-    /// An IP address and port to listen on.
-    Listen,
+    /// A password or its hash, or nothing. It is never shown.
+    Password,
+    /// Where to listen: one address, or for clients several.
+    Listen(Service),
     /// `host:port` to connect to, or nothing.
-    Advertise,
+    Advertise(Service),
     /// The same, or the absolute path of a Unix socket.
     Server,
     /// One of these words.
     Choice(&'static [&'static str]),
+    /// The first value of the replicated setting with this name in `CONFIG SET`, or nothing.
+    Preset(&'static str),
     /// Addresses by node id.
     Members,
 }
@@ -75,6 +86,11 @@ pub const fn keys() -> &'static [Key] {
     DEFAULTS
 }
 
+/// The setting with this path.
+pub(super) fn key_of(path: &str) -> Option<&'static Key> {
+    keys().iter().find(|key| key.path == path)
+}
+
 impl Key {
     /// The flag without its dashes: the path itself.
     #[must_use]
@@ -93,6 +109,8 @@ impl Key {
     pub const fn value_name(&self) -> &'static str {
         match self.kind {
             Kind::Number(..) => "NUMBER",
+            Kind::Size(..) => "SIZE",
+            Kind::Time(..) => "TIME",
             Kind::Ratio(_) => "FRACTION",
             Kind::Name => "NAME",
             Kind::Path => "DIR",
@@ -100,10 +118,11 @@ impl Key {
             Kind::Mode => "OCTAL",
             Kind::Hosts => "HOST,...",
             Kind::Text => "TEXT",
-            Kind::Listen => "IP:PORT",
-            Kind::Advertise => "HOST:PORT",
+            Kind::Password => "PASSWORD",
+            Kind::Listen(Clients) => "HOST:PORT,...",
+            Kind::Listen(Peers | Http) | Kind::Advertise(_) => "HOST:PORT",
             Kind::Server => "HOST:PORT|PATH",
-            Kind::Choice(_) => "WORD",
+            Kind::Choice(_) | Kind::Preset(_) => "WORD",
             Kind::Members => "ID=HOST:PORT,...",
         }
     }
@@ -169,7 +188,7 @@ const DEFAULTS: &[Key] = &[
         path: "cluster.join",
         comment: "Peer address of a member to join. If empty, the node waits for `warlock-admin \
                   join`.",
-        kind: Kind::Advertise,
+        kind: Kind::Advertise(Peers),
         standard: Standard::Default("\"\""),
     },
     Key {
@@ -183,6 +202,18 @@ const DEFAULTS: &[Key] = &[
         comment: "When an upgrade becomes final: auto, or manual (`warlock-admin upgrade finish`).",
         kind: Kind::Choice(&["auto", "manual"]),
         standard: Standard::Default("\"auto\""),
+    },
+    Key {
+        path: "cluster.eviction",
+        comment: "The maxmemory-policy of a new cluster. Later, CONFIG SET changes it.",
+        kind: Kind::Preset("maxmemory-policy"),
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "cluster.keyspace_events",
+        comment: "The notify-keyspace-events of a new cluster. Later, CONFIG SET changes it.",
+        kind: Kind::Preset("notify-keyspace-events"),
+        standard: Standard::Default("\"\""),
     },
     Key {
         path: "cluster.token_file",
@@ -199,14 +230,14 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.listen",
-        comment: "Address for Redis clients. 0.0.0.0 and [::] listen on every interface.",
-        kind: Kind::Listen,
+        comment: "Addresses for Redis clients. 0.0.0.0 and [::] listen on every interface.",
+        kind: Kind::Listen(Clients),
         standard: Standard::Default("\"127.0.0.1:6379\""),
     },
     Key {
         path: "client.advertise",
         comment: "Client address that status and other nodes report. Empty means client.listen.",
-        kind: Kind::Advertise,
+        kind: Kind::Advertise(Clients),
         standard: Standard::Default("\"\""),
     },
     Key {
@@ -244,21 +275,21 @@ const DEFAULTS: &[Key] = &[
     Key {
         path: "client.request_bytes_max",
         comment: "Maximum size of a request in bytes, 1024 to 134217728 (128 MiB).",
-        kind: Kind::Number(KIB, REQUEST_LENGTH_MAX as u64),
+        kind: Kind::Size(KIB, REQUEST_LENGTH_MAX as u64),
         standard: Standard::Default("33554432"),
     },
     Key {
         path: "client.output_bytes_max",
         comment: "Maximum bytes of unsent replies for one connection. Beyond it, the connection is \
                   closed.",
-        kind: Kind::Number(64 * KIB, 4 * GIB),
+        kind: Kind::Size(64 * KIB, 4 * GIB),
         standard: Standard::Default("268435456"),
     },
     Key {
         path: "client.memory_max",
         comment: "Maximum bytes for all connections, at least 64 MiB. 0 means 1/8 of memory, up to \
                   1 GiB.",
-        kind: Kind::Number(0, 1024 * GIB),
+        kind: Kind::Size(0, 1024 * GIB),
         standard: Standard::Default("0"),
     },
     Key {
@@ -272,39 +303,39 @@ const DEFAULTS: &[Key] = &[
         path: "client.request_timeout_ms",
         comment: "Milliseconds until a command fails, 100 to 600000. Keep it below the clients' \
                   timeout.",
-        kind: Kind::Number(100, 600_000),
+        kind: Kind::Time(100, 600_000, Milliseconds),
         standard: Standard::Default("3000"),
     },
     Key {
         path: "client.idle_timeout_ms",
         comment: "Milliseconds until an idle connection is closed. 0 means never.",
-        kind: Kind::Number(0, u32::MAX as u64),
+        kind: Kind::Time(0, u32::MAX as u64, Milliseconds),
         standard: Standard::Default("0"),
     },
     Key {
         path: "client.polling_us",
         comment: "Microseconds to busy-wait for a write, 0 to 2000. 0 saves CPU time and adds \
                   latency.",
-        kind: Kind::Number(0, 2000),
+        kind: Kind::Time(0, 2000, Microseconds),
         standard: Standard::Default("2000"),
     },
     Key {
         path: "peer.listen",
         comment: "Address for connections from other nodes.",
-        kind: Kind::Listen,
+        kind: Kind::Listen(Peers),
         standard: Standard::Default("\"127.0.0.1:7379\""),
     },
     Key {
         path: "peer.advertise",
         comment: "Address at which other nodes reach this one. Empty means initial_members, or \
                   peer.listen.",
-        kind: Kind::Advertise,
+        kind: Kind::Advertise(Peers),
         standard: Standard::Default("\"\""),
     },
     Key {
         path: "http.listen",
         comment: "Address for /metrics, /healthz, /readyz and the status page.",
-        kind: Kind::Listen,
+        kind: Kind::Listen(Http),
         standard: Standard::Default("\"127.0.0.1:9379\""),
     },
     Key {
@@ -313,6 +344,13 @@ const DEFAULTS: &[Key] = &[
                   founding.",
         kind: Kind::Choice(&["on", "off"]),
         standard: Standard::Default("\"off\""),
+    },
+    Key {
+        path: "security.password",
+        comment: "Password of the user default, or sha256: and its hash. Set if the cluster has \
+                  none.",
+        kind: Kind::Password,
+        standard: Standard::Default("\"\""),
     },
     Key {
         path: "security.users_file",
@@ -363,13 +401,13 @@ const DEFAULTS: &[Key] = &[
         path: "consensus.lease_ms",
         comment: "Master lease in milliseconds, the same on all nodes. A failover can take about \
                   this long.",
-        kind: Kind::Number(50, 60_000),
+        kind: Kind::Time(50, 60_000, Milliseconds),
         standard: Standard::Default("500"),
     },
     Key {
         path: "consensus.heartbeat_ms",
         comment: "Milliseconds between heartbeats, at most a quarter of lease_ms.",
-        kind: Kind::Number(5, 10_000),
+        kind: Kind::Time(5, 10_000, Milliseconds),
         standard: Standard::Default("100"),
     },
     Key {
@@ -395,13 +433,13 @@ const DEFAULTS: &[Key] = &[
         path: "backend.memory_max",
         comment: "Maximum bytes of data, the same on all nodes. 0 means half of memory, or no \
                   limit on disk.",
-        kind: Kind::Number(0, DATA_MAX),
+        kind: Kind::Size(0, DATA_MAX),
         standard: Standard::Default("0"),
     },
     Key {
         path: "backend.cache_max",
         comment: "Bytes of memory that the disk backend uses, however much data it has.",
-        kind: Kind::Number(MIB, 1024 * GIB),
+        kind: Kind::Size(MIB, 1024 * GIB),
         standard: Standard::Default("536870912"),
     },
     Key {
@@ -438,13 +476,13 @@ const DEFAULTS: &[Key] = &[
     Key {
         path: "wal.segment_bytes",
         comment: "Size of one file of the write-ahead log, 1 MiB to 1 GiB.",
-        kind: Kind::Number(MIB, GIB),
+        kind: Kind::Size(MIB, GIB),
         standard: Standard::Default("67108864"),
     },
     Key {
         path: "wal.snapshot_after_bytes",
         comment: "Bytes of log after which a snapshot replaces it. At least segment_bytes.",
-        kind: Kind::Number(MIB, 1024 * GIB),
+        kind: Kind::Size(MIB, 1024 * GIB),
         standard: Standard::Default("268435456"),
     },
 ];

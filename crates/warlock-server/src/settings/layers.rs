@@ -1,14 +1,18 @@
 //! Reads settings from file, environment and flags, and puts the layers on top of each other.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
+use super::address::Resolver;
+use super::given::{Given, HIDDEN, bare, is_secret, without_login};
 use super::home::Home;
-use super::keys::{Key, Kind, RETIRED, Standard, keys, variable_of};
+use super::keys::{Key, Kind, RETIRED, Standard, key_of, keys, variable_of};
 use super::problem::{Place, Problem, Problems, suggestion};
-use super::value::{Given, Values};
-use super::{Settings, check};
+use super::redis::{self, Meaning, is_redis_conf, other_ports, setting_of};
+use super::value::{self, Values};
+use super::{Settings, check, text};
 
 /// The variables of `warlock-admin`, which often shares an environment with a node.
 /// `WARLOCK_PASSWORD` still gets a warning, because it may be meant to protect the node.
@@ -21,15 +25,17 @@ pub struct Layers {
     pub file: Option<(PathBuf, String)>,
     /// Environment variables. Those of settings have the prefix `WARLOCK_`.
     pub environment: Vec<(String, String)>,
-    /// Values of flags by key path.
+    /// Values of flags, by key path or by the name that `redis-server` has for the flag.
     pub flags: Vec<(String, String)>,
+    /// Without one, `localhost` is the only host name to listen on.
+    pub resolver: Option<Resolver>,
 }
 
 impl Layers {
     /// Reads `path` and takes its content as the file.
     ///
     /// # Errors
-    /// [`Problems`] if it cannot be read or is not UTF-8.
+    /// [`Problems`] if it cannot be read or is no text.
     pub fn read_file(&mut self, path: &Path) -> Result<(), Problems> {
         let unreadable = |why: String| {
             Problems(vec![Problem {
@@ -38,18 +44,21 @@ impl Layers {
                 complaint: format!("cannot read the settings file: {why}"),
             }])
         };
-        let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-        let text = String::from_utf8(bytes).map_err(|_| unreadable("it is not UTF-8".into()))?;
-        self.file = Some((path.to_owned(), text));
+        let read = text::read(path).map_err(|error| unreadable(error.to_string()))?;
+        // Redis takes comments in any encoding.
+        if read.is_damaged && !is_redis_conf(&read.text) {
+            return Err(unreadable("it is not UTF-8".into()));
+        }
+        self.file = Some((path.to_owned(), read.text));
         Ok(())
     }
 
     /// Makes a cluster of its own of a node for which nothing says to which one it belongs, with
-    /// data where its user may write.
+    /// data where its user may write. `--port` moves its other ports too.
     pub fn stand_alone(&mut self) {
         let is_given = |path: &str| {
-            let variable = keys().iter().find(|key| key.path == path).map(Key::variable);
-            self.flags.iter().any(|(flag, _)| flag == path)
+            let variable = key_of(path).map(Key::variable);
+            self.flags.iter().any(|(flag, _)| flag == path || setting_of(flag) == Some(path))
                 || self.environment.iter().any(|(name, _)| Some(name) == variable.as_ref())
         };
         if is_given("node_id") || is_given("cluster.initial_members") {
@@ -63,7 +72,10 @@ impl Layers {
         let data = data.map(|path| ("data_dir", path.display().to_string()));
         let own = [("node_id", "1".to_owned()), ("cluster.start", "bootstrap".to_owned())];
         let is_own = |path: &str| !(is_given(path) || joins && path == "cluster.start");
-        let own = own.into_iter().chain(data).filter(|(path, _)| is_own(path));
+        let port = self.flags.iter().find(|(flag, _)| flag == "port");
+        let ports = port.and_then(|(_, port)| bare(port).parse().ok()).map(other_ports);
+        let ports = ports.into_iter().flatten().map(|(path, port)| (path, port.to_string()));
+        let own = own.into_iter().chain(data).chain(ports).filter(|(path, _)| is_own(path));
         let own: Vec<_> = own.map(|(path, value)| (path.to_owned(), value)).collect();
         self.flags.extend(own);
     }
@@ -79,8 +91,7 @@ impl Layers {
         &self,
         knows_its_cluster: impl FnOnce(&Path) -> bool,
     ) -> Result<Settings, Problems> {
-        let mut reading = Reading::default();
-        reading.defaults();
+        let mut reading = Reading::new(self.resolver);
         if let Some((path, text)) = &self.file {
             reading.file(path, text);
         }
@@ -95,6 +106,7 @@ impl Layers {
             reading.problems = check::relations(&reading.values, is_member);
         }
         if reading.problems.is_empty() {
+            reading.warnings.extend(check::cautions(&reading.values));
             Ok(Settings::from_values(&reading.values, reading.warnings))
         } else {
             Err(Problems(reading.problems))
@@ -115,25 +127,21 @@ impl Layers {
 }
 
 /// Layers put so far.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Reading {
     values: Values,
     problems: Vec<Problem>,
     warnings: Vec<String>,
     /// The file is not TOML: what it holds is unknown, so nothing in it counts as missing.
     unparsed: bool,
+    /// The keys of the file so far. TOML does not know that two spellings are one key.
+    in_file: BTreeSet<&'static str>,
 }
 
 impl Reading {
-    fn defaults(&mut self) {
-        for key in keys() {
-            if let Standard::Default(toml) = key.standard {
-                let value = DeValue::parse(toml).expect("defaults are TOML");
-                let problem =
-                    self.values.put(key, &Given::from_toml(value.get_ref()), Place::Default);
-                assert!(problem.is_none(), "a default breaks its own rule: {problem:?}");
-            }
-        }
+    fn new(resolver: Option<Resolver>) -> Self {
+        let (values, in_file) = (Values::standard(resolver), BTreeSet::new());
+        Self { values, problems: Vec::new(), warnings: Vec::new(), unparsed: false, in_file }
     }
 
     fn file(&mut self, path: &Path, text: &str) {
@@ -142,8 +150,9 @@ impl Reading {
             Ok(table) => self.table(&file, "", table.get_ref()),
             Err(error) => {
                 let offset = error.span().map_or(0, |span| span.start);
-                let complaint =
-                    file.unquoted(offset).unwrap_or_else(|| error.message().replace('\n', ", "));
+                let advice = is_redis_conf(text).then(|| redis::advice(path, text));
+                let advice = advice.or_else(|| file.unquoted(offset));
+                let complaint = advice.unwrap_or_else(|| error.message().replace('\n', ", "));
                 let problem = Problem::new(file.place(offset), "not TOML".into(), complaint);
                 self.problems.push(problem);
                 self.unparsed = true;
@@ -153,9 +162,13 @@ impl Reading {
 
     fn table(&mut self, file: &File<'_>, section: &str, table: &DeTable<'_>) {
         for (name, value) in table {
-            let path = join(section, name.get_ref());
+            let path = join(section, &name.get_ref().to_ascii_lowercase().replace('-', "_"));
             let place = file.place(name.span().start);
-            if let Some(key) = keys().iter().find(|key| key.path == path) {
+            if let Some(key) = key_of(&path) {
+                if !self.in_file.insert(key.path) {
+                    let complaint = "is given twice, in two spellings".to_owned();
+                    self.problems.push(Problem::new(place.clone(), path, complaint));
+                }
                 let given = Given::from_toml(value.get_ref());
                 let place = wrong_member(key, value.get_ref()).map_or(place, |at| file.place(at));
                 self.problems.extend(self.values.put(key, &given, place));
@@ -166,7 +179,7 @@ impl Reading {
                     self.table(file, &path, inner);
                 } else {
                     let given = Given::from_toml(value.get_ref());
-                    let subject = format!("{path} = {}", given.shown());
+                    let subject = format!("{path} = {}", given.shown(&path));
                     let complaint = format!("is a section: write [{path}] and its keys below");
                     self.problems.push(Problem::new(place, subject, complaint));
                 }
@@ -185,8 +198,9 @@ impl Reading {
                 continue;
             }
             let place = Place::Environment(variable.clone());
-            if let Some((_, key)) = names.iter().find(|(name, _)| name == variable) {
-                self.problems.extend(self.values.put(key, &Given::Word(value.clone()), place));
+            let spelled = variable.replace(['-', '.'], "_");
+            if let Some((_, key)) = names.iter().find(|(name, _)| *name == spelled) {
+                self.problems.extend(self.values.put(key, &Given::Text(value.clone()), place));
                 continue;
             }
             if let Some(path) = RETIRED.iter().find(|path| variable_of(path) == *variable) {
@@ -201,7 +215,13 @@ impl Reading {
             let hint = suggestion(&capitals, names.iter().map(|(name, _)| name.as_str()));
             if !hint.is_empty() && capitals == *variable {
                 let complaint = format!("no setting has this variable{hint}");
-                self.problems.push(Problem::new(place, format!("value {value:?}"), complaint));
+                let name = if is_secret(hint.trim_end_matches(['"', '?'])) {
+                    "password"
+                } else {
+                    variable
+                };
+                let subject = format!("value {}", Given::Text(value.clone()).shown(name));
+                self.problems.push(Problem::new(place, subject, complaint));
                 continue;
             }
             // The value may be a secret.
@@ -210,16 +230,46 @@ impl Reading {
     }
 
     fn flags(&mut self, flags: &[(String, String)]) {
-        for (path, value) in flags {
-            let place = Place::Flag(path.clone());
-            match keys().iter().find(|key| key.path == path) {
-                Some(key) => {
-                    self.problems.extend(self.values.put(key, &Given::Word(value.clone()), place));
-                }
-                None if RETIRED.contains(&path.as_str()) => self.ignore(path, &place),
-                None => self.problems.push(unknown(place, path)),
+        let mut taken = Vec::new();
+        for (name, value) in flags {
+            let Some((key, given)) = self.flag(name, value) else { continue };
+            self.problems.extend(self.values.put(key, &given, Place::Flag(name.clone())));
+            taken.push((name, key, given));
+        }
+        for (position, (name, key, given)) in taken.iter().enumerate() {
+            // Among Warlock's own flags, --bootstrap and --join override cluster.start.
+            let is_foreign = |other: &str| name.as_str() != key.path || other != key.path;
+            let mut later = taken[position + 1..].iter();
+            let other = later.rfind(|it| it.1.path == key.path && is_foreign(it.0));
+            if let Some((other, ..)) = other.filter(|_| self.values.would_change(key, given)) {
+                let subject = format!("{} = {}", key.path, given.shown(key.path));
+                let complaint = format!("--{other} gives another value: leave one of them out");
+                self.problems.push(Problem::new(Place::Flag((*name).clone()), subject, complaint));
             }
         }
+    }
+
+    /// The setting that a flag gives, if it gives one.
+    fn flag(&mut self, name: &str, value: &str) -> Option<(&'static Key, Given)> {
+        let place = Place::Flag(name.to_owned());
+        if let Some(key) = key_of(name) {
+            return Some((key, Given::Text(value.to_owned())));
+        }
+        match redis::meaning(name, value) {
+            Some(Meaning::Setting(path, value)) => {
+                return Some((key_of(path)?, Given::Text(value)));
+            }
+            Some(Meaning::Holds) => {}
+            Some(Meaning::Ignored(why)) => {
+                self.warnings.push(format!("{place} has no effect: {why}"))
+            }
+            Some(Meaning::Refused(why)) => {
+                self.problems.push(Problem::new(place, "refused".to_owned(), why.to_owned()));
+            }
+            None if RETIRED.contains(&name) => self.ignore(name, &place),
+            None => self.problems.push(unknown(place, name)),
+        }
+        None
     }
 
     fn ignore(&mut self, retired: &str, place: &Place) {
@@ -286,12 +336,8 @@ impl File<'_> {
         if !is_text || DeValue::parse(value).is_ok() {
             return None;
         }
-        let unit = value.trim_start_matches(|digit: char| digit.is_ascii_digit());
-        let has_unit = unit.len() < value.len() && unit.chars().all(char::is_alphabetic);
-        Some(match has_unit {
-            true => format!("write the number without a unit: {} = {value}", name.trim()),
-            false => format!("put the text in quotes: {} = {value:?}", name.trim()),
-        })
+        let value = if is_secret(name.trim()) { HIDDEN.to_owned() } else { without_login(value) };
+        Some(format!("put the text in quotes: {} = {value:?}", name.trim()))
     }
 }
 
@@ -301,7 +347,7 @@ fn wrong_member(key: &Key, value: &DeValue<'_>) -> Option<usize> {
     let mut pairs = Vec::new();
     let (name, _) = members.iter().find(|(name, address)| {
         pairs.push((name.get_ref().to_string(), Given::from_toml(address.get_ref())));
-        key.kind.take(&Given::Table(pairs.clone())).is_err()
+        value::members(&Given::Table(pairs.clone())).is_err()
     })?;
     Some(name.span().start)
 }

@@ -4,14 +4,20 @@
 //! [`keys()`]. Flags, variables, defaults, `config/warlock.toml`, `docs/reference/settings.md` and
 //! the messages about invalid values are derived from that table.
 
+mod address;
 mod cgroup;
 mod check;
+mod given;
 mod home;
 mod keys;
 mod layers;
 mod machine;
+mod number;
+mod password;
 mod problem;
+pub mod redis;
 mod security;
+mod text;
 mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,12 +30,14 @@ pub use warlock_node::client::LogLevel;
 use warlock_node::client::Pose;
 use warlock_paxos::{NodeId, Span};
 
+pub use address::{Listen, Resolver};
 pub use keys::{Key, RETIRED, keys};
 pub use layers::Layers;
+pub use password::Password;
 pub use problem::{Place, Problem, Problems, counterpart};
 pub use security::{AuditSettings, CertificateFiles, SecuritySettings, TlsSettings};
 
-use keys::DATA_MAX;
+use keys::{DATA_MAX, Kind};
 use value::Values;
 
 /// Bytes that clients may hold whatever the settings say: two of the usual largest requests.
@@ -82,6 +90,8 @@ pub struct ClusterSettings {
     pub start: ClusterStart,
     /// The feature version rises only when an operator says so.
     pub is_upgrade_manual: bool,
+    /// The replicated settings of a new cluster, as `CONFIG GET` shows their names and values.
+    pub presets: Vec<(&'static str, String)>,
     /// The file with a join token, or with the random bytes that all founders share.
     pub token_file: Option<PathBuf>,
 }
@@ -107,6 +117,8 @@ pub enum ClusterStart {
 pub struct ClientSettings {
     /// Where clients connect.
     pub listen: SocketAddr,
+    /// Where else they do.
+    pub listen_further: Vec<Listen>,
     /// The address for clients that other nodes and `status` show, `host:port`.
     pub advertise: String,
     /// Where clients on this machine may connect as well.
@@ -134,6 +146,13 @@ pub struct ClientSettings {
     pub idle_timeout: Option<Duration>,
     /// For so long a worker polls for the answer to a lone write before it sleeps.
     pub polling: Duration,
+}
+
+impl ClientSettings {
+    /// All addresses at which clients may connect.
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        std::iter::once(self.listen).chain(self.listen_further.iter().map(|it| it.address))
+    }
 }
 
 /// Section `[peer]`.
@@ -301,6 +320,7 @@ impl Settings {
                 initial_members: members,
                 start,
                 is_upgrade_manual: values.text("cluster.upgrade") == "manual",
+                presets: presets(values),
                 token_file: values.file("cluster.token_file"),
             },
             client: client_settings(values),
@@ -369,6 +389,7 @@ fn client_settings(values: &Values) -> ClientSettings {
     let listen = values.socket("client.listen");
     ClientSettings {
         listen,
+        listen_further: values.listen("client.listen")[1..].to_vec(),
         advertise: given_or(values.text("client.advertise"), listen.to_string()),
         unix_socket: Some(values.text("client.unix_socket").to_owned()).filter(|it| !it.is_empty()),
         unix_socket_mode: u32::from_str_radix(values.text("client.unix_socket_mode"), 8)
@@ -392,6 +413,14 @@ fn client_settings(values: &Values) -> ClientSettings {
         },
         polling: Duration::from_micros(values.number("client.polling_us")),
     }
+}
+
+fn presets(values: &Values) -> Vec<(&'static str, String)> {
+    let preset = |key: &Key| {
+        let Kind::Preset(name) = key.kind else { return None };
+        Some((name, values.text(key.path).to_owned())).filter(|(_, value)| !value.is_empty())
+    };
+    keys().iter().filter_map(preset).collect()
 }
 
 fn cluster_start(values: &Values) -> ClusterStart {

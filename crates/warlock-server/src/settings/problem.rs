@@ -3,6 +3,8 @@
 use std::fmt::{self, Write as _};
 use std::path::PathBuf;
 
+use super::redis::setting_of;
+
 /// Where a value comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -86,11 +88,9 @@ pub fn counterpart(name: &str) -> Option<&'static str> {
     Some(match name.rsplit_once('.').unwrap_or(("", name)) {
         ("peer", "port" | "bind") => "peer.listen",
         ("http", "port" | "bind") => "http.listen",
-        (_, "port" | "bind") => "client.listen",
-        (_, "dir") => "data_dir",
-        (_, "maxmemory") => "backend.memory_max",
-        (_, "appendonly" | "appendfsync") => "durability.mode",
-        _ => return None,
+        (_, "appendonly") => "durability.mode",
+        (_, "password") => "security.password",
+        (_, name) => setting_of(&name.replace('_', "-"))?,
     })
 }
 

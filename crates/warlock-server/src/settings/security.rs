@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use super::password::Password;
 use super::problem::Problem;
 use super::value::Values;
 
@@ -11,6 +12,8 @@ use super::value::Values;
 pub struct SecuritySettings {
     /// A cluster that this node founds begins in protected mode.
     pub is_protected: bool,
+    /// The password that `default` gets if the cluster lets clients in without one.
+    pub password: Option<Password>,
     /// A Redis ACL file, which is read when a cluster is founded and by `ACL LOAD`.
     pub users_file: Option<PathBuf>,
 }
@@ -48,6 +51,7 @@ impl SecuritySettings {
     pub(super) fn of(values: &Values) -> Self {
         Self {
             is_protected: values.text("security.protected") == "on",
+            password: Password::parse(values.text("security.password").as_bytes()),
             users_file: values.file("security.users_file"),
         }
     }

@@ -5,6 +5,8 @@ use super::keys::{Kind, Standard};
 use super::*;
 use crate::cli::manual::reference;
 
+mod spellings;
+
 const GOOD: &str = r#"
 node_id = 2
 data_dir = "/data"
@@ -94,7 +96,7 @@ fn every_key_can_be_given_in_every_layer() {
         let by_flag = Layers {
             environment: required.clone(),
             flags: pairs(&[(key.flag(), &word)]),
-            file: None,
+            ..Layers::default()
         };
         let mut environment = required;
         environment.push((key.variable(), word));
@@ -107,11 +109,12 @@ fn every_key_can_be_given_in_every_layer() {
 fn wrong_value_is_named_with_key_place_and_what_is_allowed() {
     assert_eq!(
         complaint(&with("[consensus]\nlease_ms = 5")),
-        "w.toml:11: consensus.lease_ms = 5: must be a whole number from 50 to 60000"
+        "w.toml:11: consensus.lease_ms = 5: must be a time from 50 to 60000 milliseconds; for \
+         seconds, write 5s"
     );
     assert_eq!(
-        complaint(&with("[log]\nlevel = \"warning\"")),
-        "w.toml:11: log.level = \"warning\": must be one of \"error\", \"warn\", \"info\", \
+        complaint(&with("[log]\nlevel = \"loud\"")),
+        "w.toml:11: log.level = \"loud\": must be one of \"error\", \"warn\", \"info\", \
          \"debug\", \"trace\""
     );
     assert_eq!(
@@ -120,14 +123,12 @@ fn wrong_value_is_named_with_key_place_and_what_is_allowed() {
          \"debug\", \"trace\"; did you mean \"info\"?"
     );
     assert_eq!(
-        complaint(&with("[client]\nlisten = \"localhost\"")),
-        "w.toml:11: client.listen = \"localhost\": must be an IP address and a port from 1 to \
-         65535, like \"127.0.0.1:6379\""
+        complaint(&with("[client]\nlisten = \"localhost:65536\"")),
+        "w.toml:11: client.listen = \"localhost:65536\": must have a port from 1 to 65535"
     );
-    assert!(complaint(&with("[client]\nmemory_max = \"1gb\"")).ends_with("sizes are in bytes"));
     assert_eq!(
         complaint(&with("[client]\nworkers = true")),
-        "w.toml:11: client.workers = a boolean: must be a whole number from 0 to 64"
+        "w.toml:11: client.workers = true: must be a whole number from 0 to 64"
     );
     assert_eq!(
         complaint(&with("[consensus]\nclock_error_max = 0.2")),
@@ -207,7 +208,8 @@ fn odd_names_and_values_are_shown_in_one_line() {
         (
             // The parser takes it for an integer.
             GOOD.replace("node_id = 2", "node_id = 1_a\x01"),
-            "w.toml:2: node_id = 1a\\u{1}: must be a whole number from 1 to 65535",
+            "w.toml:2: node_id = 1a\\u{1}: must be a whole number from 1 to 65535; this value is a \
+             count, which takes no unit",
         ),
     ] {
         assert_eq!(complaint(&text), message);
@@ -266,7 +268,7 @@ fn text_without_quotes_is_shown_with_them() {
         assert_eq!(complaints(&with(&format!("[log]\n{line}\nworkers = 1")))[0], expected);
     }
     let text = complaint(&with("[wal]\nsegment_bytes = 64MB"));
-    assert!(text.contains("write the number without a unit: segment_bytes = 64MB"), "{text}");
+    assert!(text.contains("in quotes: segment_bytes = \"64MB\""), "{text}");
 }
 
 #[test]
@@ -274,8 +276,8 @@ fn members_are_checked_one_by_one() {
     let of =
         |members: &str| complaint(&format!("node_id = 1\n[cluster.initial_members]\n{members}"));
     assert!(of("1 = \"a\"").contains("member 1 has the address \"a\": must be \"host:port\""));
-    assert!(of("1 = \"a:0\"").contains("port 1 to 65535"));
-    assert!(of("1 = \"a:70000\"").contains("port 1 to 65535"));
+    assert!(of("1 = \"a:0\"").contains("port from 1 to 65535"));
+    assert!(of("1 = \"a:70000\"").contains("port from 1 to 65535"));
     assert!(of("1 = \"0.0.0.0:7000\"").contains("member 1 has the address"));
     assert!(of("1 = 7000").contains("member 1 has the address 7000"));
     assert!(of("0 = \"a:1\"").contains("member \"0\" is not a node id"));
@@ -360,7 +362,7 @@ fn a_node_of_which_nothing_is_said_stands_alone_where_its_user_may_write() {
             pairs.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect()
         };
         let mut layers =
-            Layers { file: None, environment: owned(environment), flags: owned(flags) };
+            Layers { environment: owned(environment), flags: owned(flags), ..Layers::default() };
         layers.stand_alone();
         layers.settings()
     };
@@ -515,14 +517,37 @@ Each setting can be given in three ways. A flag overrides a variable, which over
 | environment variable | see the tables below | `WARLOCK_CLIENT_LISTEN=0.0.0.0:6379` |
 | TOML file (`--config`) | key in a section | `listen = \"0.0.0.0:6379\"` under `[client]` |
 
-Sizes are in bytes, and numbers have no unit. `warlockd check-config FILE` validates a file. A node
-reads its settings when it starts; see [Restart and reconfigure nodes](../operating/maintenance.md).
+`warlockd check-config FILE` validates a file. A node reads its settings when it starts; see
+[Restart and reconfigure nodes](../operating/maintenance.md). It also takes the
+[flags of `redis-server`](../operating/redis-conf.md).
 
 A path may start with `~` or `$HOME`. No other variable is expanded. A node logs a warning for each
 unknown variable that starts with `WARLOCK_`, and refuses to start if the name is a likely typo.
 
 This page is generated from the program. Do not edit it; run
 `UPDATE=1 cargo test --package warlock-server reference`.
+
+## Spelling
+
+In keys and flags, letter case does not matter, and `-` is the same as `_`. Any value may be in
+quotes. Except in paths, passwords and other free text, surrounding blanks are dropped.
+
+| type | forms |
+|---|---|
+| size | Bytes, or with a unit in any case. As in Redis, `k`, `m`, `g` and `t` are powers of 1000, \
+and `kb`, `mb`, `gb` and `tb` powers of 1024, like `KiB` and `Ki`: `512mb`, `1.5 GB`. |
+| time | The unit in the key's name, or `us`, `ms`, `s`, `m`, `h` or `d`: `500ms`, `5s`, `1m30s`. |
+| integer, fraction | `10000`, `10_000` or `10k`; `0.05` or `5%`. A comma is refused as ambiguous. |
+| word | Any case. `on` and `off` may be `yes` and `no`, `true` and `false`, or `1` and `0`. |
+| address to listen on | `10.0.0.1:6379`, `[::1]:6379`, or a name that resolves, such as \
+`localhost:6379`; IPv4 is preferred. `:6379` and `*:6379` mean every IPv4 interface. A port or \
+host alone keeps the other half of the value that it overrides. |
+| several of them | Only for `client.listen`: up to 16, as an array or with commas. One with a \
+leading `-` is skipped if the machine lacks it. |
+| address to connect to | `HOST:PORT`. A client address may be a `redis://` URL without a login. |
+
+A `backend.memory_max` of 1 KiB or less is refused, and a number below a million without a unit gets
+a warning.
 ";
 
 /// A size with a binary unit, if it is a multiple of one.
@@ -536,17 +561,17 @@ fn size(bytes: u64) -> Option<String> {
 fn type_of(key: &Key) -> String {
     let number = |number: u64| size(number).unwrap_or_else(|| number.to_string());
     match key.kind {
-        Kind::Number(min, max) if size(max).is_some() => {
-            format!("bytes, {} to {}", number(min), number(max))
-        }
+        Kind::Size(min, max) => format!("size, {} to {}", number(min), number(max)),
+        Kind::Time(min, max, unit) => format!("time, {min} to {max} {}", unit.name()),
         Kind::Number(min, max) => format!("integer, {min} to {max}"),
         Kind::Ratio(_) => "fraction".to_owned(),
         Kind::Name => "1 to 64 letters, digits, `.`, `_` or `-`".to_owned(),
         Kind::Path | Kind::File => "path".to_owned(),
         Kind::Mode => "permissions in octal".to_owned(),
         Kind::Hosts => format!("up to {} names, as text or an array", value::HOSTS_MAX),
-        Kind::Text => "text".to_owned(),
-        Kind::Listen | Kind::Advertise => format!("`{}`", key.value_name()),
+        Kind::Text | Kind::Password => "text".to_owned(),
+        Kind::Preset(name) => format!("a value of `{name}`"),
+        Kind::Listen(_) | Kind::Advertise(_) => format!("`{}`", key.value_name()),
         Kind::Server => "`HOST:PORT` or absolute path".to_owned(),
         Kind::Choice(words) => format!("`{}`", words.join("`, `")),
         Kind::Members => {

@@ -23,8 +23,9 @@ pub(super) struct Hosts {
 
 impl Hosts {
     pub(super) fn of(settings: &Settings) -> Self {
-        let listen = [settings.client.listen, settings.peer.listen, settings.http.listen];
-        let listen = listen.map(|address| address.ip().to_canonical());
+        let listen =
+            settings.client.addresses().chain([settings.peer.listen, settings.http.listen]);
+        let listen: Vec<IpAddr> = listen.map(|address| address.ip().to_canonical()).collect();
         let is_everywhere = listen.iter().any(IpAddr::is_unspecified);
         let advertised = [&settings.client.advertise, &settings.peer.advertise].map(|address| {
             let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);

@@ -8,20 +8,9 @@ use std::process::Command;
 use warlock_tests::releases::{Release, data};
 use warlock_tests::{Client, Cluster, Node, admin, eventually, text};
 
-use super::{holds, put, refusal};
+use super::{first_answer, holds, put, refusal};
 
 const PASSWORD: &str = "correct-horse-battery";
-
-/// Writes as a stranger from the node's first reply on, and returns the first lasting answer.
-#[track_caller]
-fn first_answer(node: &Node) -> String {
-    eventually("the node answers", || {
-        let mut client = Client::connect(node.client).map_err(|error| error.to_string())?;
-        let reply = text(&client.call(&["SET", "stranger", "1"]).map_err(|it| it.to_string())?);
-        let is_early = ["LOADING", "CLUSTERDOWN"].iter().any(|it| reply.contains(it));
-        if is_early { Err(reply) } else { Ok(reply) }
-    })
-}
 
 /// Runs `warlock-admin` as the administrator, with the node's `ca.pem`, once the node serves.
 #[track_caller]

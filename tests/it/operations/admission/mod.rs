@@ -1,12 +1,13 @@
 //! How a cluster is founded, joined and restored without letting a stranger in.
 
 mod founding;
+mod presets;
 mod tokens;
 
 use std::fs;
 use std::path::Path;
 
-use warlock_tests::Node;
+use warlock_tests::{Client, Node, eventually, text};
 
 /// Writes a file into `directory`, and returns its path.
 fn put(directory: &Path, name: &str, content: &str) -> String {
@@ -27,4 +28,15 @@ fn refusal(node: &mut Node, flags: &[&str]) -> String {
     let finished = node.finish();
     assert_eq!(finished.code, Some(1), "{}", finished.log);
     finished.log.lines().last().unwrap_or_default().to_owned()
+}
+
+/// Writes as a stranger from the node's first reply on, and returns the first lasting answer.
+#[track_caller]
+fn first_answer(node: &Node) -> String {
+    eventually("the node answers", || {
+        let mut client = Client::connect(node.client).map_err(|error| error.to_string())?;
+        let reply = text(&client.call(&["SET", "stranger", "1"]).map_err(|it| it.to_string())?);
+        let is_early = ["LOADING", "CLUSTERDOWN"].iter().any(|it| reply.contains(it));
+        if is_early { Err(reply) } else { Ok(reply) }
+    })
 }

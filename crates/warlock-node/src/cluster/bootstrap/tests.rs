@@ -172,6 +172,11 @@ fn founders_with_other_security_settings_found_nothing() {
     let users = |digest| Terms { users: Some([digest; 32]), ..none };
     for (first, second, complaint) in [
         (Terms { is_protected: true, ..none }, none, "security.protected differs: it is set on n1"),
+        (
+            none,
+            Terms { presets: Some([1; 32]), ..none },
+            "keyspace_events differs: it is set on n2",
+        ),
         (none, Terms { has_token: true, ..none }, "cluster.token_file differs: it is set on n2"),
         (users(1), none, "security.users_file differs: it is set on n1, but not on n2"),
         (users(1), users(2), "have different users"),

@@ -17,7 +17,8 @@ use warlock_errors::DaemonExit;
 
 use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
 use crate::process::{program, systemd};
-use crate::settings::keys;
+use crate::settings::redis::setting_of;
+use crate::settings::{Password, keys};
 
 pub(super) const LIFELINE_FLAG: &str = "--exit-with-stdin";
 
@@ -203,14 +204,24 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
         ("http.listen", loopback(ports.http).to_string()),
     ];
     let own = own.into_iter().map(|(path, value)| (path.to_owned(), value));
-    let shared = options.settings.iter().filter(|(path, _)| path != UNIX_SOCKET).cloned();
+    let shared = options.settings.iter().filter(|(flag, _)| !gives(flag, UNIX_SOCKET));
+    // The command lines of the nodes are printed.
+    let shared = shared.cloned().map(|(flag, value)| match gives(&flag, "security.password") {
+        true => (flag, Password::parse(value.as_bytes()).map(Password::hashed).unwrap_or_default()),
+        false => (flag, value),
+    });
     let socket = unix_socket(options, node).map(|path| (UNIX_SOCKET.to_owned(), path));
     own.chain(shared).chain(socket).collect()
 }
 
+/// Whether a flag gives the setting with this path.
+fn gives(flag: &str, path: &str) -> bool {
+    setting_of(flag).unwrap_or(flag) == path
+}
+
 /// The Unix socket of one node: the given path for node 1, and `NAME-2.sock` and so on beside it.
 fn unix_socket(options: &DevOptions, node: u16) -> Option<String> {
-    let flag = options.settings.iter().rfind(|(path, _)| path == UNIX_SOCKET);
+    let flag = options.settings.iter().rfind(|(flag, _)| gives(flag, UNIX_SOCKET));
     let variable = || std::env::var("WARLOCK_CLIENT_UNIX_SOCKET").ok();
     let mut path = flag.map(|it| it.1.clone()).or_else(variable).filter(|it| !it.is_empty())?;
     if node > 1 {

@@ -21,6 +21,7 @@ use warlock_paxos::Ballot;
 use crate::first_release::is_first_release;
 use crate::process::shutdown::Shutdown;
 use crate::settings::Layers;
+use crate::settings::redis::setting_of;
 
 use children::{Child, Exit};
 use watch::Watcher;
@@ -146,9 +147,14 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         let text = format!("--base-port {}: must be 1 to {base_max}", options.base_port);
         return Err(DevError::Usage(text));
     }
-    let is_own = |(path, _): &&(String, String)| OWN_SETTINGS.contains(&path.as_str());
+    let is_own =
+        |(flag, _): &&(String, String)| OWN_SETTINGS.contains(&setting_of(flag).unwrap_or(flag));
     if let Some((own, _)) = options.settings.iter().find(is_own) {
-        let hint = if own == "data_dir" { "did you mean --data-dir?" } else { "leave it out" };
+        let hint = match &**own {
+            "data_dir" | "dir" => "write --data-dir after dev",
+            "port" => "write --base-port after dev",
+            _ => "leave it out",
+        };
         let text = format!("--{own}: dev gives every node its own; {hint}");
         return Err(DevError::Usage(text));
     }
@@ -257,7 +263,11 @@ impl Cluster {
     /// Reports what happens; returns when it makes no sense to go on.
     async fn supervise(&mut self) -> Result<(), DevError> {
         self.wait_until_ready().await?;
-        say(&if io::stdout().is_terminal() { self.introduction() } else { self.ready_line() });
+        say(&if io::stdout().is_terminal() {
+            super::fitted(&self.introduction())
+        } else {
+            self.ready_line()
+        });
         let mut watcher = Watcher::new(self.https());
         // When the master was there last; nothing once its absence was told.
         let mut led = None;

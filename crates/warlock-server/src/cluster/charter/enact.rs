@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use warlock_node::api::opening::Until;
 use warlock_node::assembly::Embedder as _;
 use warlock_node::{Fatal, Shared, ToLeader};
 use warlock_paxos::Slot;
@@ -24,13 +25,14 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 type Made<T> = Result<T, Box<dyn Error>>;
 
-/// Returns when the node is open.
+/// Returns when the state has the charter.
 pub(super) async fn run(charter: Charter, shared: Arc<Shared>, router: Rc<Router>) {
     let keyring = Arc::clone(router.transport.credentials().keyring());
     let mut drafter = Drafter { charter, smith: Keysmith::new(keyring) };
-    while shared.closure().is_some() {
+    let is_due = || shared.closure().is_some_and(|it| it.until != Until::Password);
+    while is_due() {
         // Only the master knows that its state lacks the charter because the log does.
-        if shared.lease.held(clock::now).is_some() && shared.closure().is_some() {
+        if shared.lease.held(clock::now).is_some() && is_due() {
             let store = &shared.store;
             if store.feature_version() >= access::FEATURE_VERSION {
                 match drafter.next_act(&store.access().trust) {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! "WLCKCHTR" | version u32 | incarnation u128 | kind u8 | fields | crc32c u32 of all before
-//! found    0: id u128 | protected u8 | token u8 | has users u8 | their SHA-256, if any | act
+//! found    0: id u128 | protected u8 | token u8 | digests u8 | each SHA-256 | act
 //! inherit  1: id u128                                                   (little endian)
 //! ```
 

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read as _};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use warlock_store::entry::{Entries, User};
 use warlock_store::limits::USERS_LENGTH;
 use warlock_wal::Secret;
 
+use super::presets::Presets;
 use crate::settings::{ClusterStart, Settings};
 
 const TOKEN_FILE: &str = "cluster.token_file";
@@ -50,20 +52,24 @@ impl Founding {
         let has_token = settings.cluster.token_file.is_some();
         let mut founding = Self::default();
         (founding.terms.is_protected, founding.terms.has_token) = (is_protected, has_token);
-        let listen = settings.client.listen.ip();
+        let presets = Presets::of(settings).changes();
+        founding.terms.presets = (!presets.is_empty()).then(|| digest(&presets));
+        let is_local = |it: SocketAddr| it.ip().is_loopback() || it.ip().is_unspecified();
+        let has_login =
+            settings.security.password.is_some() || settings.security.users_file.is_some();
         match &settings.security.users_file {
             Some(path) => {
                 let unusable = |why: String| SecurityFileError::new(USERS_FILE, path, &why);
-                founding.add_users(path).map_err(unusable)?;
+                founding.add_users(path, presets).map_err(unusable)?;
             }
-            None if is_protected && !listen.is_loopback() && !listen.is_unspecified() => {
-                tracing::warn!(
-                    "the cluster will serve only clients on loopback until it has a user, and \
-                     client.listen has no loopback address: listen on 0.0.0.0, or create a user \
-                     with `warlockd reset-admin`"
-                );
-            }
-            None => {}
+            None => founding.changes = presets,
+        }
+        if is_protected && !has_login && !settings.client.addresses().any(is_local) {
+            tracing::warn!(
+                "the cluster will serve only clients on loopback until it has a user, and \
+                 client.listen has no loopback address: listen on 0.0.0.0, or create a user with \
+                 `warlockd reset-admin`"
+            );
         }
         let required: &[&str] = match has_token {
             true if founding.is_enforced() => &Policy::REQUIREMENTS,
@@ -86,12 +92,18 @@ impl Founding {
         self.terms.has_token && self.terms.users.is_some()
     }
 
-    fn add_users(&mut self, path: &Path) -> Result<(), String> {
+    /// Whether even clients on the node's machine must wait for the changes.
+    pub(super) const fn closes_totally(&self) -> bool {
+        self.terms.users.is_some() || self.terms.presets.is_some()
+    }
+
+    /// The `presets` follow the users, which would replace a password.
+    fn add_users(&mut self, path: &Path, presets: Vec<Change>) -> Result<(), String> {
         let bytes = read_most(path, USERS_LENGTH + 1);
         let bytes = bytes.map_err(|error| format!("cannot read it: {error}"))?;
         self.changes = vec![parse_users_file(&bytes, None)?];
-        let encoded = Act::of_node("", self.changes.clone()).encode();
-        self.terms.users = Some(Sha256::digest(encoded).into());
+        self.terms.users = Some(digest(&self.changes));
+        self.changes.extend(presets);
         let is_open = try_out(&self.changes)?.users.acting(User::ANONYMOUS).is_ok();
         if is_open && self.is_enforced() {
             let (name, rules) = ("default".to_owned(), vec![b"off".to_vec()]);
@@ -100,6 +112,10 @@ impl Founding {
         }
         Ok(())
     }
+}
+
+fn digest(changes: &[Change]) -> [u8; 32] {
+    Sha256::digest(Act::of_node("", changes.to_vec()).encode()).into()
 }
 
 /// Reads `cluster.token_file`.
@@ -140,7 +156,7 @@ pub(crate) fn check_files(
         return Ok(notes);
     }
     if let Some(path) = &settings.security.users_file
-        && let Err(why) = Founding::default().add_users(path)
+        && let Err(why) = Founding::default().add_users(path, Vec::new())
     {
         let fault = SecurityFileError::new(USERS_FILE, path, &why);
         notes.push(format!("{fault}. This node reads the file only for ACL LOAD"));

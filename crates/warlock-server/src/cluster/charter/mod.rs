@@ -3,11 +3,12 @@
 //! A *charter* is written before a directory founds a cluster, and names what the state must have
 //! before the node serves. It is kept, because a replay or a reset begins with an empty state
 //! again. A directory without one, such as that of an earlier release, is open whatever the
-//! settings say.
+//! settings say, unless they have a password: see [`presets`].
 
 mod enact;
 mod file;
 mod founding;
+mod presets;
 
 use std::io;
 use std::path::PathBuf;
@@ -23,6 +24,7 @@ pub(super) use self::enact::Keysmith;
 pub(super) use self::file::{load, store};
 pub(super) use self::founding::{Founding, read_join_token};
 pub(crate) use self::founding::{SecurityFileError, check_files};
+use self::presets::Presets;
 use super::directory::DirectoryError;
 use crate::runtime::router::Router;
 use crate::settings::{ClusterStart, Settings};
@@ -39,7 +41,7 @@ pub(super) enum Charter {
 impl Charter {
     const fn closure(&self) -> Closure {
         let (is_total, until) = match self {
-            Self::Found(id, founding) => (founding.terms.users.is_some(), Until::Founded(*id)),
+            Self::Found(id, founding) => (founding.closes_totally(), Until::Founded(*id)),
             Self::Inherit(id) => (true, Until::Founded(*id)),
         };
         Closure { is_total, until }
@@ -58,6 +60,8 @@ pub(crate) struct Protection {
     pub(crate) closure: Option<Closure>,
     /// The token that the founders share.
     pub(crate) token: Option<Secret>,
+    /// Until the node has started to compare them with the state.
+    presets: Option<Presets>,
 }
 
 impl Protection {
@@ -81,14 +85,15 @@ impl Protection {
             Err(_) if is_in_force => None,
             token => token?,
         };
-        let is_total = founding.terms.users.is_some();
+        let is_total = founding.closes_totally();
         let is_wanted =
             is_total || settings.security.is_protected || settings.cluster.token_file.is_some();
         let closure = match is_new && is_wanted {
             true => Some(Closure { is_total, until: Until::Member }),
             false => charter.as_ref().map(Charter::closure),
         };
-        Ok(Self { directory, incarnation, charter, founding, closure, token })
+        let presets = Some(Presets::of(settings)).filter(|it| !it.is_empty());
+        Ok(Self { directory, incarnation, charter, founding, closure, token, presets })
     }
 }
 
@@ -106,6 +111,9 @@ impl Charters {
         shared: &Arc<Shared>,
         router: &Rc<Router>,
     ) -> Rc<Self> {
+        if let Some(presets) = protection.presets.take() {
+            tokio::task::spawn_local(presets.compare(Arc::clone(shared)));
+        }
         let (charter, shared, router) =
             (protection.charter.take(), Arc::clone(shared), Rc::clone(router));
         let charters = Rc::new(Self { protection, shared, router });

@@ -107,6 +107,26 @@ fn a_token_and_users_enforce_everything() {
 }
 
 #[test]
+fn a_password_and_a_policy_close_the_node_and_survive_in_its_charter() {
+    let password = ("security.password", "hunter2");
+    for given in [&[password][..], &[password, ("security.users_file", "user default on ~* +@all")]]
+    {
+        let protection = Founder::new().read(given).unwrap();
+        let users = &try_out(&protection.founding.changes).unwrap().users;
+        assert!(users.acting(User::ANONYMOUS).is_err());
+        assert!(users.named(b"default").unwrap().accepts(b"hunter2"));
+    }
+    let mut founder = Founder::new();
+    let protection = founder.read(&[password, ("cluster.eviction", "volatile-ttl")]).unwrap();
+    assert_eq!(protection.closure, Some(Closure { is_total: true, until: Until::Member }));
+    founder.record(Some(&Charter::Found(7, protection.founding.clone())));
+    assert_eq!(founder.read(&[]).unwrap().founding, protection.founding);
+    assert!(
+        !fs::read(founder.path().join(CHARTER_FILE)).unwrap().windows(7).any(|it| it == b"hunter2")
+    );
+}
+
+#[test]
 fn files_with_which_the_cluster_would_never_open_stop_the_node() {
     let join_token = format!("warlock-join-1.{0}.{0}", "ab".repeat(32));
     let reader = ("security.users_file", "user reader on >pw ~* +get\n");

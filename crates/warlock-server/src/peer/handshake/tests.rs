@@ -46,7 +46,12 @@ fn hellos() -> Vec<Hello> {
         recorded: Some(ClusterId::new(9)),
         terms: warlock_node::Terms::default(),
     };
-    let terms = warlock_node::Terms { is_protected: true, has_token: true, users: Some([5; 32]) };
+    let terms = warlock_node::Terms {
+        is_protected: true,
+        has_token: true,
+        users: Some([5; 32]),
+        presets: None,
+    };
     let with_terms = Purpose::Bootstrap(Statement { terms, ..statement.clone() });
     let seed = Secret::new([7; 32]);
     let join =

@@ -177,7 +177,7 @@ impl Node {
         let shared = Arc::new(Shared::new(reader, status(Some(1))));
         shared.recovered.store(true, Ordering::Relaxed);
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let listener = Listeners::new(listener, unix).unwrap();
+        let listener = Listeners::new(vec![listener], unix).unwrap();
         let identity = Identity {
             cluster: "test".to_owned(),
             node: 1,

@@ -1,6 +1,6 @@
 //! A node whose state lacks the settings of its founders, and the tokens of a secured one.
 
-use warlock_store::access::{Authority, PendingKeys, TrustChange};
+use warlock_store::access::{Authority, PendingKeys, TrustChange, UsersChange};
 
 use super::*;
 use crate::api::opening::{Closure, Until};
@@ -37,6 +37,26 @@ fn with_a_users_file_loopback_may_only_ask_about_the_node() {
     }
     assert_eq!(desk.run("PING"), "+PONG\r\n");
     desk.change(Change::Found(7));
+    assert_eq!(desk.run("GET k"), NIL);
+}
+
+#[test]
+fn a_node_with_a_password_serves_no_state_without_one() {
+    let mut desk = Desk::with_users(&[]);
+    desk.turn.shared.opening.require_password(true);
+    for line in ["GET k", "SET k v", "SUBSCRIBE news", "CONFIG SET requirepass x", "WARLOCK READY"]
+    {
+        assert!(desk.run(line).starts_with(CLOSED), "{line}");
+    }
+    let set = |rule: String| {
+        Change::Users(UsersChange::Set { name: "default".into(), rules: vec![rule.into()] })
+    };
+    desk.change(set(format!("#{}", "ab".repeat(32))));
+    assert!(desk.run("GET k").starts_with("-NOAUTH "));
+    // A replay may pass through a password that was removed later.
+    desk.change(set("nopass".to_owned()));
+    assert!(desk.run("GET k").starts_with(CLOSED));
+    desk.turn.shared.opening.require_password(false);
     assert_eq!(desk.run("GET k"), NIL);
 }
 

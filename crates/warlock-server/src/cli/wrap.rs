@@ -1,5 +1,7 @@
 //! Breaks lines between words. A terminal would break them anywhere, also within an address or a
 //! name that somebody wants to copy.
+//!
+//! `warlock-admin` includes this file by path, so it must not refer to the rest of its crate.
 
 use std::os::fd::AsFd;
 
