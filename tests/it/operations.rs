@@ -6,6 +6,7 @@ mod audit;
 mod backends;
 mod backing_redis;
 mod dev;
+mod export;
 mod http;
 mod import;
 mod login;

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::{Client, Cluster, Process, eventually, run_ok};
@@ -25,7 +25,7 @@ impl Redis {
     /// Starts one with these further flags, and waits until it listens.
     #[must_use]
     pub fn start(cluster: &Cluster, flags: &[&str]) -> Self {
-        Self::launch(cluster, 7650, cluster.directory().to_owned(), flags)
+        Self::launch("redis-server".as_ref(), cluster, 7650, cluster.directory().to_owned(), flags)
     }
 
     /// Starts one of several, with a port and a directory of its own. It may be a Sentinel.
@@ -34,19 +34,34 @@ impl Redis {
     /// If the directory cannot be made.
     #[must_use]
     pub fn numbered(cluster: &Cluster, number: u16, flags: &[&str]) -> Self {
-        let directory = cluster.directory().join(format!("redis-{number}"));
-        fs::create_dir(&directory).expect("the directory of a Redis is made");
-        Self::launch(cluster, 7650 + number, directory, flags)
+        Self::of_program("redis-server".as_ref(), cluster, number, flags)
     }
 
-    fn launch(cluster: &Cluster, port: u16, directory: PathBuf, flags: &[&str]) -> Self {
+    /// The same with another Redis, or with Valkey.
+    ///
+    /// # Panics
+    /// If the directory cannot be made.
+    #[must_use]
+    pub fn of_program(program: &Path, cluster: &Cluster, number: u16, flags: &[&str]) -> Self {
+        let directory = cluster.directory().join(format!("redis-{number}"));
+        fs::create_dir(&directory).expect("the directory of a Redis is made");
+        Self::launch(program, cluster, 7650 + number, directory, flags)
+    }
+
+    fn launch(
+        program: &Path,
+        cluster: &Cluster,
+        port: u16,
+        directory: PathBuf,
+        flags: &[&str],
+    ) -> Self {
         // If it is missing, this says how to install it.
         run_ok("redis-server", &["--version"]);
         let address = SocketAddr::new(cluster.node(1).client.ip(), port);
         // A Sentinel needs a file to keep its state in.
         let settings = directory.join("redis.conf");
         fs::write(&settings, "").expect("the settings of a Redis are written");
-        let mut command = Command::new("redis-server");
+        let mut command = Command::new(program);
         command.arg(settings);
         command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
         command.args(["--save", "", "--protected-mode", "no", "--enable-debug-command", "yes"]);

@@ -30,7 +30,7 @@ catalogue! {
         Degraded = 5 => "Find the problem with `warlock-admin status`.",
         /// `check`: The cluster would stop without this node.
         NodeNeeded = 6 => "Keep the node running until the other voters are healthy.",
-        /// `check`, `status`, `backup`: The cluster has no master.
+        /// `check`, `status`, `backup`, `export`: The cluster has no master.
         NoMaster = 7 => "Start the nodes that are down.",
         /// `check`: The cluster rejects writes. Too few nodes have free space or working disks.
         RejectsWrites = 8 => "Free space, or repair the disks.",

@@ -1,9 +1,12 @@
-//! Encodes `DUMP` payloads.
+//! Encodes `DUMP` payloads, and files with an [`Encoder`].
 //!
 //! Each type is written in its plain encoding, which Redis reads since 5.0; since 7.0 for streams
 //! and libraries, and since 7.4 for hashes with expiring fields. A `length` is the number of items
 //! that the iterator beside it yields.
 
+mod file;
+
+pub use self::file::{Dialect, Encoder, File, Layout, StreamNode};
 use crate::format::{
     CHECKSUM, LENGTH_32, LENGTH_64, LISTPACK_HEADER, PACKED_END, back_length_bytes, opcode, tag,
 };
@@ -121,19 +124,13 @@ fn strings<'a>(tag: u8, length: u64, strings: impl Iterator<Item = &'a [u8]>) ->
 
 /// A listpack of entries whose ids are relative to `base`.
 fn stream_node(base: StreamId, entries: &[(StreamId, Vec<&[u8]>)]) -> Vec<u8> {
-    let signed = |count: usize| i64::try_from(count).expect("a count in memory is below 2^63");
-    let mut pack = Listpack { bytes: vec![0; LISTPACK_HEADER], count: 0 };
-    // Live entries, deleted entries, shared fields, and the end of the shared fields.
-    [signed(entries.len()), 0, 0, 0].into_iter().for_each(|number| pack.number(number));
-    for (id, fields) in entries {
-        pack.number(0);
-        pack.number((id.ms - base.ms).cast_signed());
-        pack.number(id.sequence.wrapping_sub(base.sequence).cast_signed());
-        pack.number(signed(fields.len() / 2));
-        fields.iter().for_each(|field| pack.string(field));
-        pack.number(signed(fields.len() + 4));
-    }
+    let mut pack = Listpack::of_stream(entries.len());
+    entries.iter().for_each(|(id, fields)| pack.entry(base, *id, fields));
     pack.finish()
+}
+
+fn signed(count: usize) -> i64 {
+    i64::try_from(count).expect("a count in memory is below 2^63")
 }
 
 /// A payload without its footer.
@@ -185,12 +182,31 @@ impl Payload {
 }
 
 /// A listpack whose header is not filled in yet.
+#[derive(Debug)]
 struct Listpack {
     bytes: Vec<u8>,
     count: usize,
 }
 
 impl Listpack {
+    /// Begins one for so many entries of a stream.
+    fn of_stream(entries: usize) -> Self {
+        let mut pack = Self { bytes: vec![0; LISTPACK_HEADER], count: 0 };
+        // Live entries, deleted entries, shared fields, and the end of the shared fields.
+        [signed(entries), 0, 0, 0].into_iter().for_each(|number| pack.number(number));
+        pack
+    }
+
+    /// Appends an entry of a stream, with its id relative to `base`.
+    fn entry(&mut self, base: StreamId, id: StreamId, fields: &[&[u8]]) {
+        self.number(0);
+        self.number(id.ms.wrapping_sub(base.ms).cast_signed());
+        self.number(id.sequence.wrapping_sub(base.sequence).cast_signed());
+        self.number(signed(fields.len() / 2));
+        fields.iter().for_each(|field| self.string(field));
+        self.number(signed(fields.len() + 4));
+    }
+
     fn number(&mut self, number: i64) {
         match u8::try_from(number) {
             Ok(small) if small < 0x80 => self.push(&[small], &[]),

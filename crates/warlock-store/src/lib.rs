@@ -20,7 +20,7 @@
 //! | `conformance` | the checks that every backend must pass |
 //! | `apply` | the applier and the reader |
 //! | `commands` | the command table, the commands, and the executor that runs them |
-//! | `features` | locks, blocked clients, subscriptions, scripts, eviction, settings |
+//! | `features` | locks, blocked clients, subscriptions, scripts, eviction, settings, exports |
 //! | `snapshot` | snapshots, restores and write-backs |
 //! | `keyspace` | the state, and the scope through which a step accesses it |
 //! | `storage` | tables in memory or on disk; the connection to a backing Redis |
@@ -58,6 +58,7 @@ pub use commands::table::{
     Bond, COMMANDS, Class, CommandSpec, ConnectionCommand, acl_categories, authorize,
     authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
+pub use features::export::{ExportOptions, Exported, Loss, Scratch, export};
 pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use keyspace::refusals::{Addressee, Context, Refusal};

@@ -148,3 +148,20 @@ fn a_get_allocates_nothing_and_a_set_its_item() {
         });
     }
 }
+
+#[test]
+fn an_export_needs_no_memory_for_the_length_of_a_value() {
+    let ((mut applier, _), mut out) = (store(), Vec::new());
+    let element = [b'e'; 1000];
+    for slot in 1..=20_000 {
+        apply(&mut applier, slot, &[b"RPUSH", b"list", &element], &mut out);
+    }
+    let chunks: Vec<_> = applier.snapshot().collect();
+    let mut room = vec![0; 21_000_000];
+    let used = measure(|| {
+        let mut chunks = chunks.iter().cloned().map(Ok);
+        let (mut scratch, options) = (std::io::Cursor::new(&mut room[..]), Default::default());
+        warlock_store::export(&mut chunks, options, &mut scratch, &mut std::io::sink()).unwrap();
+    });
+    assert!(used.bytes_max < 4 * warlock_store::limits::EXPORT_HELD_LENGTH as u64, "{used:?}");
+}

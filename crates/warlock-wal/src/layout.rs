@@ -39,7 +39,8 @@ pub(crate) fn segments_of(names: &[String]) -> Vec<u64> {
 }
 
 /// The file of the snapshot of the slots below `slot`.
-pub(crate) fn snapshot_name(slot: Slot) -> String {
+#[must_use]
+pub fn snapshot_name(slot: Slot) -> String {
     format!("snapshot-{:016x}.snap", slot.position())
 }
 

@@ -30,7 +30,7 @@ pub use identity::key::{ClusterId, ClusterKey, Secret};
 pub use identity::lineage::{Claim, Lineage, Rivals};
 pub use identity::membership::holds_membership;
 pub use identity::{Identity, IdentityError, Notes, PeerBoots};
-pub use layout::{CHARTER_FILE, IDENTITY_FILE};
+pub use layout::{CHARTER_FILE, IDENTITY_FILE, snapshot_name};
 pub use log::{FoundLog, LogReader, Note, Recovered, Tail, Wal, WalOptions, WalStats};
 pub use snapshot::{
     NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotSource, SnapshotWriter,

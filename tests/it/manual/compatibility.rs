@@ -70,7 +70,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("append", LONGEST),
     ("asking", "Not needed, because slots never move."),
     ("bgrewriteaof", "The same as `BGSAVE`, because a snapshot replaces the log."),
-    ("bgsave", "Takes a snapshot on this node. The file is not in RDB format."),
+    ("bgsave", "Takes a snapshot on this node. For an RDB file, use `SYNC`."),
     ("bitfield", LONGEST),
     (
         "blpop",
@@ -137,6 +137,12 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("lcs", "The product of the two lengths is limited to 16,000,000."),
     ("lolwut", "Prints the Redis and Warlock versions, without a drawing."),
     ("memory", "Reports Warlock's own sizes. `STATS` has only the fields that Warlock can fill."),
+    (
+        "migrate",
+        "Other clients are served meanwhile, and a key that one of them changes is not deleted. It \
+         is not allowed in a transaction, and has no TLS. See [Move single \
+         keys](../operating/export.md#move-single-keys).",
+    ),
     ("module", "Warlock has no modules of its own and cannot load any."),
     ("monitor", "Shows the commands sent to this node as they arrive, up to 16 KiB of each."),
     (
@@ -149,12 +155,14 @@ const DIFFERENT: &[(&str, &str)] = &[
         "As `SUBSCRIBE`. All patterns together are limited to 1 MiB, and each has the limit of \
          `KEYS`.",
     ),
+    ("psync", "Rejected, because Warlock sends no stream of writes to replicas."),
     (
         "readonly",
         "Reads can be stale by up to one lease (`consensus.lease_ms`). After `READONLY ANY`, their \
          staleness is unbounded.",
     ),
     ("readwrite", "Ends `READONLY`, even outside cluster mode."),
+    ("replconf", "Only chooses what `SYNC` sends."),
     (
         "restore",
         "Every 32 unpacked bytes count as one element towards the work limit, which allows at most \
@@ -197,6 +205,11 @@ const DIFFERENT: &[(&str, &str)] = &[
         "subscribe",
         "Goes through the log like a write. Channel names are limited to 16 KiB. A subscriber that \
          would miss a message is disconnected. The same applies to the other subscribe commands.",
+    ),
+    (
+        "sync",
+        "Sends an [RDB file](../operating/export.md#export-with-redis-cli) and closes the \
+         connection. A replica is rejected.",
     ),
     ("time", "Returns the cluster's wall-clock time, which is the same on all nodes."),
     (

@@ -34,6 +34,14 @@ Examples:
   warlock-admin verify all.backup               check the file and show its contents
   warlockd restore all.backup --config w.toml   start a new cluster from it";
 
+pub(super) const EXPORT: &str = "\
+Examples:
+  warlock-admin export dump.rdb
+  warlock-admin export dump.rdb --for valkey-9  keep the deadlines of hash fields
+  warlock-admin export - | gzip >dump.rdb.gz    use set -o pipefail in a script
+  warlock-admin export dump.rdb --from all.backup
+  warlock-admin --json export dump.rdb | jq .left_out";
+
 pub(super) const IMPORT: &str = "\
 Examples:
   warlock-admin --addr new:6379 import dump.rdb

@@ -1,5 +1,6 @@
 //! The command line. The doc comments of the arguments are their `--help`.
 
+pub(crate) mod export;
 mod help;
 mod host;
 #[path = "../../../warlock-server/src/cli/manual.rs"]
@@ -242,6 +243,13 @@ pub(crate) enum Action {
     #[command(after_help = with_exits(help::IMPORT, "import", "0    Everything was imported, apart \
         from expired keys."))]
     Import(Import),
+    /// Write all data as an RDB file that Redis and Valkey load.
+    ///
+    /// The file is one consistent state, with every write that was acknowledged before the command
+    /// started. The summary lists what Redis cannot hold, such as native locks. Without a master,
+    /// the file has the data of the node at --addr, and the exit status is 7.
+    #[command(after_help = help::EXPORT)]
+    Export(export::Export),
     #[command(flatten)]
     Locks(LockAction),
     /// Show the versions of this program and of every node.
@@ -417,7 +425,7 @@ impl Arguments {
     pub(crate) fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(match self.action {
             // These may have to copy all data.
-            Action::Join { .. } | Action::Reset | Action::Backup { .. } => 600,
+            Action::Join { .. } | Action::Reset | Action::Backup { .. } | Action::Export(_) => 600,
             Action::WaitReady
             | Action::Import(_)
             | Action::Leave(_)

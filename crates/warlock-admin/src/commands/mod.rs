@@ -22,7 +22,9 @@ use warlock_client::internal::Login;
 use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 
+use self::backup::Order;
 use self::membership::Change;
+use crate::cli::export::Export;
 use crate::cli::manual::{completions, write_pages};
 use crate::cli::{Action, Arguments, Consent, LockAction};
 use crate::cluster::addresses::require_one_cluster;
@@ -68,6 +70,7 @@ const fn uses_cluster(action: &Action) -> bool {
     !matches!(
         action,
         Action::Verify { .. }
+            | Action::Export(Export { from: Some(_), .. })
             | Action::Completions { .. }
             | Action::Man { .. }
             | Action::Locks(LockAction::LockWatch)
@@ -118,8 +121,10 @@ async fn dispatch(
             transfer::transfer(operator, node.map(u64::from), output).await?;
         }
         Action::Backup { file, overwrite } => {
-            return backup::backup(&client, file, *overwrite, output).await;
+            let order = Order { name: file, overwrite: *overwrite, dialect: None, from: None };
+            return backup::backup(&client, order, output).await;
         }
+        Action::Export(export) => return backup::backup(&client, export.into(), output).await,
         Action::Verify { file } => backup::verify(file, output)?,
         Action::Import(request) => return import(arguments, login, request, output).await,
         Action::Locks(action) => return locks::run(action, &client, output).await,

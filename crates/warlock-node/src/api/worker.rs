@@ -14,6 +14,7 @@ use warlock_store::entry::{self, Arrival, Head, Kind};
 pub use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{Directive, Event};
 
+use crate::api::errands::Report;
 use crate::api::operations::Operation;
 use crate::api::queries::{Query, QueryId};
 
@@ -157,6 +158,13 @@ pub enum Answer {
         connection: ConnectionId,
         /// JSON that says what is done, or a part of a backup; or the error reply.
         outcome: Result<Bytes, String>,
+    },
+    /// Answers an [`Errand`](super::errands::Errand). It comes from the owner of the sockets.
+    Reported {
+        /// The connection that waits.
+        connection: ConnectionId,
+        /// What has come of it.
+        report: Report,
     },
 }
 

@@ -139,6 +139,21 @@ pub const UNAUTHENTICATED_OUTPUT: usize =
 /// Capacity of an input or output buffer, in bytes, that an idle connection keeps.
 pub const BUFFER_RETAINED: usize = 16 * 1024;
 
+/// `SYNC` commands that a node answers at a time. Each has a thread, and pins a snapshot file.
+pub const EXPORTS_MAX: usize = 2;
+
+/// Bytes of an RDB file that its thread passes on at a time. A connection holds two parts at most.
+pub const EXPORT_PART_LENGTH: usize = 128 * 1024;
+
+/// `MIGRATE` commands that a node runs at a time. Each has a thread and a socket.
+pub const MIGRATIONS_MAX: usize = 16;
+
+/// Keys of one `MIGRATE`. All of them are read in one step, and deleted in one.
+pub const MIGRATED_KEYS_MAX: usize = 10_000;
+
+/// The longest timeout of `MIGRATE`: a silent target keeps its thread for so long.
+pub const MIGRATION_TIMEOUT_MAX: Span = Span::from_millis(600_000);
+
 /// Bytes at which a chunk is sent before the turn ends. One more short command still fits a batch.
 pub const CHUNK_LENGTH: usize = 112 * 1024;
 

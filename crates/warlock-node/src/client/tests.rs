@@ -7,6 +7,7 @@ mod cluster;
 mod commands;
 mod config;
 mod dates;
+mod errands;
 mod listening;
 mod listing;
 mod logins;

@@ -21,13 +21,8 @@ pub struct Backup {
 impl Backup {
     /// Reads all of it: each checksum, and each record by the code that restores it.
     pub fn read<F: SnapshotSource>(file: F) -> Result<Self, BackupError> {
-        let mut reader = SnapshotReader::open(file, NAME)?;
+        let mut reader = open(file)?;
         let meta = reader.meta().clone();
-        let known = FeatureVersion::new(warlock_store::FEATURE_VERSION);
-        if meta.feature_version > known {
-            let versions = format!("{}, this program supports {known}", meta.feature_version);
-            return Err(BackupError::Newer(versions));
-        }
         let audit = Audit::new(SHARDS);
         while let Some(chunk) = reader.next_chunk()? {
             audit.chunk(&chunk)?;
@@ -43,6 +38,18 @@ impl Backup {
     #[must_use]
     pub fn date(&self) -> String {
         Date(self.meta.log_time.date_micros()).to_string()
+    }
+}
+
+/// Opens a backup, unless it is too new for this program.
+pub(super) fn open<F: SnapshotSource>(file: F) -> Result<SnapshotReader<F>, BackupError> {
+    let reader = SnapshotReader::open(file, NAME)?;
+    let known = FeatureVersion::new(warlock_store::FEATURE_VERSION);
+    match reader.meta().feature_version {
+        version if version > known => {
+            Err(BackupError::Newer(format!("{version}, this program supports {known}")))
+        }
+        _ => Ok(reader),
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod backups;
+pub(crate) mod export;
 pub(crate) mod job;
 pub(crate) mod policy;
 pub(crate) mod retention;

@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use warlock_node::client::limits::{EXPORTS_MAX, MIGRATIONS_MAX};
 use warlock_paxos::limits::{OBSERVERS_MAX, VOTERS_MAX};
 
 /// The most peer connections that are in their handshake. One more ends the oldest: a member needs
@@ -20,9 +21,12 @@ pub(crate) const HTTP_MAX: usize = 128;
 /// Three connections in each direction for every member, and the handshakes.
 const PEERS_MAX: usize = 6 * (VOTERS_MAX + OBSERVERS_MAX) + 2 * HANDSHAKES_MAX;
 
+/// The snapshot and the temporary file of each `SYNC`, and the socket of each `MIGRATE`.
+const ERRANDS_MAX: usize = 2 * EXPORTS_MAX + MIGRATIONS_MAX;
+
 /// The rest is for the log, snapshots and the runtime. No number of connections may keep the log
 /// from opening its next file.
-const RESERVED: u64 = (PEERS_MAX + HTTP_MAX + 64) as u64;
+const RESERVED: u64 = (PEERS_MAX + HTTP_MAX + ERRANDS_MAX + 64) as u64;
 
 /// The lowest common limit. A lower one would not cover the reserve.
 const LIMIT_MIN: u64 = 1024;

@@ -1,5 +1,7 @@
 //! Limits on client sockets. The limits on clients are in [`warlock_node::client::limits`].
 
+use std::time::Duration;
+
 use warlock_paxos::Span;
 
 /// Bytes that one read of a socket asks for. Long enough for a pipeline of a thousand small
@@ -48,5 +50,11 @@ pub(super) const REFUSAL_SILENCE_MAX: Span = Span::from_millis(200);
 
 /// How long such a client has for its handshake and its first request.
 pub(super) const REFUSAL_MAX: Span = Span::from_millis(1000);
+
+/// How long a client of `SYNC` may take for one part of its file. Redis allows as much.
+pub(super) const EXPORT_STALL_MAX: Duration = Duration::from_secs(60);
+
+/// Bytes of one reply of the target of `MIGRATE`.
+pub(super) const TARGET_LINE_MAX: u64 = 4096;
 
 const _: () = assert!(READ_LENGTH >= 2 * RECORD_LENGTH_MAX);

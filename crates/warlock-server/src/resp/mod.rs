@@ -9,6 +9,7 @@
 
 mod accept;
 mod answers;
+mod errands;
 mod limits;
 mod listeners;
 mod passer;

@@ -433,6 +433,9 @@ impl Worker {
         if is_done && !socket.lingers(self.turn.now) {
             return self.close(place, None);
         }
+        if let Some(errand) = socket.connection.take_errand() {
+            socket.leash.take(errand, (socket.connection.id(), &self.queue), &self.turn);
+        }
         socket.connection.publish();
         let has_unsent = socket.connection.unsent() > 0;
         let awaits_login = socket.connection.awaits_login();

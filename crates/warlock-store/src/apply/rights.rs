@@ -10,7 +10,7 @@ use warlock_resp::{RequestSpans, mutant};
 use crate::access::{Access, Account, Act, Denial};
 use crate::base::limits::CLIENTS;
 use crate::commands::executor::CommandSet;
-use crate::commands::judge::judge_words;
+use crate::commands::judge::{judge_migration, judge_words};
 use crate::commands::table::authorize_name;
 use crate::features::clients::blocked::end_wait;
 use crate::features::clients::subscriptions;
@@ -24,7 +24,7 @@ use crate::keyspace::scope::Scope;
 use crate::keyspace::state::State;
 use crate::log::directive::Directive;
 use crate::log::entry::{Entries, User};
-use crate::log::transaction::{Part, Registration, Stop};
+use crate::log::transaction::{Part, Registration, Stop, Transaction};
 
 /// Checks a directive that stands for a command of a client. Those of nodes need no right, and an
 /// act names its own command.
@@ -35,6 +35,8 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
         Directive::Track => judge(0, TRACKING),
         Directive::TimeOut(_) | Directive::Unblock(_) => judge(0, &[b"client", b"unblock", b""]),
         Directive::Watch(content) => Registration::decode(content)
+            // The steps of a migration are judged.
+            .filter(|it| it.ticket.connection != Transaction::MIGRATIONS.0)
             .map_or(Ok(()), |Registration { db, keys, .. }| {
                 judge(db, &[&[&b"watch"[..]], &keys[..]].concat())
             }),
@@ -96,6 +98,21 @@ fn judge_stop(state: &State, stop: Option<Stop<'_>>) -> Result<(), Denial> {
     let Some(Stop::Act(act)) = stop else { return Ok(()) };
     let Some(command) = Act::decode(act).and_then(|act| act.command) else { return Ok(()) };
     authorize_name(state.access.users.acting(state.user)?, &command)
+}
+
+/// Checks the keys of a [step of `MIGRATE`](Transaction::of_migration).
+///
+/// # Errors
+/// The error reply.
+pub(super) fn judge_migration_step(
+    scope: &mut Scope<'_>,
+    parts: &[Part<'_>],
+) -> Result<(), String> {
+    let state = scope.state_mut();
+    let verdict = parts.iter().filter_map(Part::command).try_for_each(|(db, request)| {
+        judge_migration(&state.access, (state.user, db), request.arg(1).unwrap_or_default())
+    });
+    verdict.map_err(|denial| state.deny(&denial, Context::TopLevel))
 }
 
 /// Ends the waits and subscriptions that the users `before` allowed and the present ones do not.

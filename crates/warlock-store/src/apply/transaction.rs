@@ -4,7 +4,7 @@ use std::mem;
 
 use warlock_resp::{Protocol, ReplyWriter, Request, mutant};
 
-use super::rights::judge_transaction;
+use super::rights::{judge_migration_step, judge_transaction};
 use crate::access::{Act, Change};
 use crate::base::error::OVERFULL;
 use crate::base::limits::TRANSACTION_WORK_MAX;
@@ -46,7 +46,11 @@ pub(super) fn transact(
         return Vec::new();
     };
     scope.seed = executor.seed;
-    if let Err(text) = judge_transaction(scope, &executor.commands, &parts) {
+    let verdict = match request.name() == transaction::MIGRATION {
+        true => judge_migration_step(scope, &parts),
+        false => judge_transaction(scope, &executor.commands, &parts),
+    };
+    if let Err(text) = verdict {
         reply.error(&text);
         return Vec::new();
     }

@@ -275,6 +275,9 @@ pub(crate) const DISSOLVING_WORK_MAX: u64 = STEP_WORK_MAX / 2;
 /// The same for letting waiters in.
 pub(crate) const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
 
+/// Bytes of one value that an export holds in memory. The rest waits in a temporary file.
+pub const EXPORT_HELD_LENGTH: usize = 1024 * 1024;
+
 /// Bytes at which a chunk of a snapshot is full. A larger entry makes a larger chunk.
 pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;
 

@@ -50,9 +50,21 @@ impl CommandSet {
 ///
 /// # Panics
 /// If the table does not have that command.
-pub(crate) fn judge_words(
+pub(crate) fn judge_words(access: &Access, who: (User, u8), words: &[&[u8]]) -> Result<(), Denial> {
+    let spec = lookup(words[0]).expect("the state machine names commands of its table");
+    judge_as(access, who, spec, words)
+}
+
+/// Checks `MIGRATE` of one key. The table lacks it, because a node carries it out in several steps.
+pub(crate) fn judge_migration(access: &Access, who: (User, u8), key: &[u8]) -> Result<(), Denial> {
+    const MIGRATE: CommandSpec = CommandSpec::connection("migrate", -6, "", "generic");
+    judge_as(access, who, &MIGRATE, &[b"migrate", b"", b"", key, b"", b""])
+}
+
+fn judge_as(
     access: &Access,
     (user, db): (User, u8),
+    spec: &CommandSpec,
     words: &[&[u8]],
 ) -> Result<(), Denial> {
     let account = access.users.acting(user)?;
@@ -64,6 +76,5 @@ pub(crate) fn judge_words(
         spans.push(end..end + word.len());
         end += word.len();
     }
-    let spec = lookup(words[0]).expect("the state machine names commands of its table");
     authorize(account, spec, &spans.request(&bytes), db)
 }

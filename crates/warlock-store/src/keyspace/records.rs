@@ -19,7 +19,7 @@ pub(crate) enum Keys {
 
 pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("LIMIT"), "memory limit"),
-    (PARTS, Keys::Named("SETTINGS"), "settings"),
+    (PARTS, Keys::Named("SETTINGS"), SETTINGS),
     (PARTS, Keys::Named("VERSION"), "feature version"),
     (PARTS, Keys::Named("UNPINNING"), "pass over pinned keys"),
     (PARTS, Keys::Named("ACCESS"), "users"),
@@ -28,7 +28,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("RESET"), "reset marker"),
     (PARTS, Keys::Named("SCRIPTS"), "scripts"),
     (PARTS, Keys::Named("EVALUATED"), "script ages"),
-    (PARTS, Keys::Named("LIBRARIES"), "function libraries"),
+    (PARTS, Keys::Named("LIBRARIES"), LIBRARIES),
     (PARTS, Keys::Named("FUNCTIONS"), "functions"),
     (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
     (PARTS, Keys::Tagged(b'e'), "ended lock requests"),
@@ -51,6 +51,8 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (LOCKS, Keys::Tagged(b'W'), "clients of a sweep"),
 ];
 
+pub(crate) const SETTINGS: &str = "settings";
+pub(crate) const LIBRARIES: &str = "function libraries";
 pub(crate) const LOCK_CLAIM: &str = "lock claim";
 pub(crate) const SESSION: &str = "session";
 pub(crate) const WAITER: &str = "client: blocked";

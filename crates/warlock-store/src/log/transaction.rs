@@ -14,9 +14,26 @@ pub struct Transaction {
     watched: Vec<Vec<u8>>,
     /// The number of its first registration.
     oldest: Option<u64>,
+    is_migration: bool,
 }
 
 impl Transaction {
+    /// The connection under which all migrations of a node [register](Self::register) their keys.
+    pub const MIGRATIONS: ConnectionId = ConnectionId(u64::MAX);
+
+    /// A step of `MIGRATE`. Each of its commands has one key, and needs only the right to migrate
+    /// that. Its registrations leave those of other migrations alone.
+    #[must_use]
+    pub fn of_migration() -> Self {
+        Self { oldest: Some(0), is_migration: true, ..Self::default() }
+    }
+
+    /// Adds the command `name key`, to be executed in database `db`.
+    pub fn push_on_key(&mut self, db: u8, name: &str, key: &[u8]) {
+        entry::encode(Head::command(db), [name.as_bytes(), key].into_iter(), &mut self.commands);
+        self.count += 1;
+    }
+
     /// Has the transaction fail if `key`, or another of its group, was touched in `slot` or later.
     pub fn watch(&mut self, db: u8, key: &[u8], slot: u64) {
         self.watched.push([&[db], &slot.to_le_bytes()[..], key].concat());
@@ -86,12 +103,15 @@ impl Transaction {
 
     /// The words of the entry.
     pub fn words(&self) -> impl ExactSizeIterator<Item = &[u8]> {
-        let words = [NAME, &self.commands[..]].into_iter();
+        let name = if self.is_migration { MIGRATION } else { NAME };
+        let words = [name, &self.commands[..]].into_iter();
         words.chain(self.watched.iter().map(Vec::as_slice)).collect::<Vec<_>>().into_iter()
     }
 }
 
 const NAME: &[u8] = b"EXEC";
+/// The first word of a step of `MIGRATE`.
+pub(crate) const MIGRATION: &[u8] = b"MIGRATE";
 
 /// The place of a connection command in a transaction. It adds nothing to the reply: the client's
 /// node gets a [`Glimpse`](crate::Glimpse), runs the command, and puts its reply in.

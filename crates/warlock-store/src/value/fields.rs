@@ -15,7 +15,7 @@ use super::tree::{Leaves, Sequence, Tree};
 use crate::base::placement::Hasher;
 
 /// Bytes of the hash in front of a field.
-const HASH: usize = 4;
+pub(crate) const HASH: usize = 4;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Fields<'a> {

@@ -212,7 +212,8 @@ fn time_of(deadline: Deadline) -> u64 {
     if deadline.is_date() { DATES.saturating_add(deadline.ms()) } else { deadline.ms() }
 }
 
-fn deadline_of(time: u64) -> Deadline {
+/// The deadline for a time as a timetable has it.
+pub(crate) fn deadline_of(time: u64) -> Deadline {
     match time.checked_sub(DATES) {
         Some(ms) => Deadline::new(ms, true),
         None => Deadline::new(time.min(Deadline::MAX_MS), false),

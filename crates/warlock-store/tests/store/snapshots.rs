@@ -1,5 +1,7 @@
 //! Snapshots taken while writes go on are the state of one moment.
 
+mod exports;
+
 use std::thread;
 
 use proptest::prelude::*;

@@ -1,96 +1,64 @@
-//! `backup` and `verify`: copies a snapshot from one node of a running cluster, and checks it.
+//! `backup`, `export` and `verify`: copies a snapshot from one node of a running cluster, checks
+//! it, and writes it as it is or as an RDB file.
 
 mod partial;
 mod source;
+mod summary;
 mod target;
 mod writer;
 
+use std::env;
 use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde::Serialize;
 use serde_json::json;
 use tokio::time::timeout;
 use warlock_client::{Client, Error, Options};
 use warlock_errors::{AdminExit, ErrorCode};
 use warlock_node::{Backup, BackupError};
+use warlock_rdb::write::Dialect;
 use warlock_wal::{FsFile, open_backup};
 
 use self::partial::PartialFile;
-use self::source::{Offer, Source};
-use self::target::{Target, unwritten};
-use self::writer::{WriteError, on_thread};
+use self::source::Source;
+use self::summary::summary;
+use self::target::{Target, directory_of, unwritten};
+use self::writer::{Conversion, WriteError, Written, on_thread};
 use super::signals::{STOPPING, Signals, ended_by};
+use crate::cli::export::Export;
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::Status;
+use crate::output::Output;
 use crate::output::failure::Failure;
-use crate::output::{Output, counted};
 
 /// How long a node may take to reply while the source is being chosen.
 const REQUEST_MAX: Duration = Duration::from_secs(2);
 
-/// The contents of a backup. Its JSON form is a public interface.
-#[derive(Debug, Serialize)]
-struct Facts {
-    file: String,
-    cluster: String,
-    /// The last slot that it includes, as `digest` reports it for a node.
-    applied: u64,
-    log_time_us: u64,
-    date: String,
-    /// Unknown with the `redis` backend.
-    keys: Option<u64>,
-    digest: String,
-    bytes: u64,
-    /// The node that it was copied from.
-    node: u16,
-    /// Whether a master confirmed that it has every write that was acknowledged before.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    confirmed: Option<bool>,
+/// What `backup` or `export` is to write.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Order<'a> {
+    pub(super) name: &'a Path,
+    pub(super) overwrite: bool,
+    /// Of the RDB file; `None` for a backup.
+    pub(super) dialect: Option<Dialect>,
+    /// The backup to convert, in place of the state of the cluster.
+    pub(super) from: Option<&'a Path>,
 }
 
-impl Facts {
-    fn of(file: &Path, backup: &Backup) -> Self {
-        Self {
-            file: file.display().to_string(),
-            cluster: backup.meta.cluster.clone(),
-            applied: backup.meta.slot.position().saturating_sub(1),
-            log_time_us: backup.meta.log_time.micros(),
-            date: backup.date(),
-            keys: backup.contents.keys,
-            digest: format!("{:016x}", backup.contents.checkpoint.digest),
-            bytes: backup.length,
-            node: backup.meta.node.number(),
-            confirmed: None,
-        }
-    }
-
-    fn text(&self) -> String {
-        let Self { file, cluster, applied, date, keys, digest, bytes, node, .. } = self;
-        let keys = keys
-            .map_or_else(|| "an unknown number of keys".to_owned(), |keys| counted(keys, "key"));
-        let mut text = format!(
-            "{file}: cluster {cluster} up to s{applied}, as of {date}\n{keys}, {bytes} bytes, \
-             digest {digest}, from n{node}\n"
-        );
-        if self.confirmed == Some(false) {
-            text.push_str(
-                "there is no master, so the backup is unconfirmed. Other nodes may have \
-                 more data: see warlock-admin status\n",
-            );
-        }
-        text
+impl<'a> From<&'a Export> for Order<'a> {
+    fn from(Export { file, overwrite, server, from }: &'a Export) -> Self {
+        let dialect = Some(server.dialect());
+        Self { name: file, overwrite: *overwrite, dialect, from: from.as_deref() }
     }
 }
 
-/// One run of `backup`.
+/// One run of `backup` or `export`.
 struct Job<'a> {
-    name: &'a Path,
+    order: Order<'a>,
     target: Target,
-    overwrite: bool,
     output: &'a Output,
     /// A stream has received bytes, so no other node can take over.
     is_committed: bool,
@@ -98,39 +66,42 @@ struct Job<'a> {
 
 /// Checks a backup, and shows its contents.
 pub(super) fn verify(file: &Path, output: &Output) -> Result<(), Failure> {
-    let opened = open_backup(file, tempfile::tempfile).map(FsFile::from);
-    let opened = opened.map_err(|error| BackupError::Unreadable(error.to_string()));
-    let backup = opened.and_then(Backup::read).map_err(|error| invalid(file, &error))?;
-    let facts = Facts::of(file, &backup);
-    output.show(&facts, &facts.text());
+    let backup = open(file).and_then(Backup::read).map_err(|error| invalid(file, &error))?;
+    let (object, text) = summary(file, &Written::Backup(backup), None);
+    output.show(&object, &text);
     Ok(())
 }
 
-/// Copies the state of the cluster of `client` to `name`, within the client's call timeout.
+/// Writes the state of the cluster of `client`, within the client's call timeout.
 pub(super) async fn backup(
     client: &Client,
-    name: &Path,
-    overwrite: bool,
+    order: Order<'_>,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     // Their default action would leave the partial file behind.
     let fatal = [&STOPPING[..], &[Signal::XFSZ]].concat();
     let mut signals = Signals::catch(&fatal).expect("the system lets a process catch signals");
+    let noun = if order.dialect.is_some() { "export" } else { "backup" };
     let work = async {
-        let path = name.to_owned();
+        let (path, overwrite) = (order.name.to_owned(), order.overwrite);
         let target = on_thread(move || Target::open(&path, overwrite)).await?;
-        Job { name, target, overwrite, output, is_committed: false }.run(client).await
+        let job = Job { order, target, output, is_committed: false };
+        match order.from {
+            Some(backup) => job.convert(backup).await,
+            None => job.run(client).await,
+        }
     };
     let limit = client.options().call_timeout;
     let result = tokio::select! {
         biased;
         result = timeout(limit, work) => result.unwrap_or_else(|_| {
-            let message = format!("the backup is not complete after {limit:?}");
+            let message = format!("the {noun} is not complete after {limit:?}");
             let next = "Allow more time with --timeout.";
             Err(Failure::new(ErrorCode::TimedOut, message).advise(next))
         }),
         signal = signals.next() => {
-            output.remark("interrupted: there is no backup", &json!({ "interrupted": true }));
+            let text = format!("interrupted: there is no {noun}");
+            output.remark(&text, &json!({ "interrupted": true }));
             Ok(ended_by(signal.as_raw()).into())
         }
     };
@@ -182,57 +153,87 @@ impl Job<'_> {
         }
     }
 
-    /// Writes the backup, and shows its contents.
+    /// Writes the file, and shows its contents.
     async fn copy_from(&mut self, client: Client, confirmed: bool) -> Result<ExitCode, Failure> {
         let source = Source { client, output: self.output };
         if !confirmed {
             source.require_consent().await?;
         }
-        let mut name = self.name.to_owned();
-        let backup = match &self.target {
-            Target::File => {
-                if !confirmed {
-                    // The name warns later users that the backup may be incomplete.
-                    name.as_mut_os_string().push(".unconfirmed");
-                }
-                let partial = PartialFile::create(&name, self.overwrite)?;
-                let file = partial.handle().map_err(|error| unwritten(&name, &error))?;
-                let backup = download(&source, &source.begin().await?, file, &name).await?;
-                partial.finish(self.overwrite)?;
-                backup
-            }
-            Target::Stream { file, .. } => {
-                let file = file.try_clone().map_err(|error| unwritten(&name, &error))?;
-                let offer = source.begin().await?;
-                self.is_committed = true;
-                download(&source, &offer, file, &name).await?
-            }
-        };
-        self.output.progress_end();
-        let facts = Facts { confirmed: Some(confirmed), ..Facts::of(&name, &backup) };
-        match self.target {
-            Target::Stream { is_stdout: true, .. } => {
-                self.output.remark(facts.text().trim_end(), &json!(facts));
-            }
-            Target::Stream { .. } | Target::File => self.output.show(&facts, &facts.text()),
+        let mut name = self.order.name.to_owned();
+        if !confirmed && matches!(self.target, Target::File) {
+            // The name warns later users that the file may be incomplete.
+            name.as_mut_os_string().push(".unconfirmed");
         }
+        let (file, partial) = self.open(&name)?;
+        let offer = source.begin().await?;
+        self.is_committed = partial.is_none();
+        let (parts, written) = writer::start(file, offer.bytes, self.conversion());
+        source.copy(&offer, parts).await?;
+        let written = written.await.map_err(|error| failure(&name, &name, error))?;
+        self.finish(&name, partial, &written, Some(confirmed))?;
         Ok(if confirmed { 0 } else { AdminExit::NoMaster.code() }.into())
+    }
+
+    /// Writes the RDB file of a backup, and shows its contents.
+    async fn convert(self, backup: &Path) -> Result<ExitCode, Failure> {
+        let (name, path) = (self.order.name, backup.to_owned());
+        let conversion = self.conversion().expect("only an export reads a backup");
+        let (file, partial) = self.open(name)?;
+        self.output.progress("converting the backup");
+        let work = move || conversion.write(open(&path).map_err(WriteError::Invalid)?, file);
+        let written = on_thread(work).await.map_err(|error| failure(backup, name, error))?;
+        self.finish(name, partial, &written, None).map(|()| ExitCode::SUCCESS)
+    }
+
+    /// Where to write, and what gives a regular file its name afterwards.
+    fn open(&self, name: &Path) -> Result<(File, Option<PartialFile>), Failure> {
+        let (file, partial) = match &self.target {
+            Target::File => {
+                let partial = PartialFile::create(name, self.order.overwrite)?;
+                (partial.handle(), Some(partial))
+            }
+            Target::Stream { file, .. } => (file.try_clone(), None),
+        };
+        Ok((file.map_err(|error| unwritten(name, &error))?, partial))
+    }
+
+    fn conversion(&self) -> Option<Conversion> {
+        let directory = match self.target {
+            // `TMPDIR` may be in memory.
+            Target::File => directory_of(self.order.name).to_owned(),
+            Target::Stream { .. } => env::temp_dir(),
+        };
+        Some(Conversion { dialect: self.order.dialect?, directory })
+    }
+
+    fn finish(
+        &self,
+        name: &Path,
+        partial: Option<PartialFile>,
+        written: &Written,
+        confirmed: Option<bool>,
+    ) -> Result<(), Failure> {
+        partial.map_or(Ok(()), |partial| partial.finish(self.order.overwrite))?;
+        self.output.progress_end();
+        let (object, text) = summary(name, written, confirmed);
+        match self.target {
+            Target::Stream { is_stdout: true, .. } => self.output.remark(text.trim_end(), &object),
+            Target::Stream { .. } | Target::File => self.output.show(&object, &text),
+        }
+        Ok(())
     }
 }
 
-/// Copies an offer into `file`, which messages call `name`.
-async fn download(
-    source: &Source<'_>,
-    offer: &Offer,
-    file: File,
-    name: &Path,
-) -> Result<Backup, Failure> {
-    let (parts, written) = writer::start(file, offer.bytes);
-    source.copy(offer, parts).await?;
-    written.await.map_err(|error| match error {
-        WriteError::Output(error) => unwritten(name, &error),
-        WriteError::Invalid(error) => invalid(name, &error),
-    })
+fn open(backup: &Path) -> Result<FsFile, BackupError> {
+    let opened = open_backup(backup, tempfile::tempfile).map(FsFile::from);
+    opened.map_err(|error| BackupError::Unreadable(error.to_string()))
+}
+
+fn failure(input: &Path, output: &Path, error: WriteError) -> Failure {
+    match error {
+        WriteError::Output(error) => unwritten(output, &error),
+        WriteError::Invalid(error) => invalid(input, &error),
+    }
 }
 
 fn invalid(name: &Path, error: &BackupError) -> Failure {

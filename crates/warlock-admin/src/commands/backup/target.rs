@@ -46,12 +46,12 @@ impl Target {
         };
         if file.is_terminal() {
             let failure =
-                Failure::new(ErrorCode::InvalidUsage, "a backup is not written to a terminal");
+                Failure::new(ErrorCode::InvalidUsage, "binary data is not written to a terminal");
             return Err(failure.advise("Name a file, or redirect the output."));
         }
         let stderr = File::from(io::stderr().as_fd().try_clone_to_owned().map_err(fail)?);
         if is_same(file.metadata(), stderr.metadata()) && !is_null(&file) {
-            let message = "standard error goes to the same place, and would damage the backup";
+            let message = "standard error goes to the same place, and would damage the data";
             let failure = Failure::new(ErrorCode::InvalidUsage, message);
             return Err(failure.advise("Redirect standard error elsewhere: leave out 2>&1."));
         }

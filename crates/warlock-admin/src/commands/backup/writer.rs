@@ -1,49 +1,74 @@
-//! Verifies and writes the parts of a backup as they arrive.
+//! Verifies the parts of a backup as they arrive, and writes them or their RDB file.
 //!
 //! This runs on a thread of its own, so that an output that blocks delays neither signals nor the
 //! time limit.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read, Write};
+use std::path::PathBuf;
 use std::thread;
 
 use rustix::event::{PollFd, PollFlags, poll};
+use tempfile::SpooledTempFile;
 use tokio::sync::{mpsc, oneshot};
-use warlock_node::{Backup, BackupError};
+use warlock_node::{Backup, BackupError, Export, ExportError, ExportOptions};
+use warlock_rdb::write::Dialect;
 use warlock_wal::SnapshotSource;
 
 /// Parts that wait for the thread.
 const PARTS_QUEUED_MAX: usize = 4;
 
-/// Why a backup was not written completely.
+/// How a snapshot becomes an RDB file.
+#[derive(Clone, Debug)]
+pub(super) struct Conversion {
+    pub(super) dialect: Dialect,
+    /// Where a large value waits.
+    pub(super) directory: PathBuf,
+}
+
+/// What has been written completely.
+#[derive(Debug)]
+pub(super) enum Written {
+    Backup(Backup),
+    Rdb { export: Export, dialect: Dialect, bytes: u64 },
+}
+
+/// Why a file was not written completely.
 #[derive(Debug)]
 pub(super) enum WriteError {
     Output(io::Error),
     Invalid(BackupError),
 }
 
-/// The parts as the verifier reads them. The last one is written only when all are verified, so
-/// the reader of a pipe never gets the whole of a bad backup.
+/// The parts as the verifier reads them.
 struct Parts {
     queue: mpsc::Receiver<Vec<u8>>,
     length: u64,
     current: Cursor<Vec<u8>>,
-    output: File,
+    /// Gets each part when the next one is needed. The last one is written only when all are
+    /// verified, so the reader of a pipe never gets the whole of a bad backup.
+    copy: Option<Sink>,
     failure: Option<io::Error>,
 }
 
-/// Starts to write a backup of `length` bytes. The result follows its last part, or a failure.
+/// A file, a pipe or a device.
+struct Sink {
+    file: File,
+    bytes: u64,
+}
+
+/// Starts to write a backup of `length` bytes, or its conversion. The result follows its last part,
+/// or a failure.
 pub(super) fn start(
     output: File,
     length: u64,
-) -> (mpsc::Sender<Vec<u8>>, impl Future<Output = Result<Backup, WriteError>>) {
+    conversion: Option<Conversion>,
+) -> (mpsc::Sender<Vec<u8>>, impl Future<Output = Result<Written, WriteError>>) {
     let (parts_tx, queue) = mpsc::channel(PARTS_QUEUED_MAX);
-    let mut parts = Parts { queue, length, current: Cursor::default(), output, failure: None };
-    let written = on_thread(move || {
-        let backup = Backup::read(&mut parts).map_err(|error| {
-            parts.failure.take().map_or(WriteError::Invalid(error), WriteError::Output)
-        })?;
-        parts.finish().map(|()| backup).map_err(WriteError::Output)
+    let mut parts = Parts { queue, length, current: Cursor::default(), copy: None, failure: None };
+    let written = on_thread(move || match conversion {
+        Some(conversion) => conversion.write(&mut parts, output),
+        None => parts.copy_to(output),
     });
     (parts_tx, written)
 }
@@ -57,31 +82,39 @@ pub(super) fn on_thread<T: Send + 'static>(
     async { done_rx.await.expect("the thread ends with a result") }
 }
 
+impl Conversion {
+    /// Writes the RDB file of `snapshot`.
+    pub(super) fn write(
+        self,
+        snapshot: impl SnapshotSource,
+        file: File,
+    ) -> Result<Written, WriteError> {
+        let (Self { dialect, directory }, mut sink) = (self, Sink { file, bytes: 0 });
+        let options = ExportOptions { dialect, is_functions_only: false };
+        let mut scratch = SpooledTempFile::new_in(0, directory);
+        let export = Export::write(snapshot, options, &mut scratch, &mut sink);
+        let export = export.map_err(|error| match error {
+            ExportError::Snapshot(error) => WriteError::Invalid(error),
+            ExportError::Output(error) => WriteError::Output(error),
+        })?;
+        sink.flush().map_err(WriteError::Output)?;
+        Ok(Written::Rdb { export, dialect, bytes: sink.bytes })
+    }
+}
+
 impl Parts {
-    fn write_current(&self) -> io::Result<()> {
-        let mut rest = &self.current.get_ref()[..];
-        while !rest.is_empty() {
-            match (&self.output).write(rest) {
-                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => rest = &rest[written..],
-                // Another process that shares the pipe can make it non-blocking.
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    let _interrupted = poll(&mut [PollFd::new(&self.output, PollFlags::OUT)], None);
-                }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+    fn copy_to(&mut self, file: File) -> Result<Written, WriteError> {
+        self.copy = Some(Sink { file, bytes: 0 });
+        let backup = Backup::read(&mut *self).map_err(|error| {
+            self.failure.take().map_or(WriteError::Invalid(error), WriteError::Output)
+        })?;
+        let flushed =
+            self.write_current().and_then(|()| self.copy.iter_mut().try_for_each(Sink::flush));
+        flushed.map(|()| Written::Backup(backup)).map_err(WriteError::Output)
     }
 
-    fn finish(&self) -> io::Result<()> {
-        self.write_current()?;
-        match self.output.sync_all() {
-            // Pipes and most devices have nothing to sync.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
-            result => result,
-        }
+    fn write_current(&mut self) -> io::Result<()> {
+        self.copy.iter_mut().try_for_each(|sink| sink.write_all(self.current.get_ref()))
     }
 }
 
@@ -102,5 +135,28 @@ impl SnapshotSource for &mut Parts {
             filled += self.current.read(&mut buffer[filled..])?;
         }
         Ok(filled)
+    }
+}
+
+impl Write for Sink {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        loop {
+            match self.file.write(bytes) {
+                // Another process that shares the pipe can make it non-blocking.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    let _interrupted = poll(&mut [PollFd::new(&self.file, PollFlags::OUT)], None);
+                }
+                result => return result.inspect(|written| self.bytes += *written as u64),
+            }
+        }
+    }
+
+    /// Makes the bytes durable.
+    fn flush(&mut self) -> io::Result<()> {
+        match self.file.sync_all() {
+            // Pipes and most devices have nothing to sync.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            result => result,
+        }
     }
 }

@@ -5,8 +5,12 @@ use std::sync::Arc;
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{ReplyWriter, Request, decimal};
 use warlock_store::access::{self, Access, Account, Act, Change};
-use warlock_store::{Args, CommandError, CommandSpec, Glimpse, Settings, Transaction};
+use warlock_store::{
+    Args, CommandError, CommandSpec, ExportOptions, Glimpse, Settings, Transaction,
+};
 
+use super::migrate::Migrate;
+use crate::api::errands::Permit;
 use crate::api::operations::Operation;
 use crate::api::queries::Query;
 use crate::api::shared::Shared;
@@ -134,6 +138,10 @@ pub(crate) enum Next {
     AwaitReplicas { replicas: u64, deadline: Option<Instant>, reply: ReplicasReply },
     /// Has the host carry out an operation, then replies. A success is put on `record`.
     Operate { operation: Operation, reply: OperationReply, record: Option<Box<Act>> },
+    /// Sends a new snapshot as an RDB file, puts that on `record`, and closes.
+    Export { options: ExportOptions, takes_mark: bool, permit: Permit, record: Box<Act> },
+    /// Moves or copies keys to another server, then replies.
+    Migrate(Migrate),
 }
 
 /// Writes the reply, given the number of followers that hold the writes.

@@ -15,7 +15,9 @@ mod info;
 mod login;
 mod maintenance;
 mod memory;
+mod migrate;
 mod monitor;
+mod replication;
 mod row;
 mod server;
 mod table;
@@ -29,6 +31,7 @@ pub(super) use call::{Next, NodeView, OperationReply, ReplicasReply};
 pub use config::has_no_effect;
 pub(super) use discovery::master;
 pub(super) use maintenance::maintenance_notice;
+pub(super) use migrate::Migrate;
 pub(super) use monitor::monitor_line;
 pub(super) use row::Needs;
 pub use table::command_table;
@@ -50,6 +53,8 @@ const ROWS: &[&[row::Row]] = &[
     info::COMMANDS,
     wait::COMMANDS,
     server::COMMANDS,
+    replication::COMMANDS,
+    migrate::COMMANDS,
     acl::COMMANDS,
     warlock::COMMANDS,
     memory::COMMANDS,

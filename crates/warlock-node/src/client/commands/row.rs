@@ -37,6 +37,8 @@ pub(crate) enum Needs {
     Host,
     /// The followers: the function returns [`Next::AwaitReplicas`](super::Next::AwaitReplicas).
     Replicas,
+    /// The log and another server: the function returns [`Next::Migrate`](super::Next::Migrate).
+    Target,
     /// The queued commands: the function returns [`Next::Execute`](super::Next::Execute).
     Transaction,
 }
@@ -126,6 +128,11 @@ impl Row {
     /// Declares that all arguments are keys, with these flags.
     pub(super) const fn keys(self, flags: &'static str) -> Self {
         Self { spec: self.spec.keys(1, -1, 1, flags), ..self }
+    }
+
+    /// Declares that the word at `place` is a key, with these flags.
+    pub(super) const fn key(self, place: i8, flags: &'static str) -> Self {
+        Self { spec: self.spec.keys(place, 0, 1, flags), ..self }
     }
 
     pub(super) const fn needs(self, needs: Needs) -> Self {

@@ -160,7 +160,7 @@ impl Command {
         let Some(Row { spec, .. }) = self.row else { return Sensitivity::Data };
         let is_admin = || spec.has_flag("admin") || self.spec.name == "warlock";
         match spec.name {
-            "exec" | "watch" => Sensitivity::Data,
+            "exec" | "migrate" | "watch" => Sensitivity::Data,
             "discard" | "multi" | "quit" | "reset" | "unwatch" => Sensitivity::None,
             "auth" => Sensitivity::Login,
             "hello" if request.args().any(|it| it.eq_ignore_ascii_case(b"AUTH")) => {

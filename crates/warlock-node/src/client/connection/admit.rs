@@ -68,7 +68,7 @@ pub(super) fn admit(
         return Err(moved.into());
     }
     // The state machine would refuse it too, but only when the password is in the log (A7).
-    if spec.guarded(&request).is_some_and(|(_, inner)| first_secret(inner) < inner.len()) {
+    if spec.guarded_words(&request).is_some_and(|inner| first_secret(inner) < inner.len()) {
         return Err(UNGUARDABLE.to_owned().into());
     }
     turn.conditions.check_version(spec, &request, &turn.shared)?;

@@ -55,6 +55,9 @@ impl Turn {
             Answer::Operated { connection, outcome } => {
                 courier.answer(connection, |it, turn| it.on_operated(outcome, turn));
             }
+            Answer::Reported { connection, report } => {
+                courier.answer(connection, |it, turn| it.on_report(report, turn));
+            }
         }
         if courier.turn.tracked.overflows(courier.turn.subscribers.bound()) {
             courier.invalidate_all();

@@ -32,6 +32,10 @@ impl Pipeline {
             // It may have logged in as another user.
             self.enforce_login(turn);
         }
+        if matches!(next, Next::Migrate(_)) {
+            // It does not pass here again when it ends.
+            self.observe(command.spec, request, false, turn);
+        }
         self.follow_up(command.spec, next, turn)
     }
 
@@ -97,6 +101,11 @@ impl Pipeline {
                 turn.batcher.ask(|worker| WorkerRequest::Operate { worker, connection, operation });
                 return self.await_host(spec, Awaiting::Operation(reply), turn);
             }
+            Next::Export { options, takes_mark, permit, record } => {
+                self.wait.record = Some(record);
+                return self.begin_export(spec, (options, takes_mark, permit), turn);
+            }
+            Next::Migrate(command) => return self.begin_migration(spec, command, turn),
         }
         Step::Done
     }
@@ -120,7 +129,12 @@ impl Pipeline {
         }
     }
 
-    fn await_host(&mut self, spec: &'static CommandSpec, what: Awaiting, turn: &mut Turn) -> Step {
+    pub(super) fn await_host(
+        &mut self,
+        spec: &'static CommandSpec,
+        what: Awaiting,
+        turn: &mut Turn,
+    ) -> Step {
         self.wait.begin(what, &turn.front);
         // The request leaves the deferred ones without being counted against a ticket.
         self.read_grant.revoke();
@@ -137,7 +151,9 @@ impl Pipeline {
 
     /// Takes the outcome of an operation.
     pub(crate) fn on_operated(&mut self, outcome: Result<Bytes, String>, turn: &mut Turn) {
-        if let Some(Awaiting::Operation(reply)) = self.wait.awaiting() {
+        if self.running.is_some() {
+            self.on_snapshot(outcome, turn);
+        } else if let Some(Awaiting::Operation(reply)) = self.wait.awaiting() {
             if let Some(act) = self.wait.record.take().filter(|_| outcome.is_ok()) {
                 record(&act, turn);
             }
@@ -153,7 +169,11 @@ impl Pipeline {
     }
 
     /// Answers the first deferred request, which has waited for the host.
-    fn end_host_wait(&mut self, turn: &mut Turn, answer: impl FnOnce(&mut ReplyWriter<'_>)) {
+    pub(super) fn end_host_wait(
+        &mut self,
+        turn: &mut Turn,
+        answer: impl FnOnce(&mut ReplyWriter<'_>),
+    ) {
         self.wait.end(&turn.front);
         self.arrivals.note_wait_ended(turn.now);
         self.state.replies.begin();
@@ -171,7 +191,7 @@ impl Pipeline {
 }
 
 /// Sends an entry to the audit trail. It is lost without a master, so the node's log has it too.
-fn record(act: &Act, turn: &mut Turn) {
+pub(super) fn record(act: &Act, turn: &mut Turn) {
     tracing::info!(user = ?act.user, address = act.address, act = ?act.text, "administrative act");
     if turn.shared.store.feature_version() >= access::FEATURE_VERSION {
         turn.batcher.ask(|_| WorkerRequest::Write(Chunk::of(Directive::Admin(&act.encode()))));

@@ -5,6 +5,7 @@ mod answers;
 mod arrivals;
 mod closing;
 mod deferred;
+mod errands;
 mod exec;
 mod in_flight;
 mod listing;
@@ -37,6 +38,7 @@ use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
 use super::state::login::{Bar, Login};
 use super::state::origin::Origin;
 use super::worker::Turn;
+use crate::api::errands::Errand;
 use crate::api::worker::ConnectionId;
 
 /// A client that sends nothing for so long in the middle of a request is stuck.
@@ -176,6 +178,12 @@ impl Connection {
         turn.stats.count_output(sent);
         self.client().note_output(sent);
         Ok(())
+    }
+
+    /// What the owner has to do for the connection now. Call it after each [flush](Self::flush).
+    #[inline]
+    pub fn take_errand(&mut self) -> Option<Errand> {
+        self.pipeline.take_errand()
     }
 
     /// Checks whether the client reads its replies. Call it periodically.

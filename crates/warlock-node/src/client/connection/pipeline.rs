@@ -16,6 +16,7 @@ use super::admit::Admitted;
 use super::arrivals::Arrivals;
 use super::closing::{Closing, Fault};
 use super::deferred::{Deferred, DeferredKind};
+use super::errands::Running;
 use super::exec::Execution;
 use super::in_flight::InFlight;
 use super::listing::RunningListing;
@@ -47,6 +48,8 @@ pub(crate) struct Pipeline {
     pub(super) read_grant: ReadGrant,
     /// The work on the first deferred request, if that lists many keys.
     pub(super) listing: Option<Box<RunningListing>>,
+    /// The same if that is `SYNC` or `MIGRATE`.
+    pub(super) running: Option<Box<Running>>,
     /// The transaction with connection commands that has no reply yet. All else waits for it.
     pub(super) execution: Option<Box<Execution>>,
     pub(super) wait: Wait,
@@ -67,6 +70,7 @@ impl Pipeline {
             deferred: None,
             read_grant: ReadGrant::default(),
             listing: None,
+            running: None,
             execution: None,
             wait: Wait::default(),
             subscriptions: Subscriptions::default(),
@@ -77,6 +81,7 @@ impl Pipeline {
 
     /// Runs the deferred requests that no longer have to wait.
     pub(super) fn advance(&mut self, turn: &mut Turn) {
+        self.pursue_errand(turn);
         self.state.login.delay(None);
         if self.execution.is_some() && !self.complete_execution(turn) {
             return;
@@ -280,6 +285,7 @@ impl Pipeline {
     ) -> bool {
         let writes = match (route, spec.class_of(&request)) {
             (Route::Here(Needs::Transaction), _) => self.state.transaction.has_writes(),
+            (Route::Here(Needs::Target), _) => true,
             (_, Class::Connection(_)) => return false,
             _ if matches!(spec.name, "session.renew" | "lock.extend") => return false,
             _ => !turn.shared.store.only_reads(spec, &request),
@@ -343,10 +349,13 @@ impl Pipeline {
         self.deferred.as_ref().map_or(0, |deferred| deferred.bytes())
     }
 
-    /// Bytes of the requests that are deferred, and of a transaction that has no reply yet.
+    /// Bytes of the deferred requests, and of a transaction or migration that has no reply yet.
     pub(super) fn buffered_bytes(&self) -> usize {
         let executed = self.execution.as_ref().map_or(0, |it| it.memory() + self.output.held());
-        self.deferred_bytes() + self.state.transaction.queued_bytes() + executed
+        self.deferred_bytes()
+            + self.state.transaction.queued_bytes()
+            + executed
+            + self.errand_bytes()
     }
 
     pub(super) const fn caller(&self) -> Caller {

@@ -110,7 +110,9 @@ impl Pipeline {
             Needs::FreshStateIfReady => awaits_answer() && !is_unready(),
             Needs::FreshStateOrLog => !turn.shared.store.registers_watches() && awaits_answer(),
             Needs::Quorum => !turn.conditions.is_loading() && lacks(ReadLevel::Linearizable),
-            Needs::Nothing | Needs::Host | Needs::Replicas | Needs::Transaction => false,
+            Needs::Nothing | Needs::Host | Needs::Replicas | Needs::Target | Needs::Transaction => {
+                false
+            }
         }
     }
 

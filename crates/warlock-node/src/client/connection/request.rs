@@ -127,9 +127,9 @@ impl Pipeline {
                 DeferredKind::Local
             }
             Some(Route::Read) => DeferredKind::Read,
-            Some(Route::Log | Route::Here(Needs::Replicas | Needs::Transaction)) => {
-                DeferredKind::Barrier
-            }
+            Some(
+                Route::Log | Route::Here(Needs::Replicas | Needs::Target | Needs::Transaction),
+            ) => DeferredKind::Barrier,
             Some(Route::Here(_)) | None => DeferredKind::Local,
         }
     }

@@ -16,6 +16,8 @@ pub(super) enum Awaiting {
     Replicas { has_deadline: bool, reply: ReplicasReply },
     /// An operation of the host. The command stays first among the deferred.
     Operation(OperationReply),
+    /// The steps of `SYNC` or `MIGRATE`. The command stays first among the deferred.
+    Errand,
     /// Data: the command is blocked in the state machine, like `BLPOP`.
     Data(&'static CommandSpec),
 }

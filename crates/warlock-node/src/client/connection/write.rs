@@ -142,6 +142,22 @@ impl Pipeline {
         self.note_submitted(spec, length, false, turn);
     }
 
+    /// Submits one step of a command that has been counted already.
+    pub(super) fn submit_step(
+        &mut self,
+        spec: &'static CommandSpec,
+        kind: Kind,
+        words: &[&[u8]],
+        turn: &mut Turn,
+    ) {
+        let (caller, head) = (self.caller(), self.head(kind, kind == Kind::Directive, turn));
+        let weight = weight(words.iter().map(|word| word.len()).sum(), 0, turn);
+        self.in_flight.note_weight(weight);
+        let length = turn.batcher.submit(caller, head, words.iter().copied(), weight, turn.now);
+        self.in_flight.push(spec, length, true, turn.now);
+        self.read_grant.revoke();
+    }
+
     fn note_submitted(
         &mut self,
         spec: &'static CommandSpec,
@@ -184,6 +200,9 @@ impl Pipeline {
 
     fn take_reply(&mut self, spec: &'static CommandSpec, reply: &[u8], turn: &mut Turn) {
         const UNCERTAIN: &str = "it is unknown what became of its last command";
+        if self.takes_for_errand(reply) {
+            return;
+        }
         let is_last = !self.awaits_log();
         // Such a client reconnects after a close, but may end for good at an error.
         let closes_instead = self.subscriptions.is_awaited(spec, is_last)

@@ -2,6 +2,7 @@
 
 pub(super) mod denials;
 pub(super) mod endpoint;
+pub(super) mod errands;
 pub(super) mod orders;
 pub(super) mod registry;
 pub(super) mod selection;
@@ -18,6 +19,7 @@ use warlock_paxos::{Instant, LogTime};
 
 use self::denials::{Denials, Denied};
 use self::endpoint::Endpoint;
+use self::errands::Errands;
 use self::orders::Orders;
 use self::registry::{Client, Registry};
 use self::slow_log::SlowLog;
@@ -56,6 +58,7 @@ pub struct Front {
     pub(super) totals: Totals,
     pub(super) slow_log: SlowLog,
     pub(super) denials: Denials,
+    pub(super) errands: Errands,
 }
 
 impl Front {
@@ -88,6 +91,7 @@ impl Front {
             totals: Totals::default(),
             slow_log: SlowLog::default(),
             denials: Denials::default(),
+            errands: Errands::default(),
         }
     }
 

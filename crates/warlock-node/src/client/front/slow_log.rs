@@ -128,6 +128,7 @@ pub(crate) fn first_secret(request: Request<'_>) -> usize {
     match request.name() {
         name if name.eq_ignore_ascii_case(b"auth") => 1,
         name if name.eq_ignore_ascii_case(b"hello") => behind(&[b"auth"]),
+        name if name.eq_ignore_ascii_case(b"migrate") => behind(&[b"auth", b"auth2"]),
         name if name.eq_ignore_ascii_case(b"acl") => behind(&[b"setuser", b"dryrun"]),
         name if name.eq_ignore_ascii_case(b"warlock") => behind(&[b"init", b"join", b"token"]),
         name if name.eq_ignore_ascii_case(b"config") => behind(&[b"requirepass", b"masterauth"]),

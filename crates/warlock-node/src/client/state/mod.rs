@@ -46,6 +46,17 @@ pub(crate) struct ConnectionState {
     pub(super) is_spare: bool,
     /// It gets an error reply when the node has to end its wait or its subscriptions.
     pub(super) wants_close_reason: bool,
+    pub(super) sync: SyncWish,
+}
+
+/// What a client has told with `REPLCONF` and `PSYNC` about the `SYNC` that follows.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SyncWish {
+    /// It takes a mark behind the file in place of a length before it.
+    pub(super) takes_mark: bool,
+    pub(super) is_functions_only: bool,
+    /// It expects the later writes too.
+    pub(super) is_replica: bool,
 }
 
 impl ConnectionState {
@@ -66,6 +77,7 @@ impl ConnectionState {
             marks: Marks::default(),
             is_spare: false,
             wants_close_reason: false,
+            sync: SyncWish::default(),
         }
     }
 

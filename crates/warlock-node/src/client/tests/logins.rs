@@ -28,7 +28,7 @@ const BOB: &str = "bob on >secret ~a:* &* +@all";
 
 impl Desk {
     /// A master whose users have these names and rules.
-    fn with_users(users: &[&str]) -> Self {
+    pub(super) fn with_users(users: &[&str]) -> Self {
         let mut desk = Self::with_lease_until(u64::MAX);
         desk.applier.begin_proposal(Process::default(), true);
         desk.turn.shared.logins.note_users_known();
@@ -55,7 +55,7 @@ impl Desk {
         apply_change(&mut self.applier, self.turn.shared.store.next_slot(), change);
     }
 
-    fn set_user(&mut self, line: &str) {
+    pub(super) fn set_user(&mut self, line: &str) {
         self.change(user_change(line));
     }
 

@@ -8,7 +8,7 @@ mod profile;
 use warlock_resp::{Request, decimal};
 
 use self::profile::{Extra, Profile};
-use super::{CommandSpec, Place};
+use super::{CommandSpec, Place, migrated_keys};
 use crate::access::{Account, Denial, Rights, Selector};
 use crate::commands::executor::parse_database;
 
@@ -166,6 +166,10 @@ impl Trial<'_> {
             Extra::AllKeys(rights) => self.all_keys(rights),
             Extra::AllDatabases(rights) => self.all_databases(rights),
             Extra::Backup => self.all_databases(Rights::READ),
+            Extra::Migrate => {
+                let mut places = migrated_keys(&Vec::from_iter(self.request.args()));
+                places.try_for_each(|place| self.key(place, Rights::BOTH))
+            }
         }
     }
 

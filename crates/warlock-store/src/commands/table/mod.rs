@@ -81,6 +81,20 @@ pub(crate) enum Place {
     Behind(&'static str),
 }
 
+/// The places of the keys among the words of `MIGRATE`. A password may look like an option.
+fn migrated_keys(words: &[&[u8]]) -> std::ops::Range<usize> {
+    let mut place = 6;
+    while let Some(word) = words.get(place) {
+        place += match () {
+            () if word.eq_ignore_ascii_case(b"KEYS") => return place + 1..words.len(),
+            () if word.eq_ignore_ascii_case(b"AUTH") => 2,
+            () if word.eq_ignore_ascii_case(b"AUTH2") => 3,
+            () => 1,
+        };
+    }
+    3..4
+}
+
 /// Everything that is said about a command or subcommand.
 #[derive(Clone, Copy, Debug)]
 pub struct CommandSpec {
@@ -312,8 +326,14 @@ impl CommandSpec {
     #[must_use]
     #[inline]
     pub fn guarded<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
-        let inner = self.is_guard.then(|| request.skip(Self::GUARD_LENGTH))?;
+        let inner = self.guarded_words(request)?;
         Some((lookup(inner.name())?, inner))
+    }
+
+    /// The same words, also if the state machine does not know their command.
+    #[must_use]
+    pub fn guarded_words<'a>(&self, request: &Request<'a>) -> Option<Request<'a>> {
+        self.is_guard.then(|| request.skip(Self::GUARD_LENGTH))
     }
 
     /// Marks a command that may be delayed by some milliseconds.

@@ -264,6 +264,10 @@ impl CommandSpec {
 
     /// The keys among the words of a request, each with its flags; `None` if their number is wrong.
     fn keys_of<'a>(&self, words: &[&'a [u8]]) -> Option<Vec<(&'a [u8], &'static str)>> {
+        if self.name == "migrate" {
+            let (keys, flags) = (words.get(super::migrated_keys(words))?, self.keys[0]?.flags);
+            return Some(keys.iter().map(|key| (*key, flags)).collect());
+        }
         let mut keys = Vec::new();
         for spec in self.keys.iter().flatten() {
             let at = |index: i8| usize::try_from(index).ok();

@@ -53,6 +53,8 @@ pub(super) enum Extra {
     /// It reaches any key of any database (A5).
     AllDatabases(Rights),
     Backup,
+    /// It reads and deletes its key, or the keys behind the option `KEYS`.
+    Migrate,
     /// It hands out or replaces identities or keys, except with these verbs.
     Identities(&'static [&'static str]),
 }
@@ -85,12 +87,13 @@ impl Profile {
             () => (of_data_command(spec), extra(spec.name)),
         };
         let keys = match spec.group {
-            _ if matches!(extra, Extra::Set | Extra::Bitfield) => [None; 2],
+            _ if matches!(extra, Extra::Set | Extra::Bitfield | Extra::Migrate) => [None; 2],
             "pubsub" => [None; 2],
             "lock" => [lock_name(spec), None],
             _ => spec.keys.map(|keys| keys.map(|keys| (keys.place, rights(spec, &keys)))),
         };
         let is_about_keys = keys[0].is_some()
+            || extra == Extra::Migrate
             || (is_on_data
                 && ["keyspace", "read", "write"].iter().any(|it| categories.contain(it)));
         let uses_database = is_about_keys && spec.group != "lock" && extra != Extra::Swap;
@@ -144,6 +147,7 @@ pub(super) fn of_connection_command(name: &str) -> Categories {
         ("info", _) => "slow dangerous",
         ("lastsave" | "role", _) => "admin fast dangerous",
         ("lolwut", _) => "read fast",
+        ("migrate", _) => "keyspace write slow dangerous",
         ("client", "kill" | "list" | "no-evict" | "pause" | "unblock" | "unpause") => {
             "admin slow dangerous connection"
         }
@@ -209,7 +213,8 @@ fn extra(name: &str) -> Extra {
         "monitor" | "slowlog|get" | "slowlog|len" | "slowlog|reset" => {
             Extra::AllDatabases(Rights::READ)
         }
-        "warlock|backup" => Extra::Backup,
+        "migrate" => Extra::Migrate,
+        "sync" | "warlock|backup" => Extra::Backup,
         "warlock|cert" => Extra::Identities(&["CA"]),
         "warlock|secure" => Extra::Identities(&["STATUS"]),
         "warlock|token" => Extra::Identities(&["LIST", "REVOKE"]),

@@ -1,0 +1,143 @@
+//! Describes a backup or an RDB file that is complete.
+
+use std::path::Path;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use warlock_node::{Backup, Export};
+use warlock_rdb::write::Dialect;
+
+use super::writer::Written;
+use crate::output::counted;
+
+/// The contents of a backup. Its JSON form is a public interface.
+#[derive(Debug, Serialize)]
+struct Facts {
+    file: String,
+    cluster: String,
+    /// The last slot that it includes, as `digest` reports it for a node.
+    applied: u64,
+    log_time_us: u64,
+    date: String,
+    /// Unknown with the `redis` backend.
+    keys: Option<u64>,
+    digest: String,
+    bytes: u64,
+    /// The node that it was copied from.
+    node: u16,
+    /// Whether a master confirmed that it has every write that was acknowledged before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    confirmed: Option<bool>,
+}
+
+/// The contents of an RDB file. Its JSON form is a public interface.
+#[derive(Debug, Serialize)]
+struct RdbFacts {
+    file: String,
+    cluster: String,
+    applied: u64,
+    date: String,
+    keys: u64,
+    libraries: u64,
+    /// Keys that only a server with the same modules loads.
+    module_keys: u64,
+    bytes: u64,
+    node: u16,
+    loads_in: &'static str,
+    left_out: Vec<LeftOut>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    confirmed: Option<bool>,
+}
+
+/// State that the cluster has and the file lacks.
+#[derive(Debug, Serialize)]
+struct LeftOut {
+    kind: &'static str,
+    count: u64,
+    message: String,
+}
+
+/// The summary of `file`, as JSON and as text.
+pub(super) fn summary(file: &Path, written: &Written, confirmed: Option<bool>) -> (Value, String) {
+    let (object, mut text, noun) = match written {
+        Written::Backup(backup) => {
+            let facts = Facts { confirmed, ..Facts::of(file, backup) };
+            (json!(facts), facts.text(), "backup")
+        }
+        Written::Rdb { export, dialect, bytes } => {
+            let facts = RdbFacts { confirmed, ..RdbFacts::of(file, export, *dialect, *bytes) };
+            (json!(facts), facts.text(), "export")
+        }
+    };
+    if confirmed == Some(false) {
+        text += &format!(
+            "there is no master, so the {noun} is unconfirmed. Other nodes may have more data: \
+             see warlock-admin status\n"
+        );
+    }
+    (object, text)
+}
+
+impl RdbFacts {
+    fn of(file: &Path, export: &Export, dialect: Dialect, bytes: u64) -> Self {
+        let Export { meta, exported } = export;
+        let losses = exported.losses().into_iter();
+        Self {
+            file: file.display().to_string(),
+            cluster: meta.cluster.clone(),
+            applied: meta.slot.position().saturating_sub(1),
+            date: export.date(),
+            keys: exported.keys,
+            libraries: exported.libraries,
+            module_keys: exported.module_keys,
+            bytes,
+            node: meta.node.number(),
+            loads_in: dialect.servers(),
+            left_out: losses
+                .map(|it| LeftOut { kind: it.kind, count: it.count, message: it.text })
+                .collect(),
+            confirmed: None,
+        }
+    }
+
+    fn text(&self) -> String {
+        let Self { file, cluster, applied, date, libraries, bytes, node, loads_in, .. } = self;
+        let (keys, ending) = (counted(self.keys, "key"), if *libraries == 1 { "y" } else { "ies" });
+        let mut text = format!(
+            "{file}: cluster {cluster} up to s{applied}, as of {date}\n{keys}, {libraries} \
+             function librar{ending}, {bytes} bytes, from n{node}\nloads in {loads_in}"
+        );
+        if self.module_keys > 0 {
+            text += &format!(", with the modules of {}", counted(self.module_keys, "key"));
+        }
+        text += if self.left_out.is_empty() { "\nnothing was left out\n" } else { "\nleft out:\n" };
+        text.extend(self.left_out.iter().map(|it| format!("  {}\n", it.message)));
+        text
+    }
+}
+
+impl Facts {
+    fn of(file: &Path, backup: &Backup) -> Self {
+        Self {
+            file: file.display().to_string(),
+            cluster: backup.meta.cluster.clone(),
+            applied: backup.meta.slot.position().saturating_sub(1),
+            log_time_us: backup.meta.log_time.micros(),
+            date: backup.date(),
+            keys: backup.contents.keys,
+            digest: format!("{:016x}", backup.contents.checkpoint.digest),
+            bytes: backup.length,
+            node: backup.meta.node.number(),
+            confirmed: None,
+        }
+    }
+
+    fn text(&self) -> String {
+        let Self { file, cluster, applied, date, keys, digest, bytes, node, .. } = self;
+        let keys = keys.map_or_else(|| "an unknown number of keys".into(), |it| counted(it, "key"));
+        format!(
+            "{file}: cluster {cluster} up to s{applied}, as of {date}\n{keys}, {bytes} bytes, \
+             digest {digest}, from n{node}\n"
+        )
+    }
+}

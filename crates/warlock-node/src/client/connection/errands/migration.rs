@@ -1,0 +1,227 @@
+//! The steps of one `MIGRATE`: watch the keys, read them, send them, and delete them.
+//!
+//! Other clients go on writing meanwhile. A key is therefore deleted only if the target has
+//! confirmed it and it has not changed since it was read. That also covers a target which is this
+//! very cluster, because `RESTORE` is a change.
+//!
+//! As in Redis, a watch misses changes to the consumer groups of a stream. A stream is therefore
+//! read again after the transfer, and is guarded from then on by its group of keys, which misses
+//! nothing but also counts the writes to other keys.
+
+use warlock_resp::{Frames, decimal, encode_request};
+use warlock_store::Transaction;
+
+use crate::api::errands::SendErrand;
+use crate::client::commands::Migrate;
+
+const CHANGED: &str = "ERR a key may have changed or expired while it was migrated, so none was \
+                       deleted. The target has the earlier values: repeat the command with \
+                       REPLACE, unless the target is this cluster";
+
+/// What the connection has to do next.
+#[derive(Debug)]
+pub(super) enum Task {
+    /// Submit a watch directive with this content.
+    Watch(Vec<u8>),
+    Execute(Transaction),
+    Send(Box<SendErrand>),
+    /// End the command with this encoded reply.
+    Reply(Vec<u8>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Watching,
+    Reading,
+    Sending,
+    /// The streams are read again. The state had this slot next before that.
+    Comparing(u64),
+    Deleting,
+}
+
+#[derive(Debug)]
+pub(super) struct Migration {
+    stage: Stage,
+    task: Option<Task>,
+    /// Until it is sent.
+    errand: Option<Box<SendErrand>>,
+    /// Those that are asked for, then those that exist, then those that the target has confirmed.
+    keys: Vec<Key>,
+    database: u8,
+    is_copy: bool,
+    replaces: bool,
+    /// The number of its registration, unless the feature version in force has none.
+    number: Option<u64>,
+    /// No later than the slot in which the keys are read.
+    slot: u64,
+    /// Bytes of the commands for the target.
+    sent: usize,
+    /// The first failure at the target. The keys that it has confirmed are deleted all the same.
+    error: Option<String>,
+}
+
+#[derive(Debug)]
+struct Key {
+    name: Vec<u8>,
+    /// Of a stream that has been read.
+    seal: Option<Seal>,
+}
+
+/// The length of a `DUMP` payload, and the checksum at its end.
+type Seal = (usize, Option<[u8; 8]>);
+
+impl Migration {
+    pub(super) fn new(command: Migrate, database: u8, number: Option<u64>, slot: u64) -> Self {
+        let Migrate { errand, keys, is_copy, replaces } = command;
+        let mut migration = Self {
+            stage: Stage::Watching,
+            task: None,
+            errand: Some(errand),
+            keys: keys.into_iter().map(|name| Key { name, seal: None }).collect(),
+            database,
+            is_copy,
+            replaces,
+            number,
+            slot,
+            sent: 0,
+            error: None,
+        };
+        match migration.watched().1.filter(|_| !is_copy) {
+            Some(content) => migration.task = Some(Task::Watch(content)),
+            None => migration.read(),
+        }
+        migration
+    }
+
+    pub(super) const fn take_task(&mut self) -> Option<Task> {
+        self.task.take()
+    }
+
+    /// Takes the log's reply to the last task.
+    pub(super) fn note_reply(&mut self, reply: &[u8]) {
+        let mut replies = Frames::split(Frames::body(reply));
+        let mut all = std::iter::once(reply).chain(Frames::split(Frames::body(reply)));
+        if let Some(error) = all.find(|it| it.starts_with(b"-")) {
+            self.task = Some(Task::Reply(error.to_vec()));
+            return;
+        }
+        match self.stage {
+            Stage::Watching => self.read(),
+            Stage::Reading => self.send(replies),
+            Stage::Comparing(slot) => {
+                let mut seals = self.keys.iter().filter_map(|key| key.seal);
+                match seals.all(|it| replies.next().and_then(payload).map(seal) == Some(it)) {
+                    true => self.delete(slot),
+                    false => self.end(Some(CHANGED.to_owned())),
+                }
+            }
+            Stage::Deleting if replies.next().is_none() => self.end(Some(CHANGED.to_owned())),
+            Stage::Deleting => self.end(None),
+            Stage::Sending => unreachable!("nothing is in the log while the keys are sent"),
+        }
+    }
+
+    /// Takes the target's verdict on each key. The state has `slot` next.
+    pub(super) fn note_sent(&mut self, confirmed: &[bool], error: Option<String>, slot: u64) {
+        let mut confirmed = confirmed.iter();
+        self.keys.retain(|_| confirmed.next() == Some(&true));
+        (self.error, self.sent) = (error, 0);
+        if self.is_copy || self.keys.is_empty() {
+            return self.end(None);
+        }
+        let mut streams = self.transaction();
+        for key in self.keys.iter().filter(|key| key.seal.is_some()) {
+            streams.push_on_key(self.database, "DUMP", &key.name);
+        }
+        match streams.is_empty() {
+            true => self.delete(slot),
+            false => {
+                (self.stage, self.task) = (Stage::Comparing(slot), Some(Task::Execute(streams)))
+            }
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.sent
+    }
+
+    fn read(&mut self) {
+        let mut transaction = self.transaction();
+        for key in &self.keys {
+            for name in ["TYPE", "PTTL", "DUMP"] {
+                transaction.push_on_key(self.database, name, &key.name);
+            }
+        }
+        (self.stage, self.task) = (Stage::Reading, Some(Task::Execute(transaction)));
+    }
+
+    fn send<'r>(&mut self, mut replies: impl Iterator<Item = &'r [u8]>) {
+        let mut commands = Vec::new();
+        self.keys.retain_mut(|key| {
+            let [kind, ttl, dump] = [(); 3].map(|()| replies.next().unwrap_or_default());
+            let Some(payload) = payload(dump) else { return false };
+            key.seal = (kind == b"+stream\r\n").then(|| seal(payload));
+            // 0 means no deadline to `RESTORE`.
+            let ttl = match ttl.get(1..).and_then(|it| decimal::parse(it.trim_ascii_end())) {
+                Some(-1) => "0".to_owned(),
+                ms => ms.unwrap_or(0).max(1).to_string(),
+            };
+            let words = [b"RESTORE", &key.name[..], ttl.as_bytes(), payload, b"REPLACE"];
+            encode_request(words.into_iter().take(4 + usize::from(self.replaces)), &mut commands);
+            true
+        });
+        (self.stage, self.sent) = (Stage::Sending, commands.len());
+        self.task = Some(match self.errand.take().filter(|_| !self.keys.is_empty()) {
+            Some(mut errand) => {
+                errand.rounds[1] = (commands, self.keys.len());
+                Task::Send(errand)
+            }
+            None => Task::Reply(b"+NOKEY\r\n".to_vec()),
+        });
+    }
+
+    /// The streams were unchanged in `slot` or later.
+    fn delete(&mut self, slot: u64) {
+        let (mut transaction, _) = self.watched();
+        for key in &self.keys {
+            if key.seal.is_some() {
+                transaction.watch(self.database, &key.name, slot);
+            }
+            transaction.push_on_key(self.database, "UNLINK", &key.name);
+        }
+        (self.stage, self.task) = (Stage::Deleting, Some(Task::Execute(transaction)));
+    }
+
+    fn end(&mut self, error: Option<String>) {
+        let error = error.or(self.error.take());
+        let reply = error.map_or_else(|| "+OK\r\n".to_owned(), |text| format!("-{text}\r\n"));
+        self.task = Some(Task::Reply(reply.into_bytes()));
+    }
+
+    /// A transaction that watches the keys, and the directive that registers them if there is one.
+    fn watched(&self) -> (Transaction, Option<Vec<u8>>) {
+        let (mut transaction, names) =
+            (self.transaction(), self.keys.iter().map(|it| &it.name[..]));
+        let Some(number) = self.number else {
+            names.for_each(|name| transaction.watch(self.database, name, self.slot));
+            return (transaction, None);
+        };
+        let ticket = (Transaction::MIGRATIONS, number);
+        let content = transaction.register(ticket, self.database, names, self.slot);
+        (transaction, Some(content))
+    }
+
+    /// The feature version without registrations has no users either.
+    fn transaction(&self) -> Transaction {
+        self.number.map_or_else(Transaction::default, |_| Transaction::of_migration())
+    }
+}
+
+/// The payload in a reply to `DUMP`, unless the key is absent.
+fn payload(reply: &[u8]) -> Option<&[u8]> {
+    Frames::body(reply).strip_suffix(b"\r\n")
+}
+
+fn seal(payload: &[u8]) -> Seal {
+    (payload.len(), payload.last_chunk().copied())
+}

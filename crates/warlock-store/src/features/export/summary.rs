@@ -1,0 +1,57 @@
+//! What an export has written, and what an RDB file cannot hold.
+
+/// The counts of one export.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Exported {
+    /// Keys in the file.
+    pub keys: u64,
+    /// Function libraries in the file.
+    pub libraries: u64,
+    /// Those of the keys that only a server with the same modules loads.
+    pub module_keys: u64,
+    pub(super) claims: u64,
+    pub(super) sessions: u64,
+    pub(super) session_keys: u64,
+    pub(super) field_deadlines: u64,
+    pub(super) module_states: u64,
+    pub(super) has_access: bool,
+    pub(super) has_settings: bool,
+}
+
+/// State of one kind that is not in the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Loss {
+    /// A name for programs.
+    pub kind: &'static str,
+    /// How many there are; 1 for what cannot be counted.
+    pub count: u64,
+    /// What that means, for people.
+    pub text: String,
+}
+
+impl Exported {
+    /// What the state has and the file lacks.
+    #[must_use]
+    pub fn losses(&self) -> Vec<Loss> {
+        const KEEP: &str = "the fields are in the file and never expire. To keep the deadlines, \
+                            use warlock-admin export with --for redis-8 or --for valkey-9";
+        let counted = [
+            ("locks", self.claims, "native lock", "stop their holders and waiters first"),
+            ("sessions", self.sessions, "session", "Redis has none"),
+            ("session_keys", self.session_keys, "session key", "their owners must set them again"),
+            ("field_deadlines", self.field_deadlines, "hash field deadline", KEEP),
+            ("module_states", self.module_states, "module record", "create indexes again"),
+        ];
+        let counted = counted.into_iter().map(|(kind, count, noun, advice)| {
+            let text = format!("{count} {noun}{}: {advice}", if count == 1 { "" } else { "s" });
+            Loss { kind, count, text }
+        });
+        let others = [
+            ("users", self.has_access, "users and security settings: see ACL LIST"),
+            ("settings", self.has_settings, "cluster settings: see CONFIG GET"),
+        ];
+        let others =
+            others.map(|(kind, has, text)| Loss { kind, count: has.into(), text: text.into() });
+        counted.chain(others).filter(|loss| loss.count > 0).collect()
+    }
+}
