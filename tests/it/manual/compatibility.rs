@@ -87,10 +87,10 @@ const DIFFERENT: &[(&str, &str)] = &[
     ),
     (
         "config",
-        "`notify-keyspace-events` and `maxmemory-policy` are set permanently for the whole \
-         cluster. `keymiss` events are never sent, and there is no LRU or LFU policy. Most other \
-         parameters come from the settings file: setting one to its current value succeeds, and \
-         any other value gets an error that names the setting to change.",
+        "Some parameters change [one node](../operating/maintenance.md#change-a-running-node) \
+         until it restarts, and others the cluster, permanently. Those that tune encodings and the \
+         like are remembered and have no effect. The rest accept only their current value. \
+         `keymiss` events are never sent.",
     ),
     ("dbsize", "Does not count expired keys."),
     ("debug", "Rejected, as by a Redis with `DEBUG` disabled."),

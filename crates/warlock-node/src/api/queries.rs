@@ -1,5 +1,7 @@
-//! Queries: the `CLIENT` commands that concern the connections of others, as data that any member
-//! can carry out. The node that takes the command has checked the sender's rights.
+//! Queries: the commands that concern the connections or parameters of other nodes, as data that
+//! any member can carry out.
+//!
+//! The node that takes the command has checked the sender's rights.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -37,6 +39,8 @@ pub enum Query {
     },
     /// Ends all pauses. The result is empty.
     Unpause,
+    /// Sets parameters of the node, by name. The result is empty, or the reason of a refusal.
+    Configure(Vec<(String, String)>),
 }
 
 /// Bytes of a client id in the result of [`Query::Kill`].
@@ -58,7 +62,7 @@ impl Query {
                 filter.ids().is_none_or(|ids| ids.iter().any(|id| node_of(*id) == node))
             }
             Self::Unblock { client, .. } => node_of(*client) == node,
-            Self::Pause { .. } | Self::Unpause => true,
+            Self::Pause { .. } | Self::Unpause | Self::Configure(_) => true,
         }
     }
 

@@ -23,6 +23,7 @@ use crate::client::state::agenda::Agenda;
 use crate::client::state::tracking::Tracking;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
+use crate::client::worker::batcher::Batcher;
 use crate::client::worker::subscribers::Subscribers;
 
 /// One call of a connection command. The number of its arguments has been checked.
@@ -33,6 +34,7 @@ pub(super) struct Call<'a> {
     pub(super) connection: &'a mut ConnectionState,
     pub(super) node: NodeView<'a>,
     pub(super) subscribers: &'a mut Subscribers,
+    pub(super) batcher: &'a mut Batcher,
     /// The whole request, including the name.
     pub(super) request: Request<'a>,
     /// The command, or the family of a subcommand.

@@ -3,6 +3,7 @@
 mod filter;
 mod others;
 
+pub(super) use self::others::covers_cluster;
 use self::others::{kill, list, pause, unblock, unpause};
 use super::call::{Call, DONE, Outcome, SYNTAX};
 use super::row::{Row, family, help, subcommand};

@@ -13,6 +13,7 @@ use warlock_resp::Request;
 
 pub use self::names::has_no_effect;
 use self::names::matching;
+pub(crate) use self::set::configure_node;
 use self::set::set;
 use super::call::{Call, DONE, NodeView, Outcome};
 use super::row::{Needs, Row, family, help, subcommand};

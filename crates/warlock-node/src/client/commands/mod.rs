@@ -28,6 +28,7 @@ mod warlock;
 
 pub use acl::parse_users_file;
 pub(super) use call::{Next, NodeView, OperationReply, ReplicasReply};
+pub(super) use config::configure_node;
 pub use config::has_no_effect;
 pub(super) use discovery::master;
 pub(super) use maintenance::maintenance_notice;

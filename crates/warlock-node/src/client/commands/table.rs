@@ -118,7 +118,7 @@ impl Command {
         turn: &mut Turn,
     ) -> Next {
         let row = self.row.expect("only connection commands run here");
-        let Turn { front, shared, now, conditions, subscribers, .. } = turn;
+        let Turn { front, shared, now, conditions, subscribers, batcher, .. } = turn;
         let (now, is_loading) = (*now, conditions.is_loading());
         let glimpse = match &state.transaction.occasion {
             Occasion::Executed(glimpse) => glimpse.clone(),
@@ -130,6 +130,7 @@ impl Command {
             connection: state,
             node: NodeView { front, shared, now, is_loading, glimpse: glimpse.as_deref() },
             subscribers,
+            batcher,
             request,
             spec: self.spec,
         };

@@ -6,7 +6,7 @@ use super::Connection;
 use super::pipeline::Pipeline;
 use super::rights::note_denial;
 use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
-use crate::client::commands::{NodeView, maintenance_notice};
+use crate::client::commands::{NodeView, configure_node, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
 use crate::client::worker::Turn;
 use crate::client::worker::tracked_keys::Gathered;
@@ -46,7 +46,7 @@ impl Turn {
                 });
                 courier.invalidate_gathered(&mut gathered, None);
             }
-            Answer::Asked { id, query, at } => courier.turn.serve(id, &query, at),
+            Answer::Asked { id, query, at } => courier.turn.serve((id, &query, at), configure_node),
             Answer::Told(bulletins) => bulletins.iter().for_each(|it| courier.bulletin(it)),
             Answer::Indexed { ticket, allowed } => courier.indexed(ticket, allowed),
             Answer::Held { connection, replicas } => {

@@ -68,6 +68,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_socket_is_shown_in_the_two_ways_of_redis() {
+        let socket = Endpoint::Unix("/run/w");
+        assert_eq!(format!("{socket} {}", socket.monitored()), "/run/w:0 unix:/run/w");
+    }
+
+    #[test]
     fn loopback_is_local_in_each_of_its_forms() {
         let is_local = |host: &str| Endpoint::Tcp(format!("{host}:1").parse().unwrap()).is_local();
         assert!(

@@ -353,3 +353,34 @@ fn a_redirect_to_another_node_names_the_cause() {
     let reply = Cluster::new().ask(0, "CLIENT TRACKING ON REDIRECT 2000000001");
     assert!(reply.contains("does not exist on n1: it belongs to n2"), "{reply}");
 }
+
+#[test]
+fn parameters_of_a_node_are_set_on_all_behind_one_address() {
+    let timeouts = |cluster: &Cluster| {
+        let idle = |it: &Member| it.desk.turn.front.tuning.idle_max().map(Span::millis);
+        Vec::from_iter(cluster.members.iter().map(idle))
+    };
+    let mut cluster = Cluster::new();
+    assert_eq!(cluster.ask(1, "CONFIG SET timeout 1h maxclients 500"), OK);
+    assert_eq!(timeouts(&cluster), [Some(3_600_000); 3]);
+    Arc::get_mut(&mut cluster.members[2].desk.turn.front).unwrap().limits.connections_room = 500;
+    let reply = cluster.ask(0, "CONFIG SET timeout 0 maxclients 501");
+    assert!(reply.starts_with("-ERR refused by n3: ") && reply.contains("try with 500"), "{reply}");
+    assert_eq!(timeouts(&cluster), [None, None, Some(3_600_000)]);
+
+    let mut cluster = Cluster::of_two();
+    assert_eq!(cluster.ask(0, "CONFIG SET timeout 100"), OK, "the third is down");
+    assert_eq!(timeouts(&cluster), [Some(100_000), Some(100_000), None]);
+    assert!(cluster.ask(2, "CONFIG SET timeout 200").starts_with("-ERR no answer from n1, n2"));
+}
+
+#[test]
+fn a_request_that_also_changes_the_cluster_reaches_the_other_nodes_too() {
+    let mut member = Member::new(0);
+    assert_eq!(member.desk.ask("CONFIG SET hz 20 timeout 100"), "");
+    let pairs = vec![("timeout".to_owned(), "100".to_owned())];
+    let [WorkerRequest::Query { query, .. }, WorkerRequest::Write(_)] = member.desk.finish() else {
+        panic!("not a query and a write")
+    };
+    assert_eq!(**query, Query::Configure(pairs));
+}

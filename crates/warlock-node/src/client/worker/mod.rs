@@ -1,7 +1,7 @@
 //! What the connections of one I/O worker share. Each concern is a part of [`Turn`].
 
 pub(super) mod admission;
-mod batcher;
+pub(super) mod batcher;
 pub(super) mod conditions;
 mod held_lines;
 mod memory_budget;

@@ -15,8 +15,13 @@ use crate::client::front::orders::Pause;
 const SENDER: Caller = Caller { connection: ConnectionId(u64::MAX), protocol: Protocol::Resp2 };
 
 impl Turn {
-    /// Carries out a query that the host took `at` this time.
-    pub(in crate::client) fn serve(&mut self, id: Option<QueryId>, query: &Query, at: Instant) {
+    /// Carries out a query that the host took `at` this time. The layer of the commands knows the
+    /// parameters, and provides `configure`.
+    pub(in crate::client) fn serve(
+        &mut self,
+        (id, query, at): (Option<QueryId>, &Query, Instant),
+        configure: impl FnOnce(&Self, &[(String, String)]) -> Result<(), String>,
+    ) {
         match *query {
             Query::List(ref filter) => {
                 self.served(id, self.front.list(filter, self.now).into(), false)
@@ -35,6 +40,10 @@ impl Turn {
                 // The sender must find no write that takes effect after its reply.
                 self.batcher.flush(self.now);
                 self.served(id, Bytes::new(), true);
+            }
+            Query::Configure(ref pairs) => {
+                let refusal = configure(self, pairs).err().unwrap_or_default();
+                self.served(id, refusal.into(), false);
             }
             Query::Unpause => {
                 self.front.orders.end_pause();

@@ -185,7 +185,7 @@ impl Ask {
             Query::Kill { filter, .. } => filter.names_peer() && length > 0,
             Query::Unblock { .. } => false,
             _ if !at.membership.is_quorum(|node| answered().any(|it| *it.0 == node)) => false,
-            Query::List(_) | Query::Pause { .. } | Query::Unpause => {
+            Query::List(_) | Query::Pause { .. } | Query::Unpause | Query::Configure(_) => {
                 let hears_one =
                     |hears: &Vec<u16>| silent.iter().any(|it| hears.contains(&it.number()));
                 let mut others = answered().filter(|(node, _)| **node != at.local);
@@ -218,6 +218,9 @@ impl Ask {
             Query::Unblock { .. } => "the client may still be blocked. Try again".to_owned(),
             Query::Pause { .. } => {
                 "clients may still run commands there. The other nodes are paused".to_owned()
+            }
+            Query::Configure(_) => {
+                "the old values may still hold there. The other nodes have changed".to_owned()
             }
             Query::Unpause => {
                 "clients may still be paused there. The other nodes have resumed".to_owned()

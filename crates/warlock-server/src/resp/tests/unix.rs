@@ -33,10 +33,7 @@ fn a_client_of_the_socket_is_served_and_shown_as_in_redis() {
     assert!(line.contains(&format!(" addr={path}:0 laddr={path}:0 ")), "{line}");
     assert!(line.contains(" flags=U "), "{line}");
     let mode = "*2\r\n$14\r\nunixsocketperm\r\n$3\r\n700\r\n";
-    other.send("CONFIG GET unixsocketperm\r\nMONITOR\r\n").expect(mode).expect("+OK\r\n");
-    local.send("GET none\r\n").expect("$-1\r\n");
-    let line = std::iter::repeat_with(|| other.line()).find(|it| it.contains("none")).unwrap();
-    assert!(line.contains(&format!(" [0 unix:{path}] ")), "{line}");
+    other.send("CONFIG GET unixsocketperm\r\n").expect(mode);
     drop((local, other));
     node.wait_until("both have left", |shared| shared.connections.load(Ordering::Relaxed) == 0);
     drop(node);

@@ -103,6 +103,11 @@ pub(super) fn unpause(call: &mut Call<'_>) -> Outcome {
     call.ok()
 }
 
+/// Whether a query that names no scope goes to the other members.
+pub(crate) fn covers_cluster(node: NodeView<'_>, query: &Query) -> bool {
+    needs_others(node, None, query).unwrap_or(false)
+}
+
 /// Whether other members have to carry out the query, too.
 ///
 /// While a member runs release 0.1.0, the default scope is the node, as it is on that member.

@@ -1,7 +1,7 @@
 //! `CONFIG SET`: checks every parameter of the request, and then changes all of them.
 
 use warlock_paxos::Slot;
-use warlock_resp::units;
+use warlock_resp::{ReplyWriter, units};
 use warlock_store::{Settings, access};
 
 use super::knobs::Knob;
@@ -9,10 +9,18 @@ use super::local::Adjustment;
 use super::names::{Entry, find};
 use super::parameters::{Change, Parameter, why_absent};
 use super::{refusal, security};
+use crate::api::queries::Query;
+use crate::api::worker::{ConnectionId, WorkerRequest};
 use crate::client::commands::call::{Call, Next, NodeView, Outcome, SYNTAX, shown};
+use crate::client::commands::client::covers_cluster;
+use crate::client::front::Front;
+use crate::client::worker::Turn;
 
 const NOT_UPGRADED: &str =
     "it needs a newer feature version than the cluster has: see `warlock-admin upgrade status`";
+
+/// No connection has this id.
+const NOBODY: ConnectionId = ConnectionId(u64::MAX);
 
 /// The checked changes of one request.
 #[derive(Default)]
@@ -44,22 +52,67 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
             Entry::Knob(knob) => plan.add_knob(node, knob, value)?,
         }
     }
-    let Plan { adjustments, settings, named, mut changes } = plan;
-    let adjustments = adjustments.into_iter().filter(|_| !call.is_being_queued());
-    for (name, before, Adjustment { shown, apply }) in adjustments {
-        apply(node.front);
-        tracing::info!(name, before, now = shown, "CONFIG SET changed this node");
-        node.front.tuning.note_change(name, before, shown);
-    }
+    let Plan { mut adjustments, settings, named, mut changes } = plan;
+    adjustments.retain(|_| !call.is_being_queued());
+    let query = spreading(&adjustments).filter(|query| covers_cluster(node, query)).map(Box::new);
+    adjust(node.front, adjustments);
     let settings = settings.encode(named.into_iter());
     if settings.is_empty() && changes.is_empty() {
-        return call.ok();
+        let Some(query) = query else { return call.ok() };
+        return Ok(Next::Query { query, reply: reply_spread, closes: false });
+    }
+    if let Some(query) = query {
+        // The log gives the reply, so nobody waits for the other nodes.
+        call.batcher.ask(|worker| WorkerRequest::Query { worker, connection: NOBODY, query });
     }
     if node.shared.store.feature_version() < access::FEATURE_VERSION {
         return Ok(Next::Configure(settings));
     }
     changes.extend((!settings.is_empty()).then_some(access::Change::Settings(settings)));
     call.act(audit_text(&found), changes)
+}
+
+/// Carries out [`Query::Configure`] on this node: all of it, or nothing.
+pub(crate) fn configure_node(turn: &Turn, pairs: &[(String, String)]) -> Result<(), String> {
+    let (mut plan, node) = (Plan::default(), NodeView::of(turn));
+    let here = |why| format!("n{}: {why}. ", node.front.identity.node);
+    for (name, value) in pairs {
+        let Some(Entry::Parameter(parameter @ (.., Change::Node(_)))) = find(name.as_bytes())
+        else {
+            return Err(here(unknown(name)));
+        };
+        plan.add_parameter(node, parameter, value.as_bytes()).map_err(here)?;
+    }
+    adjust(node.front, plan.adjustments);
+    Ok(())
+}
+
+fn adjust(front: &Front, adjustments: Vec<(&'static str, String, Adjustment)>) {
+    for (name, before, Adjustment { shown, apply }) in adjustments {
+        apply(front);
+        if before != shown {
+            tracing::info!(name, before, now = shown, "CONFIG SET changed this node");
+        }
+        front.tuning.note_change(name, before, shown);
+    }
+}
+
+/// The query that makes the same changes on the other nodes, for clients that see one server.
+fn spreading(adjustments: &[(&'static str, String, Adjustment)]) -> Option<Query> {
+    let is_of_node =
+        |name: &str| matches!(find(name.as_bytes()), Some(Entry::Parameter((.., Change::Node(_)))));
+    let pairs = adjustments.iter().filter(|it| is_of_node(it.0));
+    let pairs = Vec::from_iter(pairs.map(|(name, _, it)| ((*name).to_owned(), it.shown.clone())));
+    (!pairs.is_empty()).then_some(Query::Configure(pairs))
+}
+
+fn reply_spread(refusals: &[u8], reply: &mut ReplyWriter<'_>) {
+    match refusals {
+        [] => reply.simple("OK"),
+        _ => {
+            reply.error(&format!("ERR refused by {}The other nodes have changed", shown(refusals)))
+        }
+    }
 }
 
 impl Plan {
