@@ -128,20 +128,23 @@ pub(super) const ALIASES: &[(&str, &str)] = &[
 const ABSENT: &[(&[&str], &str)] = &[
     (&["aclfile"], "users are read from security.users_file in the settings of the node"),
     (
-        &["appenddirname", "appendfilename", "dbfilename"],
+        &["aof-", "appenddirname", "appendfilename", "dbfilename", "rdb-"],
         "the node writes no RDB or AOF file: use `warlock-admin backup` or `warlock-admin export`",
     ),
     (&["bind"], "the node listens on client.listen in its settings"),
+    (&["aof_", "bgsave", "bio", "server_cpulist", "server-cpulist"], "pin the node with taskset"),
     (&["cluster-"], "every node has all keys, and `warlock-admin` changes the members"),
     (
         &["daemonize", "pidfile", "supervised", "syslog-", "oom-score-adj", "shutdown-"],
         "the node runs in the foreground, and leaves that to its service manager",
     ),
+    (&["crash-", "ignore-warnings", "proc-title-"], "it concerns the process of Redis"),
     (&["enable-"], "the commands and parameters that it would enable do not exist"),
     (
         &["master", "primary", "repl", "slave"],
         "nodes replicate by consensus; to copy the data of a Redis, use `warlock-admin import`",
     ),
+    (&["sanitize-dump-payload"], "RESTORE always checks the whole payload"),
     (&["tls-"], "TLS shares the port, with the certificates of [tls] in the settings of the node"),
     (&["tracking-table-max-keys"], "the number of tracked keys has a fixed limit"),
 ];
