@@ -20,7 +20,6 @@ use self::spool::Spool;
 pub use self::summary::{Exported, Loss};
 use crate::base::deadline::{Clock, Deadline};
 use crate::base::placement::Order;
-use crate::features::locks::Session;
 use crate::features::shadows;
 use crate::snapshot::write::{DATA, END, HEADER, RDB};
 use crate::storage::saved::{Header, RestoreError, SNAPSHOT_VERSION};
@@ -103,7 +102,7 @@ impl Output<'_> {
             return None;
         }
         // Nothing could end its session in Redis, so it would stay for ever.
-        if deadline.and_then(Session::marked).is_some() {
+        if deadline.and_then(Deadline::session).is_some() {
             self.exported.session_keys += 1;
             return None;
         }
