@@ -93,7 +93,8 @@ impl Files {
 
     /// Keeps what can be read only once in a temporary file.
     fn piped(name: &str, input: &mut impl Read) -> Result<Self, Failure> {
-        let content = Content::open(Path::new(name), input)?;
+        let shown = if name == "-" { "the standard input" } else { name };
+        let content = Content::open(Path::new(shown), input)?;
         if content.head.is_empty() {
             let next = "Look for an error of the command that writes into it.";
             return Err(unfit("the pipe is empty".to_owned(), next));

@@ -465,7 +465,7 @@ fn help_teaches_by_example() {
 
 /// What the program writes to a terminal of this width, without colours.
 fn at_terminal(width: usize, arguments: &str) -> String {
-    let line = format!("stty cols {width}; \"$ADMIN\" {arguments}");
+    let line = format!("stty rows 24 cols {width}; \"$ADMIN\" {arguments}");
     let mut script = Command::new("script");
     script.args(["--quiet", "--command", &line, "/dev/null"]).env_remove("WARLOCK_ADDR");
     script.env("ADMIN", env!("CARGO_BIN_EXE_warlock-admin")).env("NO_COLOR", "1");

@@ -96,7 +96,7 @@ impl<'a> Content<'a> {
         };
         Err(unfit(
             format!("{name} is packed with {format}; run: {command} | warlock-admin import -"),
-            "Pipe an RDB file like that. Unpack an AOF, and name its file or directory.",
+            "Add your options, such as --addr. For an AOF, unpack it and name its directory.",
         ))
     }
 
