@@ -4,7 +4,7 @@ import random
 
 from common import URLS, clients, run_named, together
 
-MEMORY = 8 << 20
+MEMORY = 4 << 20
 PAGE = 10_000
 WORKERS = 6
 

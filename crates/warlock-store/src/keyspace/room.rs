@@ -10,8 +10,9 @@ pub(crate) fn may_be_lock(item: &Item, lock_bytes: Option<u64>) -> bool {
     let value = item.value();
     let bytes = value.bytes() as u64;
     // A read-write lock or a semaphore has one element for each holder.
+    let width = if item.kind() == Kind::Hash { 2 } else { 1 };
     let elements = || match &value {
-        Value::Packed(bytes) => packed::elements(bytes).count() as u64,
+        Value::Packed(bytes) => packed::elements(bytes).count() as u64 / width,
         Value::Trees(trees) => trees.first().map_or(0, |tree| tree.summary().count),
     };
     bytes <= most
