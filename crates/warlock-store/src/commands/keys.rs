@@ -4,6 +4,7 @@ use warlock_resp::decimal;
 
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse};
 use crate::base::placement::Hasher;
+use crate::commands::legacy::Version;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::storage::uses::Ranking;
 use crate::value::item::Item;
@@ -204,6 +205,9 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
                  to adjust.",
             );
         }
+        b"idletime" if !Version(step.scope.shared.version()).tells_idle_time() => {
+            step.reply.integer(0);
+        }
         b"idletime" => {
             let seconds = step.scope.use_of(key)?.idle_us() / 1_000_000;
             step.reply.integer(seconds.cast_signed());
@@ -218,33 +222,6 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
     }
     Ok(())
-}
-
-/// `OBJECT` in feature version 1, which knows nothing of the use of keys.
-pub(super) fn object_without_uses(step: &mut Step<'_, '_, '_>) -> Outcome {
-    const HELP: [&str; 11] = [
-        "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-        "ENCODING",
-        "    Get the name of the encoding.",
-        "FREQ",
-        "    Get how often a key is used; never known here.",
-        "HELP",
-        "    Show helpful text about the different subcommands.",
-        "IDLETIME",
-        "    Get the seconds since the last use; always 0 here.",
-        "REFCOUNT",
-        "    Get the number of references; always 1 here.",
-    ];
-    step.scope.count_uses(false);
-    match &step.arg(1).to_ascii_lowercase()[..] {
-        b"help" => {
-            step.reply.array(HELP.len());
-            HELP.into_iter().for_each(|line| step.reply.simple(line));
-            Ok(())
-        }
-        b"idletime" if step.scope.get(step.key(2))?.is_some() => step.count(0),
-        _ => object(step),
-    }
 }
 
 /// How Redis 7.2 would keep the item.

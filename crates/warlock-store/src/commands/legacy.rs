@@ -30,6 +30,8 @@ struct Differences {
     missing_settings: &'static [&'static str],
     /// Commands that have other options or results, with their implementation in this version.
     functions: &'static [(&'static str, Function)],
+    /// Subcommands that `HELP` describes in other words.
+    summaries: &'static [(&'static str, &'static str)],
 }
 
 /// Oldest first.
@@ -54,7 +56,11 @@ static EARLIER: &[Differences] = &[
             "volatile-lru",
             "volatile-lfu",
         ],
-        functions: &[("object", super::keys::object_without_uses)],
+        functions: &[],
+        summaries: &[
+            ("object|freq", "Get how often a key is used; never known here"),
+            ("object|idletime", "Get the seconds since the last use; always 0 here"),
+        ],
     },
 ];
 
@@ -147,6 +153,17 @@ impl Version {
         } else {
             Dialect { redis_version: "7.2.4", redis_version_number: 0x07_02_04, has_server: false }
         }
+    }
+
+    /// What `HELP` says of the subcommand in this version.
+    pub(crate) fn summary(self, spec: &CommandSpec) -> &'static str {
+        let mut replaced = self.differences().flat_map(|it| it.summaries);
+        replaced.find(|(name, _)| *name == spec.name).map_or(spec.summary, |(_, old)| *old)
+    }
+
+    /// Whether `OBJECT IDLETIME` tells what is known. In version 1 it is always 0.
+    pub(crate) const fn tells_idle_time(self) -> bool {
+        self.0 > FIRST_VERSION
     }
 
     /// What executes the command in this version.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::commands::{Outcome, Step};
 use crate::conformance::{Replica, with_request};
+use crate::keyspace::settings::Policy;
 use crate::log::entry::{Head, Kind};
 use crate::{COMMANDS, Directive, Transaction};
 
@@ -12,6 +13,7 @@ pub(super) const VERSION_0: Differences = Differences {
     missing_directives: &["LIMIT"],
     missing_settings: &["maxmemory-policy"],
     functions: &[("strlen", old_strlen)],
+    summaries: &[],
 };
 
 fn old_strlen(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -64,6 +66,8 @@ fn a_missing_command_is_answered_like_one_that_never_existed() {
 fn help_lists_the_subcommands_of_the_version_in_force() {
     let lists_it = |version| text(at(version).apply(&[b"OBJECT", b"HELP"])).contains("ENCODING");
     assert_eq!([lists_it(0), lists_it(1)], [false, true]);
+    let is_old = |version| text(at(version).apply(&[b"OBJECT", b"HELP"])).contains("always 0");
+    assert_eq!([is_old(1), is_old(2)], [true, false]);
 }
 
 #[test]
@@ -137,14 +141,16 @@ fn every_difference_names_something_that_exists() {
     let specs = || COMMANDS.iter().flat_map(|spec| spec.subcommands.iter().chain([spec]));
     for (index, differences) in (0..).zip(EARLIER) {
         assert_eq!(differences.version, index, "one entry for each version, in order");
-        for name in differences.missing_commands {
+        let reworded = differences.summaries.iter().map(|(name, _)| name);
+        for name in differences.missing_commands.iter().chain(reworded) {
             assert!(specs().any(|spec| spec.name == *name), "{name}");
         }
         for (name, _) in differences.functions {
             assert!(COMMANDS.iter().any(|spec| spec.name == *name), "{name}: name the family");
         }
         for name in differences.missing_settings {
-            assert!(crate::Settings::NAMES.contains(name), "{name}");
+            let is_policy = Policy::parse(name.as_bytes()).is_ok();
+            assert!(is_policy || crate::Settings::NAMES.contains(name), "{name}");
         }
     }
     assert_eq!(EARLIER.len(), FEATURE_VERSION as usize);

@@ -75,7 +75,7 @@ pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWri
     )];
     for sub in spec.subcommands.iter().filter(|sub| version.has_command(sub)) {
         lines.push(sub.short_name().to_ascii_uppercase());
-        lines.push(format!("    {}.", sub.summary));
+        lines.push(format!("    {}.", version.summary(sub)));
     }
     reply.array(lines.len());
     for line in &lines {
