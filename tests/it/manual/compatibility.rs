@@ -147,8 +147,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("monitor", "Shows the commands sent to this node as they arrive, up to 16 KiB of each."),
     (
         "object",
-        "Key accesses are not recorded. `IDLETIME` returns 0, and `FREQ` is rejected, as by a \
-         Redis without an LFU policy.",
+        "`IDLETIME` and `FREQ` include reads on other nodes after a short delay. In a script they \
+         return 0 and 5, as for a new key.",
     ),
     (
         "psubscribe",
