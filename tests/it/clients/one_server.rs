@@ -7,7 +7,7 @@ use super::conversations::await_parked;
 
 fn start() -> Cluster {
     let mut cluster =
-        Cluster::builder().set("client.role", "master").set("client.workers", "2").start();
+        Cluster::builder().set("client.role", "\"master\"").set("client.workers", "2").start();
     cluster.await_company();
     cluster
 }
@@ -30,6 +30,10 @@ fn one_node_lists_unblocks_kills_and_pauses_the_clients_of_another() {
     let (mut admin, mut worker) = (cluster.node(1).connect(), cluster.node(2).connect());
     worker.ok(&["CLIENT", "SETNAME", "worker"]);
     assert_eq!(workers(&mut admin), 1);
+    admin.ok(&["MULTI"]);
+    admin.ok(&["CLIENT", "LIST"]);
+    let Value::Array(replies) = admin.ok(&["EXEC"]) else { panic!("EXEC gives an array") };
+    assert!(text(&replies[0]).contains(" name=worker "), "{replies:?}");
 
     let id = block(&mut worker, &cluster, &["BLPOP", "q", "0"]);
     assert_eq!(admin.text(&["CLIENT", "UNBLOCK", &id, "ERROR"]), "1");

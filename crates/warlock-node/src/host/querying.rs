@@ -1,12 +1,17 @@
 //! Dispatch for the `CLIENT` commands that cover the cluster.
 
-use warlock_paxos::Instant;
+use warlock_paxos::{Instant, NodeId};
 
 use super::{Effect, Host, answer_all};
 use crate::api::notes::{Note, NoteKind};
 use crate::cluster::queries::{Actions, Queries, Situation};
 
 impl Host {
+    /// Handles a new connection to a peer, after [`Self::note_peer`].
+    pub fn handle_peer_up(&mut self, now: Instant, peer: NodeId, out: &mut Vec<Effect>) {
+        self.with_queries(now, out, |it, at| it.handle_peer_up(at, peer));
+    }
+
     /// Shows the queries what this node knows, and carries out what they return.
     pub(super) fn with_queries(
         &mut self,

@@ -62,6 +62,7 @@ pub(crate) async fn run_peers(
                 // Requests sent before the connection was up were dropped: do not wait for them.
                 (&*router).tell_replica(ToReplica::PeerDown(node));
                 router.with_host(|host, now, _| host.note_peer(now, node, facts));
+                router.with_host(|host, now, out| host.handle_peer_up(now, node, out));
             }
             PeerEvent::Encrypted { node } => {
                 router.with_host(|host, now, _| host.note_encrypted(now, node));

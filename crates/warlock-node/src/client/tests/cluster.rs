@@ -290,6 +290,9 @@ fn a_member_that_returns_or_restarts_is_paused_for_the_time_that_is_left() {
     cluster.pass(1000);
     assert_eq!(cluster.pauses(), [Some(5000), Some(5000), None]);
     cluster.heal();
+    cluster.host(1, |it, at| it.handle_peer_up(at, node(2)));
+    cluster.deliver();
+    assert_eq!(cluster.pauses(), [Some(5000); 3]);
     cluster.members[0] = Member::new(0);
     cluster.pass(TICK);
     assert_eq!(cluster.pauses(), [Some(5000); 3]);

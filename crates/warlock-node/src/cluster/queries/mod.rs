@@ -113,14 +113,15 @@ impl Queries {
         self.serving.expire(at.now);
         self.pauses.expire(at.now);
         self.asking.probe(&mut self.post);
-        for (id, query) in self.pauses.to_spread(at.now) {
-            for member in at.membership.members().iter().filter(|it| it.node != at.local) {
-                self.post.send(
-                    member.node,
-                    Head::Ask { id, echo: None, offset: 0, query: query.clone() },
-                );
-            }
+        for member in at.membership.members().iter().filter(|it| it.node != at.local) {
+            self.spread(at.now, member.node);
         }
+        self.go_on(at)
+    }
+
+    /// Tells a member that has just connected of the pause in force: it is about to take writes.
+    pub(crate) fn handle_peer_up(&mut self, at: &Situation<'_>, peer: NodeId) -> Actions {
+        self.spread(at.now, peer);
         self.go_on(at)
     }
 
@@ -133,6 +134,12 @@ impl Queries {
     /// Whether a result waits for the log.
     pub(crate) fn awaits_log(&self) -> bool {
         self.serving.awaits_log()
+    }
+
+    fn spread(&mut self, now: Instant, to: NodeId) {
+        for (id, query) in self.pauses.to_spread(now) {
+            self.post.send(to, Head::Ask { id, echo: None, offset: 0, query });
+        }
     }
 
     /// Empties the post, and answers the clients whose queries are decided.
