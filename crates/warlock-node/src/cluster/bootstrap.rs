@@ -46,7 +46,7 @@ pub struct Terms {
 impl Terms {
     /// Appends them to `out`.
     pub fn encode(self, out: &mut Vec<u8>) {
-        let digests = u8::from(self.users.is_some()) | u8::from(self.presets.is_some()) << 1;
+        let digests = u8::from(self.users.is_some()) | (u8::from(self.presets.is_some()) << 1);
         out.extend([self.is_protected.into(), self.has_token.into(), digests]);
         out.extend([self.users, self.presets].into_iter().flatten().flatten());
     }

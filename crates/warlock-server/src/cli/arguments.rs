@@ -281,6 +281,8 @@ pub(super) fn command() -> clap::Command {
         command.args(keys().iter().map(|key| flag(key, is_shown(key)))).args(retired())
     };
     Cli::command()
+        // Lines are broken later, for the width of the terminal.
+        .term_width(0)
         .args(REDIS_FLAGS.map(of_redis))
         .args(keys().iter().map(|key| flag(key, true)))
         .args(retired())

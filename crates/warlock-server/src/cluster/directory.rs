@@ -33,7 +33,7 @@ const CREW_MAX: usize = 8;
 pub(crate) enum DirectoryError {
     #[error("it is a file: name a directory, which is created if it does not exist")]
     IsFile,
-    #[error("{0}: stop the node first")]
+    #[error("{0}: stop the node first, or give this one another data_dir (--dir)")]
     InUse(io::Error),
     #[error(
         "it was written by the first release (0.1.0, commit 2296fbd) and has not been changed. \

@@ -176,7 +176,7 @@ impl Inspected<'_> {
             "{node} is now a cluster of one node with {}. The old files are kept in {}.\n\
              Start it as usual. On each other node, run this and then start it as usual:\n  \
              warlockd migrate --config FILE --join {address} --yes\n",
-            offline::keys(keys as u64),
+            offline::keys(keys),
             kept.map_err(|error| unfit(settings, Unfit::Conversion(error)))?.display()
         ))
     }

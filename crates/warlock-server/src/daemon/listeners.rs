@@ -60,9 +60,9 @@ pub(super) async fn listen_for_clients(
         let lacking = [Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT, Errno::PROTONOSUPPORT];
         Errno::from_io_error(error).is_some_and(|it| lacking.contains(&it))
     };
-    let mut opened = vec![listen("client.listen", client.listen, &bind).await?];
+    let mut opened = vec![listen("client.listen", client.listen, bind).await?];
     for &Listen { address, is_optional } in &client.listen_further {
-        match listen("client.listen", address, &bind).await {
+        match listen("client.listen", address, bind).await {
             Err(RunError::Listen { error, .. }) if is_optional && is_lacking(&error) => {
                 tracing::info!(%address, %error, "an optional address of client.listen is skipped");
             }

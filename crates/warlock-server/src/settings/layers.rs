@@ -283,7 +283,8 @@ impl Reading {
                 continue;
             };
             let start = format!("{} = ", key.path);
-            let needs_members = self.values.starts_from_members() && !is_member;
+            let is_unclear = self.problems.iter().any(|it| it.subject.starts_with("cluster.start"));
+            let needs_members = self.values.starts_from_members() && !is_member && !is_unclear;
             if key.path == "cluster.initial_members" && !needs_members {
                 continue;
             }

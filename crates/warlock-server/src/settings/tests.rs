@@ -230,6 +230,7 @@ fn missing_keys_are_taught() {
          this node, 1 to 65535. A joining node gets another id if this one was ever used."
     );
     assert!(all[1].starts_with("cluster.initial_members: missing: "), "{all:?}");
+    assert!(complaint("node_id = 1\ncluster.start = \"bootstrp\"").contains("did you mean"));
 }
 
 #[test]

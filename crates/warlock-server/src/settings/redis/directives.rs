@@ -123,7 +123,11 @@ const IGNORED: &[(&str, &str)] = &[
         "slowlog-log-slower-than slowlog-max-len acllog-max-len",
         "CONFIG SET changes it on a running node",
     ),
-    ("maxmemory-lock-bytes tls-auth-clients-user", "CONFIG SET changes it for the whole cluster"),
+    (
+        "maxmemory-samples maxmemory-lock-bytes lfu-log-factor lfu-decay-time \
+         tls-auth-clients-user",
+        "CONFIG SET changes it for the whole cluster",
+    ),
     (
         "masterauth masteruser primaryauth primaryuser min-replicas-to-write min-replicas-max-lag \
          min-slaves-to-write min-slaves-max-lag replica-priority slave-priority replica-read-only \
@@ -237,7 +241,7 @@ fn setting(name: &str, path: &'static str, value: &str, word: &str) -> Meaning {
                 "a node always has a TCP port. To keep other machines out, bind it to 127.0.0.1",
             );
         }
-        ("port", _) if !word.parse::<u16>().is_ok_and(|_| !word.starts_with('+')) => {
+        ("port", _) if word.parse::<u16>().is_err() || word.starts_with('+') => {
             return Meaning::Refused("it takes a number from 1 to 65535; bind takes the host");
         }
         // Without brackets, the end of an IPv6 address could be a port.

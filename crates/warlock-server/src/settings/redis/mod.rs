@@ -1,6 +1,6 @@
 //! The flags of `redis-server` and the directives of `redis.conf`, which have the same names.
 //!
-//! [`directives`] says what each means for a node. [`conf`] reads a file, and [`translation`]
+//! `directives` says what each means for a node. `conf` reads a file, and `translation`
 //! writes the matching settings.
 
 mod conf;

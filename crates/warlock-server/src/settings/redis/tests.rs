@@ -131,6 +131,7 @@ fn other_flags_hold_get_a_note_or_are_refused_with_a_remedy() {
     for flag in [("save", ""), ("save", "60 1"), ("appendfsync", "everysec"), ("hz", "100")] {
         assert!(notes(flag).starts_with(&format!("flag --{} has no effect: ", flag.0)), "{flag:?}");
     }
+    assert!(notes(("maxmemory-samples", "10")).contains("CONFIG SET"));
     assert!(notes(("requirepass", "")).contains("protects nothing"));
     assert!(notes(("requirepass", "x")).contains("WARLOCK_SECURITY_PASSWORD"));
     for (flag, remedy) in [

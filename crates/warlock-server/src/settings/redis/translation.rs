@@ -176,7 +176,7 @@ impl Draft {
         let remedy = format!("copy all lines that start with `user` into {file:?}");
         let problem = Problem::new(first.place.clone(), "user".into(), remedy);
         self.differences.push(problem.to_string());
-        if !self.entries.get(USERS_FILE).is_some_and(|it| !it.value.is_empty()) {
+        if self.entries.get(USERS_FILE).is_none_or(|it| it.value.is_empty()) {
             self.set(USERS_FILE, file, &first.place, "user: make this file first");
         }
     }

@@ -10,7 +10,7 @@ use crate::settings::text::FILE_LENGTH_MAX;
 
 fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
     match host {
-        "db.test" => Ok(vec!["2001:db8::7".parse().unwrap(), [192, 0, 2, 7].into()]),
+        "db.test" => Ok(vec![[0x2001, 0xdb8, 0, 0, 0, 0, 0, 7_u16].into(), [192, 0, 2, 7].into()]),
         _ => Err(io::Error::other("no such name")),
     }
 }
