@@ -476,15 +476,14 @@ fn at_terminal(width: usize, arguments: &str) -> String {
 fn a_terminal_never_has_to_break_a_word() {
     let node = member(2, STATUS);
     let status = format!("--addr redis://{}/0 status", node.address);
-    for arguments in ["--help", "import -h", "remove n0", "import /no/such/file", &status] {
+    for arguments in ["--help", "import -h", "remove n0", "verify /no/such/file", &status] {
         let Output { stdout, stderr, .. } = run(arguments);
         let piped = String::from_utf8([stdout, stderr].concat()).unwrap();
         for width in [40, 60, 80] {
             let shown = at_terminal(width, arguments);
             let fits = |line: &str| line.len() <= width || !line.contains(' ');
-            let plain = shown.replace("\r\x1b[2K\x1b[?7l\x1b[?7h", "");
-            assert!(plain.lines().all(fits), "{width}:\n{shown}");
-            let words = BTreeSet::from_iter(plain.split_whitespace());
+            assert!(shown.lines().all(fits), "{width}:\n{shown}");
+            let words = BTreeSet::from_iter(shown.split_whitespace());
             assert_eq!(words, piped.split_whitespace().collect(), "{width}: {arguments}");
         }
     }
