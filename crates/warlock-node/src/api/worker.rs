@@ -240,18 +240,25 @@ impl Replies {
         self
     }
 
-    /// Gives all replies and events to `take`, in the order of the log.
+    /// Gives all replies and events to `take`, in the order of the log. The events of a step follow
+    /// its reply, except for the glimpses that a transaction needs to complete that.
     pub fn deliver<'a>(&'a self, mut take: impl FnMut(Delivery<'a>)) {
         let events = self.events.as_ref().map_or(&[][..], |events| &events.list);
         let (mut marks, mut told) = (self.marks.iter().peekable(), 0);
+        let follows = |event: &&Event| !matches!(event, Event::Glimpsed { .. });
         for (place, (connection, bytes)) in self.iter().enumerate() {
             if let Some((_, before)) = marks.next_if(|(marked, _)| *marked == place) {
                 let due = &events[mem::replace(&mut told, *before)..*before];
-                due.iter().for_each(|event| take(Delivery::Event(event)));
+                due.iter().filter(follows).for_each(|event| take(Delivery::Event(event)));
+            }
+            if let Some(event @ Event::Glimpsed { connection: of, .. }) = events.get(told)
+                && *of == connection
+            {
+                take(Delivery::Event(event));
             }
             take(Delivery::Reply(connection, bytes));
         }
-        events[told..].iter().for_each(|event| take(Delivery::Event(event)));
+        events[told..].iter().filter(follows).for_each(|event| take(Delivery::Event(event)));
     }
 
     /// How many there are.

@@ -603,7 +603,7 @@ fn a_transaction_with_a_refused_command_is_not_executed() {
         ..Limits::DEFAULT
     };
     let long = format!("SET k {}", "x".repeat(60));
-    let refused = ["INCR", "NOSUCH k", "SUBSCRIBE k", "WAIT 0 0", &long];
+    let refused = ["INCR", "NOSUCH k", "SAVE", "CLIENT REPLY OFF", &long];
     for line in refused {
         let mut desk = Desk::with_limits(limits);
         desk.receive(format!("MULTI\r\n{long}\r\n{line}\r\nINCR k\r\nEXEC\r\nINCR other\r\n"));

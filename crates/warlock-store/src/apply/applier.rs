@@ -270,7 +270,7 @@ impl Applier {
             Kind::Transaction => {
                 let stops = transact(&mut self.keyspace, &mut self.executor, request, reply);
                 if !stops.is_empty() {
-                    self.settle(stops);
+                    self.settle(stops, events);
                 }
             }
             Kind::Directive => self.direct(self.directive(request), reply),

@@ -45,7 +45,7 @@ pub enum Event {
         /// How many: channels, patterns, shard channels.
         counts: [usize; 3],
     },
-    /// A transaction with [stops](crate::Stop) was executed. Its reply comes next.
+    /// A transaction with [stops](crate::Stop) was executed. It is the first event of its step.
     Glimpsed {
         /// The client.
         connection: ConnectionId,
@@ -139,6 +139,12 @@ impl Events {
     pub(crate) fn push(&mut self, event: Event) {
         self.room = self.room.map(|room| room.saturating_sub(event.length()));
         self.list.push(event);
+    }
+
+    /// Adds an event ahead of all but the first `length`.
+    pub(crate) fn insert(&mut self, length: usize, event: Event) {
+        self.push(event);
+        self.list[length..].rotate_right(1);
     }
 
     /// Adds an event of about so many bytes for listeners, or dismisses these if there is no room.

@@ -195,6 +195,7 @@ impl Command {
     pub(crate) fn refusal_in_transaction(self) -> Option<&'static str> {
         let row = self.row?;
         match row.spec.name.split_once('|').unwrap_or_default() {
+            _ if row.spec.name == "migrate" => Some(NO_STEP),
             _ if row.spec.has_flag("no_multi") => Some(NOT_ALLOWED),
             ("client", "reply") => Some(NEEDS_ALL_REPLIES),
             ("warlock", "digest" | "help" | "members" | "membership" | "status" | "version") => {

@@ -123,11 +123,7 @@ impl Pipeline {
         }
     }
 
-    pub(super) fn on_subscribed(&mut self, counts: [usize; 3]) {
-        if self.execution.is_some() {
-            // What the transaction itself publishes comes behind its reply.
-            self.output.hold();
-        }
+    pub(super) const fn on_subscribed(&mut self, counts: [usize; 3]) {
         if self.subscriptions.is_active() {
             self.state.subscriptions = counts;
         }

@@ -21,9 +21,11 @@ fn apply(desk: &mut Desk, entries: &[u8], calls: &[Caller]) {
     while let Some(entry) = entries.next(&mut spans) {
         let ((head, request), call) = (entry.unwrap(), calls.get(ends.len()));
         let protocol = call.map_or(Protocol::Resp2, |call| call.protocol);
+        // As in the host, a reply stands ahead of the events of its step.
+        let events = desk.applier.events();
         desk.applier.apply(head, &request, &mut ReplyWriter::new(&mut bytes, protocol));
         if let Some(call) = call {
-            marks.push((ends.len(), desk.applier.events()));
+            marks.push((ends.len(), events));
             ends.push((call.connection, u32::try_from(bytes.len()).unwrap()));
         }
     }

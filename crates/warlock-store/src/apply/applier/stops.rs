@@ -13,8 +13,9 @@ use crate::log::directive::Directive;
 use crate::log::entry::User;
 
 impl Applier {
-    /// Ends a transaction that has passed these stops and has taken effect.
-    pub(super) fn settle(&mut self, stops: Vec<Passed>) {
+    /// Ends a transaction that has passed these stops and has taken effect. There were so many
+    /// `events` before it.
+    pub(super) fn settle(&mut self, stops: Vec<Passed>, events: usize) {
         let (author, mut glimpses) = (self.keyspace.state.author, Vec::new());
         for stop in stops {
             let state = &self.keyspace.state;
@@ -31,7 +32,7 @@ impl Applier {
             glimpses.extend(before.map(glimpse).map(Arc::new));
         }
         if let Some(connection) = author {
-            self.keyspace.state.events.push(Event::Glimpsed { connection, glimpses });
+            self.keyspace.state.events.insert(events, Event::Glimpsed { connection, glimpses });
         }
     }
 
