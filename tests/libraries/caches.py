@@ -57,7 +57,7 @@ def test_django_eviction():
         assert MEMORY * 0.8 < info["used_memory"] <= MEMORY, info["used_memory"]
         assert info["evicted_keys"] > 8 * MEMORY // PAGE, info["evicted_keys"]
         evictions = info["evicted_keys"]
-        print(f"result: {evictions} evictions, {home_renders} renderings of the home page")
+        print(f"result: {evictions} evictions, {home_renders} misses of the home page")
     finally:
         client.config_set("maxmemory", 0, "maxmemory-policy", "noeviction")
 

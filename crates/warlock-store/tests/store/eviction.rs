@@ -1,5 +1,6 @@
 //! Room is made alike on all replicas, and never of what may be a lock.
 
+mod locks;
 mod uses;
 
 use warlock_store::Directive;

@@ -8,7 +8,6 @@ mod dumps;
 mod eviction;
 mod expiry;
 mod locks;
-mod locks_in_caches;
 mod lua;
 mod messages;
 mod model;
