@@ -20,6 +20,9 @@ pub enum Error {
     /// Valkey wrote the file while it took slots in, whose keys are in it only in part.
     #[error("the RDB data is from a Valkey that is in the middle of a migration of slots")]
     SlotImport,
+    /// A sound payload has something that Warlock cannot hold. The text says what.
+    #[error("Warlock cannot hold {0}")]
+    Unsupported(&'static str),
     /// The decoded value would be larger than the [`Budget`](crate::Budget).
     #[error("the decoded value is too large")]
     BudgetExceeded,

@@ -10,7 +10,7 @@
 //! |---|---|---|
 //! | functions | [`read_dump_strict`], [`read_libraries`] | [`read_file`], [`read_dump`] |
 //! | used by | `RESTORE`, `FUNCTION RESTORE` | `warlock-admin import` |
-//! | formats | Redis 2.6 to 7.4 | also older ones, Redis 8 and Valkey |
+//! | formats | from Redis 2.6 to those of the given [`Formats`] | all |
 //! | memory | charged to a [`Budget`] | strings over [`limits::STRING_LENGTH_MAX`] are skipped |
 //!
 //! Strict mode is part of the replicated state machine. Which payloads it accepts, and how much it
@@ -29,4 +29,4 @@ pub mod write;
 pub use budget::Budget;
 pub use error::Error;
 pub use event::{Event, Score, StreamHead, StreamId, ValueType, Visitor};
-pub use read::{FileInfo, read_dump, read_dump_strict, read_file, read_libraries};
+pub use read::{FileInfo, Formats, read_dump, read_dump_strict, read_file, read_libraries};

@@ -3,8 +3,5 @@
 /// Bytes of the longest string that is decompressed, or kept in lenient mode.
 pub const STRING_LENGTH_MAX: u64 = 128 * 1024 * 1024;
 
-/// The newest format version that strict mode accepts: that of Redis 7.4.
-pub(crate) const STRICT_VERSION_MAX: u16 = 12;
-
 /// No byte of LZF data expands to more bytes than this.
 pub(crate) const LZF_EXPANSION_MAX: usize = 256;

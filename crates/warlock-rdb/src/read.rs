@@ -11,14 +11,45 @@ use std::io::BufRead;
 use std::str::FromStr;
 
 use self::input::Input;
-use crate::format::{CHECKSUM, opcode};
-use crate::limits::STRICT_VERSION_MAX;
+use crate::format::{CHECKSUM, opcode, tag};
 use crate::{Budget, Error, Event, ValueType, Visitor};
 
 /// The first version whose files end with a checksum.
 const CHECKSUM_SINCE: u16 = 5;
 /// The first version of Valkey's own format, in which newer tags differ from those of Redis.
 const VALKEY_SINCE: u16 = 80;
+
+/// The newest payloads that strict mode accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Formats {
+    /// Those of Redis 7.4, which have version 12.
+    Redis7,
+    /// Those of Redis 8.8, which have version 14, and those of Valkey 9.
+    Redis8,
+}
+
+impl Formats {
+    const fn have_version(self, version: u16) -> bool {
+        match self {
+            Self::Redis7 => version <= 12,
+            Self::Redis8 => version <= 14 || version == VALKEY_SINCE,
+        }
+    }
+
+    /// Refuses a value that begins with this byte, unless strict mode decodes it.
+    const fn admit(self, first: u8, is_valkey: bool) -> Result<(), Error> {
+        Err(match (self, first) {
+            (Self::Redis8, tag::MODULE) => Error::Unsupported("a value of a module"),
+            (Self::Redis8, tag::ARRAY) if !is_valkey => Error::Unsupported("an array"),
+            (Self::Redis8, opcode::KEY_META) if !is_valkey => {
+                Error::Unsupported("what a module has attached to a key")
+            }
+            (Self::Redis8, tag::STREAM_4 | tag::STREAM_5) => return Ok(()),
+            (_, tag::MODULE | tag::HASH_ZIPMAP | tag::STREAM_4..) => Error::UnknownType(first),
+            _ => return Ok(()),
+        })
+    }
+}
 
 /// The metadata of a file.
 #[derive(Debug, Default)]
@@ -80,12 +111,14 @@ pub fn read_dump<E: From<Error>>(payload: &[u8], visitor: &mut Visitor<'_, E>) -
 /// [`Error::Footer`]; any other error is [`Error::BudgetExceeded`] if no budget remains.
 pub fn read_dump_strict(
     payload: &[u8],
+    formats: Formats,
     budget: &Budget,
     visitor: &mut Visitor<'_, Error>,
 ) -> Result<(), Error> {
-    read_strict(payload, budget, |input| {
-        let mut reader = Reader::new(input, STRICT_VERSION_MAX, visitor);
+    read_strict(payload, formats, budget, |input, version| {
+        let mut reader = Reader::new(input, version, visitor);
         let tag = reader.input.byte()?;
+        formats.admit(tag, reader.is_valkey)?;
         reader.value(tag, reader.value_type(tag).ok_or(Error::UnknownType(tag))?)?;
         match reader.input.is_at_end()? {
             true => Ok(()),
@@ -98,8 +131,12 @@ pub fn read_dump_strict(
 ///
 /// # Errors
 /// As [`read_dump_strict`].
-pub fn read_libraries(payload: &[u8], budget: &Budget) -> Result<Vec<Vec<u8>>, Error> {
-    read_strict(payload, budget, |mut input| {
+pub fn read_libraries(
+    payload: &[u8],
+    formats: Formats,
+    budget: &Budget,
+) -> Result<Vec<Vec<u8>>, Error> {
+    read_strict(payload, formats, budget, |mut input, _| {
         let mut sources = Vec::new();
         while !input.is_at_end()? {
             match (input.byte()?, input.string()?) {
@@ -114,15 +151,16 @@ pub fn read_libraries(payload: &[u8], budget: &Budget) -> Result<Vec<Vec<u8>>, E
 /// Verifies the footer of a payload, and decodes the rest with `read`.
 fn read_strict<T>(
     payload: &[u8],
+    formats: Formats,
     budget: &Budget,
-    read: impl FnOnce(Input<'_>) -> Result<T, Error>,
+    read: impl FnOnce(Input<'_>, u16) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let (mut content, version, checksum) = split_footer(payload).ok_or(Error::Footer)?;
     let covered = &payload[..payload.len() - size_of_val(&checksum)];
-    if version > STRICT_VERSION_MAX || CHECKSUM.checksum(covered) != checksum {
+    if !formats.have_version(version) || CHECKSUM.checksum(covered) != checksum {
         return Err(Error::Footer);
     }
-    read(Input::new(&mut content, Mode::Strict(budget)))
+    read(Input::new(&mut content, Mode::Strict(budget)), version)
         .map_err(|error| if budget.remaining() == 0 { Error::BudgetExceeded } else { error })
 }
 

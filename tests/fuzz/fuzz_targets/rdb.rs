@@ -6,7 +6,7 @@
 
 use crc::{CRC_64_REDIS, Crc};
 use libfuzzer_sys::fuzz_target;
-use warlock_rdb::{Budget, Error};
+use warlock_rdb::{Budget, Error, Formats};
 
 const BUDGET: usize = 1 << 16;
 
@@ -17,11 +17,11 @@ fuzz_target!(|data: &[u8]| {
     }
     let mut payload = [data, &12_u16.to_le_bytes()].concat();
     payload.extend(Crc::<u64>::new(&CRC_64_REDIS).checksum(&payload).to_le_bytes());
-    let _ = warlock_rdb::read_libraries(&payload, &Budget::new(BUDGET));
+    let _ = warlock_rdb::read_libraries(&payload, Formats::Redis8, &Budget::new(BUDGET));
     let _ = warlock_rdb::read_dump::<Error>(&payload, &mut |_| Ok(()));
 
-    let mut events = 0;
-    let _ = warlock_rdb::read_dump_strict(&payload, &Budget::new(BUDGET), &mut |_| {
+    let (mut events, budget) = (0, Budget::new(BUDGET));
+    let _ = warlock_rdb::read_dump_strict(&payload, Formats::Redis8, &budget, &mut |_| {
         events += 1;
         Ok(())
     });

@@ -66,6 +66,7 @@ impl Generator {
             format!("XREADGROUP GROUP group alice STREAMS {last} >"),
             format!("XCLAIM {last} group bob 0 1-1"),
             format!("XAUTOCLAIM {last} group carol 0 0"),
+            format!("XNACK {last} group FAIL IDS 1 1-1"),
             format!("XGROUP SETID {last} group $"),
             format!("XSETID {last} 9-9"),
         ] {
@@ -84,6 +85,7 @@ impl Generator {
             assert_eq!(text(&self.run(&format!("{name} {sha} 0"))), round.to_string());
         }
         self.run(&format!("SCRIPT EXISTS {sha}"));
+        self.run(&format!("SCRIPT SHOW {sha}"));
         let evaluated = format!("return'evaluated:{round}'");
         self.run(&format!("EVAL_RO {evaluated} 0"));
         let other = self.run(&format!("EVAL return(redis.sha1hex(ARGV[1])) 0 {evaluated}"));

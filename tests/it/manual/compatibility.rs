@@ -14,12 +14,12 @@ const PAGE: &str = "docs/reference/compatibility.md";
 const HEAD: &str = "\
 # Redis compatibility
 
-This page lists every Redis command as the same, different or absent in Warlock. A test sends the
-same random commands to Warlock and to a real Redis. Commands listed as the same return the same
-replies, with all options, in RESP2 and RESP3. Programs can get the same information from
-`COMMAND DOCS`.
+This page lists every command of Redis 8.8 and Valkey 9.1 as the same, different or absent in
+Warlock. A test sends the same random commands to Warlock and to Redis 7.0, Redis 8.8 and Valkey
+9.1. Commands listed as the same return the same replies, with all options, in RESP2 and RESP3.
+Programs can get the same information from `COMMAND DOCS`.
 
-The page is generated from the command tables of both servers. Do not edit it; run
+The page is generated from the command tables of these servers. Do not edit it; run
 `UPDATE=1 cargo test --workspace --test it manual::compatibility`.
 
 ## Differences in all commands
@@ -31,6 +31,9 @@ lower, down to that of a transaction.
 
 **Numbers.** Parsing is strict: `+1`, ` 1` and `1e-400` are rejected, although Redis accepts them in
 some commands. For arguments near 2^32 and 2^63, the error text may differ.
+
+**Redis and Valkey.** A data command takes the options of both. Where they disagree, as in the text
+of some errors, Warlock follows the server that had the command first.
 ";
 
 const LONGEST: &str = "Strings are limited to 128 MiB instead of 512 MiB.";
@@ -57,6 +60,24 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       200 items that can backtrack; `newproxy`, `string.dump`, `arg`, `cjson.new` \
                       and the debugger are absent. The same applies to the other `EVAL` commands.";
 const REPEATED: &str = "Returns at most 2,097,152 elements per call.";
+
+/// The commands and subcommands of Redis 8.8 and Valkey 9.1 that Redis 7.0 and Warlock lack, by
+/// group. With them the page is the same whichever of the three is on the path.
+const NEWER: &[(&str, &str)] = &[
+    (
+        "array",
+        "arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget \
+         armset arnext arop arring arscan arseek arset",
+    ),
+    (
+        "cluster",
+        "cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations \
+         cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots clusterscan",
+    ),
+    ("connection", "client|capa client|import-source"),
+    ("server", "commandlog hotkeys trimslots"),
+    ("stream", "xcfgset xidmprecord"),
+];
 
 /// The differences that a client can notice.
 const DIFFERENT: &[(&str, &str)] = &[
@@ -94,7 +115,11 @@ const DIFFERENT: &[(&str, &str)] = &[
     ),
     ("dbsize", "Does not count expired keys."),
     ("debug", "Rejected, as by a Redis with `DEBUG` disabled."),
-    ("delex", "As in Redis 8.4, without `IFDEQ` and `IFDNE`."),
+    (
+        "delex",
+        "As in Redis 8.4, but a key of another type gets `WRONGTYPE`, and an unknown condition is \
+         a syntax error.",
+    ),
     ("delifeq", "As in Valkey 9."),
     ("digest", "As in Redis 8.4."),
     (
@@ -121,8 +146,9 @@ const DIFFERENT: &[(&str, &str)] = &[
     ),
     (
         "hexpire",
-        "An expired field is removed a moment later, with the next batch of the log. The same \
-         applies to the other field expiry commands.",
+        "An expired field is removed a moment later, with the next batch of the log. A command \
+         that leaves the hash as it was sends no notification. The same applies to the other field \
+         expiry commands.",
     ),
     ("hrandfield", REPEATED),
     (
@@ -146,6 +172,11 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("module", "Warlock has no modules of its own and cannot load any."),
     ("monitor", "Shows the commands sent to this node as they arrive, up to 16 KiB of each."),
     (
+        "msetex",
+        "An expiry time in the past deletes the keys. `set` is notified before `expire`, as in \
+         Valkey.",
+    ),
+    (
         "object",
         "`IDLETIME` and `FREQ` include reads on other nodes after a short delay. In a script they \
          return 0 and 5, as for a new key.",
@@ -165,8 +196,9 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("replconf", "Only chooses what `SYNC` sends."),
     (
         "restore",
-        "Every 32 unpacked bytes count as one element towards the work limit, which allows at most \
-         256 MiB.",
+        "Takes the payloads of Redis up to 8.8 and of Valkey 9. Arrays, module values, and \
+         streams that remember idempotent producers are rejected. Every 32 unpacked bytes count \
+         as one element towards the work limit, which allows at most 256 MiB.",
     ),
     ("role", "Every node accepts writes. `client.role` sets the role that followers report."),
     ("save", "Waits for a snapshot on this node. Other clients are served meanwhile."),
@@ -182,11 +214,7 @@ const DIFFERENT: &[(&str, &str)] = &[
          for `mymaster` and the cluster's name. Instead of `SET`, `RESET` or `FAILOVER`, use \
          `warlock-admin transfer-master`.",
     ),
-    (
-        "set",
-        "Also accepts `SESSION`, and `IFEQ` and `IFNE` as in Redis 8.4. An expiry time in the past \
-         sends a `del` notification.",
-    ),
+    ("set", "Also accepts `SESSION`. An expiry time in the past sends a `del` notification."),
     ("setbit", LONGEST),
     ("setrange", LONGEST),
     ("shutdown", "Rejected. Stop the node through its service manager or with a signal."),
@@ -224,10 +252,29 @@ const DIFFERENT: &[(&str, &str)] = &[
         "Takes as long as a write, and can fail like one. See \
          [Transactions](../concepts/guarantees.md#transactions).",
     ),
-    ("xadd", "`~` keeps up to 100 extra entries. The same applies to `XTRIM`."),
+    (
+        "xadd",
+        "`IDMP` and `IDMPAUTO` are absent. `~` stops where Redis does with its default node \
+         sizes, unless the stream has lost entries in another way. `MAXLEN` with `ACKED` passes \
+         over any number of pending entries. The same applies to `XTRIM`.",
+    ),
     ("xgroup", "Names are limited to 1,024 bytes. `SETID` serves blocked consumers."),
-    ("xinfo", "Omits the radix tree's internals. An incorrect `ENTRIESREAD` is reported as given."),
-    ("xreadgroup", "Returns at most 524,288 entries per call, as do `XCLAIM` and `XAUTOCLAIM`."),
+    (
+        "xinfo",
+        "Omits the radix tree's internals, idempotent producers and `nacked-count`. An incorrect \
+         `ENTRIESREAD` is reported as given.",
+    ),
+    (
+        "xnack",
+        "Released entries are claimed in ID order. A client that is blocked with `CLAIM` finds \
+         them within its minimum idle time, not at once. In `DUMP` and in exports they belong to \
+         a consumer with an empty name.",
+    ),
+    (
+        "xreadgroup",
+        "Returns at most 524,288 entries per call, as do `XCLAIM` and `XAUTOCLAIM`. `CLAIM` looks \
+         at all pending entries of the group.",
+    ),
     ("zrandmember", REPEATED),
 ];
 
@@ -270,6 +317,15 @@ fn known(docs: &Value) -> BTreeMap<String, Known> {
             } else {
                 entry.subcommands = pairs(&value).into_iter().map(|(name, _)| name).collect();
             }
+        }
+    }
+    known.retain(|_, it| it.group != "module");
+    for (group, names) in NEWER {
+        for name in names.split(' ') {
+            let family = name.split('|').next().unwrap_or(name);
+            let entry = known.entry(family.to_owned()).or_default();
+            (*group).clone_into(&mut entry.group);
+            entry.subcommands.extend((name != family).then(|| name.to_owned()));
         }
     }
     known

@@ -217,7 +217,7 @@ impl From<Error> for Failure {
                 "Name the dump.rdb or AOF of a Redis; a Warlock backup is for `warlockd restore`."
             }
             Error::SlotImport => "Import when the migration of slots has ended.",
-            Error::UnknownType(_) => {
+            Error::UnknownType(_) | Error::Unsupported(_) => {
                 "Import from the running server with --scan, which can skip what it does not know."
             }
             Error::Damaged(_) | Error::Footer | Error::BudgetExceeded => {

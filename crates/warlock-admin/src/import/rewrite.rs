@@ -1,8 +1,8 @@
 //! Turns the elements of a decoded value into the commands that recreate them.
 //!
-//! Values are not sent with `RESTORE`, which needs them in one request and does not know the
-//! formats of Valkey and Redis 8. Streams are rewritten as in the append-only file of Redis: a
-//! deleted entry is no longer pending, and consumers count as seen at the time of the import.
+//! Values are not sent with `RESTORE`, which needs them in one request. Streams are rewritten as
+//! in the append-only file of Redis: a deleted entry is no longer pending, and consumers count as
+//! seen at the time of the import.
 
 use warlock_rdb::{Event, Score};
 

@@ -11,9 +11,7 @@ const PLAIN_NODE: u64 = 1;
 impl<E: From<Error>> Reader<'_, '_, E> {
     /// The type of a value with this tag; `None` if it can be neither decoded nor skipped.
     pub(super) const fn value_type(&self, tag: u8) -> Option<ValueType> {
-        let is_strict = self.input.mode().is_strict();
         Some(match tag {
-            tag::MODULE | tag::HASH_ZIPMAP | tag::STREAM_4.. if is_strict => return None,
             tag::HASH_LISTPACK_WITH_DATES.. if self.is_valkey => return None,
             tag::STRING => ValueType::String,
             tag::LIST | tag::LIST_ZIPLIST | tag::LIST_QUICKLIST | tag::LIST_QUICKLIST_2 => {

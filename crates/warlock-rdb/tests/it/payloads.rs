@@ -1,12 +1,12 @@
 //! `DUMP` payloads: what is written can be read, and where the two modes differ.
 
-use warlock_rdb::{Budget, Error, StreamHead, StreamId, write};
+use warlock_rdb::{Budget, Error, Formats, StreamHead, StreamId, write};
 
 use crate::{sealed, show};
 
 fn strict(payload: &[u8], budget: &Budget) -> Result<String, Error> {
     let mut text = String::new();
-    warlock_rdb::read_dump_strict(payload, budget, &mut |event| {
+    warlock_rdb::read_dump_strict(payload, Formats::Redis7, budget, &mut |event| {
         text += &show(&event);
         Ok(())
     })?;
@@ -46,7 +46,7 @@ fn every_type_is_read_as_it_was_written() {
         assert_eq!(strict(&payload, &ample()).unwrap(), expected);
     }
     let libraries = write::libraries([a, b].into_iter());
-    assert_eq!(warlock_rdb::read_libraries(&libraries, &ample()).unwrap(), [a, b]);
+    assert_eq!(warlock_rdb::read_libraries(&libraries, Formats::Redis7, &ample()).unwrap(), [a, b]);
 }
 
 #[test]
@@ -82,5 +82,15 @@ fn strict_mode_rejects_what_lenient_mode_tolerates() {
         assert!(strict(&payload, &budget).is_err(), "{fault}");
         assert_eq!(ample().remaining() - budget.remaining(), charged, "{fault}");
         assert!(warlock_rdb::read_dump::<Error>(&payload, &mut |_| Ok(())).is_ok(), "{fault}");
+    }
+}
+
+#[test]
+fn the_newest_formats_end_with_redis_8_8_and_valkey_9() {
+    for (version, is_taken) in [(14, true), (15, false), (79, false), (80, true), (81, false)] {
+        let payload = sealed(&[b"\0\x01v", &[version, 0]]);
+        let read =
+            warlock_rdb::read_dump_strict(&payload, Formats::Redis8, &ample(), &mut |_| Ok(()));
+        assert_eq!(read.is_ok(), is_taken, "{version}");
     }
 }

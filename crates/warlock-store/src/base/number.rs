@@ -109,6 +109,17 @@ impl LongDouble {
         self.plus_within(other, &DOUBLE)
     }
 
+    /// The difference; `None` if it is out of range.
+    pub(crate) fn minus(self, other: Self) -> Option<Self> {
+        self.plus(Self { negative: !other.negative, ..other })
+    }
+
+    /// Whether it is the smaller number.
+    pub(crate) fn is_below(self, other: Self) -> bool {
+        // Only numbers with different signs have a difference that is out of range.
+        self.minus(other).map_or(self.negative, |it| it.negative && it.mantissa != 0)
+    }
+
     fn plus_within(self, other: Self, bounds: &Bounds) -> Option<Self> {
         if self.mantissa == 0 {
             return Some(other);

@@ -99,6 +99,13 @@ impl<'a> Args<'a> {
         Ok(words)
     }
 
+    /// Reads so many words, if there are that many.
+    pub(super) fn several(&mut self, count: usize) -> Option<Vec<&'a [u8]>> {
+        let words = (count <= self.len()).then(|| self.rest().take(count).collect())?;
+        self.next += count;
+        Some(words)
+    }
+
     /// Like [`counted`](Self::counted), for commands that call too high a count a syntax error.
     pub(super) fn counted_before_more(&mut self) -> Result<Vec<&'a [u8]>, CommandError> {
         let counted = self.counted();

@@ -25,7 +25,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("bitcount", -2, bitcount, "", "bitmap")
         .key("RO access")
         .docs("2.6.0", "O(N) for N bytes", "Count the bits that are set")
-        .usage("key [start end [BYTE | BIT]]"),
+        .usage("key [start [end [BYTE | BIT]]]"),
     read("bitpos", -3, bitpos, "", "bitmap")
         .key("RO access")
         .docs("2.8.7", "O(N) for N bytes", "Find the first bit that is set, or clear")
@@ -39,7 +39,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "O(N) for N bytes of the longest string",
             "Combine strings bit by bit, and store the result",
         )
-        .usage("operation destkey key [key ...]"),
+        .usage("<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]"),
     write("bitfield", -2, bitfield, "denyoom", "bitmap")
         .notifies("setbit")
         .key("RW access update variable_flags")
@@ -144,6 +144,9 @@ fn bitcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.release()?;
     let bits = match args.len() {
         0 => 0..string.len() * BYTE,
+        1 if step.version().has_newer_options() => {
+            bits(part, (args.next_integer()?, -1), string.len(), false)
+        }
         1 => return Err(SYNTAX),
         _ => {
             let ends = (args.next_integer()?, args.next_integer()?);
@@ -217,45 +220,111 @@ fn find_bit(string: &Text<'_>, bits: &Range<usize>, wanted: bool) -> Option<usiz
     Some(position).filter(|position| bits.contains(position))
 }
 
+/// How `BITOP` combines its sources. A shorter one ends in zeros.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Operator {
+    And,
+    Or,
+    Xor,
+    Not,
+    /// Set in the first source, and in no other.
+    Diff,
+    /// Set in another source, and not in the first.
+    Diff1,
+    /// Set in the first source, and in another.
+    AndOr,
+    /// Set in exactly one source.
+    One,
+}
+
+type Combination = fn(&mut [u8], Option<&Text<'_>>);
+
+impl Operator {
+    fn parse(step: &Step<'_, '_, '_>) -> Outcome<Self> {
+        let mut args = step.args(1);
+        let first = [("AND", Self::And), ("OR", Self::Or), ("XOR", Self::Xor), ("NOT", Self::Not)];
+        let newer = [
+            ("DIFF", Self::Diff),
+            ("DIFF1", Self::Diff1),
+            ("ANDOR", Self::AndOr),
+            ("ONE", Self::One),
+        ];
+        let newer = args.clone().choice(&newer).filter(|_| step.version().has_newer_options());
+        let operator = newer.or_else(|| args.choice(&first)).ok_or(SYNTAX)?;
+        // The destination comes first.
+        match step.request.len() - 3 {
+            2.. if operator == Self::Not => {
+                refuse("ERR BITOP NOT must be called with a single source key.")
+            }
+            1 if operator.with_first().is_some() => {
+                let name = String::from_utf8_lossy(step.arg(1)).to_uppercase();
+                refuse(format!("ERR BITOP {name} must be called with at least two source keys."))
+            }
+            _ => Ok(operator),
+        }
+    }
+
+    /// How the union of the other sources is combined with the first, if that has its own role.
+    fn with_first(self) -> Option<Combination> {
+        match self {
+            Self::Diff => Some(|rest, first| combine(rest, first, |it, byte| *it = byte & !*it)),
+            Self::Diff1 => Some(|rest, first| combine(rest, first, |it, byte| *it &= !byte)),
+            Self::AndOr => Some(|rest, first| combine(rest, first, |it, byte| *it &= byte)),
+            Self::And | Self::Or | Self::Xor | Self::Not | Self::One => None,
+        }
+    }
+}
+
+/// Calls `operation` for each element of `sum` that has a byte of `string`. Returns the others.
+fn combine_start<'s>(
+    mut sum: &'s mut [u8],
+    string: Option<&Text<'_>>,
+    operation: impl Fn(&mut u8, u8),
+) -> &'s mut [u8] {
+    for part in string.iter().flat_map(|string| string.parts(0..string.len())) {
+        let (start, rest) = sum.split_at_mut(part.len());
+        start.iter_mut().zip(part).for_each(|(it, byte)| operation(it, *byte));
+        sum = rest;
+    }
+    sum
+}
+
+/// The same for all of `sum`, with zeros behind `string`.
+fn combine(sum: &mut [u8], string: Option<&Text<'_>>, operation: impl Fn(&mut u8, u8)) {
+    combine_start(sum, string, &operation).iter_mut().for_each(|it| operation(it, 0));
+}
+
 fn bitop(step: &mut Step<'_, '_, '_>) -> Outcome {
-    fn each(sum: &mut [u8], part: &[u8], operation: impl Fn(u8, u8) -> u8) {
-        sum.iter_mut().zip(part).for_each(|(sum, byte)| *sum = operation(*sum, *byte));
-    }
-    let is = |name: &[u8]| step.arg(1).eq_ignore_ascii_case(name);
-    let (is_and, is_xor, is_not) = (is(b"AND"), is(b"XOR"), is(b"NOT"));
-    let combine: fn(&mut [u8], &[u8]) = match () {
-        () if is_and => |sum, part| each(sum, part, |a, b| a & b),
-        () if is(b"OR") => |sum, part| each(sum, part, |a, b| a | b),
-        // NOT is XOR with ones.
-        () if is_xor || is_not => |sum, part| each(sum, part, |a, b| a ^ b),
-        () => return Err(SYNTAX),
-    };
-    let (mut sources, mut length) = (Vec::from_iter(step.keys(3)), 0);
-    if is_not && sources.len() > 1 {
-        return refuse("ERR BITOP NOT must be called with a single source key.");
-    }
-    sources.sort_unstable_by_key(|key| key.bytes);
-    let mut all = 0;
+    let operator = Operator::parse(step)?;
+    let (mut sources, mut length, mut all) = (Vec::from_iter(step.keys(3)), 0, 0);
+    let others = usize::from(operator.with_first().is_some());
+    sources[others..].sort_unstable_by_key(|key| key.bytes);
     for key in &sources {
         let own = step.scope.string(*key)?.map_or(0, |string| string.len());
         (length, all) = (length.max(own), all + own);
     }
     step.scope.work(((length + all) / MADE_BYTES) as u64)?;
-    let mut result = vec![if is_and || is_not { u8::MAX } else { 0 }; length];
-    for same in sources.chunk_by(|a, b| a.bytes == b.bytes) {
-        // What is named again changes nothing, but for XOR, which it undoes.
-        if is_xor && same.len() % 2 == 0 {
-            continue;
+    let starts_full = matches!(operator, Operator::And | Operator::Not);
+    let mut result = vec![if starts_full { u8::MAX } else { 0 }; length];
+    // The bits that were set more than once.
+    let mut repeated = vec![0; if operator == Operator::One { length } else { 0 }];
+    for same in sources[others..].chunk_by(|a, b| a.bytes == b.bytes) {
+        let string = step.scope.string(same[0])?;
+        let (sum, string) = (&mut result[..], string.as_ref());
+        match operator {
+            Operator::And => combine_start(sum, string, |it, byte| *it &= byte).fill(0),
+            // A source that is named again undoes itself. NOT is XOR with ones.
+            Operator::Xor if same.len() % 2 == 0 => {}
+            Operator::Xor | Operator::Not => _ = combine_start(sum, string, |it, byte| *it ^= byte),
+            Operator::One => note_repeated(sum, &mut repeated, string, same.len() > 1),
+            Operator::Or | Operator::Diff | Operator::Diff1 | Operator::AndOr => {
+                combine_start(sum, string, |it, byte| *it |= byte);
+            }
         }
-        let (string, mut rest) = (step.scope.string(same[0])?, &mut result[..]);
-        for part in string.iter().flat_map(|string| string.parts(0..string.len())) {
-            let (sum, behind) = rest.split_at_mut(part.len());
-            combine(sum, part);
-            rest = behind;
-        }
-        if is_and {
-            rest.fill(0);
-        }
+    }
+    result.iter_mut().zip(repeated).for_each(|(it, repeated)| *it &= !repeated);
+    if let Some(with_first) = operator.with_first() {
+        with_first(&mut result, step.scope.string(sources[0])?.as_ref());
     }
     let target = step.key(2);
     match result.is_empty() {
@@ -263,6 +332,17 @@ fn bitop(step: &mut Step<'_, '_, '_>) -> Outcome {
         false => step.scope.put(target, Encoding::EditedString, value_of(&result), None),
     }
     step.count(length)
+}
+
+/// Adds the bits of `string` to those `seen`, and to the `repeated` ones if they were seen before.
+fn note_repeated(seen: &mut [u8], repeated: &mut [u8], string: Option<&Text<'_>>, is_twice: bool) {
+    let mut both = seen.iter_mut().zip(repeated);
+    for part in string.iter().flat_map(|string| string.parts(0..string.len())) {
+        for (byte, (seen, repeated)) in part.iter().zip(&mut both) {
+            *repeated |= if is_twice { *byte } else { *seen & byte };
+            *seen |= byte;
+        }
+    }
 }
 
 /// An integer of some bits.

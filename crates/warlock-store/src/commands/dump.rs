@@ -111,9 +111,9 @@ fn unpack(step: &mut Step<'_, '_, '_>) -> Outcome<(Encoding, Value<'static>)> {
     let elements = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE));
     let granted = elements * Budget::ELEMENT_OVERHEAD;
     let budget = Budget::new(granted);
-    let keeps_dates = Version(scope.shared.version()).keeps_field_dates();
-    let converter = (!keeps_dates).then_some(scope.moment.log);
-    let value = decode(bytes, &budget, scope.hasher, converter);
+    let version = Version(scope.shared.version());
+    let converter = (!version.keeps_field_dates()).then_some(scope.moment.log);
+    let value = decode(bytes, version.dump_formats(), &budget, scope.hasher, converter);
     scope.work(((granted - budget.remaining()) / Budget::ELEMENT_OVERHEAD) as u64)?;
     value.map_err(malformed)
 }
@@ -123,6 +123,7 @@ pub(super) fn malformed(error: Error) -> CommandError {
     match error {
         Error::Footer => CommandError::refused("ERR DUMP payload version or checksum are wrong"),
         Error::BudgetExceeded => TOO_MUCH,
+        Error::Unsupported(_) => format!("ERR {error}").into(),
         Error::Damaged(_)
         | Error::UnknownType(_)
         | Error::NotRdb

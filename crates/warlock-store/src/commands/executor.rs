@@ -12,7 +12,7 @@ use super::script_host::Scripts;
 use super::table::{Class, CommandSpec, ConnectionCommand, check, check_version, lookup};
 use crate::base::limits::DATABASES;
 use crate::features::clients::blocked::{BlockMode, Wait};
-use crate::features::clients::queues::Dispatcher;
+use crate::features::clients::queues::{Dispatcher, Retried};
 use crate::keyspace::Keyspace;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
@@ -112,9 +112,10 @@ impl Dispatcher for Executor {
         request: &Request<'_>,
         key: &[u8],
         reply: &mut ReplyWriter<'_>,
-    ) -> bool {
-        let Some(spec) = lookup(request.name()) else { return false };
-        self.step(keyspace, spec, db, request, BlockMode::Retry(key), reply).is_none()
+    ) -> Retried {
+        let Some(spec) = lookup(request.name()) else { return Retried::Waits { recheck_ms: None } };
+        let wait = self.step(keyspace, spec, db, request, BlockMode::Retry(key), reply);
+        wait.map_or(Retried::Replied, |wait| Retried::Waits { recheck_ms: wait.recheck_ms })
     }
 
     fn ask_redis(&self, scope: &Scope<'_>, words: &[&[u8]]) -> Vec<u8> {

@@ -201,10 +201,9 @@ impl Options {
     }
 
     /// Takes one of them, if there is any.
-    pub(super) fn take_one(args: &mut Args<'_>) -> Self {
+    pub(super) fn take_one(args: &mut Args<'_>) -> Option<Self> {
         let mut options = Self::default();
-        options.take(args);
-        options
+        options.take(args).then_some(options)
     }
 
     fn take(&mut self, args: &mut Args<'_>) -> bool {

@@ -172,7 +172,11 @@ fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
             );
         }
     }
-    let sources = warlock_rdb::read_libraries(step.arg(2), &Budget::new(RESTORED_MAX));
+    let sources = warlock_rdb::read_libraries(
+        step.arg(2),
+        step.version().dump_formats(),
+        &Budget::new(RESTORED_MAX),
+    );
     for source in sources.map_err(super::dump::malformed)? {
         all.add(step, &source, policy == b"REPLACE")?;
     }

@@ -4,10 +4,14 @@
 //! has often a score near by, and an area is a few ranges of scores. Sines are computed by the same
 //! code everywhere, because what is stored depends on them.
 
+mod polygon;
+
 use std::f64::consts::PI;
 use std::ops::RangeInclusive;
 
+use self::polygon::Polygon;
 use super::args::Args;
+use super::legacy::Version;
 use super::sorted::{Rules, put_all};
 use super::sorted_ranges::STORED;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, refuse};
@@ -42,18 +46,20 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RO access")
         .docs("6.2.0", AREA_COST, "Find places in an area")
         .usage(
-            "key <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | \
-             FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]] \
-             [WITHCOORD] [WITHDIST] [WITHHASH]",
+            "key <<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | \
+             FT | MI> | BYBOX width height <M | KM | FT | MI>> | BYPOLYGON num-vertices <longitude \
+             latitude [longitude latitude ...]> longitude latitude> [ASC | DESC] [COUNT count \
+             [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
         ),
     write("geosearchstore", -8, geosearchstore, "denyoom", "geo")
         .key("OW update")
         .key_at(2, "RO access")
         .docs("6.2.0", AREA_COST, "Find places in an area, and store them")
         .usage(
-            "destination source <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS \
-             radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] \
-             [COUNT count [ANY]] [STOREDIST]",
+            "destination source <<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS \
+             radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> | BYPOLYGON \
+             num-vertices <longitude latitude [longitude latitude ...]> longitude latitude> [ASC \
+             | DESC] [COUNT count [ANY]] [STOREDIST]",
         ),
     write("georadius", -6, |step| search_circle(step, false, true), "denyoom movablekeys", "geo")
         .notifies("georadiusstore")
@@ -277,17 +283,19 @@ fn geohash(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// An area, in metres around its middle.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 enum Shape {
     Circle(f64),
     /// Width and height.
     Box(f64, f64),
+    Polygon(Polygon),
 }
 
 impl Shape {
     /// The distance of a place from the middle, if it is within.
-    fn distance(self, middle: Place, place: Place) -> Option<f64> {
-        let is_within = match self {
+    fn distance(&self, middle: Place, place: Place) -> Option<f64> {
+        let is_within = match *self {
+            Self::Polygon(ref polygon) => polygon.contains(place),
             Self::Circle(radius) => middle.distance(place) <= radius,
             Self::Box(width, height) => {
                 let beside = Place { latitude: place.latitude, ..middle };
@@ -298,9 +306,18 @@ impl Shape {
         is_within.then(|| middle.distance(place))
     }
 
-    /// Ranges of scores that have every place within, and some around.
-    fn ranges(self, middle: Place) -> Vec<(u64, u64)> {
-        let (width, height) = match self {
+    /// What it costs to tell whether a place is within.
+    const fn cost(&self) -> u64 {
+        match self {
+            Self::Circle(_) | Self::Box(..) => MEASURED,
+            Self::Polygon(polygon) => MEASURED + polygon.cost(),
+        }
+    }
+
+    /// Degrees between which it lies: south, north, west and east.
+    fn bounds(&self, middle: Place) -> [f64; 4] {
+        let (width, height) = match *self {
+            Self::Polygon(ref polygon) => return polygon.bounds(),
             Self::Circle(radius) => (radius, radius),
             Self::Box(width, height) => (width / 2.0, height / 2.0),
         };
@@ -312,7 +329,12 @@ impl Shape {
         let (west, east) = (middle.longitude - east, middle.longitude + east);
         // What reaches over the date line is looked for all around.
         let is_split = !LONGITUDES.contains(&west) || !LONGITUDES.contains(&east);
-        let (west, east) = if is_split { (-180.0, 180.0) } else { (west, east) };
+        if is_split { [south, north, -180.0, 180.0] } else { [south, north, west, east] }
+    }
+
+    /// Ranges of scores that have every place within, and some around.
+    fn ranges(&self, middle: Place) -> Vec<(u64, u64)> {
+        let [south, north, west, east] = self.bounds(middle);
         let extent = ((north - south) / 170.0).max((east - west) / 360.0).max(f64::EPSILON);
         let bits = (0..BITS).take_while(|bits| f64::from(1_u32 << bits) * extent < 4.0).count();
         let bits = u32::try_from(bits).expect("at most 26").saturating_sub(1);
@@ -425,7 +447,7 @@ impl<'a> Search<'a> {
     }
 
     fn run(&self, set: &SortedSet<'_>, scope: &mut Scope<'_>) -> Outcome<Vec<Found>> {
-        let (Some(middle), Some(shape)) = (self.middle, self.shape) else { return Ok(Vec::new()) };
+        let (Some(middle), Some(shape)) = (self.middle, &self.shape) else { return Ok(Vec::new()) };
         let mut found = Vec::new();
         let enough = self.count.filter(|_| self.is_any).unwrap_or(usize::MAX);
         for (from, to) in shape.ranges(middle) {
@@ -433,7 +455,7 @@ impl<'a> Search<'a> {
             let (from, to) = (from as f64, to as f64);
             let first = set.before_score(|score| score < from);
             let count = set.before_score(|score| score < to) - first;
-            scope.work(count * MEASURED)?;
+            scope.work(count.saturating_mul(shape.cost()))?;
             for (member, score) in set.iter_from(first).zip(0..count).map(|(it, _)| it) {
                 if found.len() == enough {
                     break;
@@ -462,13 +484,13 @@ const MEASURED: u64 = 2;
 
 fn geosearch(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<SortedSet<'_>>(step.key(1))?;
-    let search = parse_search(step.args(2), set.as_ref(), false)?;
+    let search = parse_search(step.args(2), set.as_ref(), false, step.version())?;
     answer(step, set.as_ref(), &search)
 }
 
 fn geosearchstore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<SortedSet<'_>>(step.key(2))?;
-    let mut search = parse_search(step.args(3), set.as_ref(), true)?;
+    let mut search = parse_search(step.args(3), set.as_ref(), true, step.version())?;
     search.target = Some(step.arg(1));
     if search.extras() > 0 {
         return refuse(
@@ -482,6 +504,7 @@ fn parse_search<'a>(
     mut args: Args<'a>,
     set: Option<&SortedSet<'_>>,
     may_store: bool,
+    version: Version,
 ) -> Outcome<Search<'a>> {
     let mut search = Search { unit: 1.0, ..Search::default() };
     let mut has_middle = false;
@@ -501,12 +524,18 @@ fn parse_search<'a>(
             () if search.shape.is_none() && args.len() > 3 && args.takes("BYBOX") => {
                 search.rectangle(&mut args)?;
             }
+            () if has_middle || search.shape.is_some() => return Err(SYNTAX),
+            () if version.has_newer_options() && args.len() > 2 && args.takes("BYPOLYGON") => {
+                let polygon = Polygon::parse(&mut args)?;
+                (search.middle, has_middle) = (Some(polygon.middle()), true);
+                search.shape = Some(Shape::Polygon(polygon));
+            }
             () => return Err(SYNTAX),
         }
     }
     let name = if may_store { "geosearchstore" } else { "geosearch" };
     let needs = |what| format!("ERR exactly one of {what} can be specified for {name}");
-    match (has_middle, search.shape) {
+    match (has_middle, &search.shape) {
         (false, _) => refuse(needs("FROMMEMBER or FROMLONLAT")),
         (_, None) => refuse(needs("BYRADIUS and BYBOX")),
         _ => search.check().map(|()| search),

@@ -79,16 +79,19 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RW update")
         .docs("8.0.0", FIELDS_COST, "Set fields, and when they expire")
         .usage(
-            "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
-             unix-time-milliseconds | KEEPTTL] FIELDS numfields field value [field value ...]",
+            "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | \
+             PXAT unix-time-milliseconds | KEEPTTL] FIELDS numfields field value [field value ...]",
         ),
 ];
 
 fn expire(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
     let life = Life::of(&Expiry { unit, is_date, amount: step.arg(2) }, step.scope)?;
-    let mut args = step.args(3);
-    let options = Options::take_one(&mut args);
-    let fields = fields(&mut args, 1, "ERR Parameter `numFields` should be greater than 0")?;
+    let (mut options, refusal) = (None, "ERR Parameter `numFields` should be greater than 0");
+    let fields = fields_among(step.args(3), (1, refusal), step.version(), |args| {
+        options = options.take().or_else(|| Options::take_one(args));
+        Ok(())
+    })?;
+    let options = options.unwrap_or_default();
     let clock = step.scope.moment.log;
     let new_ms = life.until().map_or(0, |it| clock.date_ms(it));
     step.scope.call_it(life.notified());
@@ -102,7 +105,7 @@ fn expire(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
 }
 
 fn hpersist(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let fields = fields(&mut step.args(2), 1, NOT_POSITIVE)?;
+    let fields = fields(step)?;
     each(step, &fields, |hash, field| {
         let had_one = hash.deadline(field).is_some();
         hash.set_deadline(field, None);
@@ -144,7 +147,7 @@ fn hexpiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// Shows something about the deadline of each field.
 fn show(step: &mut Step<'_, '_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> Outcome {
-    let fields = fields(&mut step.args(2), 1, NOT_POSITIVE)?;
+    let fields = fields(step)?;
     let now = step.scope.moment.now;
     let hash = step.scope.view::<Hash<'_>>(step.key(1))?;
     let of_field = |field: &&[u8]| {
@@ -159,15 +162,16 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl Fn(Clock, Deadline) -> u64) -> 
 }
 
 fn hgetdel(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let fields = fields(&mut step.args(2), 1, NOT_POSITIVE)?;
+    let fields = fields(step)?;
     get_and(step, &fields, Life::Over)
 }
 
 fn hgetex(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let mut args = step.args(2);
-    let life = Life::take(&mut args, step.scope, Life::Kept, ("PERSIST", Life::Endless))?;
-    let fields = fields(&mut args, 1, NOT_POSITIVE)?;
-    get_and(step, &fields, life)
+    let mut life = None;
+    let fields = fields_among(step.args(2), (1, NOT_POSITIVE), step.version(), |args| {
+        Life::take(args, step.scope, &mut life, ("PERSIST", Life::Endless))
+    })?;
+    get_and(step, &fields, life.unwrap_or(Life::Kept))
 }
 
 /// Replies the values of fields, and gives these another life.
@@ -199,10 +203,22 @@ fn get_and(step: &mut Step<'_, '_, '_>, fields: &[&[u8]], life: Life) -> Outcome
 }
 
 fn hsetex(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let mut args = step.args(2);
-    let wanted = args.choice(&[("FNX", false), ("FXX", true)]);
-    let life = Life::take(&mut args, step.scope, Life::Endless, ("KEEPTTL", Life::Kept))?;
-    let words = fields(&mut args, 2, NOT_POSITIVE)?;
+    // Whether the key must be there, and whether the fields must.
+    let (mut key_wanted, mut wanted, mut life) = (None, None, None);
+    let version = step.version();
+    let words = fields_among(step.args(2), (2, NOT_POSITIVE), version, |args| {
+        if version.has_newer_options() {
+            key_wanted = key_wanted.or_else(|| args.choice(&[("NX", false), ("XX", true)]));
+        }
+        wanted = wanted.or_else(|| args.choice(&[("FNX", false), ("FXX", true)]));
+        Life::take(args, step.scope, &mut life, ("KEEPTTL", Life::Kept))
+    })?;
+    let life = life.unwrap_or(Life::Endless);
+    if let Some(wanted) = key_wanted
+        && step.scope.view::<Hash<'_>>(step.key(1))?.is_some() != wanted
+    {
+        return step.count(0);
+    }
     let is_set = step.scope.edit(step.key(1), |hash: &mut Hash<'_>| {
         let mut pairs = words.chunks_exact(2).map(|pair| (pair[0], pair[1]));
         let is_there = |(field, _): (&[u8], &[u8])| hash.get(field).is_some();
@@ -247,22 +263,25 @@ impl Life {
         }
     }
 
-    /// Takes an option that says it: one that gives a time, or the word with its meaning.
+    /// Takes an option that says it: one that gives a time, or the word with its meaning. It
+    /// takes no second one.
     fn take(
         args: &mut Args<'_>,
         scope: &Scope<'_>,
-        unsaid: Self,
+        life: &mut Option<Self>,
         (word, meaning): (&str, Self),
-    ) -> Outcome<Self> {
-        if args.takes(word) {
-            return Ok(meaning);
+    ) -> Outcome {
+        if life.is_some() || args.takes(word) {
+            life.get_or_insert(meaning);
+            return Ok(());
         }
         let (mut behind, mut expiry) = (args.clone(), None);
         // Whatever is there instead is refused as not being `FIELDS`.
         if Expiry::take(&mut behind, &mut expiry).is_ok() {
             *args = behind;
         }
-        expiry.map_or(Ok(unsaid), |expiry| Self::of(&expiry, scope))
+        *life = expiry.map(|expiry| Self::of(&expiry, scope)).transpose()?;
+        Ok(())
     }
 
     fn of(expiry: &Expiry<'_>, scope: &Scope<'_>) -> Outcome<Self> {
@@ -301,8 +320,31 @@ impl Life {
     }
 }
 
+/// The fields of a command without options.
+fn fields<'s>(step: &Step<'s, '_, '_>) -> Outcome<Vec<&'s [u8]>> {
+    fields_among(step.args(2), (1, NOT_POSITIVE), step.version(), |_| Ok(()))
+}
+
 /// The words behind `FIELDS` and their number, which `refusal` is about: so many for each field.
-fn fields<'a>(args: &mut Args<'a>, width: usize, refusal: &'static str) -> Outcome<Vec<&'a [u8]>> {
+/// `options` takes those that come next, in the order of the manual. If `version` allows, they may
+/// have any order, and may follow the fields.
+fn fields_among<'a>(
+    mut args: Args<'a>,
+    (width, refusal): (usize, &'static str),
+    version: Version,
+    mut options: impl FnMut(&mut Args<'a>) -> Outcome,
+) -> Outcome<Vec<&'a [u8]>> {
+    let is_free = version.has_newer_options();
+    let mut take_options = |args: &mut Args<'a>| -> Outcome {
+        loop {
+            let before = args.len();
+            options(args)?;
+            if !is_free || args.len() == before {
+                return Ok(());
+            }
+        }
+    };
+    take_options(&mut args)?;
     if !args.takes("FIELDS") {
         return refuse("ERR Mandatory argument FIELDS is missing or not at the right position");
     }
@@ -310,10 +352,12 @@ fn fields<'a>(args: &mut Args<'a>, width: usize, refusal: &'static str) -> Outco
     if count == 0 {
         return refuse(refusal);
     }
-    if count.checked_mul(width) != Some(args.len()) {
-        return refuse("ERR The `numfields` parameter must match the number of arguments");
+    let words = args.several(count.saturating_mul(width));
+    if is_free && words.is_some() {
+        take_options(&mut args)?;
     }
-    Ok(args.rest().collect())
+    let refusal = "ERR The `numfields` parameter must match the number of arguments";
+    Ok(words.filter(|_| args.is_empty()).ok_or(refusal)?)
 }
 
 fn reply_codes(step: &mut Step<'_, '_, '_>, numbers: &[i64]) -> Outcome {

@@ -6,6 +6,8 @@
 //! version and asks [`Version`] wherever an earlier one differs. `docs/internals/versions.md`
 //! describes how to add a difference.
 
+use warlock_rdb::Formats;
+
 use super::Function;
 use super::table::CommandSpec;
 use crate::features::scripts::Dialect;
@@ -41,7 +43,16 @@ static EARLIER: &[Differences] = &[
     // Release 0.1.0.
     Differences {
         version: 1,
-        missing_commands: &["client|close-reason", "warlock|upgrade"],
+        missing_commands: &[
+            "client|close-reason",
+            "increx",
+            "msetex",
+            "script|show",
+            "warlock|upgrade",
+            "xackdel",
+            "xdelex",
+            "xnack",
+        ],
         missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "EVICT", "MODULES", "WATCH"],
         missing_settings: &[
             "module-commands",
@@ -164,6 +175,29 @@ impl Version {
     /// Whether `OBJECT IDLETIME` tells what is known. In version 1 it is always 0.
     pub(crate) const fn tells_idle_time(self) -> bool {
         self.0 > FIRST_VERSION
+    }
+
+    /// Whether commands take the options that Redis 8.8 and Valkey 9.1 have added to them, such as
+    /// `IFDEQ` and `ACKED`. In version 1 each gets the error of any unknown word in its place.
+    pub(crate) const fn has_newer_options(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// Whether `~` trims a stream at the ends of the nodes that Redis would have. Version 1 takes
+    /// every node to have 100 entries, however long they are.
+    pub(crate) const fn measures_stream_nodes(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// Whether a pending entry can be released, and its count of deliveries stays at the highest
+    /// integer. In version 1 the empty name is that of an ordinary consumer.
+    pub(crate) const fn has_released_entries(self) -> bool {
+        self.0 > FIRST_VERSION
+    }
+
+    /// The payloads that `RESTORE` and `FUNCTION RESTORE` take.
+    pub(crate) const fn dump_formats(self) -> Formats {
+        if self.0 > FIRST_VERSION { Formats::Redis8 } else { Formats::Redis7 }
     }
 
     /// What executes the command in this version.

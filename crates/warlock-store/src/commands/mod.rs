@@ -15,6 +15,7 @@ pub(crate) mod geo;
 pub(crate) mod hash_expiry;
 pub(crate) mod hashes;
 pub(crate) mod hyperloglog;
+pub(crate) mod increx;
 pub(crate) mod judge;
 pub(crate) mod keys;
 pub(crate) mod legacy;
@@ -40,6 +41,9 @@ pub(crate) mod sorted;
 pub(crate) mod sorted_algebra;
 pub(crate) mod sorted_ranges;
 pub(crate) mod stream_groups;
+mod stream_idle;
+pub(crate) mod stream_receipts;
+mod stream_trim;
 pub(crate) mod streams;
 pub(crate) mod strings;
 pub(crate) mod table;
@@ -191,6 +195,12 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
             && spec.has_flag("denyoom")
             && !spec.renews(&self.request)
             && !state.has_reserve_for(need())
+    }
+
+    /// The feature version in force.
+    #[inline]
+    fn version(&self) -> Version {
+        Version(self.scope.shared.version())
     }
 
     /// The client that sent the command, unless that is part of a transaction.

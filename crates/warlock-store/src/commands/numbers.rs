@@ -74,7 +74,7 @@ pub(super) fn parse_float(text: &[u8]) -> Outcome<LongDouble> {
 }
 
 /// Whether Redis would take `text` for an infinite number, and refuse what comes of it.
-fn is_infinite(text: &[u8]) -> bool {
+pub(super) fn is_infinite(text: &[u8]) -> bool {
     let text = text.strip_prefix(b"-").or_else(|| text.strip_prefix(b"+")).unwrap_or(text);
     text.eq_ignore_ascii_case(b"inf") || text.eq_ignore_ascii_case(b"infinity")
 }

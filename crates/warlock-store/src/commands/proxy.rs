@@ -91,8 +91,8 @@ pub(crate) fn keys_changed<'r>(
 /// Whether a write with this answer may have changed its keys. A client that polls a lock fails
 /// often, and must not spoil the `WATCH` of the client that releases it.
 pub(crate) fn may_have_changed(spec: &CommandSpec, request: &Request<'_>, answer: &[u8]) -> bool {
-    const COUNTING: &str = "copy del expire expireat hdel hsetnx lrem move msetnx persist pexpire \
-                            pexpireat pfadd renamenx sadd setnx smove srem unlink zrem";
+    const COUNTING: &str = "copy del expire expireat hdel hsetnx lrem move msetex msetnx persist \
+                            pexpire pexpireat pfadd renamenx sadd setnx smove srem unlink zrem";
     match gist(answer) {
         _ if spec.is_of_module() => true,
         b"-" => false,
@@ -238,7 +238,7 @@ impl Step<'_, '_, '_> {
         let request = self.request;
         let mut rewritten = rewrite(spec, &request, self.scope)?;
         if let Some(place) = rewritten.session {
-            set::check_options(request)?;
+            set::check_options(request, self.version())?;
             let (id, _) = sessions::named(self, self.arg(place + 1))?;
             rewritten.put(place, "PXAT");
             rewritten.put_deadline(place + 1, Some(Deadline::of_session(id)), self.scope);
@@ -326,7 +326,8 @@ impl Step<'_, '_, '_> {
 
     /// `XREAD` and `XREADGROUP` that may wait.
     fn proxy_xread(&mut self, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Outcome {
-        let reading = Reading::parse(Args::new(self.request, 1), spec.name == "xreadgroup")?;
+        let reading =
+            Reading::parse(Args::new(self.request, 1), spec.name == "xreadgroup", self.version())?;
         let mut run = self.send(spec, rewritten);
         let Some(wait) = reading.wait().filter(|_| gist(run.answer()) == b"_") else {
             return self.take(spec, &mut run);

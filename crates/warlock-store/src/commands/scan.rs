@@ -318,13 +318,32 @@ pub(super) struct ScanOptions {
     spent: Cell<u64>,
     /// Without what belongs to the names.
     pub(super) is_bare: bool,
+    /// Without the scores of members.
+    pub(super) is_unscored: bool,
 }
 
 impl ScanOptions {
-    pub(super) fn parse(cursor: u64, mut args: Args<'_>) -> Outcome<Self> {
+    pub(super) fn parse(cursor: u64, args: Args<'_>) -> Outcome<Self> {
+        Self::parse_any(cursor, args, false)
+    }
+
+    /// Those of `HSCAN`, `SSCAN` or `ZSCAN`.
+    pub(super) fn of_value(cursor: u64, request: Request<'_>, version: Version) -> Outcome<Self> {
+        let has_scores = request.name().eq_ignore_ascii_case(b"ZSCAN");
+        Self::parse_any(cursor, Args::new(request, 3), has_scores && version.has_newer_options())
+    }
+
+    fn parse_any(cursor: u64, mut args: Args<'_>, may_omit_scores: bool) -> Outcome<Self> {
         let spent = Cell::new(0);
-        let mut options =
-            Self { cursor, count: COUNT, wanted: None, kind: None, spent, is_bare: false };
+        let mut options = Self {
+            cursor,
+            count: COUNT,
+            wanted: None,
+            kind: None,
+            spent,
+            is_bare: false,
+            is_unscored: false,
+        };
         while !args.is_empty() {
             match () {
                 () if args.takes("COUNT") => {
@@ -337,6 +356,7 @@ impl ScanOptions {
                 }
                 () if args.takes("TYPE") => options.kind = Some(args.next()?.to_vec()),
                 () if args.takes("NOVALUES") => options.is_bare = true,
+                () if may_omit_scores && args.takes("NOSCORES") => options.is_unscored = true,
                 () => return Err(SYNTAX),
             }
         }
@@ -403,7 +423,7 @@ pub(super) fn look<V: View<'static> + Scanned>(step: &mut Step<'_, '_, '_>) -> O
         return step.empty_array();
     };
     step.scope.release()?;
-    let options = ScanOptions::parse(cursor, step.args(3))?;
+    let options = ScanOptions::of_value(cursor, step.request, step.version())?;
     value.write_page(&options, step.reply, &mut begin_page);
     step.scope.note_work(options.spent.get());
     Ok(())

@@ -10,7 +10,7 @@ use warlock_lua::Chunk;
 use warlock_resp::Request;
 
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS, refuse};
-use crate::base::limits::{EVALUATED_KEPT, PARTS, SCRIPT_LENGTH_MAX};
+use crate::base::limits::{EVALUATED_KEPT, MOVED_BYTES, PARTS, SCRIPT_LENGTH_MAX};
 use crate::commands::script_host::{Call, Known, Sha};
 use crate::commands::table::{Class, CommandSpec, write};
 use crate::features::scripts::{Flags, Invocation, sha1_hex};
@@ -66,6 +66,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .tips(EVERYWHERE)
                 .docs("2.6.0", "O(N) for N bytes", "Make a script known, and get its SHA-1")
                 .usage("script"),
+            write("script|show", 3, script, "noscript stale", "scripting")
+                .docs("8.0.0", "O(N) for N bytes", "Get the source of a script")
+                .usage("sha1"),
         ]),
 ];
 
@@ -141,6 +144,13 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
                 let known = sha.map(|sha| with_source(step.scope, sha, |_| ())).transpose()?;
                 step.reply.integer(known.flatten().is_some().into());
             }
+        }
+        b"show" => {
+            let missing = "NOSCRIPT No matching script.";
+            let sha = parse_sha(step.arg(2)).ok_or(missing)?;
+            let source = with_source(step.scope, sha, <[u8]>::to_vec)?.ok_or(missing)?;
+            step.scope.work(source.len() as u64 / MOVED_BYTES)?;
+            step.reply.bulk(&source);
         }
         b"flush" => {
             let mut args = step.args(2);

@@ -4,11 +4,12 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
+use super::legacy::Version;
+use super::strings::Comparison;
 use super::{Outcome, SYNTAX, Step, reply_string, sessions};
 use crate::base::deadline::Deadline;
 use crate::commands::table::{CommandSpec, write};
 use crate::keyspace::events::Notification;
-use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("set", -3, set, "denyoom", "string")
@@ -18,9 +19,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RW access update variable_flags")
         .docs("1.0.0", "O(1)", "Set the string value of a key")
         .usage(
-            "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value] [GET] [EX seconds | PX \
-             milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL | \
-             SESSION session-id]",
+            "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE \
+             ifdne-digest] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
+             unix-time-milliseconds | KEEPTTL | SESSION session-id]",
         ),
     write("setnx", 3, setnx, "denyoom fast", "string")
         .notifies("set")
@@ -41,6 +42,16 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("OW update")
         .docs("2.6.0", "O(1)", "Set the value and expiration in milliseconds of a key")
         .usage("key milliseconds value"),
+    write("msetex", -4, msetex, "denyoom movablekeys", "string")
+        .notifies("set")
+        .light()
+        .pairs_counted(1, "OW update")
+        .tips("request_policy:multi_shard response_policy:all_succeeded")
+        .docs("8.4.0", "O(N) for N keys", "Set the values of several keys, and their expiration")
+        .usage(
+            "numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT \
+             unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+        ),
     write("getex", -2, getex, "fast", "string")
         .returning_value("")
         .key("RW access update")
@@ -53,7 +64,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 
 fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
-    let options = Options::parse(step.args(3))?;
+    let options = Options::parse(step.args(3), step.version())?;
     let mut deadline = match &options.life {
         Life::Until(expiry) => Some(expiry.deadline(step.scope)?),
         Life::Session(id) => Some(Deadline::of_session(sessions::named(step, id)?.0)),
@@ -62,11 +73,18 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
     if options.looks_at_old() {
         // The key may have any type, unless an option needs the old string.
         let is_there = step.scope.get(key)?.is_some();
-        let old = if options.needs_string() { step.scope.string(key)? } else { None };
         if options.get {
-            reply_string(old.as_ref(), step.reply);
+            reply_string(step.scope.string(key)?.as_ref(), step.reply);
         }
-        if !options.condition.holds(is_there, old.as_ref()) {
+        let holds = match options.condition {
+            Condition::Always => true,
+            Condition::Absent => !is_there,
+            Condition::Present => is_there,
+            Condition::Compared(comparison) => {
+                comparison.holds(step.scope, key)?.unwrap_or(!comparison.wants_same)
+            }
+        };
+        if !holds {
             if !options.get {
                 step.reply.null();
             }
@@ -96,12 +114,60 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn is_blind(request: Request<'_>) -> bool {
-    Options::parse(Args::new(request, 3)).is_ok_and(|options| !options.looks_at_old())
+    Options::parse(Args::new(request, 3), Version::NEWEST)
+        .is_ok_and(|options| !options.looks_at_old())
 }
 
 /// Refuses what is wrong with the options of a `SET`.
-pub(super) fn check_options(request: Request<'_>) -> Outcome {
-    Options::parse(Args::new(request, 3)).map(drop)
+pub(super) fn check_options(request: Request<'_>, version: Version) -> Outcome {
+    Options::parse(Args::new(request, 3), version).map(drop)
+}
+
+fn msetex(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let mut args = step.args(1);
+    let count = args.next_integer().ok().and_then(|count| i32::try_from(count).ok());
+    let count = count.and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0);
+    let words = args.several(2 * count.ok_or("ERR invalid numkeys value")?);
+    let words = words.ok_or("ERR wrong number of key-value pairs")?;
+    let options = Options::parse(args, step.version())?;
+    let wanted = match options.condition {
+        Condition::Always => None,
+        Condition::Absent => Some(false),
+        Condition::Present => Some(true),
+        Condition::Compared(_) => return Err(SYNTAX),
+    };
+    let new = match options.life {
+        _ if options.get => return Err(SYNTAX),
+        Life::Session(_) => return Err(SYNTAX),
+        Life::Until(expiry) => Some(expiry.deadline(step.scope)?),
+        Life::Unsaid | Life::Keep => None,
+    };
+    let hasher = step.scope.hasher;
+    let pairs = words.chunks_exact(2).map(|pair| (hasher.key(pair[0]), pair[1]));
+    if let Some(wanted) = wanted {
+        for (key, _) in pairs.clone() {
+            if step.scope.get(key)?.is_some() != wanted {
+                return step.count(0);
+            }
+        }
+    }
+    let is_past = new.is_some_and(|deadline| step.scope.moment.log.is_due(deadline));
+    for (key, value) in pairs {
+        if is_past {
+            step.scope.remove(key);
+            continue;
+        }
+        let deadline =
+            if matches!(options.life, Life::Keep) { step.scope.deadline(key)? } else { new };
+        step.scope.put_string(key, value, deadline);
+        if wanted == Some(false) {
+            step.scope.pin(key);
+        }
+        if new.is_some() {
+            step.scope.notify(key, Notification::EXPIRE);
+        }
+    }
+    step.count(1)
 }
 
 fn setnx(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -164,10 +230,8 @@ enum Condition<'a> {
     Always,
     Absent,
     Present,
-    /// Only if there is a string and it is this one.
-    Equal(&'a [u8]),
-    /// Only if there is no string or it is another one.
-    NotEqual(&'a [u8]),
+    /// A missing string differs from any.
+    Compared(Comparison<'a>),
 }
 
 /// How long the key is to live.
@@ -180,28 +244,18 @@ enum Life<'a> {
     Session(&'a [u8]),
 }
 
-impl Condition<'_> {
-    fn holds(&self, is_there: bool, old: Option<&Text<'_>>) -> bool {
-        match self {
-            Self::Always => true,
-            Self::Absent => !is_there,
-            Self::Present => is_there,
-            Self::Equal(value) => old.is_some_and(|old| old.is(value)),
-            Self::NotEqual(value) => old.is_none_or(|old| !old.is(value)),
-        }
-    }
-}
-
 impl<'a> Options<'a> {
-    fn parse(mut args: Args<'a>) -> Outcome<Self> {
+    fn parse(mut args: Args<'a>, version: Version) -> Outcome<Self> {
         let mut options = Self { condition: Condition::Always, get: false, life: Life::Unsaid };
         while !args.is_empty() {
             match () {
                 () if args.takes("GET") => options.get = true,
                 () if args.takes("NX") => options.only(Condition::Absent)?,
                 () if args.takes("XX") => options.only(Condition::Present)?,
-                () if args.takes("IFEQ") => options.only(Condition::Equal(args.next()?))?,
-                () if args.takes("IFNE") => options.only(Condition::NotEqual(args.next()?))?,
+                () if Comparison::is_next(&args) => {
+                    let comparison = Comparison::take(&mut args, version).ok_or(SYNTAX)?;
+                    options.only(Condition::Compared(comparison))?;
+                }
                 () if args.takes("KEEPTTL") => match options.life {
                     Life::Unsaid | Life::Keep => options.life = Life::Keep,
                     Life::Until(_) | Life::Session(_) => return Err(SYNTAX),
@@ -233,10 +287,6 @@ impl<'a> Options<'a> {
         );
         self.condition = condition;
         if is_free { Ok(()) } else { Err(SYNTAX) }
-    }
-
-    const fn needs_string(&self) -> bool {
-        self.get || matches!(self.condition, Condition::Equal(_) | Condition::NotEqual(_))
     }
 
     const fn looks_at_old(&self) -> bool {

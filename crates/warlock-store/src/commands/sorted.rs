@@ -107,7 +107,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             "O(1) for each call, O(N) for all N members",
             "Iterate over members and scores",
         )
-        .usage("key cursor [MATCH pattern] [COUNT count]"),
+        .usage("key cursor [MATCH pattern] [COUNT count] [NOSCORES]"),
 ];
 
 /// What stands between the key of `ZADD` and the first score.
@@ -453,10 +453,12 @@ impl Scanned for SortedSet<'static> {
                 (CURSOR_END, all.filter(|(name, _)| options.matches(name)).collect())
             }
         };
-        begin(next, 2 * found.len(), reply);
+        begin(next, if options.is_unscored { found.len() } else { 2 * found.len() }, reply);
         for (member, score) in found {
             reply.bulk(member);
-            reply.bulk_double(score);
+            if !options.is_unscored {
+                reply.bulk_double(score);
+            }
         }
     }
 }

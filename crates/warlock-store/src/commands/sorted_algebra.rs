@@ -20,8 +20,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .keys_counted(1, "RO access")
         .docs("6.2.0", ALL_SORTED_COST, "Get the members of any of the sorted sets")
         .usage(
-            "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] \
-             [WITHSCORES]",
+            "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | \
+             COUNT>] [WITHSCORES]",
         ),
     write("zunionstore", -4, |step| store(step, Union), "denyoom movablekeys", "sorted-set")
         .key("OW update")
@@ -29,14 +29,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", ALL_SORTED_COST, "Store the members of any of the sorted sets")
         .usage(
             "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | \
-             MIN | MAX>]",
+             MIN | MAX | COUNT>]",
         ),
     read("zinter", -3, |step| show(step, Intersection), "movablekeys", "sorted-set")
         .keys_counted(1, "RO access")
         .docs("6.2.0", ALL_SORTED_COST, "Get the members that all sorted sets share")
         .usage(
-            "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] \
-             [WITHSCORES]",
+            "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | \
+             COUNT>] [WITHSCORES]",
         ),
     write("zinterstore", -4, |step| store(step, Intersection), "denyoom movablekeys", "sorted-set")
         .key("OW update")
@@ -44,7 +44,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", ALL_SORTED_COST, "Store the members that all sorted sets share")
         .usage(
             "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | \
-             MIN | MAX>]",
+             MIN | MAX | COUNT>]",
         ),
     read("zintercard", -3, zintercard, "movablekeys", "sorted-set")
         .keys_counted(1, "RO access")
@@ -74,20 +74,28 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 /// How the score of a member follows from those that it has.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights of the sets that have the member.
+    Count,
 }
 
 impl Aggregate {
-    const NAMED: [(&str, Self); 3] = [("SUM", Self::Sum), ("MIN", Self::Min), ("MAX", Self::Max)];
+    const NAMED: [(&str, Self); 4] =
+        [("SUM", Self::Sum), ("MIN", Self::Min), ("MAX", Self::Max), ("COUNT", Self::Count)];
+
+    /// What a set contributes for a member. It may be no number.
+    fn weighted(self, score: f64, weight: f64) -> f64 {
+        if self == Self::Count { weight } else { score * weight }
+    }
 
     fn of(self, a: f64, b: f64) -> f64 {
         match self {
             // An infinite score and its opposite make none.
-            Self::Sum => numeric(a + b),
+            Self::Sum | Self::Count => numeric(a + b),
             Self::Min => a.min(b),
             Self::Max => a.max(b),
         }
@@ -165,7 +173,10 @@ impl Work {
                     }
                 }
                 () if is_weighted && args.takes_option("AGGREGATE") => {
-                    work.aggregate = args.choice(&Aggregate::NAMED).ok_or(SYNTAX)?;
+                    let is_known =
+                        |it: &_| *it != Aggregate::Count || step.version().has_newer_options();
+                    work.aggregate =
+                        args.choice(&Aggregate::NAMED).filter(is_known).ok_or(SYNTAX)?;
                 }
                 () if may_show && args.takes("WITHSCORES") => work.with_scores = true,
                 () => return Err(SYNTAX),
@@ -184,11 +195,13 @@ impl Work {
             // Sums depend on the order: that of Redis is from the smallest to the largest.
             self.sources.sort_by_key(|(source, _)| source.as_ref().map_or(0, Source::len));
         }
+        let aggregate = self.aggregate;
         let mut sources = self.sources.iter().map(|(source, weight)| (source.as_ref(), *weight));
         let Some((first, weight)) = sources.next() else { return Vec::new() };
         let others: Vec<_> = sources.collect();
         let members = first.into_iter().flat_map(Source::iter);
-        let members = members.map(|(member, score)| (member, numeric(score * weight)));
+        let members =
+            members.map(|(member, score)| (member, numeric(aggregate.weighted(score, weight))));
         match self.operation {
             Difference => {
                 let is_alone = |member: &[u8]| {
@@ -201,7 +214,7 @@ impl Work {
                     let sum = others.iter().try_fold(score, |sum, (source, weight)| {
                         let score = source.as_ref()?.score(member)?;
                         // As in Redis, what is no number takes the whole sum with it.
-                        Some(self.aggregate.of(sum, score * weight))
+                        Some(aggregate.of(sum, aggregate.weighted(score, *weight)))
                     });
                     Some((member.to_vec(), sum?))
                 };
@@ -210,11 +223,13 @@ impl Work {
             Union => {
                 let others = others.iter().flat_map(|(source, weight)| {
                     let members = source.iter().flat_map(|source| source.iter());
-                    members.map(move |(member, score)| (member, numeric(score * weight)))
+                    members.map(move |(member, score)| {
+                        (member, numeric(aggregate.weighted(score, *weight)))
+                    })
                 });
                 let mut all = Distinct::new(hasher);
                 for (member, score) in members.chain(others) {
-                    all.add(member, score, |sum, score| *sum = self.aggregate.of(*sum, score));
+                    all.add(member, score, |sum, score| *sum = aggregate.of(*sum, score));
                 }
                 all.into_members().into_iter().map(owned).collect()
             }

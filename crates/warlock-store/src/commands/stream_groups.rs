@@ -3,8 +3,11 @@
 use warlock_resp::ReplyWriter;
 
 use super::args::Args;
+use super::legacy::Version;
+use super::stream_idle::{Ages, Idle, shown_consumers};
 use super::streams::{
-    Reading, parse_end, parse_id, parse_ids, reply_entry, reply_id, reply_stream, reply_streams,
+    Reading, parse_end, parse_id, parse_ids, reply_entry, reply_entry_with, reply_id, reply_stream,
+    reply_streams,
 };
 use super::{
     Outcome, SYNTAX, Step, parse_integer, refuse, reply_entry_number, reply_number,
@@ -13,6 +16,7 @@ use super::{
 use crate::base::limits::CONSUMER_NAME_MAX;
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
+use crate::features::clients::blocked::Wait;
 use crate::keyspace::events::Notification;
 use crate::value::stream::{Consumer, Group, Id, Pending, Stream};
 
@@ -48,8 +52,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .waits("BLOCK")
         .docs("5.0.0", "O(M) for M entries returned", "Get entries as a member of a consumer group")
         .usage(
-            "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key \
-             ...] id [id ...]",
+            "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] \
+             STREAMS key [key ...] id [id ...]",
         ),
     write("xack", -4, xack, "fast", "stream")
         .silent()
@@ -89,11 +93,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key group consumer min-idle-time start [COUNT count] [JUSTID]"),
 ];
 
-fn text(bytes: &[u8]) -> String {
+pub(super) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn no_group(key: &[u8], group: &[u8]) -> String {
+pub(super) fn no_group(key: &[u8], group: &[u8]) -> String {
     format!("NOGROUP No such key '{}' or consumer group '{}'", text(key), text(group))
 }
 
@@ -102,7 +106,7 @@ fn no_group_in(key: &[u8], group: &[u8]) -> String {
 }
 
 /// The work of recording one pending entry, in elements.
-fn given(group: &[u8], consumer: &[u8]) -> u64 {
+pub(super) fn given(group: &[u8], consumer: &[u8]) -> u64 {
     (Pending::bytes(group, consumer) as u64 / 16).max(16)
 }
 
@@ -237,9 +241,9 @@ fn see(stream: &mut Stream<'_>, group: &[u8], name: &[u8], now_ms: u64, is_activ
 }
 
 fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let reading = Reading::parse(step.args(1), true)?;
+    let reading = Reading::parse(step.args(1), true, step.version())?;
     let (group, consumer) = reading.group.ok_or("ERR Missing GROUP option for XREADGROUP")?;
-    let (hasher, now_ms) = (step.scope.hasher, step.date_ms()?);
+    let (hasher, ages) = (step.scope.hasher, step.ages()?);
     let cost = given(group, checked(consumer)?);
     // What is new may be given again at once, if its stream is named twice.
     let (mut wanted, mut new) = (Vec::new(), 0);
@@ -256,46 +260,72 @@ fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
         };
         let entries = entries.min(reading.most() as u64);
         new += if *text == b">" { entries } else { 0 };
-        step.scope.work(entries.max(1).saturating_mul(cost))?;
+        let claim_ms = reading.claim_ms.filter(|_| *text == b">");
+        let pending = claim_ms.map_or(0, |_| stream.pending_count(group, None));
+        step.scope.work(entries.max(1).saturating_mul(cost).saturating_add(2 * pending))?;
+        let mut idle = Idle::default();
+        if let Some(ms) = claim_ms
+            && let Some(stream) = step.scope.view::<Stream<'_>>(key)?
+        {
+            idle = ages.find(&stream, group, ms, reading.most());
+            step.scope.work((idle.ids.len() as u64).saturating_mul(cost))?;
+        }
         let id = match *text {
             b">" => None,
-            b"$" => {
-                return refuse(
-                    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read \
-                     the history of this consumer by specifying a proper ID, or use the > ID to \
-                     get new messages. The $ ID would just return an empty result set.",
-                );
-            }
+            b"$" => return refuse(meaningless('$')),
+            b"+" if ages.version.has_newer_options() => return refuse(meaningless('+')),
             text => Some(parse_id(text, 0)?),
         };
-        wanted.push((key, id));
+        wanted.push((key, id, idle));
     }
     // It goes on when the memory is full, as that empties streams; but what is pending grows.
     if new > 0 && !reading.needs_no_confirmation && step.scope.is_overfull() {
         return refuse(super::OVERFULL);
     }
-    give(step, &reading, wanted, now_ms)
+    give(step, &reading, wanted, ages)
 }
+
+fn meaningless(id: char) -> String {
+    format!(
+        "ERR The {id} ID is meaningless in the context of XREADGROUP: you want to read the history \
+         of this consumer by specifying a proper ID, or use the > ID to get new messages. The {id} \
+         ID would just return an empty result set."
+    )
+}
+
+impl Step<'_, '_, '_> {
+    fn ages(&self) -> Outcome<Ages> {
+        Ok(Ages { now_ms: self.date_ms()?, version: self.version() })
+    }
+}
+
+/// An entry for a consumer. After `CLAIM`, also for how long it was idle and how often it had been
+/// delivered.
+type Given = (Id, Option<[u64; 2]>);
 
 /// Gives a consumer what is new in each stream, or what it has behind an id.
 fn give(
     step: &mut Step<'_, '_, '_>,
     reading: &Reading<'_>,
-    wanted: Vec<(Key<'_>, Option<Id>)>,
-    now_ms: u64,
+    wanted: Vec<(Key<'_>, Option<Id>, Idle)>,
+    ages: Ages,
 ) -> Outcome {
     let ((group, consumer), most) = (reading.group.ok_or(SYNTAX)?, reading.most());
+    let recheck_ms = wanted.iter().filter_map(|(_, _, idle)| idle.recheck_ms).min();
     let mut found = Vec::new();
-    for (key, id) in wanted {
+    for (key, id, idle) in wanted {
         introduce(step, key, group, consumer)?;
         let entries = step.scope.edit(key, |stream: &mut Stream<'_>| {
-            Ok(match id {
-                Some(id) => give_again(stream, group, consumer, id, most, now_ms),
-                None => {
-                    let holds = !reading.needs_no_confirmation;
-                    give_new(stream, group, consumer, most, now_ms, holds)
-                }
-            })
+            if let Some(id) = id {
+                let ids = give_again(stream, group, consumer, id, most, ages);
+                return Ok(ids.into_iter().map(|id| (id, None)).collect::<Vec<Given>>());
+            }
+            let least_ms = reading.claim_ms.unwrap_or(0);
+            let mut entries = give_idle(stream, (group, consumer), &idle.ids, least_ms, ages);
+            let (most, holds) = (most - entries.len(), !reading.needs_no_confirmation);
+            let new = give_new(stream, group, consumer, most, ages.now_ms, holds);
+            entries.extend(new.into_iter().map(|id| (id, reading.claim_ms.map(|_| [0; 2]))));
+            Ok(entries)
         })?;
         if id.is_some() || !entries.is_empty() {
             found.push((key, entries));
@@ -304,17 +334,42 @@ fn give(
     if found.is_empty()
         && let Some(wait) = reading.wait()
     {
-        return step.block(wait);
+        return step.block(Wait { recheck_ms, ..wait });
     }
     reply_streams(found.len(), step.reply);
     for (key, entries) in found {
         reply_stream(key.bytes, entries.len(), step.reply);
         let stream = step.scope.view::<Stream<'_>>(key)?;
-        for id in entries {
-            reply_given(stream.as_ref(), id, step.reply);
+        for (id, facts) in entries {
+            match facts.and_then(|facts| Some((facts, stream.as_ref()?.get(id)?))) {
+                Some((facts, words)) => reply_entry_with(id, words, &facts, step.reply),
+                None => reply_given(stream.as_ref(), id, step.reply),
+            }
         }
     }
     Ok(())
+}
+
+/// Takes entries over for a consumer, unless it just has, as their stream is named twice.
+fn give_idle(
+    stream: &mut Stream<'_>,
+    (group, consumer): (&[u8], &[u8]),
+    ids: &[Id],
+    least_ms: u64,
+    ages: Ages,
+) -> Vec<Given> {
+    let mut entries = Vec::new();
+    for id in ids {
+        let known = stream.pending_entry(group, *id).filter(|it| ages.is_idle(it, least_ms));
+        let Some(old) = known else { continue };
+        let (consumer, count) = (consumer.to_vec(), ages.next_count(old.count));
+        stream.deliver(group, *id, &Pending { consumer, delivered_ms: ages.now_ms, count });
+        entries.push((*id, Some([ages.now_ms.saturating_sub(old.delivered_ms), old.count])));
+    }
+    if !entries.is_empty() {
+        see(stream, group, consumer, ages.now_ms, true);
+    }
+    entries
 }
 
 /// An entry, or only its id if it was deleted.
@@ -364,14 +419,15 @@ fn give_again(
     consumer: &[u8],
     id: Id,
     most: usize,
-    now_ms: u64,
+    ages: Ages,
 ) -> Vec<Id> {
+    let now_ms = ages.now_ms;
     let held = id.next().into_iter().flat_map(|id| stream.held(group, consumer, id));
     let ids: Vec<Id> = held.take(most).collect();
     for id in &ids {
         let pending = stream.pending_entry(group, *id).filter(|_| stream.get(*id).is_some());
         if let Some(pending) = pending {
-            let count = pending.count + 1;
+            let count = ages.next_count(pending.count);
             stream.deliver(group, *id, &Pending { delivered_ms: now_ms, count, ..pending });
         }
     }
@@ -406,33 +462,34 @@ fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
         let ends = (parse_end(start, true)?, parse_end(end, false)?);
         range = Some((idle_ms, ends, count, args.next().ok()));
     }
-    let (key, now_ms) = (step.key(1), step.date_ms()?);
+    let (key, ages) = (step.key(1), step.ages()?);
     let stream = step.scope.copy::<Stream<'_>>(key)?.filter(|it| it.group(group).is_some());
     let stream = stream.ok_or_else(|| no_group(key.bytes, group))?;
     step.scope.release()?;
     let Some((idle_ms, (start, end), count, consumer)) = range else {
         step.scope.note_work(stream.members());
-        summarise(&stream, group, step.reply);
+        summarise(&stream, group, ages.version, step.reply);
         return Ok(());
     };
-    let idle = |pending: &Pending| now_ms.saturating_sub(pending.delivered_ms).cast_signed();
+    let idle = |pending: &Pending| ages.idle_ms(pending).map(u64::cast_signed);
     let wanted = stream.pending(group, start).take_while(|(id, _)| *id <= end);
     let wanted = wanted.inspect(|_| step.scope.note_work(1));
     let wanted = wanted.filter(|(_, it)| consumer.is_none_or(|consumer| consumer == it.consumer));
-    let found: Vec<_> = wanted.filter(|(_, it)| idle(it) >= idle_ms).take(count).collect();
+    let found: Vec<_> =
+        wanted.filter(|(_, it)| idle(it).is_none_or(|ms| ms >= idle_ms)).take(count).collect();
     step.reply.array(found.len());
     for (id, pending) in found {
         step.reply.array(4);
         reply_id(id, step.reply);
         step.reply.bulk(&pending.consumer);
-        step.reply.integer(idle(&pending));
+        step.reply.integer(idle(&pending).unwrap_or(-1));
         step.reply.integer(pending.count.cast_signed());
     }
     Ok(())
 }
 
 /// Replies the number of pending entries, their first and last id, and their consumers.
-fn summarise(stream: &Stream<'_>, group: &[u8], reply: &mut ReplyWriter<'_>) {
+fn summarise(stream: &Stream<'_>, group: &[u8], version: Version, reply: &mut ReplyWriter<'_>) {
     let count = stream.pending_count(group, None);
     reply.array(4);
     reply.integer(count.cast_signed());
@@ -445,7 +502,7 @@ fn summarise(stream: &Stream<'_>, group: &[u8], reply: &mut ReplyWriter<'_>) {
     reply_id(first, reply);
     reply_id(last, reply);
     let held = |name: &[u8]| stream.pending_count(group, Some(name));
-    let consumers = stream.consumers(group);
+    let consumers = shown_consumers(stream, group, version);
     let consumers: Vec<_> = consumers.into_iter().filter(|(name, _)| held(name) > 0).collect();
     reply.array(consumers.len());
     for (name, _) in consumers {
@@ -512,7 +569,7 @@ fn xclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
         ids.push(id);
     }
     step.scope.work(ids.len() as u64 * given(group, consumer))?;
-    let now_ms = step.date_ms()?;
+    let ages @ Ages { now_ms, .. } = step.ages()?;
     let claim = Claim::parse(step.args(5 + ids.len()), now_ms.cast_signed())?;
     let delivered = claim.delivered_ms.filter(|ms| (0..=now_ms.cast_signed()).contains(ms));
     let delivered_ms = delivered.map_or(now_ms, i64::cast_unsigned);
@@ -531,14 +588,16 @@ fn xclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
                 stream.confirm(group, id);
                 continue;
             }
-            let is_free = known
-                .as_ref()
-                .is_none_or(|pending| now_ms.saturating_sub(pending.delivered_ms) >= idle_ms);
+            let is_free = known.as_ref().is_none_or(|pending| ages.is_idle(pending, idle_ms));
             if !is_free || (known.is_none() && !claim.is_forced) {
                 continue;
             }
             let before = known.map_or(1, |pending| pending.count);
-            let count = claim.count.unwrap_or(before + u64::from(!claim.only_ids));
+            let count = claim.count.unwrap_or(if claim.only_ids {
+                before
+            } else {
+                ages.next_count(before)
+            });
             let pending = Pending { consumer: consumer.to_vec(), delivered_ms, count };
             stream.deliver(group, id, &pending);
             claimed.push(id);
@@ -592,7 +651,7 @@ fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let attempts = count.saturating_mul(10);
     let (looked_at, claimed) = (pending.min(attempts as u64), pending.min(count as u64));
     step.scope.work(looked_at + claimed.saturating_mul(given(group, consumer)))?;
-    let now_ms = step.date_ms()?;
+    let ages @ Ages { now_ms, .. } = step.ages()?;
     introduce(step, key, group, consumer)?;
     let (next, claimed, deleted) = step.scope.edit(key, |stream: &mut Stream<'_>| {
         see(stream, group, consumer, now_ms, false);
@@ -607,8 +666,8 @@ fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
             if stream.get(id).is_none() {
                 stream.confirm(group, id);
                 deleted.push(id);
-            } else if now_ms.saturating_sub(pending.delivered_ms) >= idle_ms {
-                let count = pending.count + u64::from(!only_ids);
+            } else if ages.is_idle(&pending, idle_ms) {
+                let count = if only_ids { pending.count } else { ages.next_count(pending.count) };
                 let consumer = consumer.to_vec();
                 stream.deliver(group, id, &Pending { consumer, delivered_ms: now_ms, count });
                 claimed.push(id);
@@ -630,14 +689,14 @@ fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// `XINFO GROUPS`
 pub(super) fn show_groups(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
-    let groups = stream.groups();
+    let (groups, version) = (stream.groups(), step.version());
     step.reply.array(groups.len());
     for (name, group) in groups {
         let reply = &mut *step.reply;
         reply.map(6);
         reply.bulk(b"name");
         reply.bulk(name);
-        reply_entry_number("consumers", stream.consumers(name).len() as u64, reply);
+        reply_entry_number("consumers", shown_consumers(stream, name, version).len() as u64, reply);
         reply_entry_number("pending", stream.pending_count(name, None), reply);
         reply_progress(stream, group, reply);
     }
@@ -659,7 +718,7 @@ pub(super) fn show_consumers(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -
     if stream.group(group).is_none() {
         return refuse(no_group_in(key, group));
     }
-    let consumers = stream.consumers(group);
+    let consumers = shown_consumers(stream, group, step.version());
     step.reply.array(consumers.len());
     for (name, consumer) in consumers {
         let reply = &mut *step.reply;
@@ -676,7 +735,12 @@ pub(super) fn show_consumers(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -
 }
 
 /// The groups of `XINFO STREAM ... FULL`.
-pub(super) fn describe_groups(stream: &Stream<'_>, most: usize, reply: &mut ReplyWriter<'_>) {
+pub(super) fn describe_groups(
+    stream: &Stream<'_>,
+    most: usize,
+    version: Version,
+    reply: &mut ReplyWriter<'_>,
+) {
     let groups = stream.groups();
     reply.array(groups.len());
     for (name, group) in groups {
@@ -696,12 +760,18 @@ pub(super) fn describe_groups(stream: &Stream<'_>, most: usize, reply: &mut Repl
             reply.integer(pending.count.cast_signed());
         }
         reply.bulk(b"consumers");
-        describe_consumers(stream, name, most, reply);
+        describe_consumers(stream, name, most, version, reply);
     }
 }
 
-fn describe_consumers(stream: &Stream<'_>, group: &[u8], most: usize, reply: &mut ReplyWriter<'_>) {
-    let consumers = stream.consumers(group);
+fn describe_consumers(
+    stream: &Stream<'_>,
+    group: &[u8],
+    most: usize,
+    version: Version,
+    reply: &mut ReplyWriter<'_>,
+) {
+    let consumers = shown_consumers(stream, group, version);
     reply.array(consumers.len());
     for (name, consumer) in consumers {
         reply.map(5);

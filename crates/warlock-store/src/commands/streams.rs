@@ -4,9 +4,10 @@ use warlock_resp::{Protocol, ReplyWriter};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
+use super::legacy::Version;
+use super::stream_trim::{NODE_ENTRIES, TrimOptions};
 use super::{
-    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_integer, refuse, reply_entry_number,
-    to_usize,
+    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, refuse, reply_entry_number, to_usize,
 };
 use crate::base::deadline::MICROSECONDS;
 use crate::commands::table::{CommandSpec, read, write};
@@ -23,8 +24,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .tips("nondeterministic_output")
         .docs("5.0.0", "O(log(N))", "Append an entry to a stream")
         .usage(
-            "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field \
-             value [field value ...]",
+            "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold \
+             [LIMIT count]] <* | id> field value [field value ...]",
         ),
     read("xlen", 2, xlen, "fast", "stream")
         .key("RO")
@@ -55,7 +56,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .key("RW delete")
         .tips("nondeterministic_output")
         .docs("5.0.0", "O(M) for M entries removed", "Remove the first entries")
-        .usage("key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]"),
+        .usage("key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]"),
     write("xsetid", -3, xsetid, "denyoom fast", "stream")
         .always_notifies("xsetid")
         .key("RW update")
@@ -129,85 +130,28 @@ pub(super) fn reply_id(id: Id, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
 pub(super) fn reply_entry(id: Id, words: Words<'_>, reply: &mut ReplyWriter<'_>) {
+    reply_entry_with(id, words, &[], reply);
+}
+
+/// An entry with numbers behind its fields.
+#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
+pub(super) fn reply_entry_with(
+    id: Id,
+    words: Words<'_>,
+    numbers: &[u64],
+    reply: &mut ReplyWriter<'_>,
+) {
     if reply.is_for_nobody() || reply.is_cut() {
         // One of very many fields may be named very often.
         return;
     }
-    reply.array(2);
+    reply.array(2 + numbers.len());
     reply_id(id, reply);
     reply.array(words.iter().count());
     words.iter().for_each(|word| reply.bulk(word));
+    numbers.iter().for_each(|number| reply.integer(number.cast_signed()));
 }
-
-/// Which of the first entries go.
-#[derive(Clone, Copy, Debug)]
-struct Trim {
-    keep: Keep,
-    /// A few more may stay.
-    is_rough: bool,
-    /// The most that go at once, 0 for all, if the client said it.
-    limit: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Keep {
-    Entries(u64),
-    From(Id),
-}
-
-impl Trim {
-    /// Takes `MAXLEN` or `MINID` with what belongs to it, if it comes next.
-    fn parse(args: &mut Args<'_>) -> Outcome<Option<Self>> {
-        let by_length = args.takes_option("MAXLEN");
-        let by_id = !by_length && args.takes_option("MINID");
-        if !by_length && !by_id {
-            return Ok(None);
-        }
-        let is_rough = args.takes_option("~");
-        if !is_rough && args.len() > 1 {
-            args.takes("=");
-        }
-        let threshold = args.next()?;
-        let refusal = "ERR The MAXLEN argument must be >= 0.";
-        let keep = match by_length {
-            true => Keep::Entries(u64::try_from(parse_integer(threshold)?).map_err(|_| refusal)?),
-            false => Keep::From(parse_id(threshold, 0)?),
-        };
-        let mut limit = None;
-        if args.takes_option("LIMIT") {
-            let refusal = "ERR The LIMIT argument must be >= 0.";
-            limit = Some(u64::try_from(args.next_integer()?).map_err(|_| refusal)?);
-        }
-        Ok(Some(Self { keep, is_rough, limit }))
-    }
-
-    fn check(self) -> Outcome<Self> {
-        if self.limit.is_some() && !self.is_rough {
-            return refuse("ERR syntax error, LIMIT cannot be used without the special ~ option");
-        }
-        Ok(self)
-    }
-
-    /// Removes the first entries; returns how many.
-    fn run(self, stream: &mut Stream<'_>) -> u64 {
-        let excess = match self.keep {
-            Keep::Entries(most) => stream.len().saturating_sub(most),
-            Keep::From(id) => stream.before(id),
-        };
-        let most = self.limit.unwrap_or(if self.is_rough { ROUGH_LIMIT } else { 0 });
-        let excess = if most == 0 { excess } else { excess.min(most) };
-        // Redis removes whole nodes of so many entries then.
-        let is_part = self.is_rough && excess < stream.len();
-        let count = if is_part { excess - excess % NODE } else { excess };
-        stream.remove_first(count);
-        count
-    }
-}
-
-const NODE: u64 = 100;
-const ROUGH_LIMIT: u64 = 100 * NODE;
 
 /// The id that a client wants for its entry.
 #[derive(Clone, Copy, Debug)]
@@ -248,22 +192,23 @@ const EXHAUSTED: &str =
     "ERR The stream has exhausted the last possible ID, unable to add more items";
 
 fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (mut args, mut creates, mut trim) = (step.args(2), true, None);
+    let (mut args, mut creates, version) = (step.args(2), true, step.version());
+    let mut trim = TrimOptions::new(version);
     loop {
-        match Trim::parse(&mut args)? {
-            Some(_) if trim.is_some() => {
+        match () {
+            () if trim.take(&mut args)? => {}
+            () if args.takes("NOMKSTREAM") => creates = false,
+            () if version.has_newer_options() && (args.takes("IDMP") || args.takes("IDMPAUTO")) => {
                 return refuse(
-                    "ERR syntax error, MAXLEN and MINID options at the same time are not \
-                     compatible",
+                    "ERR Warlock does not have IDMP and IDMPAUTO: to add an entry only once, give \
+                     it an explicit ID",
                 );
             }
-            Some(found) => trim = Some(found),
-            None if args.takes("NOMKSTREAM") => creates = false,
-            None => break,
+            () => break,
         }
     }
     let wish = Wish::parse(args.next()?)?;
-    let trim = trim.map(Trim::check).transpose()?;
+    let trim = trim.finish()?;
     if args.is_empty() || !args.len().is_multiple_of(2) {
         return Err(CommandError::Arity);
     }
@@ -273,6 +218,9 @@ fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, now_ms) = (step.key(1), step.date_ms()?);
     if !creates && step.scope.view::<Stream<'_>>(key)?.is_none() {
         return step.null();
+    }
+    if let Some(trim) = trim {
+        trim.charge(step.scope, key)?;
     }
     let (id, trimmed) = step.scope.edit(key, |stream: &mut Stream<'_>| {
         let id = wish.id(stream.head().last, now_ms)?;
@@ -348,14 +296,16 @@ pub(super) struct Reading<'a> {
     /// For how long to wait if there is nothing, in milliseconds; 0 is no timeout.
     pub(super) timeout_ms: Option<u64>,
     pub(super) needs_no_confirmation: bool,
+    /// Entries that have been pending for so many milliseconds are delivered before new ones.
+    pub(super) claim_ms: Option<u64>,
     pub(super) group: Option<(&'a [u8], &'a [u8])>,
     /// Keys, each with the id behind which to read.
     pub(super) streams: Vec<(&'a [u8], &'a [u8])>,
 }
 
 impl<'a> Reading<'a> {
-    pub(super) fn parse(mut args: Args<'a>, in_group: bool) -> Outcome<Self> {
-        let mut reading = Self::default();
+    pub(super) fn parse(mut args: Args<'a>, in_group: bool, version: Version) -> Outcome<Self> {
+        let (mut reading, may_claim) = (Self::default(), in_group && version.has_newer_options());
         loop {
             match () {
                 () if args.takes_option("COUNT") => {
@@ -368,6 +318,12 @@ impl<'a> Reading<'a> {
                     reading.group = Some((args.next()?, args.next()?));
                 }
                 () if in_group && args.takes("NOACK") => reading.needs_no_confirmation = true,
+                () if may_claim && args.takes_option("CLAIM") => {
+                    let refusal = "ERR min-idle-time is not an integer or out of range";
+                    let ms = u64::try_from(args.next_integer_or(refusal)?);
+                    reading.claim_ms =
+                        Some(ms.map_err(|_| "ERR min-idle-time must be a positive integer")?);
+                }
                 () if args.takes_option("STREAMS") => break,
                 () => return Err(SYNTAX),
             }
@@ -422,7 +378,7 @@ pub(super) fn reply_stream(name: &[u8], entries: usize, reply: &mut ReplyWriter<
 }
 
 fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let reading = Reading::parse(step.args(1), false)?;
+    let reading = Reading::parse(step.args(1), false, step.version())?;
     let hasher = step.scope.hasher;
     let (mut found, mut ids) = (Vec::new(), Vec::new());
     for (name, text) in &reading.streams {
@@ -430,6 +386,9 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
         let last = stream.as_ref().map_or(Id::MIN, |stream| stream.head().last);
         let id = match *text {
             b"$" => last,
+            b"+" if step.version().has_newer_options() => {
+                stream.as_ref().and_then(|stream| stream.last()?.previous()).unwrap_or(last)
+            }
             b">" => {
                 return refuse(
                     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP \
@@ -446,7 +405,7 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
     if found.is_empty()
         && let Some(wait) = reading.wait()
     {
-        // What `$` means is decided now.
+        // What `$` and `+` mean is decided now.
         let before = step.request.args().take(step.request.len() - ids.len()).map(<[u8]>::to_vec);
         let words = before.chain(ids.iter().map(|id| id.to_string().into_bytes()));
         return step.block(Wait { words: Some(words.collect()), seen: ids, ..wait });
@@ -476,14 +435,12 @@ fn xdel(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn xtrim(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let mut args = step.args(2);
-    let trim = Trim::parse(&mut args)?.ok_or(SYNTAX)?;
-    args.end()?;
-    let trim = trim.check()?;
+    let trim = TrimOptions::parse(step.args(2), step.version())?;
     let key = step.key(1);
     if step.scope.view::<Stream<'_>>(key)?.is_none() {
         return step.count(0);
     }
+    trim.charge(step.scope, key)?;
     let removed = step.scope.edit(key, |stream: &mut Stream<'_>| Ok(trim.run(stream)))?;
     step.reply_integer(removed.cast_signed())
 }
@@ -557,9 +514,9 @@ fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
     }
     args.end()?;
     let most = if most == 0 { usize::MAX } else { most };
-    let (head, reply) = (stream.head(), &mut *step.reply);
+    let (head, version, reply) = (stream.head(), step.version(), &mut *step.reply);
     // Redis keeps entries in nodes of a hundred, and some ask how many there are.
-    let nodes = stream.len().div_ceil(NODE);
+    let nodes = stream.len().div_ceil(NODE_ENTRIES);
     reply.map(if is_full { 9 } else { 10 });
     reply_entry_number("length", stream.len(), reply);
     reply_entry_number("radix-tree-keys", nodes, reply);
@@ -577,7 +534,7 @@ fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
         reply.array(entries.len());
         entries.into_iter().for_each(|(id, words)| reply_entry(id, words, reply));
         reply.bulk(b"groups");
-        super::stream_groups::describe_groups(stream, most, reply);
+        super::stream_groups::describe_groups(stream, most, version, reply);
         return Ok(());
     }
     reply_entry_number("groups", stream.groups().len() as u64, reply);

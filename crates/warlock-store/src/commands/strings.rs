@@ -4,11 +4,14 @@ use std::ops::Range;
 
 use xxhash_rust::xxh3::Xxh3Default;
 
+use super::args::Args;
+use super::legacy::Version;
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, refuse, reply_string};
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::keyspace::prefetch;
+use crate::keyspace::scope::Scope;
 use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -86,12 +89,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("delex", -2, delex, "fast", "string")
         .key("RM delete")
         .docs("8.4.0", "O(N) for N bytes", "Delete a key if its value is, or is not, the one given")
-        .usage("key [IFEQ ifeq-value | IFNE ifne-value]"),
+        .usage("key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]"),
     read("digest", 2, digest, "", "string")
         .key("RO access")
         .docs("8.4.0", "O(N) for N bytes", "Get the XXH3 digest of a string")
         .usage("key"),
-    write("delifeq", 3, |step| delete_if(step, Some((step.arg(2), true))), "fast", "string")
+    write("delifeq", 3, delifeq, "fast", "string")
         .key("RM delete")
         .docs("9.0.0", "O(N) for N bytes", "Delete a key if its value is the one given")
         .usage("key value"),
@@ -206,27 +209,70 @@ fn append(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.count(length)
 }
 
+/// What a string must be, or must not be.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Comparison<'a> {
+    operand: &'a [u8],
+    /// The operand is what `DIGEST` replies, and not the string.
+    is_digest: bool,
+    pub(super) wants_same: bool,
+}
+
+impl<'a> Comparison<'a> {
+    const NAMED: [(&'static str, (bool, bool)); 4] = [
+        ("IFEQ", (false, true)),
+        ("IFNE", (false, false)),
+        ("IFDEQ", (true, true)),
+        ("IFDNE", (true, false)),
+    ];
+
+    pub(super) fn is_next(args: &Args<'_>) -> bool {
+        args.clone().choice(&Self::NAMED).is_some()
+    }
+
+    /// Takes one that `version` has, with its operand.
+    pub(super) fn take(args: &mut Args<'a>, version: Version) -> Option<Self> {
+        let (is_digest, wants_same) = args.choice(&Self::NAMED)?;
+        let operand = args.next().ok().filter(|_| !is_digest || version.has_newer_options())?;
+        Some(Self { operand, is_digest, wants_same })
+    }
+
+    /// Whether it holds of the string of `key`, if there is one.
+    pub(super) fn holds(self, scope: &mut Scope<'_>, key: Key<'_>) -> Outcome<Option<bool>> {
+        if !self.is_digest {
+            return Ok(scope.string(key)?.map(|it| it.is(self.operand) == self.wants_same));
+        }
+        let Some(string) = scope.copy::<Text<'_>>(key)? else { return Ok(None) };
+        let digest = digest_of(&string, scope)?;
+        if self.operand.len() != digest.len() {
+            return refuse("ERR must be exactly 16 hexadecimal characters");
+        }
+        Ok(Some(digest.as_bytes().eq_ignore_ascii_case(self.operand) == self.wants_same))
+    }
+}
+
 fn delex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
-    let condition = match () {
-        () if args.is_empty() => None,
-        () if args.takes("IFEQ") => Some((args.next()?, true)),
-        () if args.takes("IFNE") => Some((args.next()?, false)),
-        () => return Err(SYNTAX),
+    let comparison = match args.is_empty() {
+        true => None,
+        false => Some(Comparison::take(&mut args, step.version()).ok_or(SYNTAX)?),
     };
     args.end()?;
-    delete_if(step, condition)
+    delete_if(step, comparison)
+}
+
+fn delifeq(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let comparison = Comparison { operand: step.arg(2), is_digest: false, wants_same: true };
+    delete_if(step, Some(comparison))
 }
 
 /// Deletes a key if its string is, or is not, the one given: what releases a lock only if it is
 /// still held.
-fn delete_if(step: &mut Step<'_, '_, '_>, condition: Option<(&[u8], bool)>) -> Outcome {
+fn delete_if(step: &mut Step<'_, '_, '_>, comparison: Option<Comparison<'_>>) -> Outcome {
     let key = step.key(1);
-    let may_go = match condition {
+    let may_go = match comparison {
         None => true,
-        Some((value, is_equal)) => {
-            step.scope.string(key)?.is_some_and(|string| string.is(value) == is_equal)
-        }
+        Some(comparison) => comparison.holds(step.scope, key)? == Some(true),
     };
     let is_gone = may_go && step.scope.remove(key);
     step.count(usize::from(is_gone))
@@ -235,10 +281,15 @@ fn delete_if(step: &mut Step<'_, '_, '_>, condition: Option<(&[u8], bool)>) -> O
 fn digest(step: &mut Step<'_, '_, '_>) -> Outcome {
     let Some(string) = step.scope.copy::<Text<'_>>(step.key(1))? else { return step.null() };
     step.scope.release()?;
-    step.scope.work(string.len() as u64 / MOVED_BYTES)?;
+    let digest = digest_of(&string, step.scope)?;
+    step.reply_bulk(digest.as_bytes())
+}
+
+fn digest_of(string: &Text<'_>, scope: &mut Scope<'_>) -> Outcome<String> {
+    scope.work(string.len() as u64 / MOVED_BYTES)?;
     let mut hasher = Xxh3Default::new();
     string.parts(0..string.len()).for_each(|part| hasher.update(part));
-    step.reply_bulk(format!("{:016x}", hasher.digest()).as_bytes())
+    Ok(format!("{:016x}", hasher.digest()))
 }
 
 fn mset(step: &mut Step<'_, '_, '_>) -> Outcome {

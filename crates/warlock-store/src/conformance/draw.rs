@@ -1,15 +1,15 @@
 //! Random commands. What may be said comes from the table of commands, so a new one is drawn as
 //! soon as it is there.
 
-use super::with_request;
+use super::{Dialect, with_request};
 use crate::commands::table::usage::{Argument, Shape, parse};
 use crate::commands::table::{CommandSpec, check};
 
 /// A command.
 pub type Words = Vec<Vec<u8>>;
 
-/// Options that came after Redis 7.0, and one that makes sense for few sets.
-const LEFT_OUT: &[&str] = &["*", "~", "IFEQ", "IFNE", "NOVALUES", "SESSION", "WITHSCORE", "BYLEX"];
+/// What depends on a clock or on a session, and an option that makes sense for few sets.
+const LEFT_OUT: &[&str] = &["*", "SESSION", "BYLEX"];
 
 /// Sorted sets whose scores are all equal.
 const LEXICAL: &[&str] = &["lexical0", "lexical1"];
@@ -30,10 +30,15 @@ impl Draw {
         of[self.below(of.len())]
     }
 
-    /// One of these commands, or several for a transaction.
+    /// One of these commands, or several for a transaction, with the options of Redis 7.0.
     pub fn commands(&mut self, specs: &[&CommandSpec]) -> Vec<Words> {
+        self.commands_in(specs, Dialect::Redis7)
+    }
+
+    /// The same with the options of a dialect.
+    pub fn commands_in(&mut self, specs: &[&CommandSpec], dialect: Dialect) -> Vec<Words> {
         let length = if self.below(30) == 0 { 2 + self.below(4) } else { 1 };
-        let mut item: Vec<Words> = (0..length).map(|_| self.command(specs)).collect();
+        let mut item: Vec<Words> = (0..length).map(|_| self.command_in(specs, dialect)).collect();
         // In a transaction nothing waits. What does is compared by the tests of whole servers.
         let words: Vec<&[u8]> = item[0].iter().map(Vec::as_slice).collect();
         if with_request(&words, |it| check(it).is_ok_and(|spec| spec.bond(it).is_some())) {
@@ -42,8 +47,13 @@ impl Draw {
         item
     }
 
-    /// One of these commands.
+    /// One of these commands, with the options of Redis 7.0.
     pub fn command(&mut self, specs: &[&CommandSpec]) -> Words {
+        self.command_in(specs, Dialect::Redis7)
+    }
+
+    /// The same with the options of a dialect.
+    pub fn command_in(&mut self, specs: &[&CommandSpec], dialect: Dialect) -> Words {
         let mut spec = self.one(specs);
         if spec.name.contains("lex") && self.below(2) == 0 {
             // Names are in order where all scores are equal, and only there.
@@ -61,7 +71,8 @@ impl Draw {
             words.pop();
         }
         let is_left_out = |word: &Vec<u8>| LEFT_OUT.iter().any(|it| it.as_bytes() == word);
-        if words.iter().any(is_left_out) { self.command(specs) } else { words }
+        let is_wanted = !words.iter().any(is_left_out) && dialect.has_options(&words);
+        if is_wanted { words } else { self.command_in(specs, dialect) }
     }
 
     fn arguments(&mut self, arguments: &[Argument], spec: &CommandSpec, words: &mut Words) {
@@ -71,7 +82,7 @@ impl Draw {
                 continue;
             }
             let repetitions = if argument.is_multiple { 1 + self.below(4) } else { 1 };
-            if argument.name == "numkeys" || argument.name == "numfields" {
+            if ["numkeys", "numfields", "numids"].contains(&&argument.name[..]) {
                 counted = Some(words.len());
             }
             // There is one id for each stream.
@@ -86,7 +97,8 @@ impl Draw {
             if let Some(place) = counted.filter(|_| argument.is_multiple && spec.group == "hash") {
                 words[place] = repetitions.to_string().into_bytes();
             }
-            if let Some(place) = counted.filter(|_| argument.name == "key")
+            if let Some(place) =
+                counted.filter(|_| ["key", "key-value", "id"].contains(&&argument.name[..]))
                 && self.below(20) > 0
             {
                 words[place] = repetitions.to_string().into_bytes();
@@ -99,7 +111,13 @@ impl Draw {
         match argument.shape {
             Shape::Token => {}
             Shape::Value => words.push(self.word(&argument.name, argument.kind(), spec)),
-            Shape::Block => self.arguments(&argument.members, spec, words),
+            Shape::Block => {
+                let start = words.len();
+                self.arguments(&argument.members, spec, words);
+                if argument.token == Some("BYPOLYGON") {
+                    words[start] = ((words.len() - start) / 2).to_string().into_bytes();
+                }
+            }
             Shape::OneOf => {
                 let chosen = self.below(argument.members.len());
                 self.argument(&argument.members[chosen], spec, words);
@@ -124,7 +142,10 @@ impl Draw {
             }
             "offset" if spec.group == "bitmap" => self.one(&["0", "7", "9", "#1", "100", "-1"]),
             "pattern" => self.one(&["*", "?1", "[a-h]*", "a*", "nosuch"]),
-            "operation" => self.one(&["AND", "OR", "XOR", "NOT", "ANDNOT"]),
+            "min-idle-time" => self.one(&["0", "0", "100000", "-1", "x"]),
+            "lowerbound" | "upperbound" => self.one(&["0", "3", "-2", "8", "100", "2.5", "x"]),
+            // Those of `1` and `2`.
+            "ifdeq-digest" | "ifdne-digest" => self.one(&["65cd25028f98f158", "FB95A7322F5DA314"]),
             "encoding" => self.one(&["u8", "i5", "u1", "i64", "u63", "u64", "i0", "x"]),
             "min" | "max" | "start" | "stop"
                 if spec.name.ends_with("lex") || spec.name == "key.range" =>
@@ -140,6 +161,9 @@ impl Draw {
             "groupname" | "group" => self.one(&["g1", "g1", "g2"]),
             "consumername" | "consumer" => self.one(&["alice", "bob"]),
             "threshold" => self.one(&["0", "1", "2", "3-1", "5", "x"]),
+            "id" if spec.usage.contains("numids") && self.below(20) > 0 => {
+                self.one(&["1-1", "2-1", "3", "4", "5-5", "6"])
+            }
             _ if spec.group == "stream" && ["id", "last-id", "start", "end"].contains(&name) => {
                 self.one(&["1-1", "2-1", "3", "4-*", "5-5", "-", "+", "(2-1", "0", "6", ">", ">"])
             }

@@ -3,6 +3,7 @@
 //! The checks drive the same applier and reader as a node, and panic with what they saw. They are
 //! part of the crate rather than of its tests, so that external engines can run them.
 
+mod dialects;
 mod draw;
 mod engine;
 mod permissions;
@@ -18,6 +19,7 @@ use warlock_resp::{
     Protocol, ReplyWriter, Request, RequestLimits, RequestParser, RequestSpans, encode_request,
 };
 
+pub use self::dialects::Dialect;
 pub use self::draw::{Draw, Words};
 pub use self::engine::{Contents, MapEngine};
 pub use self::state_kinds::{state_kinds, state_kinds_in};
@@ -303,7 +305,8 @@ fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reade
         if step % 100 == 0 {
             both.iter_mut().for_each(|replica| grow(replica, step / 100));
         }
-        let (commands, mut transaction) = (draw.commands(&specs), Transaction::default());
+        let (commands, mut transaction) =
+            (draw.commands_in(&specs, Dialect::Warlock), Transaction::default());
         for words in &commands {
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             with_request(&words, |request| transaction.push(0, request));

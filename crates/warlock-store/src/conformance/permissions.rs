@@ -328,7 +328,7 @@ impl Speller<'_> {
                 self.argument(argument);
             }
             if let Some(place) = numkeys.take() {
-                self.words[place] = (self.words.len() - start).to_string();
+                self.words[place] = (if is_given { count } else { 0 }).to_string();
             }
             numkeys = (argument.name == "numkeys").then_some(start);
         }

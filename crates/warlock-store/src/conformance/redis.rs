@@ -3,12 +3,12 @@
 
 use warlock_resp::{Frames, Protocol, ReplyWriter, RequestSpans};
 
-use super::{Draw, Replica, SHARDS, Words, with_request, work_line};
+use super::{Dialect, Draw, Replica, SHARDS, Words, with_request, work_line};
 use crate::apply::applier::Applier;
 use crate::apply::backend::new;
 use crate::apply::reader::Reader;
 use crate::commands::proxy::gist;
-use crate::commands::table::COMMANDS;
+use crate::commands::table::{COMMANDS, lookup};
 use crate::log::entry::{self, Caller, ConnectionId, Entries, Head, Kind};
 use crate::log::transaction::Transaction;
 use crate::storage::saved::RestoreError;
@@ -32,16 +32,26 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
 pub(super) const UNCOMPARED: &str = "dump hrandfield memory object randomkey restore srandmember \
                                      xautoclaim xclaim zrandmember";
 
+/// Whether a command with this word may do something else in a backing Redis. Where all weigh the
+/// same, any order will do; `~` is exact and `CLAIM` is refused; servers differ in the other two.
+pub(super) fn is_open(word: &[u8]) -> bool {
+    [&b"BY"[..], b"~", b"CLAIM", b"TYPE", b"+"].contains(&word)
+}
+
+pub(super) fn dialect_of(replica: &Replica) -> Dialect {
+    let commands = &replica.reader.commands;
+    Dialect::of(|name| lookup(name.as_bytes()).is_some_and(|it| commands.refusal(it).is_none()))
+}
+
 fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reader)) {
     let (mut both, mut draw) = ([make(), new(SHARDS)].map(Replica::new), Draw(17));
     let commands = both[0].reader.commands.clone();
     let specs = COMMANDS.iter().filter(|it| it.is_proxied() && commands.refusal(it).is_none());
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.split(' ').any(|no| no == it.name)).collect();
-    // Where all weigh the same, any order will do. Newer servers know more of the other two.
-    let is_open = |word: &Vec<u8>| [&b"BY"[..], b"TYPE", b"+"].contains(&&word[..]);
-    let is_certain = |item: &Vec<Words>| !item.iter().flatten().any(is_open);
+    let dialect = dialect_of(&both[0]);
+    let is_certain = |item: &Vec<Words>| !item.iter().flatten().any(|word| is_open(word));
     for round in 0..600 {
-        let items = std::iter::repeat_with(|| draw.commands(&specs)).filter(is_certain);
+        let items = std::iter::repeat_with(|| draw.commands_in(&specs, dialect)).filter(is_certain);
         let items: Vec<_> = items.take(20).map(|item| (0, item)).collect();
         let [own, expected] = both.each_mut().map(|replica| apply(replica, &items, true));
         for ((own, expected), (_, item)) in own.iter().zip(&expected).zip(&items) {

@@ -1,6 +1,6 @@
 //! Checks that only a change of a watched key aborts a transaction, on any backend.
 
-use super::redis::UNCOMPARED;
+use super::redis::{UNCOMPARED, dialect_of, is_open};
 use super::{Draw, Replica, SHARDS, Words, with_request};
 use crate::apply::applier::Applier;
 use crate::apply::backend::new;
@@ -114,10 +114,10 @@ fn every_command_spoils_what_it_spoils_in_memory(make: &impl Fn() -> (Applier, R
     let specs = COMMANDS.iter().filter(|it| it.class == Class::Write && it.is_proxied());
     let specs = specs.filter(|it| commands.refusal(it).is_none());
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.split(' ').any(|no| no == it.name)).collect();
+    let dialect = dialect_of(&both[0]);
     for _ in 0..4000 {
-        let words = draw.command(&specs);
-        // A backing Redis refuses some orders, and knows more of the other two if it is newer.
-        if words.iter().any(|word| [&b"BY"[..], b"TYPE", b"+"].contains(&&word[..])) {
+        let words = draw.command_in(&specs, dialect);
+        if words.iter().any(|word| is_open(word)) {
             continue;
         }
         let (db, key) = draw.watched(&words);

@@ -93,7 +93,11 @@ pub(crate) fn unblock(
 }
 
 /// Ends waits whose time is up, about so many, and the patience with nodes.
-pub(crate) fn time_out(keyspace: &mut Keyspace, most: usize) {
+pub(crate) fn time_out(
+    keyspace: &mut Keyspace,
+    dispatcher: &mut impl queues::Dispatcher,
+    most: usize,
+) {
     let now_us = keyspace.state.clock.log_time_us;
     while let Some(node) = keyspace.state.clients.overdue_node(now_us) {
         forget_node(&mut keyspace.scope(CLIENTS), node);
@@ -101,7 +105,9 @@ pub(crate) fn time_out(keyspace: &mut Keyspace, most: usize) {
     for _ in 0..most {
         let first = keyspace.state.clients.blocked.first_deadline();
         let Some((_, client)) = first.filter(|(us, _)| *us <= now_us) else { break };
-        end_wait(&mut keyspace.scope(CLIENTS), client, None);
+        if !queues::recheck(keyspace, dispatcher, client) {
+            end_wait(&mut keyspace.scope(CLIENTS), client, None);
+        }
     }
 }
 

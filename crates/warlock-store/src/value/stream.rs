@@ -95,6 +95,12 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
+    /// Whether its consumer has given it back, for any other to claim at once. It then belongs to
+    /// the consumer with the empty name, which lets every version of Redis load the stream.
+    pub(crate) const fn is_released(&self) -> bool {
+        self.consumer.is_empty() && self.delivered_ms == 0
+    }
+
     /// About how many bytes one takes in a stream.
     pub(crate) const fn bytes(group: &[u8], consumer: &[u8]) -> usize {
         2 * (group.len() + consumer.len()) + 4 * ID
@@ -179,6 +185,11 @@ impl Stream<'_> {
         self.tree(ENTRIES).get(0).map(|entry| Id::take(entry).0)
     }
 
+    /// The id of the last entry that is there.
+    pub(crate) fn last(&self) -> Option<Id> {
+        self.tree(ENTRIES).get(self.len().checked_sub(1)?).map(|entry| Id::take(entry).0)
+    }
+
     /// How many entries are before `id`.
     pub(crate) fn before(&self, id: Id) -> u64 {
         place(self.tree(ENTRIES), &id.to_bytes())
@@ -224,7 +235,12 @@ impl Stream<'_> {
     }
 
     pub(crate) fn remove_first(&mut self, count: u64) {
-        self.0.to_mut()[ENTRIES].remove_range(0..count);
+        self.remove_run(0..count);
+    }
+
+    /// Trims the entries at these positions, which do not count as deleted.
+    pub(crate) fn remove_run(&mut self, run: Range<u64>) {
+        self.0.to_mut()[ENTRIES].remove_range(run);
     }
 
     /// Whether an entry after `id` may have been deleted, which makes counts unreliable.
@@ -345,6 +361,11 @@ impl Stream<'_> {
         self.tree(GROUPS).summary().count + self.tree(CONSUMERS).summary().count
     }
 
+    /// How much all groups together have not confirmed.
+    pub(crate) fn all_pending(&self) -> u64 {
+        self.tree(PENDING).summary().count
+    }
+
     pub(crate) fn pending_entry(&self, group: &[u8], id: Id) -> Option<Pending> {
         find(self.tree(PENDING), &pending_key(group, id)).map(read_pending)
     }
@@ -373,6 +394,14 @@ impl Stream<'_> {
         rest.extend(pending.count.to_be_bytes());
         put(self.tree_mut(PENDING), &pending_key(group, id), &rest);
         put(self.tree_mut(HELD), &held_key(group, &pending.consumer, id), &[]);
+    }
+
+    /// Makes an entry pending and [released](Pending::is_released).
+    pub(crate) fn release(&mut self, group: &[u8], id: Id, count: u64) {
+        if self.consumer(group, b"").is_none() {
+            self.put_consumer(group, b"", Consumer { seen_ms: 0, active_ms: None });
+        }
+        self.deliver(group, id, &Pending { consumer: Vec::new(), delivered_ms: 0, count });
     }
 
     /// Removes a pending entry, and returns it.

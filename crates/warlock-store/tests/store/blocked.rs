@@ -175,3 +175,46 @@ fn an_entry_wakes_only_who_has_not_seen_its_id_at_every_mention_of_the_stream() 
     trio.ask(12, "XADD s 8 f v");
     assert_eq!(trio.told(), ["11 [[s [[8-0 [f v]]]]]", "31 [[s [[8-0 [f v]]]]]"]);
 }
+
+const CLAIMING: &str = "XREADGROUP GROUP g second BLOCK 5000 CLAIM 1000 STREAMS s >";
+
+#[test]
+fn a_client_that_claims_gets_an_entry_when_that_has_become_idle() {
+    let mut trio = Trio::new();
+    trio.ask(12, "XGROUP CREATE s g 0 MKSTREAM");
+    assert_eq!(trio.ask(11, "XREADGROUP GROUP g first BLOCK 0 STREAMS s >"), "");
+    assert_eq!(trio.ask(21, CLAIMING), "");
+    trio.pass(1500);
+    trio.ask(12, "XADD s 1 f v");
+    assert_eq!(trio.told(), ["11 [[s [[1-0 [f v]]]]]"]);
+    trio.pass(900);
+    trio.restore();
+    assert_eq!(trio.told(), NOTHING);
+    trio.pass(200);
+    let told = trio.told();
+    assert!(told.len() == 1 && told[0].starts_with("21 [[s [[1-0 [f v] 11"), "{told:?}");
+    assert_eq!(trio.ask(12, "XPENDING s g"), "[1 1-0 1-0 [[second 1]]]");
+}
+
+#[test]
+fn a_client_that_claims_waits_all_its_time_if_the_entry_is_confirmed() {
+    let mut trio = Trio::new();
+    for line in ["XADD s 1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g first STREAMS s >"] {
+        trio.ask(12, line);
+    }
+    assert_eq!(trio.ask(21, CLAIMING), "");
+    trio.ask(12, "XACK s g 1");
+    for _ in 0..4 {
+        trio.pass(1200);
+        assert_eq!(trio.told(), NOTHING);
+    }
+    trio.pass(300);
+    assert_eq!(trio.told(), ["21 nil"]);
+}
+
+#[test]
+fn a_reader_of_the_last_entry_of_an_empty_stream_waits_for_the_next() {
+    let mut trio = waiting(&[(11, "XREAD BLOCK 0 STREAMS s +")]);
+    trio.ask(12, "XADD s 1 f v");
+    assert_eq!(trio.told(), ["11 [[s [[1-0 [f v]]]]]"]);
+}

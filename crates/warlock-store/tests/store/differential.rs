@@ -2,12 +2,17 @@
 //!
 //! What may be said comes from the table of commands, so a new command is compared as soon as it is
 //! there. `WARLOCK_COMPARED=2000000` compares so many commands.
+//!
+//! The server is the `redis-server` on the path. [`Dialect`] has the differences between Redis 7.0,
+//! Redis 8.8 and Valkey 9.1.
 #![expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
     clippy::unwrap_in_result,
     reason = "the server to compare with has a clock and a process, and a test may panic"
 )]
+
+mod values;
 
 use std::collections::BTreeSet;
 use std::env;
@@ -16,7 +21,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use warlock_resp::{Protocol, Value};
-use warlock_store::conformance::{Draw, Replica, Words, with_request};
+use warlock_store::conformance::{Dialect, Draw, Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
 use warlock_store::{COMMANDS, Class, CommandSpec, Directive, Event, Process, Transaction, check};
 
@@ -38,6 +43,7 @@ fn random_commands_get_the_replies_of_redis() {
     let wanted: usize = env::var("WARLOCK_COMPARED").map_or(30_000, |text| text.parse().unwrap());
     let only = env::var("WARLOCK_COMPARED_ONLY").unwrap_or_default();
     let mut oracle = Witnesses::of(&redis);
+    let dialect = oracle.dialect;
     let mut draw = Draw(env::var("WARLOCK_SEED").map_or(1, |text| text.parse().unwrap()));
     let specs: Vec<&CommandSpec> = COMMANDS
         .iter()
@@ -46,6 +52,7 @@ fn random_commands_get_the_replies_of_redis() {
         // Random words are no scripts, and Redis has no locks: both have tests of their own.
         .filter(|spec| !["scripting", "lock"].contains(&spec.group))
         .filter(|spec| !UNCOMPARED.iter().any(|(name, _)| *name == spec.name))
+        .filter(|spec| dialect.has_command(spec.name))
         .filter(|spec| {
             only.is_empty() || only.split(',').any(|it| it == spec.name || it == spec.group)
         })
@@ -54,7 +61,8 @@ fn random_commands_get_the_replies_of_redis() {
     for case in 0..wanted.div_ceil(CASE_LENGTH) {
         let protocol = if case % 2 == 0 { Protocol::Resp2 } else { Protocol::Resp3 };
         oracle.backend = case;
-        let commands: Vec<Item> = (0..CASE_LENGTH).map(|_| draw.commands(&specs)).collect();
+        let commands: Vec<Item> =
+            (0..CASE_LENGTH).map(|_| draw.commands_in(&specs, dialect)).collect();
         let Some(first) = first_difference(&mut oracle, protocol, &commands) else {
             continue;
         };
@@ -66,14 +74,49 @@ fn random_commands_get_the_replies_of_redis() {
     assert!(different.is_empty(), "\n{}", different.join("\n"));
 }
 
+/// Among all commands, too few find a stream with pending entries.
+#[test]
+fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
+    const START: &str = "xadd S 1-1 f v,xadd S 2-1 f v,xadd S 3 f v,xadd S 4 f v,xadd S 5-5 f v,\
+                         xgroup create S g1 0,xgroup create S g2 2-1,\
+                         xreadgroup GROUP g1 alice COUNT 4 STREAMS S >,\
+                         xreadgroup GROUP g2 bob COUNT 2 STREAMS S >";
+    const END: &str = "xrange S - +,xpending S g1 - + 9,xpending S g2 - + 9,xpending S g1";
+    let lines = |lines: &str| -> Vec<Item> {
+        let lines = lines.replace(" S ", " stream0 ");
+        let words = |line: &str| line.split(' ').map(|word| word.as_bytes().to_vec()).collect();
+        lines.split(',').map(|line| vec![words(line)]).collect()
+    };
+    let redis = Redis::start();
+    let mut oracle = Witnesses::of(&redis);
+    let mut draw = Draw(env::var("WARLOCK_SEED").map_or(1, |text| text.parse().unwrap()));
+    let dialect = oracle.dialect;
+    let specs = COMMANDS.iter().filter(|it| it.group == "stream" && dialect.has_command(it.name));
+    let specs: Vec<&CommandSpec> = specs.collect();
+    let is_about_it = |item: &Item| item[0].iter().any(|word| word == b"stream0");
+    let mut different = Vec::new();
+    for case in 0..300 {
+        let protocol = if case % 2 == 0 { Protocol::Resp2 } else { Protocol::Resp3 };
+        let drawn = std::iter::repeat_with(|| draw.commands_in(&specs, dialect));
+        let commands =
+            [lines(START), drawn.filter(is_about_it).take(12).collect(), lines(END)].concat();
+        if let Some(first) = first_difference(&mut oracle, protocol, &commands)
+            && different.len() < REPORTED_MAX
+        {
+            different.push(shrunk(&mut oracle, protocol, commands, first));
+        }
+    }
+    assert!(different.is_empty(), "\n{}", different.join("\n"));
+}
+
 #[test]
 fn keys_are_the_words_that_redis_takes_for_them() {
     let (redis, mut warlock, mut draw) = (Redis::start(), Warlock::new(), Draw(1));
-    let mut oracle = redis.connect();
+    let (mut oracle, dialect) = (redis.connect(), redis.dialect());
     let specs: Vec<&CommandSpec> = COMMANDS.iter().collect();
     for _ in 0..10_000 {
         let asked = ["COMMAND", "GETKEYS"].map(|word| word.as_bytes().to_vec());
-        let words = [&asked[..], &draw.command(&specs)].concat();
+        let words = [&asked[..], &draw.command_in(&specs, dialect)].concat();
         // It refuses what it does not know, or what makes no sense.
         let expected = oracle.command(&words);
         if matches!(&expected, Value::Array(keys) if !keys.is_empty()) {
@@ -85,21 +128,6 @@ fn keys_are_the_words_that_redis_takes_for_them() {
 
 /// Commands that are not compared, and why.
 pub(crate) const UNCOMPARED: &[(&str, &str)] = &[
-    ("delex", "Redis has it since 8.4"),
-    ("delifeq", "Valkey has it since 9.0"),
-    ("digest", "Redis has it since 8.4"),
-    ("hexpire", "Redis has it since 7.4"),
-    ("hpexpire", "Redis has it since 7.4"),
-    ("hexpireat", "Redis has it since 7.4"),
-    ("hpexpireat", "Redis has it since 7.4"),
-    ("hpersist", "Redis has it since 7.4"),
-    ("httl", "Redis has it since 7.4"),
-    ("hpttl", "Redis has it since 7.4"),
-    ("hexpiretime", "Redis has it since 7.4"),
-    ("hpexpiretime", "Redis has it since 7.4"),
-    ("hgetdel", "Redis has it since 8.0"),
-    ("hgetex", "Redis has it since 8.0"),
-    ("hsetex", "Redis has it since 8.0"),
     ("key.prefix", "Redis does not have it"),
     ("key.range", "Redis does not have it"),
     ("dump", "each writes in its own way"),
@@ -135,6 +163,15 @@ impl Redis {
     pub(crate) fn connect(&self) -> Oracle {
         Oracle::connect(&self.address)
     }
+
+    /// Asking for it empties the server.
+    pub(crate) fn dialect(&self) -> Dialect {
+        let mut oracle = self.connect();
+        Dialect::of(|name| {
+            let words = ["COMMAND", "INFO", name].map(|word| word.as_bytes().to_vec());
+            oracle.command(&words) != Value::Array(vec![Value::Null])
+        })
+    }
 }
 
 impl Drop for Redis {
@@ -148,6 +185,7 @@ impl Drop for Redis {
 struct Witnesses {
     sender: Oracle,
     listener: Oracle,
+    dialect: Dialect,
     /// Which back end they are compared with.
     backend: usize,
 }
@@ -157,11 +195,12 @@ const LAST_MESSAGE: [&[u8]; 3] = [b"PUBLISH", b"__keyevent@end", b""];
 
 impl Witnesses {
     fn of(redis: &Redis) -> Self {
-        let (mut sender, mut listener) = (redis.connect(), redis.connect());
+        let (mut sender, mut listener, dialect) =
+            (redis.connect(), redis.connect(), redis.dialect());
         let set = ["CONFIG", "SET", "notify-keyspace-events", "AEn"];
         sender.command(&set.map(|word| word.as_bytes().to_vec()));
         listener.command(&LISTENED.map(<[u8]>::to_vec));
-        Self { sender, listener, backend: 0 }
+        Self { sender, listener, dialect, backend: 0 }
     }
 
     /// Has the store tell the same.
@@ -177,16 +216,19 @@ impl Witnesses {
     fn heard(&mut self) -> Vec<Value> {
         self.sender.command(&[b"FLUSHALL".to_vec()]);
         self.sender.command(&LAST_MESSAGE.map(<[u8]>::to_vec));
-        let messages = std::iter::repeat_with(|| notification(self.listener.reply(&[])));
-        messages.take_while(|it| !is_called(it, "@end")).collect()
+        let messages =
+            std::iter::repeat_with(|| notification(self.listener.reply(&[]), self.dialect));
+        messages.flatten().take_while(|it| !is_called(it, "@end")).collect()
     }
 }
 
 /// Channel and key of a message, as text.
-fn notification(message: Value) -> Value {
+fn notification(message: Value, dialect: Dialect) -> Option<Value> {
     let Value::Array(words) = message else { panic!("{message:?}") };
     let [.., Value::Bulk(channel), Value::Bulk(key)] = &words[..] else { panic!("{words:?}") };
-    Value::Simple(format!("{} {}", channel.escape_ascii(), key.escape_ascii()))
+    let channel = channel.escape_ascii().to_string();
+    let (db, name) = channel.split_once(':').unwrap_or((&channel, ""));
+    Some(Value::Simple(format!("{db}:{} {}", dialect.notification(name)?, key.escape_ascii())))
 }
 
 fn is_called(notification: &Value, name: &str) -> bool {
@@ -204,26 +246,27 @@ fn first_difference(
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     replica.log_time_us = u64::try_from(now.as_micros()).unwrap();
     Witnesses::listen_to(&mut replica);
-    let difference = first_other_reply(&mut oracle.sender, &mut replica, protocol, commands);
+    let dialect = oracle.dialect;
+    let difference =
+        first_other_reply(&mut oracle.sender, &mut replica, (dialect, protocol), commands);
     let told = replica.applier.take_events().into_iter().filter_map(|event| match event {
-        Event::Message { push, .. } => Some(notification(parsed(&push))),
+        Event::Message { push, .. } => notification(parsed(&push), dialect),
         _ => None,
     });
-    let mut both = [told.collect(), oracle.heard()];
-    // Redis 7.0 brings a consumer into its group later than 7.2 does.
-    both.iter_mut().for_each(|all| all.retain(|it| !is_called(it, "createconsumer")));
-    // And it sets a key whose date has passed, to expire it when it likes.
+    let both: [Vec<Value>; 2] = [told.collect(), oracle.heard()];
+    // Redis 7.0 sets a key whose date has passed, to expire it when it likes.
     let is_past = |pair: &[Vec<u8>]| pair[0].ends_with(b"XAT") && pair[1].len() < 12;
-    let has_past = commands.iter().flatten().any(|words| words.windows(2).any(is_past));
+    let is_open = |words: &Words| words.windows(2).any(is_past) || !dialect.notifies_alike(words);
+    let is_open = commands.iter().flatten().any(is_open);
     let same = both[0].iter().zip(&both[1]).take_while(|(one, two)| one == two).count();
     let [told, heard] = both.map(|all| Value::Array(all[same..].to_vec()));
-    difference.or((told != heard && !has_past).then(|| (commands.len() - 1, told, heard)))
+    difference.or((told != heard && !is_open).then(|| (commands.len() - 1, told, heard)))
 }
 
 fn first_other_reply(
     oracle: &mut Oracle,
     replica: &mut Replica,
-    protocol: Protocol,
+    (dialect, protocol): (Dialect, Protocol),
     commands: &[Item],
 ) -> Option<(usize, Value, Value)> {
     let version = if protocol == Protocol::Resp2 { "2" } else { "3" };
@@ -236,9 +279,11 @@ fn first_other_reply(
     });
     let mut replies = oracle.pipeline(&sent.collect::<Vec<_>>()).into_iter();
     for (index, item) in commands.iter().enumerate() {
+        // Pending entries are claimed in the order of their deliveries.
+        replica.log_time_us += 1000;
         if let [words] = &item[..] {
             let (shown, expected) = (own(replica, words), replies.next().unwrap());
-            if !is_same(words, &shown, &expected) {
+            if !is_same(dialect, words, &shown, &expected) {
                 return Some((index, shown, expected));
             }
             continue;
@@ -248,7 +293,8 @@ fn first_other_reply(
         let is_same = match (&shown, &expected) {
             (Value::Array(shown), Value::Array(expected)) => {
                 let mut replies = shown.iter().zip(expected);
-                item.iter().all(|words| replies.next().is_some_and(|(a, b)| is_same(words, a, b)))
+                item.iter()
+                    .all(|words| replies.next().is_some_and(|(a, b)| is_same(dialect, words, a, b)))
             }
             (shown, expected) => shown == expected,
         };
@@ -302,10 +348,19 @@ fn shrunk(
 }
 
 /// Whether two replies to a command mean the same.
-fn is_same(words: &Words, shown: &Value, expected: &Value) -> bool {
+fn is_same(dialect: Dialect, words: &Words, shown: &Value, expected: &Value) -> bool {
     let name = words[0].to_ascii_lowercase();
     let name = std::str::from_utf8(&name).unwrap();
+    let is_of_time = name.ends_with("ttl") || name.ends_with("expiretime");
     match (shown, expected) {
+        _ if dialect.explains(name, shown, expected) => true,
+        // Those of fields.
+        (Value::Array(one), Value::Array(two)) if is_of_time && one.len() == two.len() => {
+            one.iter().zip(two).all(|(one, two)| is_same(dialect, words, one, two))
+        }
+        (Value::Array(_) | Value::Map(_), _) if name == "xpending" || name == "xreadgroup" => {
+            timeless(shown) == timeless(expected)
+        }
         (Value::Integer(one), Value::Integer(two)) if name.ends_with("ttl") => {
             one.abs_diff(*two) < if name == "ttl" { 3 } else { 3_000 }
         }
@@ -346,6 +401,20 @@ fn is_same(words: &Words, shown: &Value, expected: &Value) -> bool {
             let order = if name == "hgetall" || name == "hscan" { Order::Pairs } else { order };
             equal(shown, expected, order, name.starts_with(['z', 'g']) || name.starts_with("bz"))
         }
+    }
+}
+
+/// A reply about pending entries without the times for which they have been idle.
+fn timeless(reply: &Value) -> Value {
+    match reply {
+        Value::Array(all) => match &all[..] {
+            [id, what, Value::Integer(0..), count] => {
+                Value::Array(vec![id.clone(), what.clone(), count.clone()])
+            }
+            all => Value::Array(all.iter().map(timeless).collect()),
+        },
+        Value::Map(all) => Value::Map(all.iter().map(|(a, b)| (a.clone(), timeless(b))).collect()),
+        other => other.clone(),
     }
 }
 

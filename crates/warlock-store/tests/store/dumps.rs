@@ -127,3 +127,66 @@ fn the_longest_names_go_through_a_dump_and_one_byte_more_is_refused() {
     let dumped = dump(&mut replica);
     assert_eq!(restore(&mut replica, &dumped), "+OK\r\n");
 }
+
+/// Payloads of Redis 8.8 and Valkey 9.1, each with a command and the start of its reply.
+const NEWER: [(&[u8], &str, &str); 4] = [
+    (b"\x00\x01v\x0e\x00\xe3S\x16\xcdJ\x0b\x9e\xbf", "GET k", "$1\r\nv"),
+    (
+        b"\x19\x00P9'\x8c\x04\x00\x00\x1d\x1d\x00\x00\x00\x06\x00\x81f\x02\x01\x01\
+          \xf4\x00P9'\x8c\x04\x00\x00\x09\x81g\x02\x02\x01\x00\x01\xff\x0e\x00\x5c\
+          m\xc5\x1c\x9f0\x8c\x93",
+        "HPEXPIRETIME k FIELDS 2 f g",
+        "*2\r\n:5000000000000\r\n:-1",
+    ),
+    (
+        b"\x16\x02\x01f\xc0\x01\x00P9'\x8c\x04\x00\x00\x01g\xc0\x02\xff\xff\xff\
+          \xff\xff\xff\xff\xffP\x00c\xb8\x9b\x85\xfe$\xb6\x0d",
+        "HPEXPIRETIME k FIELDS 2 f g",
+        "*2\r\n:5000000000000\r\n:-1",
+    ),
+    (
+        b"\x1b\x01\x10\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\
+          \x00\x1d\x1d\x00\x00\x00\x0a\x00\x01\x01\x00\x01\x01\x01\x81f\x02\x00\
+          \x01\x02\x01\x00\x01\x00\x01\x81v\x02\x04\x01\xff\x01\x01\x00\x01\x00\
+          \x00\x00\x01\x01\x01g\x01\x00\x01\x01\x00\x00\x00\x00\x00\x00\x00\x01\
+          \x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01\x01\
+          \x01cy\x15m\xc0\xa2\x01\x00\x00y\x15m\xc0\xa2\x01\x00\x00\x00\x01\x00\
+          \x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00@d@d\x00\x00\
+          \x00\x0e\x00QXH\xc2\x15\xca\xc9\x20",
+        "XPENDING k g - + 9",
+        "*1\r\n*4\r\n$3\r\n1-0\r\n$0\r\n\r\n:-1\r\n:1",
+    ),
+];
+
+fn restore_whole(replica: &mut Replica, payload: &[u8]) -> String {
+    String::from_utf8(replica.apply(&[b"RESTORE", b"k", b"0", payload, b"REPLACE"])).unwrap()
+}
+
+#[test]
+fn payloads_of_newer_servers_are_taken_from_feature_version_2() {
+    for (payload, line, expected) in NEWER {
+        let [mut old, mut new] = [small(), small()].map(Replica::new);
+        old.applier.request_feature_version(1);
+        assert!(restore_whole(&mut old, payload).starts_with("-ERR DUMP payload version"));
+        assert_eq!(restore_whole(&mut new, payload), "+OK\r\n");
+        assert!(apply(&mut new, line).starts_with(expected), "{line}");
+        let own = dump(&mut new);
+        assert_eq!(restore(&mut new, &own), "+OK\r\n");
+        assert!(apply(&mut new, line).starts_with(expected), "{line}, after its own dump");
+    }
+}
+
+#[test]
+fn what_cannot_be_held_is_refused_by_name() {
+    let mut replica = Replica::new(small());
+    let array = b"\x1c\x01\x00\x00\x03\x01v\x0e\x00\x1e\xde\xc6\xee3\xb2L\x82";
+    assert_eq!(restore_whole(&mut replica, array), "-ERR Warlock cannot hold an array\r\n");
+    let stream = b"\x1b\x01\x10\x00\x00\x01\xa2\xc0m\x15\x80\x00\x00\x00\x00\x00\x00\x00\
+          \x00\x1d\x1d\x00\x00\x00\x0a\x00\x01\x01\x00\x01\x01\x01\x81f\x02\x00\
+          \x01\x02\x01\x00\x01\x00\x01\x81v\x02\x04\x01\xff\x01\x81\x00\x00\x01\
+          \xa2\xc0m\x15\x80\x00\x81\x00\x00\x01\xa2\xc0m\x15\x80\x00\x00\x00\x01\
+          \x00@d@d\x01\x01p\x01\x01i\x81\x00\x00\x01\xa2\xc0m\x15\x80\x00\x01\x00\
+          \x0e\x00D\x181W\x7fP\xe3\x9e";
+    assert!(restore_whole(&mut replica, stream).contains("idempotent producers"));
+    assert_eq!(apply(&mut replica, "EXISTS k"), ":0\r\n");
+}

@@ -42,13 +42,14 @@ fn locks_stay_whatever_was_done_to_them() {
             "SET old token NX PX 5000",
             "RENAME old c",
             "SET d token NX",
+            "MSETEX 2 e token f token NX PX 5000",
             "SET new token PX 5000",
             "RENAME new d",
         ];
         lines.iter().for_each(|line| drop(trio.ask(11, line)));
         trio.restore();
         fill(&mut trio, |_| " PX 100000".to_owned());
-        assert_eq!(trio.ask(11, "EXISTS a b c d"), "4", "{policy}");
+        assert_eq!(trio.ask(11, "EXISTS a b c d e f"), "6", "{policy}");
         assert!((MEMORY_MAX - 2000..MEMORY_MAX).contains(&used(&trio)), "{policy}");
     }
 }

@@ -18,7 +18,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use warlock_resp::{Protocol, ReplyLimits, ReplyParser, ReplyWriter, Value};
-use warlock_store::conformance::{Replica, with_request};
+use warlock_store::conformance::{Dialect, Replica, with_request};
 use warlock_store::{COMMANDS, Class, ConnectionCommand, check, command_reply};
 
 use crate::differential::UNCOMPARED;
@@ -76,6 +76,10 @@ fn every_command_is_compared_or_has_a_transcript() {
     }
     for (name, reason) in UNCOMPARED {
         assert!(spoken.contains(*name), "no transcript of {name}, though {reason}");
+    }
+    // Not every machine has the newer servers.
+    for spec in COMMANDS.iter().filter(|spec| !Dialect::Redis7.has_command(spec.name)) {
+        assert!(spoken.contains(spec.name), "no transcript of {}, which Redis 7 lacks", spec.name);
     }
 }
 

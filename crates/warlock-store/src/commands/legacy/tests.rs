@@ -155,3 +155,59 @@ fn every_difference_names_something_that_exists() {
     }
     assert_eq!(EARLIER.len(), FEATURE_VERSION as usize);
 }
+
+#[test]
+fn version_1_takes_a_newer_option_for_any_unknown_word() {
+    const SYNTAX: &str = "ERR syntax error";
+    const NO_ID: &str = "ERR Invalid stream ID";
+    const NO_FIELDS: &str = "ERR Mandatory argument FIELDS";
+    for (line, error) in [
+        ("SET k v IFDEQ 0000000000000000", SYNTAX),
+        ("DELEX k IFDNE 0000000000000000", SYNTAX),
+        ("BITOP DIFF to k k", SYNTAX),
+        ("BITOP ONE to k", SYNTAX),
+        ("BITCOUNT k 0", SYNTAX),
+        ("ZUNION 1 z AGGREGATE COUNT", SYNTAX),
+        ("ZSCAN z 0 NOSCORES", SYNTAX),
+        ("GEOSEARCH z BYPOLYGON 3 0 0 1 0 0 1", SYNTAX),
+        ("HSETEX h NX FIELDS 1 f v", NO_FIELDS),
+        ("HSETEX h EX 9 FNX FIELDS 1 f v", NO_FIELDS),
+        ("HEXPIRE h 9 FIELDS 1 f NX", "ERR The `numfields` parameter"),
+        ("XADD s ACKED * f v", NO_ID),
+        ("XADD s MAXLEN ~ 9 NOMKSTREAM LIMIT 9 * f v", NO_ID),
+        ("XTRIM s MAXLEN 9 DELREF", SYNTAX),
+        ("XREAD STREAMS s +", NO_ID),
+        ("XREADGROUP GROUP g c CLAIM 0 STREAMS s >", SYNTAX),
+        ("MSETEX 1 k v", "nknown"),
+    ] {
+        let [old, new] = [1, FEATURE_VERSION].map(|version| {
+            let mut replica = at(version);
+            for line in ["SET k v", "ZADD z 1 m", "XGROUP CREATE s g 0 MKSTREAM"] {
+                replica.apply(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+            }
+            on_every_path(&mut replica, line)
+        });
+        assert!(old.iter().all(|reply| reply.contains(error)), "{line}: {old:?}");
+        assert!(!new.iter().any(|reply| reply.contains("ERR")), "{line}: {new:?}");
+    }
+}
+
+#[test]
+fn version_1_trims_by_hundreds_and_knows_no_released_entries() {
+    let replies = |version| {
+        let mut replica = at(version);
+        let mut run = |line: &str| {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            text(replica.apply(&words))
+        };
+        (1..=150).for_each(|id| drop(run(&format!("XADD s {id} f {id:x>1000}"))));
+        let trimmed = run("XTRIM s MAXLEN ~ 30");
+        run("XGROUP CREATE s g 0");
+        run("XCLAIM s g  0 150 FORCE TIME 0 RETRYCOUNT 9223372036854775807");
+        let is_shown = run("XINFO CONSUMERS s g").starts_with("*1");
+        run("XCLAIM s g c 0 150");
+        (trimmed, is_shown, run("XPENDING s g - + 1").ends_with(":9223372036854775807\r\n"))
+    };
+    assert_eq!(replies(1), (":100\r\n".to_owned(), true, false));
+    assert_eq!(replies(FEATURE_VERSION), (":120\r\n".to_owned(), false, true));
+}

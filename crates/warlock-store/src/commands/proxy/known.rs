@@ -83,6 +83,8 @@ enum Start {
     At(usize),
     /// Behind the keys whose number is at this place.
     BehindKeys(usize),
+    /// The same with a value behind each key.
+    BehindPairs(usize),
 }
 
 impl Syntax {
@@ -109,18 +111,23 @@ impl Syntax {
             "hexpiretime" | "hgetdel" | "hpersist" | "hpexpiretime" | "hpttl" | "httl" => {
                 at(2, "FIELDS:*")
             }
+            "increx" => at(2, INCREX),
             "lcs" => at(3, "IDX LEN MINMATCHLEN:1 WITHMATCHLEN"),
             "lmpop" | "zmpop" => behind_keys(1, POP),
             "lpop" | "rpop" | "zpopmax" | "zpopmin" => at(3, ""),
             "lpos" => at(3, "COUNT:1 MAXLEN:1 RANK:1"),
+            "msetex" => Self { start: Start::BehindPairs(1), ..at(0, MSETEX) },
             "restore" => at(4, "ABSTTL FREQ:1 IDLETIME:1 REPLACE"),
             "set" => at(3, SET),
             "sintercard" | "zintercard" => behind_keys(1, "LIMIT:1"),
             "sort" | "sort_ro" => at(2, "ALPHA ASC BY:1 DESC GET:1 LIMIT:2 STORE:1"),
+            "xackdel" => at(3, DELETION),
             "xadd" => Self { operands: 3, ..at(2, TRIM) },
             "xautoclaim" => at(6, "COUNT:1 JUSTID"),
             "xclaim" => at(6, "FORCE IDLE:1 JUSTID LASTID:1 RETRYCOUNT:1 TIME:1"),
+            "xdelex" => at(2, DELETION),
             "xgroup" => at(5, "ENTRIESREAD:1 MKSTREAM"),
+            "xnack" => at(3, "FAIL FATAL FORCE IDS RETRYCOUNT:1 SILENT"),
             "xrange" | "xrevrange" => at(4, "COUNT:1"),
             "xread" | "xreadgroup" => at(1, "BLOCK:1 COUNT:1 GROUP:2 NOACK STREAMS:*"),
             "xsetid" => at(3, "ENTRIESADDED:1 MAXDELETEDID:1"),
@@ -139,13 +146,15 @@ impl Syntax {
     /// The options of `request`, or the first word that may be an option and is not known. Numbers
     /// and ids are left for the server to judge.
     fn options_of<'r>(self, request: &Request<'r>) -> Result<Options, &'r [u8]> {
+        let behind = |place: usize, width: usize| {
+            let keys = request.arg(place).and_then(decimal::parse);
+            let keys = keys.and_then(|keys| usize::try_from(keys).ok());
+            keys.map_or(usize::MAX, |keys| keys.saturating_mul(width).saturating_add(place + 1))
+        };
         let mut place = match self.start {
             Start::At(place) => place,
-            Start::BehindKeys(place) => {
-                let keys = request.arg(place).and_then(decimal::parse);
-                let keys = keys.and_then(|keys| usize::try_from(keys).ok());
-                keys.map_or(usize::MAX, |keys| keys.saturating_add(place + 1))
-            }
+            Start::BehindKeys(place) => behind(place, 1),
+            Start::BehindPairs(place) => behind(place, 2),
         };
         let mut found = Options::new();
         while let Some(word) = request.arg(place)
@@ -204,6 +213,10 @@ fn is_without_options(name: &str) -> bool {
 }
 
 const ALGEBRA: &str = "AGGREGATE COUNT MAX MIN SUM WEIGHTS WITHSCORES";
+const DELETION: &str = "ACKED DELREF IDS KEEPREF";
+const INCREX: &str =
+    "BYFLOAT:1 BYINT:1 ENX EX:1 EXAT:1 LBOUND:1 PERSIST PX:1 PXAT:1 SATURATE UBOUND:1";
+const MSETEX: &str = "EX:1 EXAT:1 KEEPTTL NX PX:1 PXAT:1 XX";
 const POP: &str = "COUNT:1 LEFT MAX MIN RIGHT";
 const RADIUS: &str = "ANY ASC COUNT:1 DESC STORE:1 STOREDIST:1 WITHCOORD WITHDIST WITHHASH";
 const RANGE: &str = "BYLEX BYSCORE LIMIT:2 REV WITHSCORES";
@@ -261,6 +274,8 @@ mod tests {
             "ZADD z NX NEW 1 m",
             "ZUNIONSTORE to 2 a b WEIGHTS 1 inf AGGREGATE NEW",
             "BITOP NEW to a",
+            "MSETEX 2 a 1 b 2 NX NEW",
+            "XACKDEL s g IDS 1 1-1 NEW",
             "LPOP list 1 NEW",
             "BLMPOP 0 1 list LEFT NEW",
         ] {
@@ -281,6 +296,7 @@ mod tests {
             "ZINTERSTORE NEW 2 NEW NEW",
             "ZINTERSTORE to 9223372036854775807 NEW",
             "BITOP xor NEW NEW",
+            "MSETEX 2 NEW NEW NEW NEW EX 5",
             "HGETDEL h FIELDS 1 NEW",
             "SORT set GET BY GET ALPHA",
         ] {

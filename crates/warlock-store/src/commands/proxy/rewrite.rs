@@ -52,6 +52,8 @@ pub(crate) fn rewrite<'r>(
     match spec.name {
         "set" => it.time_options(spec, 3, request, scope)?,
         "getex" => it.time_options(spec, 2, request, scope)?,
+        "increx" => it.time_options(spec, 2, request, scope)?,
+        "msetex" => it.time_options(spec, behind_pairs(request), request, scope)?,
         "setex" | "psetex" => {
             let deadline = expiry_of(spec, request).deadline(scope)?;
             it.put(0, "SET");
@@ -78,7 +80,7 @@ pub(crate) fn rewrite<'r>(
         "scan" => it.detach_cursor(1, scope)?,
         "hscan" | "sscan" | "zscan" => it.detach_cursor(2, scope)?,
         "xadd" | "xtrim" => it.trim_exactly(),
-        "xread" | "xreadgroup" => it.never_block(spec, request)?,
+        "xread" | "xreadgroup" => it.never_block(spec, request, scope)?,
         "blmove" | "blmpop" | "blpop" | "brpop" | "brpoplpush" | "bzmpop" | "bzpopmax"
         | "bzpopmin" => {
             let (timeout, _) = places_of_pop(spec, request);
@@ -96,6 +98,12 @@ pub(crate) fn rewrite<'r>(
         _ => {}
     }
     Ok(it)
+}
+
+/// Where the options of `MSETEX` begin. It has none if its number of keys is wrong.
+fn behind_pairs(request: &Request<'_>) -> usize {
+    let pairs = decimal::parse(&request[1]).and_then(|it| usize::try_from(it).ok());
+    2 + 2 * pairs.unwrap_or(usize::MAX).min(request.len())
 }
 
 /// The time that `EXPIRE`, `SETEX` or one of their like gives.
@@ -237,8 +245,14 @@ impl Rewritten<'_> {
     }
 
     /// It is this store that has a reader of streams wait.
-    fn never_block(&mut self, spec: &CommandSpec, request: &Request<'_>) -> Outcome {
-        let reading = Reading::parse(Args::new(*request, 1), spec.name == "xreadgroup")?;
+    fn never_block(
+        &mut self,
+        spec: &CommandSpec,
+        request: &Request<'_>,
+        scope: &Scope<'_>,
+    ) -> Outcome {
+        let (in_group, version) = (spec.name == "xreadgroup", Version(scope.shared.version()));
+        let reading = Reading::parse(Args::new(*request, 1), in_group, version)?;
         let streams = self.words.len() - 2 * reading.streams.len() - 1;
         let mut place = 1;
         while place < streams {

@@ -16,6 +16,8 @@ use crate::storage::redis::exchange::{Answers, Exchange};
 #[derive(Debug)]
 pub(super) struct Witness {
     keys: Vec<WatchedKey>,
+    /// The command that reads each key.
+    probe: &'static [u8],
     /// The count of changes, before and after.
     counts: [usize; 2],
     /// Whether the target of `SMOVE` had the member.
@@ -26,7 +28,7 @@ pub(super) struct Witness {
 struct WatchedKey {
     db: usize,
     name: Vec<u8>,
-    /// Whether it exists, before and after.
+    /// Whether it exists, before and after; or its length, if the probe is `XLEN`.
     exists: [usize; 2],
 }
 
@@ -49,9 +51,12 @@ impl Witness {
             }
             _ => {}
         }
+        // These also count as changes what they do only to groups.
+        let probe: &[u8] =
+            if matches!(spec.name, "xackdel" | "xdelex") { b"XLEN" } else { b"EXISTS" };
         for (db, name) in named {
             if scope.watched_place(db, scope.key(name)).is_some() {
-                let exists = [exchange.push_plain(db, &[b"EXISTS", name]); 2];
+                let exists = [exchange.push_plain(db, &[probe, name]); 2];
                 keys.push(WatchedKey { db, name: name.to_vec(), exists });
             }
         }
@@ -60,14 +65,14 @@ impl Witness {
         }
         let had_member = (spec.name == "smove")
             .then(|| exchange.push_plain(scope.db, &[b"SISMEMBER", &request[2], &request[3]]));
-        Some(Box::new(Self { keys, counts: [exchange.push_count(scope.db); 2], had_member }))
+        Some(Box::new(Self { keys, probe, counts: [exchange.push_count(scope.db); 2], had_member }))
     }
 
     /// Adds the reads after it.
     pub(super) fn end(&mut self, exchange: &mut Exchange, db: usize) {
         self.counts[1] = exchange.push_count(db);
         for key in &mut self.keys {
-            key.exists[1] = exchange.push_plain(key.db, &[b"EXISTS", &key.name]);
+            key.exists[1] = exchange.push_plain(key.db, &[self.probe, &key.name]);
         }
     }
 
@@ -86,6 +91,9 @@ impl Witness {
             let [existed, exists] = key.exists.map(is_true);
             let has_changed = match spec.name {
                 "ltrim" => existed && gist(answer) != b"-",
+                "xackdel" | "xdelex" => {
+                    answers.integer(key.exists[0]) != answers.integer(key.exists[1])
+                }
                 "xgroup" => !existed && exists,
                 "xack" | "xautoclaim" | "xclaim" | "xnack" | "xreadgroup" | "xsetid" => false,
                 "smove" if request[2] == key.name[..] => {

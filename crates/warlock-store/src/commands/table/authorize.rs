@@ -181,10 +181,14 @@ impl Trial<'_> {
             Place::Range { first, last, step } => {
                 (at(first), (length + 1).saturating_sub(at(last)), at(step))
             }
-            Place::Counted(place) => {
-                let count = self.request.arg(at(place)).and_then(decimal::parse);
+            Place::Counted { index, step } => {
+                let count = self.request.arg(at(index)).and_then(decimal::parse);
                 let count = count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0);
-                (at(place) + 1, count.saturating_add(at(place) + 1), 1)
+                (
+                    at(index) + 1,
+                    count.saturating_mul(at(step)).saturating_add(at(index) + 1),
+                    at(step),
+                )
             }
             Place::Behind(word) => {
                 // A group or a consumer may have the name of the option.

@@ -75,8 +75,8 @@ pub(crate) struct KeySpec {
 pub(crate) enum Place {
     /// From `first` to `last`, which counts from the end if it is negative, one every `step` words.
     Range { first: i8, last: i8, step: i8 },
-    /// Behind their number, which is at this place.
-    Counted(i8),
+    /// Behind their number, which is at `index`, one every `step` words.
+    Counted { index: i8, step: i8 },
     /// The first half of what follows this word.
     Behind(&'static str),
 }
@@ -214,7 +214,12 @@ impl CommandSpec {
     }
 
     pub(crate) const fn keys_counted(self, index: i8, flags: &'static str) -> Self {
-        self.keys_in(KeySpec { place: Place::Counted(index), flags })
+        self.keys_in(KeySpec { place: Place::Counted { index, step: 1 }, flags })
+    }
+
+    /// Like [`keys_counted`](Self::keys_counted), with a value behind each key.
+    pub(crate) const fn pairs_counted(self, index: i8, flags: &'static str) -> Self {
+        self.keys_in(KeySpec { place: Place::Counted { index, step: 2 }, flags })
     }
 
     pub(crate) const fn keys_behind(self, word: &'static str, flags: &'static str) -> Self {
@@ -578,6 +583,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::hash_expiry::COMMANDS,
     commands::hashes::COMMANDS,
     commands::hyperloglog::COMMANDS,
+    commands::increx::COMMANDS,
     commands::keys::COMMANDS,
     commands::lists::COMMANDS,
     commands::locks::COMMANDS,
@@ -596,6 +602,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::sorted_algebra::COMMANDS,
     commands::sorted_ranges::COMMANDS,
     commands::stream_groups::COMMANDS,
+    commands::stream_receipts::COMMANDS,
     commands::streams::COMMANDS,
     commands::strings::COMMANDS,
 ];

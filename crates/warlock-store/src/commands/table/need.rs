@@ -29,9 +29,23 @@ impl CommandSpec {
                 Some(_) | None => Need::LongLock,
             },
             "setnx" if is_small => Need::LongLock,
+            "msetex" if locks_together(request, lock_bytes) => match ttl_ms() {
+                Some(..SHORT_LOCK_MS) => Need::ShortLock,
+                Some(_) | None => Need::LongLock,
+            },
             _ => Need::Data,
         }
     }
+}
+
+/// Whether `MSETEX` has `NX`, and values that together are no larger than a lock.
+fn locks_together(request: &Request<'_>, lock_bytes: u64) -> bool {
+    let count = request.arg(1).and_then(decimal::parse).and_then(|it| usize::try_from(it).ok());
+    let end = 2 + 2 * count.unwrap_or(0).min(request.len());
+    let values = request.args().take(end).skip(3).step_by(2);
+    // Empty values would otherwise take the whole reserve at once.
+    values.map(|value| value.len().max(16) as u64).sum::<u64>() <= lock_bytes
+        && request.args().skip(end).any(|word| word.eq_ignore_ascii_case(b"NX"))
 }
 
 /// The word behind an option of `SET`.

@@ -236,7 +236,7 @@ impl CommandSpec {
     fn key_range(&self) -> [i8; 3] {
         let ranges = self.keys.iter().flatten().filter_map(|keys| match keys.place {
             Place::Range { first, last, step } => Some([first, last, step]),
-            Place::Counted(_) | Place::Behind(_) => None,
+            Place::Counted { .. } | Place::Behind(_) => None,
         });
         let joined = ranges.reduce(|[first, _, step], [_, last, _]| [first, last, step]);
         joined.unwrap_or_default()
@@ -276,11 +276,12 @@ impl CommandSpec {
                     let end = at(last).or(words.len().checked_add_signed(last.into()))?;
                     (at(first)?..end + 1, at(step)?)
                 }
-                Place::Counted(index) => {
-                    let index = at(index)?;
+                Place::Counted { index, step } => {
+                    let (index, step) = (at(index)?, at(step)?);
                     let count =
                         std::str::from_utf8(words.get(index)?).ok()?.parse::<usize>().ok()?;
-                    (index + 1..index.checked_add(count)?.checked_add(1)?, 1)
+                    let length = count.checked_mul(step)?.saturating_sub(step - 1);
+                    (index + 1..length.checked_add(index + 1)?, step)
                 }
                 Place::Behind(token) => {
                     let is_it = |word: &&[u8]| word.eq_ignore_ascii_case(token.as_bytes());
@@ -324,7 +325,7 @@ fn key_spec(keys: &KeySpec, reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"begin_search");
     reply.map(2);
     match keys.place {
-        Place::Range { first: index, .. } | Place::Counted(index) => {
+        Place::Range { first: index, .. } | Place::Counted { index, .. } => {
             text_entry("type", "index", reply);
             reply.bulk(b"spec");
             numbers(&[("index", index)], reply);
@@ -345,7 +346,9 @@ fn key_spec(keys: &KeySpec, reply: &mut ReplyWriter<'_>) {
             let last = if last < 0 { last } else { last - first };
             ("range", [("lastkey", last), ("keystep", step), ("limit", 0)])
         }
-        Place::Counted(_) => ("keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]),
+        Place::Counted { step, .. } => {
+            ("keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", step)])
+        }
         Place::Behind(_) => ("range", [("lastkey", -1), ("keystep", 1), ("limit", 2)]),
     };
     text_entry("type", kind, reply);

@@ -30,6 +30,8 @@ pub(crate) struct Wait {
     pub(crate) group: Vec<u8>,
     /// For each key the id behind which entries are wanted, if that is what the command says.
     pub(crate) seen: Vec<Id>,
+    /// After so many milliseconds the command may find something, although no key has changed.
+    pub(crate) recheck_ms: Option<u64>,
     /// The command that is executed later, if that is another one than the client sent.
     pub(crate) words: Option<Vec<Vec<u8>>>,
 }
@@ -37,7 +39,8 @@ pub(crate) struct Wait {
 impl Wait {
     pub(crate) fn new<'k>(wanted: Wanted, keys: impl Iterator<Item = &'k [u8]>, ms: u64) -> Self {
         let keys = keys.map(<[u8]>::to_vec).collect();
-        Self { wanted, keys, timeout_ms: ms, group: Vec::new(), seen: Vec::new(), words: None }
+        let (group, seen) = (Vec::new(), Vec::new());
+        Self { wanted, keys, timeout_ms: ms, group, seen, recheck_ms: None, words: None }
     }
 }
 
@@ -62,7 +65,7 @@ pub(crate) fn block(
     wait: Wait,
     reply: &mut ReplyWriter<'_>,
 ) {
-    let Wait { wanted, keys, timeout_ms, group, seen, words } = wait;
+    let Wait { wanted, keys, timeout_ms, group, seen, recheck_ms, words } = wait;
     // Its arrival has had its effect, and must not count against its length.
     let (head, mut entry) = (Head { arrival: None, ..head }, Vec::new());
     match &words {
@@ -83,11 +86,31 @@ pub(crate) fn block(
     let deadline_us = keyspace.state.clock.log_time_us.saturating_add(timeout_us);
     let deadline_us = (timeout_ms > 0).then_some(deadline_us);
     let seen = seen.into_iter().map(|id| [id.ms, id.sequence]).collect();
-    let waiter = Waiter { place, deadline_us, db, wanted, keys, group, seen, entry };
+    let mut waiter = Waiter { place, deadline_us, db, wanted, keys, group, seen, entry };
+    if let Some(ms) = recheck_ms {
+        waiter.recheck_at(after(keyspace, ms), deadline_us.unwrap_or(u64::MAX));
+    }
     let mut scope = keyspace.scope(CLIENTS);
     let client = make_ready(&mut scope, head.caller.expect("only who is named may wait"));
+    seat(&mut scope, client, waiter);
+}
+
+/// Keeps the place of a client whose recheck has found nothing, until the next one in `ms`.
+pub(super) fn postpone(keyspace: &mut Keyspace, client: Client, ms: u64, end_us: u64) {
+    let (next_us, hasher) = (after(keyspace, ms), keyspace.shared.hasher());
+    let waiter = keyspace.state.clients.blocked.remove(client, hasher).expect("it is blocked");
+    let mut waiter = Arc::unwrap_or_clone(waiter);
+    waiter.recheck_at(next_us, end_us);
+    seat(&mut keyspace.scope(CLIENTS), client, waiter);
+}
+
+fn after(keyspace: &Keyspace, ms: u64) -> u64 {
+    keyspace.state.clock.log_time_us.saturating_add(ms.saturating_mul(MICROSECONDS))
+}
+
+fn seat(scope: &mut Scope<'_>, client: Client, waiter: Waiter) {
     let record = wincode::serialize(&waiter).expect("limits keep a waiter small");
-    put_record(&mut scope, &client.key(BLOCKED), Some(&record));
+    put_record(scope, &client.key(BLOCKED), Some(&record));
     let hasher = scope.hasher;
     scope.state_mut().clients.blocked.insert(client, waiter, hasher);
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request, RequestSpans, mutant};
 
-use super::blocked::leave_queues;
+use super::blocked::{leave_queues, postpone};
 use super::grants::serve_called;
 use super::offers::{self, Living};
 use super::tell;
@@ -31,7 +31,7 @@ use crate::value::stream::{Id, Stream};
 
 /// Executes the commands of blocked clients.
 pub(crate) trait Dispatcher {
-    /// Executes a command again, whose turn it is at `key`. Returns whether it has replied.
+    /// Executes a command again, whose turn it is at `key`.
     fn retry(
         &mut self,
         keyspace: &mut Keyspace,
@@ -39,10 +39,51 @@ pub(crate) trait Dispatcher {
         request: &Request<'_>,
         key: &[u8],
         reply: &mut ReplyWriter<'_>,
-    ) -> bool;
+    ) -> Retried;
 
     /// Sends a read to the backing Redis, and returns its reply in RESP2.
     fn ask_redis(&self, scope: &Scope<'_>, words: &[&[u8]]) -> Vec<u8>;
+}
+
+/// What has come of executing the command of a blocked client again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Retried {
+    Replied,
+    /// It has found nothing, and may find something after `recheck_ms` without any change.
+    Waits {
+        recheck_ms: Option<u64>,
+    },
+}
+
+const UNTRIED: Retried = Retried::Waits { recheck_ms: None };
+
+/// When a recheck is repeated that had to wait for a sign of life of the client's node.
+const HELD_RECHECK_MS: u64 = 100;
+
+/// Has a client whose deadline has come look for idle entries, if it claims those. Returns whether
+/// it has been served or goes on waiting.
+pub(super) fn recheck(
+    keyspace: &mut Keyspace,
+    dispatcher: &mut impl Dispatcher,
+    client: Client,
+) -> bool {
+    let waiter = keyspace.state.clients.blocked.waiter(client).map(Arc::clone);
+    let Some((end_us, waiter)) = waiter.and_then(|it| Some((it.end_us()?, it))) else {
+        return false;
+    };
+    // A new entry waits for an offer. A claimed one stays pending, so a dead client loses none.
+    let hasher = keyspace.shared.hasher();
+    let is_held = keyspace.state.clients.is_in_doubt(client.node)
+        || !waiter.keys.iter().all(|key| has_nothing_new(keyspace, &waiter, hasher.key(key)));
+    let mut queues = Queues { keyspace, dispatcher, living: Living::Nobody };
+    let key = hasher.key(&waiter.keys[0]);
+    let retried = if is_held { UNTRIED } else { queues.retry(client, &waiter, key) };
+    let Retried::Waits { recheck_ms } = retried else { return true };
+    let goes_on = end_us > keyspace.state.clock.log_time_us;
+    if goes_on {
+        postpone(keyspace, client, recheck_ms.unwrap_or(HELD_RECHECK_MS), end_us);
+    }
+    goes_on
 }
 
 /// Serves those for whom the last step has brought something.
@@ -86,7 +127,10 @@ impl<D: Dispatcher> Queues<'_, D> {
             if !has_nothing_new(self.keyspace, &waiter, key) {
                 let offer = self.offer(client, &waiter, key, earlier.remove(&waiter.group));
                 is_held |= offer.is_some_and(|it| !offers::is_answered(&self.keyspace.state, it));
-                if !is_held && self.retry(client, &waiter, self.preferred(client, &waiter, key)) {
+                if !is_held
+                    && self.retry(client, &waiter, self.preferred(client, &waiter, key))
+                        == Retried::Replied
+                {
                     let rest = offer.filter(|_| self.can_count(wanted));
                     earlier.extend(rest.map(|offer| (waiter.group.clone(), offer)));
                     continue;
@@ -221,13 +265,13 @@ impl<D: Dispatcher> Queues<'_, D> {
         }
     }
 
-    /// Executes the command of a blocked client again; returns whether that has ended its wait.
-    fn retry(&mut self, client: Client, waiter: &Waiter, key: Key<'_>) -> bool {
+    /// Executes the command of a blocked client again. A reply ends its wait.
+    fn retry(&mut self, client: Client, waiter: &Waiter, key: Key<'_>) -> Retried {
         let mut spans = RequestSpans::default();
         let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
-            return false;
+            return UNTRIED;
         };
-        let Some(caller) = head.caller else { return false };
+        let Some(caller) = head.caller else { return UNTRIED };
         let mut bytes = Vec::new();
         let mut reply = ReplyWriter::new(&mut bytes, caller.protocol);
         reply.bound(self.keyspace.state.events.room_for_reply());
@@ -238,11 +282,11 @@ impl<D: Dispatcher> Queues<'_, D> {
         // Its wait would have ended if its user had lost a right (A4).
         let state = &mut self.keyspace.state;
         (state.author, state.user) = (is_own.then_some(client.connection), head.user);
-        let has_replied =
+        let retried =
             self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
         (self.keyspace.state.author, self.keyspace.state.user) = (None, User::ANONYMOUS);
-        if !has_replied {
-            return false;
+        if retried != Retried::Replied {
+            return retried;
         }
         #[expect(clippy::disallowed_methods, reason = "the command has been executed")]
         if reply.is_out_of_bounds() {
@@ -254,7 +298,7 @@ impl<D: Dispatcher> Queues<'_, D> {
             leave_queues(&mut scope, client);
         }
         tell(&mut scope, client, Event::Woken { connection: client.connection, reply: bytes });
-        true
+        retried
     }
 }
 

@@ -28,7 +28,7 @@ pub(crate) enum Wanted {
 }
 
 /// A blocked client.
-#[derive(Debug, SchemaRead, SchemaWrite)]
+#[derive(Clone, Debug, SchemaRead, SchemaWrite)]
 pub(crate) struct Waiter {
     /// Where its command is in the log: the slot, and the place in that.
     pub(crate) place: (u64, u64),
@@ -37,6 +37,8 @@ pub(crate) struct Waiter {
     pub(crate) wanted: Wanted,
     pub(crate) keys: Vec<Vec<u8>>,
     pub(crate) group: Vec<u8>,
+    /// The id behind which entries are wanted, for each key. A member of a group has none, and
+    /// keeps its [`end_us`](Self::end_us) here.
     pub(crate) seen: Vec<[u64; 2]>,
     /// The command, as an entry of the log.
     pub(crate) entry: Vec<u8>,
@@ -45,6 +47,17 @@ pub(crate) struct Waiter {
 impl Waiter {
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         wincode::deserialize_exact(bytes).ok()
+    }
+
+    /// Has a member of a group look for idle entries at `next_us`, and wait until `end_us`.
+    pub(crate) fn recheck_at(&mut self, next_us: u64, end_us: u64) {
+        assert_eq!(self.wanted, Wanted::Delivery, "only pending entries ripen");
+        (self.deadline_us, self.seen) = (Some(next_us.min(end_us)), vec![[end_us, 0]]);
+    }
+
+    /// When its time is up, if its deadline is only that of a [recheck](Self::recheck_at).
+    pub(crate) fn end_us(&self) -> Option<u64> {
+        self.seen.first().filter(|_| self.wanted == Wanted::Delivery).map(|[us, _]| *us)
     }
 
     /// What it costs to find, for one change, that it has to go on waiting.

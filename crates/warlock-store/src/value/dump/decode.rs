@@ -3,7 +3,7 @@
 //! The budget used at the moment of a rejection decides the reply and counts as work. It therefore
 //! matters which faults stop decoding at once and which are reported only at the end of the value.
 
-use warlock_rdb::{Budget, Error, Event, Score, ValueType};
+use warlock_rdb::{Budget, Error, Event, Formats, Score, ValueType};
 
 use crate::base::deadline::{Clock, Deadline};
 use crate::base::limits::CONSUMER_NAME_MAX;
@@ -22,12 +22,13 @@ const INVALID: Error = Error::Damaged("no command could have produced this value
 /// stay dates, unless a `converter` turns them into log time.
 pub(crate) fn decode(
     payload: &[u8],
+    formats: Formats,
     budget: &Budget,
     hasher: Hasher,
     converter: Option<Clock>,
 ) -> Result<(Encoding, Value<'static>), Error> {
     let mut builder = Builder { budget, hasher, converter, draft: Draft::Unknown, is_valid: true };
-    warlock_rdb::read_dump_strict(payload, budget, &mut |event| builder.visit(event))?;
+    warlock_rdb::read_dump_strict(payload, formats, budget, &mut |event| builder.visit(event))?;
     let Draft::Complete(encoding, value) = builder.draft else { return Err(INVALID) };
     Ok((encoding, value))
 }
@@ -144,7 +145,18 @@ fn extend_stream(stream: &mut Stream<'_>, event: &Event<'_>, budget: &Budget) ->
         Event::Pending { group, consumer, id, delivered_ms, count } => {
             budget.charge(Pending::bytes(group, consumer))?;
             let (consumer, count) = (consumer.to_vec(), counter(count));
-            stream.deliver(group, id.into(), &Pending { consumer, delivered_ms, count });
+            match stream.consumer(group, &consumer) {
+                Some(_) => {
+                    stream.deliver(group, id.into(), &Pending { consumer, delivered_ms, count })
+                }
+                None => stream.release(group, id.into(), count),
+            }
+        }
+        Event::Producers => {
+            return Err(Error::Unsupported(
+                "the record of a stream's idempotent producers: dump the stream when that has \
+                 expired, or use `warlock-admin import`, which leaves it out",
+            ));
         }
         _ => return Err(INVALID),
     }

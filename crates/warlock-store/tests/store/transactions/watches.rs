@@ -26,9 +26,10 @@ fn watching(replica: &mut Replica, connection: u64, key: &str) -> Transaction {
 #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "Redis has a clock")]
 fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
     let (redis, mut draw) = (Redis::start(), Draw(5));
-    let (mut watcher, mut writer) = (redis.connect(), redis.connect());
+    let (mut watcher, mut writer, dialect) = (redis.connect(), redis.connect(), redis.dialect());
     let specs = COMMANDS.iter().filter(|it| it.class == Class::Write);
     let specs = specs.filter(|it| !["scripting", "lock", "pubsub"].contains(&it.group));
+    let specs = specs.filter(|it| dialect.has_command(it.name) && dialect.aborts_alike(it.name));
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.iter().any(|no| no.0 == it.name)).collect();
     let (mut different, mut aborted) = (BTreeMap::new(), 0);
     for case in 0..100 {
@@ -39,7 +40,7 @@ fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
         // A few commands, often, so that they find what they have written.
         let few: Vec<_> = (0..25).map(|_| draw.one(&specs)).collect();
         for _ in 0..200 {
-            let command = draw.command(&few);
+            let command = draw.command_in(&few, dialect);
             let parts: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
             // Redis 7.0 sets a key whose date has passed, to expire it when it likes.
             let is_past = |pair: &[&[u8]]| pair[0].ends_with(b"XAT") && pair[1].len() < 12;

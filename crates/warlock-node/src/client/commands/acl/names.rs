@@ -14,8 +14,8 @@ const FOREIGN: &str = "\
     cluster|forget cluster|getkeysinslot cluster|getslotmigrations cluster|links cluster|meet \
     cluster|migrateslots cluster|migration cluster|replicate cluster|reset cluster|saveconfig \
     cluster|set-config-epoch cluster|setslot cluster|slot-stats cluster|syncslots clusterscan \
-    commandlog failover hotkeys increx msetex pfdebug pfselftest replicaof \
-    restore-asking script|show slaveof trimslots xackdel xcfgset xdelex xidmprecord xnack";
+    commandlog failover hotkeys pfdebug pfselftest replicaof restore-asking slaveof trimslots \
+    xcfgset xidmprecord";
 
 /// What the name in a rule stands for. `store` knows the commands of a backing Redis' modules.
 pub(super) fn kind(name: &str, store: Option<&Reader>) -> Option<CommandKind> {
