@@ -223,15 +223,17 @@ impl Actor {
 
     fn hoard(&mut self, now_ns: u64, journal: &mut Journal) {
         // Seldom, because an attempt is a use: the lock has to become the coldest key.
-        if self.random.chance(200) {
+        if self.random.chance(300) {
             let id = self.begin(What::Lock, now_ns, journal);
             self.ask(&format!("SET held {id} NX PX {LOCK_MS}"), Expected::Made(id));
         }
-        let [read, written] = [0; 2].map(|_| self.random.below(HOARDED_KEYS));
+        let [read, written @ ..] = [0; 5].map(|_| self.random.below(HOARDED_KEYS));
         self.ask(&format!("TOUCH hoard{read}"), Expected::Aside);
-        // It is due after the lock, which would be the first to go.
+        // They are due after the lock, which would be the first to go.
         let value = "x".repeat(HOARDED_BYTES);
-        self.ask(&format!("SET hoard{written} {value} PX {}", 2 * LOCK_MS), Expected::Aside);
+        for key in written {
+            self.ask(&format!("SET hoard{key} {value} PX {}", 2 * LOCK_MS), Expected::Aside);
+        }
     }
 
     /// Asks for a command in a transaction that goes through the log. Its node may have a part in
