@@ -323,5 +323,5 @@ fn leaves_nothing(mut replica: Replica, engine: &dyn Engine, last: &str) {
     drop(replica.applier.take_replaced());
     replica.write_back().expect("it is written");
     let keys = engine.edition().keys(0..u128::MAX, 9);
-    assert!(matches!(keys[..], [0, _]), "only the root and the feature version stay: {keys:?}");
+    assert!(matches!(keys[..], [0, _, _]), "only the root, version and settings stay: {keys:?}");
 }

@@ -174,11 +174,11 @@ fn one_step_copies_little() {
     let (mut before, mut most) = (0, 0);
     while !matches!(stream.step(), SnapshotStep::End) {
         let (given, all) = stream.progress();
-        assert_eq!(all, 501, "with the record of the feature version");
+        assert_eq!(all, 502, "with the records of the feature version and the settings");
         most = most.max(given - before);
         before = given;
     }
-    assert_eq!(before, 501);
+    assert_eq!(before, 502);
     assert!(
         most * 10_000 <= 3 * SNAPSHOT_STEP_LENGTH as u64 / 2 + 10_000,
         "{most} items in one step"
@@ -196,7 +196,7 @@ fn large_items_are_found_and_given_many_at_a_time() {
     let mut stream = replica.applier.snapshot();
     let header = stream.next().unwrap();
     assert!(matches!(stream.step(), SnapshotStep::More));
-    assert!(matches!(stream.progress(), (200.., 201)), "{:?}", stream.progress());
+    assert!(matches!(stream.progress(), (200.., 202)), "{:?}", stream.progress());
     let (mut chunks, mut steps) = (vec![header], 0);
     loop {
         match stream.step() {
