@@ -261,7 +261,7 @@ impl Reading {
             }
             Some(Meaning::Holds) => {}
             Some(Meaning::Ignored(why)) => {
-                self.warnings.push(format!("{place} has no effect: {why}"))
+                self.warnings.push(format!("{place} has no effect: {why}"));
             }
             Some(Meaning::Refused(why)) => {
                 self.problems.push(Problem::new(place, "refused".to_owned(), why.to_owned()));

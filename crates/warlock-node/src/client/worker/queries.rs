@@ -24,7 +24,7 @@ impl Turn {
     ) {
         match *query {
             Query::List(ref filter) => {
-                self.served(id, self.front.list(filter, self.now).into(), false)
+                self.served(id, self.front.list(filter, self.now).into(), false);
             }
             Query::Kill { ref filter, caller } => {
                 let killed = self.front.kill(filter, caller, self.now);
@@ -33,7 +33,7 @@ impl Turn {
                 self.served(id, ids, !killed.blocked.is_empty());
             }
             Query::Unblock { client, is_error, user } => {
-                self.unblock(id, client, is_error, User(user))
+                self.unblock(id, client, is_error, User(user));
             }
             Query::Pause { millis, all } => {
                 self.begin_pause(Pause { until: at.after(Span::from_millis(millis)), all });

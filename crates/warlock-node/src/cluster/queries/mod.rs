@@ -161,7 +161,7 @@ impl Queries {
     fn read(&mut self, at: &Situation<'_>, from: NodeId, letter: Letter, out: &mut Actions) {
         match letter.head {
             Head::Ask { id, .. } if self.pauses.is_ended(id) => {
-                self.post.send(from, Head::Ended { id })
+                self.post.send(from, Head::Ended { id });
             }
             Head::Ask { id, echo, offset, query } => {
                 let workers = if is_for_all_workers(&query) { self.workers } else { 1 };

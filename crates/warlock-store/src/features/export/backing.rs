@@ -199,7 +199,7 @@ impl Draft {
             Some(ValueType::List) => output.begin_counted(key, Layout::List, self.count)?,
             Some(ValueType::Set) => output.begin_counted(key, Layout::Set, self.count)?,
             Some(ValueType::SortedSet) => {
-                output.begin_counted(key, Layout::SortedSet, self.count)?
+                output.begin_counted(key, Layout::SortedSet, self.count)?;
             }
             Some(ValueType::Hash) => output.begin_counted(key, Layout::Hash, self.count)?,
             Some(ValueType::Stream) => output.begin_counted(key, Layout::Stream, self.count)?,

@@ -28,7 +28,6 @@ impl Tag {
     }
 
     #[inline]
-    #[expect(clippy::cast_possible_truncation, reason = "it is below `places`")]
     pub(super) const fn place_among(self, places: usize) -> usize {
         ((self.0 * places as u64) >> TAG_BITS) as usize
     }

@@ -43,7 +43,7 @@ pub(super) fn kill(call: &mut Call<'_>) -> Outcome {
     let caller = own.id();
     match address {
         Some(address) => {
-            filter.add(Condition::Peer(String::from_utf8_lossy(address).into()), false)
+            filter.add(Condition::Peer(String::from_utf8_lossy(address).into()), false);
         }
         // A scope alone would close every connection.
         None if filter == Filter::default() && skips_own.is_none() => return Err(SYNTAX),

@@ -110,7 +110,7 @@ fn reply_spread(refusals: &[u8], reply: &mut ReplyWriter<'_>) {
     match refusals {
         [] => reply.simple("OK"),
         _ => {
-            reply.error(&format!("ERR refused by {}The other nodes have changed", shown(refusals)))
+            reply.error(&format!("ERR refused by {}The other nodes have changed", shown(refusals)));
         }
     }
 }

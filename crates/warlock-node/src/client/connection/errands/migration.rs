@@ -136,7 +136,7 @@ impl Migration {
         match streams.is_empty() {
             true => self.delete(slot),
             false => {
-                (self.stage, self.task) = (Stage::Comparing(slot), Some(Task::Execute(streams)))
+                (self.stage, self.task) = (Stage::Comparing(slot), Some(Task::Execute(streams)));
             }
         }
     }
