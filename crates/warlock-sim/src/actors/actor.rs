@@ -394,10 +394,8 @@ const REASONS: [&str; 3] = ["UNBLOCKED the master", "UNBLOCKED the node", "UNKNO
 /// Codes of errors after which a command has had no effect.
 const REFUSALS: [&str; 6] = ["BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];
 
-/// Words of other such errors. Feature version 1 refuses LRU and LFU with the last two: at the
-/// node, or in the log if the node has applied nothing yet.
-const REFUSING: [&str; 4] =
-    ["not executed", "too long: ask again", "newer feature version", "settings were damaged"];
+/// Words of other such errors.
+const REFUSING: [&str; 3] = ["not executed", "too long: ask again", "newer feature version"];
 
 /// The pops of those clients that are parked, by the reply to `CLIENT LIST`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other value has a text in it")]

@@ -46,7 +46,14 @@ pub(crate) fn changed(
     exists: Exists<'_>,
 ) -> Result<Settings, &'static str> {
     let settings = keyspace.state.settings.clone().changed(changes, exists);
-    let settings = settings.ok_or("ERR the settings were damaged on their way into the log")?;
+    // A node that has applied nothing yet expects the newest version, and proposes its settings.
+    let settings =
+        settings.ok_or_else(|| match Settings::default().changed(changes, |_| true) {
+            Some(_) => {
+                "ERR the settings need a newer feature version: see `warlock-admin upgrade status`"
+            }
+            None => "ERR the settings were damaged on their way into the log",
+        })?;
     if keyspace.shared.redis.is_some() && settings.eviction != Policy::None {
         return Err("ERR the back end redis evicts nothing");
     }
