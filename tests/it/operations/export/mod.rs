@@ -180,7 +180,8 @@ fn the_summary_names_what_redis_cannot_hold() {
     client.ok(&["LOCK.ACQUIRE", "lock", "me", "PX", "600000"]);
     client.ok(&["HSET", "h", "a", "1", "b", "2"]);
     client.ok(&["HPEXPIREAT", "h", "4102444800123", "FIELDS", "1", "a"]);
-    let lost = ["locks 1", "sessions 1", "session_keys 1", "field_deadlines 1"];
+    client.ok(&["CONFIG", "SET", "maxmemory-policy", "volatile-ttl"]);
+    let lost = ["locks 1", "sessions 1", "session_keys 1", "field_deadlines 1", "settings 1"];
     assert_eq!(left_out(&done(node, &["--json", "export", &file])), lost);
     assert!(refused(node, &["export", &file]).contains("already exists"));
     let backup = path(&cluster, "all.backup");

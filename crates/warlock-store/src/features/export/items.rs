@@ -139,7 +139,12 @@ fn hidden(
             return runs[0].each(spool, |element| output.library(field(element)?.1));
         }
         _ if output.options.is_functions_only => {}
-        (PARTS, Some(SETTINGS), _) => exported.has_settings = true,
+        (PARTS, Some(SETTINGS), Content::Small(value)) => exported.note_settings(value),
+        (PARTS, Some(SETTINGS), Content::Large(runs)) => {
+            let mut value = Vec::new();
+            runs[0].each(spool, |block| value.write_all(block))?;
+            exported.note_settings(&value);
+        }
         (PARTS, ..) if item.key() == ACCESS => exported.has_access = true,
         (LOCKS, Some(LOCK_CLAIM), _) => exported.claims += 1,
         (LOCKS, Some(SESSION), _) => exported.sessions += 1,

@@ -1,5 +1,7 @@
 //! What an export has written, and what an RDB file cannot hold.
 
+use crate::keyspace::settings::{LOCK_BYTES, MODULE_COMMANDS, Settings};
+
 /// The counts of one export.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exported {
@@ -15,7 +17,8 @@ pub struct Exported {
     pub(super) field_deadlines: u64,
     pub(super) module_states: u64,
     pub(super) has_access: bool,
-    pub(super) has_settings: bool,
+    /// As `name value`.
+    settings: Vec<String>,
 }
 
 /// State of one kind that is not in the file.
@@ -30,6 +33,16 @@ pub struct Loss {
 }
 
 impl Exported {
+    /// Takes from the stored settings those that Redis has too and that an operator has changed.
+    pub(super) fn note_settings(&mut self, stored: &[u8]) {
+        let usual = Settings::default();
+        let settings = usual.clone().changed(stored, |_| true).unwrap_or_default();
+        let names = Settings::NAMES.into_iter().filter(|name| {
+            ![LOCK_BYTES, MODULE_COMMANDS].contains(name) && settings.get(name) != usual.get(name)
+        });
+        self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();
+    }
+
     /// What the state has and the file lacks.
     #[must_use]
     pub fn losses(&self) -> Vec<Loss> {
@@ -46,12 +59,12 @@ impl Exported {
             let text = format!("{count} {noun}{}: {advice}", if count == 1 { "" } else { "s" });
             Loss { kind, count, text }
         });
+        let (users, settings) = (u64::from(self.has_access), self.settings.len() as u64);
         let others = [
-            ("users", self.has_access, "users and security settings: see ACL LIST"),
-            ("settings", self.has_settings, "cluster settings: see CONFIG GET"),
+            ("users", users, "users and security settings: see ACL LIST".to_owned()),
+            ("settings", settings, format!("settings: {}", self.settings.join(", "))),
         ];
-        let others =
-            others.map(|(kind, has, text)| Loss { kind, count: has.into(), text: text.into() });
+        let others = others.map(|(kind, count, text)| Loss { kind, count, text });
         counted.chain(others).filter(|loss| loss.count > 0).collect()
     }
 }
