@@ -70,6 +70,12 @@ impl<'a> ReplyWriter<'a> {
         self.out.len()
     }
 
+    /// What was written since this was its [position](Self::position).
+    #[must_use]
+    pub fn written_since(&self, position: usize) -> &[u8] {
+        self.out.get(position..).unwrap_or_default()
+    }
+
     /// Takes back what was written since this was its [position](Self::position), where a whole
     /// reply began: nothing of that counts as left out any more.
     pub fn take_back_to(&mut self, position: usize) {

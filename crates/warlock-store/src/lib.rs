@@ -53,13 +53,16 @@ pub use commands::Args;
 pub use commands::executor::parse_database;
 pub use commands::legacy::{FEATURE_VERSION, REDIS_VERSION};
 pub use commands::listing::{Listing, ListingStep};
+pub use commands::observer::{Observed, Observer};
 pub use commands::proxy::catalog::RedisBackend;
+pub use commands::script_counts::ScriptCounts;
 pub use commands::table::{
     Bond, COMMANDS, Class, CommandSpec, ConnectionCommand, acl_categories, authorize,
     authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use features::export::{ExportOptions, Exported, Loss, Scratch, export};
 pub use keyspace::clients::{ClientCounts, Presence, Process};
+pub use keyspace::counts::{Lookups, Removals};
 pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use keyspace::refusals::{Addressee, Context, Refusal};
 pub use keyspace::settings::Settings;

@@ -1,5 +1,7 @@
 //! Programs and libraries that were written for Redis.
 
+mod dashboards;
+
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};

@@ -156,10 +156,10 @@ const DIFFERENT: &[(&str, &str)] = &[
         "Hexadecimal numbers and numbers outside the range of a `double` are rejected, as in all \
          commands.",
     ),
-    ("info", "Has the fields that dashboards and exporters read."),
+    ("info", "Has the [fields that have a meaning](../operating/redis-dashboards.md) here."),
     ("keys", PATTERN),
     ("lastsave", "Refers to the snapshots of this node."),
-    ("latency", "Replies like a Redis with latency monitoring disabled. `HISTOGRAM` is rejected."),
+    ("latency", "Has histograms, and no events. Times exclude the wait for the log."),
     ("lcs", "The product of the two lengths is limited to 16,000,000."),
     ("lolwut", "Prints the Redis and Warlock versions, without a drawing."),
     ("memory", "Reports Warlock's own sizes. `STATS` has only the fields that Warlock can fill."),
@@ -170,7 +170,7 @@ const DIFFERENT: &[(&str, &str)] = &[
          keys](../operating/export.md#move-single-keys).",
     ),
     ("module", "Warlock has no modules of its own and cannot load any."),
-    ("monitor", "Shows the commands sent to this node as they arrive, up to 16 KiB of each."),
+    ("monitor", "Shows this node's clients and the writes of all nodes, up to 16 KiB of each."),
     (
         "msetex",
         "An expiry time in the past deletes the keys. `set` is notified before `expire`, as in \
@@ -218,11 +218,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("setbit", LONGEST),
     ("setrange", LONGEST),
     ("shutdown", "Rejected. Stop the node through its service manager or with a signal."),
-    (
-        "slowlog",
-        "Lists only commands that this node answers by itself, such as reads. Writes run on all \
-         nodes and are not listed.",
-    ),
+    ("slowlog", "Lists the commands of this node's clients. Times exclude the wait for the log."),
     (
         "smembers",
         "Sets of integers are not returned in sorted order. The same applies to other commands \

@@ -16,6 +16,30 @@ pub const WEIGHT_MAX: usize = 8 * 1024 * 1024;
 /// If a long command delays others for more than this, they get as much time before the next.
 pub const HELD_UP: Span = Span::from_millis(100);
 
+/// Bytes of a command that `MONITOR` shows.
+pub const MONITORED_LENGTH_MAX: usize = 16 * 1024;
+
+/// Bytes of the lines for monitors that one batch may cause. Beyond that, they are dismissed.
+pub const MONITORED_BATCH_MAX: usize = 32 * 1024 * 1024;
+
+/// A command that takes so long is slow, unless `slowlog-log-slower-than` is set; as in Redis.
+pub const SLOW_COMMAND: Span = Span::from_millis(10);
+
+/// Words of a command that an entry of the slow log has, and bytes of each, as in Redis.
+pub const SLOW_LOG_ARGUMENTS: usize = 32;
+
+/// See [`SLOW_LOG_ARGUMENTS`].
+pub const SLOW_LOG_WORD: usize = 128;
+
+/// Slow commands of one proposal from which on those of scripts and transactions are left out.
+pub const SLOW_COMMANDS_NESTED: usize = 1024;
+
+/// Different names that `INFO errorstats` has, as in Redis.
+pub const ERROR_NAMES_MAX: usize = 128;
+
+/// Bytes of an error reply within which its name must end, as in Redis.
+pub const ERROR_NAME_LENGTH: usize = 32;
+
 /// Failed logins of one address with one name after which it has to wait for verdicts (A8).
 pub const FAILED_LOGINS_FREE: u32 = 10;
 

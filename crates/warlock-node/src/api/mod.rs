@@ -14,5 +14,8 @@ pub(crate) mod secrets;
 pub mod security;
 pub mod shared;
 pub mod stalls;
+pub mod statistics;
 pub mod status;
+pub(crate) mod tally;
+pub(crate) mod words;
 pub mod worker;

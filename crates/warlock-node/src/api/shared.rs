@@ -16,6 +16,7 @@ use crate::api::opening::{Closure, Opening};
 use crate::api::secrets::Secrets;
 use crate::api::security::Exposure;
 use crate::api::stalls::Stalls;
+use crate::api::statistics::Statistics;
 use crate::api::status::Status;
 
 /// The master lease as workers see it (L3).
@@ -191,6 +192,8 @@ pub struct Counters {
     pub log_bytes: AtomicU64,
     /// The largest size that the data has had after a batch, in bytes.
     pub used_bytes_peak: AtomicU64,
+    /// Monitors, and what `CONFIG RESETSTAT` resets.
+    pub(crate) statistics: Statistics,
 }
 
 /// The snapshots that a node took since its start.

@@ -17,6 +17,7 @@ use warlock_store::{Directive, Event};
 use crate::api::errands::Report;
 use crate::api::operations::Operation;
 use crate::api::queries::{Query, QueryId};
+use crate::api::statistics::{CommandReport, Remarks};
 
 /// Commands for the log that one worker parsed in one turn, of any number of connections.
 #[derive(Debug, Default)]
@@ -31,6 +32,8 @@ pub struct Chunk {
     pub weight: usize,
     /// The connections that it cancels: if it fails, another one has to.
     pub cancelled: Vec<ConnectionId>,
+    /// For the slow log and the monitors.
+    pub remarks: Remarks,
 }
 
 impl Chunk {
@@ -178,8 +181,10 @@ pub enum Bulletin {
         /// The keys; `None` stands for all.
         keys: Option<Vec<Vec<u8>>>,
     },
-    /// The line that `MONITOR` shows for a command.
+    /// The line that `MONITOR` shows for a command, without its time.
     Monitored(Vec<u8>),
+    /// A batch had more lines than there is room for.
+    MonitorsOverrun,
     /// The users or the security policy have changed.
     AccessChanged,
     /// For clients that have asked to be told.
@@ -214,6 +219,8 @@ pub struct Replies {
     events: Option<Arc<Events>>,
     /// Places of replies, each with the number of events that come before it.
     marks: Vec<(usize, usize)>,
+    /// On these commands, or on those of replies that came a moment earlier.
+    pub(crate) reports: Vec<CommandReport>,
     undelivered: Undelivered,
 }
 
@@ -231,7 +238,14 @@ impl Replies {
     #[must_use]
     pub fn new(bytes: Vec<u8>, ends: Vec<(ConnectionId, u32)>, undelivered: &Undelivered) -> Self {
         undelivered.0.fetch_add(bytes.capacity(), Ordering::Relaxed);
-        Self { bytes, ends, events: None, marks: Vec::new(), undelivered: undelivered.clone() }
+        let (marks, reports, undelivered) = (Vec::new(), Vec::new(), undelivered.clone());
+        Self { bytes, ends, events: None, marks, reports, undelivered }
+    }
+
+    /// The same with these reports.
+    pub(crate) fn with_reports(mut self, reports: Vec<CommandReport>) -> Self {
+        self.reports = reports;
+        self
     }
 
     /// The same between these events.

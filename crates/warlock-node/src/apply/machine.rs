@@ -5,11 +5,15 @@
 
 mod executor;
 mod outboxes;
+mod recorder;
 
 use std::convert::Infallible;
 use std::mem;
+use std::sync::Arc;
 
-use warlock_paxos::{Batch, FeatureVersion, LogTime, NodeId, Origin, Proposal, Slot, mutant};
+use warlock_paxos::{
+    Batch, FeatureVersion, Instant, LogTime, NodeId, Origin, Proposal, Slot, mutant,
+};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
@@ -21,8 +25,9 @@ use self::executor::{Executor, MALFORMED};
 pub use self::outboxes::ReplyLimits;
 pub(crate) use self::outboxes::refusal;
 use self::outboxes::{Outboxes, Recipient};
+use self::recorder::Recorder;
 use crate::api::limits::SEQUENCE_BITS;
-use crate::api::worker::{Answer, Chunk};
+use crate::api::worker::{Answer, Bulletin, Chunk};
 
 /// Answers to I/O workers, each with the index of its worker.
 type Answers = Vec<(usize, Answer)>;
@@ -117,7 +122,8 @@ pub struct Machine {
 impl Machine {
     /// The state at `log_time`, for the clients of `workers` I/O workers.
     #[must_use]
-    pub fn new(applier: Applier, log_time: LogTime, workers: usize) -> Self {
+    pub fn new(mut applier: Applier, log_time: LogTime, workers: usize) -> Self {
+        applier.set_observer(Box::new(Recorder::default()));
         Self {
             executor: Executor::new(applier, log_time),
             outboxes: Outboxes::new(workers),
@@ -130,6 +136,18 @@ impl Machine {
     /// Sets how much memory this node spends on replies.
     pub const fn limit_replies(&mut self, limits: ReplyLimits) {
         self.outboxes.limits = limits;
+    }
+
+    /// Sets the clock by which commands are timed for `INFO` and the slow log. Without one they
+    /// take no time.
+    pub fn time_by(&mut self, clock: fn() -> Instant) {
+        self.recorder().set_clock(clock);
+    }
+
+    /// Sets whether monitors are shown the commands of the next batch.
+    pub(crate) fn monitor(&mut self, is_monitored: bool) {
+        self.executor.applier.observe_all(is_monitored);
+        self.recorder().monitor(is_monitored);
     }
 
     /// The state machine, to take a snapshot of or to restore one to.
@@ -248,6 +266,7 @@ impl Machine {
             self.outboxes.reserve(chunk);
         }
         self.executor.applier.begin_proposal(process_of(proposal.origin), chunk.is_some());
+        self.recorder().begin_proposal(proposal.origin.node, chunk.map(|it| &it.remarks));
         for index in 0_usize.. {
             if index.is_multiple_of(LOOKED_AHEAD) {
                 self.executor.applier.look_ahead(&entries);
@@ -278,12 +297,16 @@ impl Machine {
                 false => executor.execute(entry, fuel, reply),
             });
             if executed.is_err() {
+                self.recorder().take_back_entry();
                 return Some(index);
             }
             progress.commands += u64::from(is_asked);
         }
         self.spans = spans;
         if let Some((worker, calls)) = calls {
+            if let Some(report) = self.recorder().take_report() {
+                self.outboxes.report(worker, report);
+            }
             for &caller in calls {
                 let recipient = Recipient { worker, caller, refusable: None };
                 let Ok(()) = self.answer(Some(recipient), out, |_, reply| {
@@ -313,7 +336,15 @@ impl Machine {
         Ok(())
     }
 
+    fn recorder(&mut self) -> &mut Recorder {
+        self.executor.applier.observer().expect("a machine is made with a recorder")
+    }
+
     fn hand_over(&mut self, out: &mut Answers) {
+        // The lines come first: a client may send its next command as soon as it has the reply.
+        if let Some(lines) = self.recorder().take_lines().map(Arc::<[Bulletin]>::from) {
+            out.extend((0..self.workers()).map(|it| (it, Answer::Told(Arc::clone(&lines)))));
+        }
         let events = self.executor.applier.take_events();
         for event in events.iter().filter(|_| !self.is_repeating) {
             if let Event::Logged(line) | Event::Forced(line) = event {
@@ -429,9 +460,10 @@ mod tests {
             let [batch_bytes, undelivered_bytes, always_bytes] = [limit(), limit(), limit()];
             local.limit_replies(ReplyLimits { batch_bytes, undelivered_bytes, always_bytes });
             local_state.limit_replies(limit());
+            local.monitor(draw.one(&[false, true]));
             let protocol = draw.one(&[Protocol::Resp2, Protocol::Resp3]);
             let calls = vec![Caller { connection: ConnectionId(1), protocol }; count];
-            let chunk = Chunk { worker: 0, entries: commands, calls, weight: 0, cancelled: vec![] };
+            let chunk = Chunk { entries: commands, calls, ..Chunk::default() };
             let (tickets, chunks) = (vec![(0, slot)], vec![chunk]);
             let decided = Decided { slot: Slot::new(slot), batch, tickets, chunks };
             let mut work = Work::new(Box::new(local), decided);
@@ -460,7 +492,7 @@ mod tests {
         let batch = Batch::new(Stamp { log_time, seed: 1, feature_version }, &[proposal]);
         let caller = |id| Caller { connection: ConnectionId(id), protocol: Protocol::Resp2 };
         let calls = vec![caller(1), caller(2)];
-        let chunk = Chunk { worker: 0, entries: commands, calls, weight: 0, cancelled: vec![] };
+        let chunk = Chunk { entries: commands, calls, ..Chunk::default() };
         let (tickets, chunks) = (vec![(0, 1)], vec![chunk]);
         let (machine, reader) = machine();
         let mut work =

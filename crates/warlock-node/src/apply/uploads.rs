@@ -315,13 +315,7 @@ mod tests {
 
     fn chunk(connection: u64, length: usize) -> Chunk {
         let call = Caller { connection: ConnectionId(connection), protocol: Protocol::Resp2 };
-        Chunk {
-            worker: 0,
-            entries: vec![7; length],
-            calls: vec![call],
-            weight: length,
-            cancelled: Vec::new(),
-        }
+        Chunk { entries: vec![7; length], calls: vec![call], weight: length, ..Chunk::default() }
     }
 
     fn origin(sequence: u64) -> Origin {

@@ -252,20 +252,11 @@ pub(super) const ELEMENT_ALWAYS: usize = 512;
 /// Bytes of each of them.
 pub const PREFIX_LENGTH_MAX: usize = 256;
 
-/// Bytes of a command that `MONITOR` shows.
-pub const MONITORED_LENGTH_MAX: usize = 16 * 1024;
-
 /// Entries of the slow log at first, as in Redis.
 pub const SLOW_LOG_LENGTH: i64 = 128;
 
 /// The most that `CONFIG SET slowlog-max-len` takes: an entry may have 4 KiB.
 pub const SLOW_LOG_LENGTH_MAX: i64 = 10_000;
-
-/// Words of a command that an entry of the slow log has, and bytes of each, as in Redis.
-pub const SLOW_LOG_ARGUMENTS: usize = 32;
-
-/// See [`SLOW_LOG_ARGUMENTS`].
-pub const SLOW_LOG_WORD: usize = 128;
 
 const MIB: usize = 1024 * 1024;
 

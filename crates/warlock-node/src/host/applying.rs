@@ -39,6 +39,7 @@ impl Host {
         self.shared.log_clock.leave(batch.stamp().log_time.run());
         let decided = Decided { slot, batch, tickets, chunks };
         self.runner.machine().chooses_victims = self.overview.is_master();
+        self.runner.machine().monitor(self.shared.counters.statistics.is_monitored());
         let work = self.runner.start(now, decided, &self.shared.store);
         match self.runner.busy_since() {
             None => self.handle_applied(now, work, out),
@@ -125,6 +126,7 @@ impl Host {
         if let Some(applier) = self.runner.applier() {
             applier.forget_uses();
         }
+        self.shared.counters.statistics.note_recovered(&self.shared.store);
         if self.applied() > Slot::FIRST {
             self.shared.logins.note_users_known();
         }

@@ -105,7 +105,12 @@ impl Host {
         offset: u64,
         out: &mut Vec<Effect>,
     ) {
-        out.push(match self.transfers.admit(now, to) {
+        let is_admitted = self.transfers.admit(now, to);
+        count(
+            &self.shared.counters.statistics.snapshots_sent,
+            u64::from(is_admitted && offset == 0),
+        );
+        out.push(match is_admitted {
             true => Effect::Snapshot(SnapshotJob::Read { to: Downloader::Peer(to), slot, offset }),
             false => Effect::SendChunk { to, chunk: no_snapshot(slot.unwrap_or(Slot::FIRST)) },
         });

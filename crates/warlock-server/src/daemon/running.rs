@@ -103,8 +103,8 @@ impl Running {
         let (port, tls) = (listeners.client, listeners.certificates);
         let front = resp::start(port, workers, limits, shown, Arc::clone(&shared), tls, asks)?;
         listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), omens);
-        let mut machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
-        machine.limit_replies(reply_limits(settings));
+        let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
+        let machine = equipped(machine, settings);
         let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
         let (applying, applied) = ApplyThread::start(shared.store.clone())?;
         let (host, roles) = assemble(options, Arc::clone(&shared), machine, roles, timing, now);
@@ -241,4 +241,11 @@ fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Members
     recovery.reader.limit_replies(client.output_bytes_max.min(client.memory_max));
     let cluster = recovery.identity.key().map(|key| key.id.into()).unwrap_or_default();
     Shared { cluster, logins: recovery.logins(), ..Shared::new(recovery.reader.clone(), status) }
+}
+
+/// Gives the state machine what is local to this node.
+fn equipped(mut machine: Machine, settings: &Settings) -> Machine {
+    machine.limit_replies(reply_limits(settings));
+    machine.time_by(clock::now);
+    machine
 }

@@ -4,6 +4,7 @@
 //! waits for an HTTP client.
 
 mod collector;
+mod exposition;
 mod greeting;
 mod guard;
 mod limited;
@@ -27,6 +28,7 @@ use tokio::sync::oneshot;
 use warlock_node::Shared;
 
 use self::collector::{CertificateCollector, NodeCollector};
+use self::exposition::Format;
 use self::greeting::{GreetingListener, Visitor};
 pub(crate) use self::guard::Omens;
 use self::limited::LimitedListener;
@@ -148,8 +150,8 @@ async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
     (headers, html).into_response()
 }
 
-async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
-    let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+async fn metrics_text(State(sources): State<Arc<Sources>>, headers: HeaderMap) -> Response {
+    let format = Format::wanted(&headers);
     let (node, mut registry) = (sources.node.get(), Registry::with_prefix(PREFIX));
     registry.register_collector(Box::new(NodeCollector(node.map(|it| Arc::clone(&it.0)))));
     let left = sources.certificates.seconds_left();
@@ -162,7 +164,10 @@ async fn metrics_text(State(sources): State<Arc<Sources>>) -> Response {
         None => text::encode(&mut starting, &registry).map(|()| starting),
     };
     match encoded {
-        Ok(text) => ([(header::CONTENT_TYPE, kind)], text).into_response(),
+        Ok(text) => {
+            let headers = [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "Accept")];
+            (headers, format.render(text)).into_response()
+        }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }

@@ -280,6 +280,24 @@ fn metrics_join_counters_and_facts() {
 }
 
 #[test]
+fn the_classic_format_has_the_same_series_under_its_own_types() {
+    let (_server, address, _) = serve();
+    let classic = get_over(TcpStream::connect(address).unwrap(), "/metrics", "Accept: */*\r\n");
+    let open = fetch(address, "/metrics");
+    let is_sample = |line: &&str| line.starts_with("warlock_");
+    assert!(classic.lines().filter(is_sample).eq(open.lines().filter(is_sample)), "{classic}");
+    for part in [
+        "content-type: text/plain; version=0.0.4",
+        "\n# HELP warlock_commands_total Client commands answered",
+        "\n# TYPE warlock_commands_total counter\n",
+        "\n# TYPE warlock_build_info gauge\n",
+    ] {
+        assert!(classic.contains(part), "{part} is not in:\n{classic}");
+    }
+    assert!(open.contains("# UNIT") && !classic.contains("# UNIT"));
+}
+
+#[test]
 fn unknown_paths_and_garbage_are_refused() {
     let (_server, address, _) = serve();
     assert!(fetch(address, "/etc/passwd").starts_with("HTTP/1.1 404 Not Found\r\n"));
@@ -342,7 +360,8 @@ fn starting_node_reports_only_what_is_known() {
 const REFERENCE_HEAD: &str = "\
 # Metrics
 
-Each node serves these metrics at `/metrics` on `http.listen`, in the OpenMetrics text format.
+Each node serves these metrics at `/metrics` on `http.listen`, in the OpenMetrics or the classic
+text format, [by the `Accept` header](../operating/monitoring.md#formats-of-the-metrics).
 Counters start at 0 when the node starts; only `warlock_self_restarts_total` continues when it
 restarts itself. While a node reads its disk, it reports only the first five metrics.
 [Monitoring](../operating/monitoring.md#metrics-to-alert-on) says which ones to alert on.

@@ -28,7 +28,9 @@ impl Surroundings for Process {
     }
 
     fn process(&self) -> ProcessFacts {
-        let (user_ticks, system_ticks) = processor_ticks();
+        let (user_ticks, system_ticks) = processor_ticks("/proc/self/stat");
+        // The roles run on the main thread, whose id is that of the process.
+        let core_ticks = processor_ticks(&format!("/proc/self/task/{}/stat", std::process::id()));
         ProcessFacts {
             id: std::process::id(),
             executable: std::env::current_exe().unwrap_or_default(),
@@ -37,6 +39,7 @@ impl Surroundings for Process {
             machine_bytes: kibibytes("/proc/meminfo", "MemTotal:"),
             user_ticks,
             system_ticks,
+            core_ticks,
         }
     }
 }
@@ -51,10 +54,10 @@ fn kibibytes(file: &str, name: &str) -> u64 {
     parse().unwrap_or(0) * 1024
 }
 
-/// Processor time of this process in user and kernel mode, in ticks; zero if unknown.
-fn processor_ticks() -> (u64, u64) {
+/// Processor time in user and kernel mode by this `stat` file, in ticks; zero if unknown.
+fn processor_ticks(file: &str) -> (u64, u64) {
     let parse = || {
-        let text = fs::read_to_string("/proc/self/stat").ok()?;
+        let text = fs::read_to_string(file).ok()?;
         // The name of the program, in parentheses, may hold anything; fields follow after it.
         let mut fields = text.rsplit_once(')')?.1.split_whitespace().skip(11);
         Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))

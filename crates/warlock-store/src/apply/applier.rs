@@ -1,5 +1,6 @@
 //! The one writer of the state: applies decided batches in the order of their slots.
 
+mod observing;
 mod saving;
 mod status;
 mod stops;
@@ -194,6 +195,7 @@ impl Applier {
     /// its denials become an [`Event::Denied`].
     pub const fn begin_entry(&mut self, addressee: Option<Addressee>) {
         self.keyspace.state.events.begin_entry(addressee);
+        self.executor.observation.client = addressee;
     }
 
     /// Whether there is a backing Redis that has executed no entry ahead of its turn.
@@ -446,6 +448,7 @@ impl Applier {
         self.address.clear();
         self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");
         self.keyspace.shared.publish_client_counts(self.keyspace.state.clients.client_counts());
+        self.keyspace.shared.publish_mean_deadlines(&self.keyspace.state);
         self.keyspace.shared.publish_checkpoint(self.keyspace.state.checkpoint(self.next_slot));
     }
 
@@ -494,6 +497,9 @@ impl Applier {
             && clock.is_due(deadline)
         {
             removed += self.keyspace.scope(0).expire(table, hash, deadline);
+        }
+        if removed >= most {
+            self.keyspace.shared.removals.note_full_batch();
         }
     }
 

@@ -11,9 +11,12 @@ use crate::base::limits::DATABASES;
 use crate::commands::executor::CommandSet;
 use crate::commands::legacy::Version;
 use crate::commands::listing::Listing;
+use crate::commands::proxy::lookups::Inquiry;
+use crate::commands::script_counts::ScriptCounts;
 use crate::commands::table::{Class, CommandSpec};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
+use crate::keyspace::counts::{Lookups, Removals};
 use crate::keyspace::prefetch;
 use crate::keyspace::room::Need;
 use crate::keyspace::scope::Scope;
@@ -74,7 +77,8 @@ impl Reader {
     ) -> ReadOutcome {
         match self.check(request) {
             Ok(spec) => {
-                return self.read_checked(spec, (User::ANONYMOUS, db), request, now_us, reply);
+                let (asker, lookups) = ((User::ANONYMOUS, db), &mut Lookups::default());
+                return self.read_checked(spec, asker, request, now_us, reply, lookups);
             }
             Err(text) => reply.error(&text),
         }
@@ -83,7 +87,7 @@ impl Reader {
 
     /// The same for a request that was [checked](Self::check), and is of this command. Lists
     /// of names have only those that `user` may read (A5). The caller decides whether the user may
-    /// run the command at all (A2).
+    /// run the command at all (A2). Its hits and misses are added to `lookups`.
     pub fn read_checked(
         &self,
         spec: &CommandSpec,
@@ -91,6 +95,7 @@ impl Reader {
         request: &Request<'_>,
         now_us: u64,
         reply: &mut ReplyWriter<'_>,
+        lookups: &mut Lookups,
     ) -> ReadOutcome {
         let db = usize::from(db);
         if db >= DATABASES {
@@ -114,7 +119,10 @@ impl Reader {
             }
             scope.read_as(user);
             match commands::look(spec, scope, request, reply) {
-                Ok(()) => return ReadOutcome::Done,
+                Ok(found) => {
+                    lookups.include(found);
+                    return ReadOutcome::Done;
+                }
                 Err(Retry::From(shard)) => first = Some(shard),
                 Err(Retry::Long) => long = Some(self.shared.long_reads.read()),
                 Err(Retry::InLog) => break,
@@ -184,11 +192,11 @@ impl Reader {
 
     /// Has the backing Redis answer entries that [may pass](Self::proxies), and waits for it. Gives
     /// each reply to `take`, in the protocol of its caller and with the names that its user may
-    /// read.
+    /// read. Returns their hits and misses.
     ///
     /// # Panics
     /// If one of them is no such read.
-    pub fn proxy(&self, entries: &[u8], now_us: u64, mut take: impl FnMut(&[u8])) {
+    pub fn proxy(&self, entries: &[u8], now_us: u64, mut take: impl FnMut(&[u8])) -> Lookups {
         let now_us = if now_us == u64::MAX { 0 } else { now_us };
         let scope = |user, db: u8| {
             let mut scope = Scope::of_reader(&self.shared, db.into(), now_us, None);
@@ -197,6 +205,7 @@ impl Reader {
         };
         let (mut entries, mut spans) = (Entries::new(entries), RequestSpans::default());
         let (mut exchange, mut calls) = (Exchange::default(), Vec::new());
+        let mut inquiry = Inquiry::default();
         while let Some(Ok((head, request))) = entries.next(&mut spans) {
             let spec = self.lookup(request.name()).filter(|spec| spec.class == Class::Read);
             let (Some(spec), Kind::Command(db)) = (spec, head.kind) else {
@@ -205,8 +214,12 @@ impl Reader {
             let protocol = head.caller.map_or(Protocol::Resp2, |caller| caller.protocol);
             let rewritten = proxy::rewrite(spec, &request, &scope(head.user, db));
             let index = rewritten.map(|it| exchange.push(db.into(), protocol, it.words()));
+            if let Ok(index) = &index {
+                inquiry.add(spec, &request, db, *index);
+            }
             calls.push((spec, (head.user, db), protocol, index));
         }
+        inquiry.ask(&mut exchange);
         let (answers, mut bytes) = (scope(User::ANONYMOUS, 0).redis().read(exchange), Vec::new());
         for (spec, (user, db), protocol, index) in calls {
             bytes.clear();
@@ -221,6 +234,7 @@ impl Reader {
             reply.refuse_if_cut(commands::REPLY_TOO_LONG);
             take(&bytes);
         }
+        inquiry.lookups(&answers)
     }
 
     /// For a caller that must not wait when it applies a batch: as long as the guard lives no read
@@ -384,6 +398,29 @@ impl Reader {
         if db < DATABASES { self.shared.volatile(self.shared.order().table(db)) } else { 0 }
     }
 
+    /// The mean of the milliseconds that these keys have left at log time `now_us`; 0 without any.
+    /// Keys that end with a session are left out.
+    #[must_use]
+    pub fn mean_ttl_ms(&self, db: u8, now_us: u64) -> u64 {
+        if self.keys_with_expiry(db) == 0 {
+            return 0;
+        }
+        let due_ms = self.shared.mean_due_ms(self.shared.order().table(db.into()));
+        due_ms.saturating_sub(now_us / 1000)
+    }
+
+    /// What has expired or was evicted on this replica since it was made.
+    #[must_use]
+    pub fn removals(&self) -> Removals {
+        self.shared.removals.read()
+    }
+
+    /// The scripts and functions that the cluster knows.
+    #[must_use]
+    pub fn script_counts(&self) -> ScriptCounts {
+        ScriptCounts::of(&self.shared)
+    }
+
     /// The settings that are part of the state.
     #[must_use]
     pub fn settings(&self) -> Settings {
@@ -460,7 +497,7 @@ impl Reader {
     /// Keys that this replica has evicted since it was made.
     #[must_use]
     pub fn evicted(&self) -> u64 {
-        self.shared.evicted.load(Ordering::Relaxed)
+        self.shared.removals.evicted.load(Ordering::Relaxed)
     }
 
     /// The secret hash of a key, which clients cannot make collide. It changes with the first slot.

@@ -17,7 +17,9 @@ use crate::commands::table::{Class, CommandSpec, ConnectionCommand, lookup};
 use crate::features::clients::blocked::BlockMode;
 use crate::features::{clients, watches};
 use crate::keyspace::Keyspace;
+use crate::keyspace::counts::Lookups;
 use crate::keyspace::events::KeyCounts;
+use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Entries;
 use crate::log::transaction::{self, Part, Stop};
@@ -34,6 +36,21 @@ pub(super) enum Passed {
 /// Executes the entry of a [`Transaction`](transaction::Transaction). Returns its stops if it has
 /// taken effect.
 pub(super) fn transact(
+    keyspace: &mut Keyspace,
+    executor: &mut Executor,
+    request: &Request<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Vec<Passed> {
+    let exec = (lookup(b"exec").expect("the name is reserved"), *request);
+    let begun = executor.observation.begin(exec, (0, Context::TopLevel), false, reply);
+    let passed = execute_all(keyspace, executor, request, reply);
+    if let Some(begun) = begun {
+        executor.observation.end(&begun, reply, Lookups::default());
+    }
+    passed
+}
+
+fn execute_all(
     keyspace: &mut Keyspace,
     executor: &mut Executor,
     request: &Request<'_>,
@@ -147,6 +164,7 @@ fn execute(step: &mut Step<'_, '_, '_>, may_subscribe: bool) {
     };
     let subscribes = may_subscribe && spec.is_subscription();
     step.block_mode = if subscribes { BlockMode::Allowed } else { BlockMode::Never };
+    let begun = step.begin_observed(spec, Context::Transaction);
     match spec.class {
         Class::Read | Class::Write => step.run(spec),
         Class::Connection(ConnectionCommand::Ping) if may_subscribe && lacks_pushes(step.scope) => {
@@ -156,6 +174,7 @@ fn execute(step: &mut Step<'_, '_, '_>, may_subscribe: bool) {
         }
         Class::Connection(command) => answer_here(step, command),
     }
+    step.end_observed(begun);
 }
 
 /// Whether the caller is subscribed in RESP2, where `PING` replies in the form of a message.

@@ -6,6 +6,7 @@ use warlock_resp::{ReplyWriter, Request, decimal};
 
 use super::Step;
 use super::legacy::Version;
+use super::observer::Observation;
 use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
 use super::script_host::Scripts;
@@ -14,6 +15,7 @@ use crate::base::limits::DATABASES;
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::clients::queues::{Dispatcher, Retried};
 use crate::keyspace::Keyspace;
+use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
 use crate::storage::redis::RedisFault;
@@ -71,6 +73,7 @@ pub(crate) struct Executor {
     pub(crate) commands: CommandSet,
     pub(crate) scripts: Scripts,
     pub(crate) pipeline: Pipeline,
+    pub(crate) observation: Observation,
     /// The random seed of the current entry.
     pub(crate) seed: u64,
     /// The next entry is a transaction that was tried and undone. Its watches have passed.
@@ -99,7 +102,10 @@ impl Executor {
         };
         let mut step = Step::new(&mut scope, Some(self), *request, reply);
         step.block_mode = block_mode;
+        let is_new = !matches!(block_mode, BlockMode::Retry(_));
+        let begun = if is_new { step.begin_observed(spec, Context::TopLevel) } else { None };
         step.run(spec);
+        step.end_observed(begun);
         step.wait
     }
 }

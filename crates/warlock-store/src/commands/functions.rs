@@ -364,8 +364,8 @@ fn shown(word: &[u8]) -> impl std::fmt::Display {
 }
 
 /// Keys of the hidden database.
-const LIBRARIES: &[u8] = b"LIBRARIES";
-const FUNCTIONS: &[u8] = b"FUNCTIONS";
+pub(super) const LIBRARIES: &[u8] = b"LIBRARIES";
+pub(super) const FUNCTIONS: &[u8] = b"FUNCTIONS";
 
 /// Bytes that a dump may stand for: twice what all libraries may have.
 const RESTORED_MAX: usize = 32 * SCRIPT_LENGTH_MAX;

@@ -24,11 +24,13 @@ pub(crate) mod lists;
 pub(crate) mod locks;
 pub(crate) mod memory;
 pub(crate) mod numbers;
+pub(crate) mod observer;
 pub(crate) mod proxy;
 pub(crate) mod pubsub;
 mod random;
 pub(crate) mod ranges;
 pub(crate) mod scan;
+pub(crate) mod script_counts;
 pub(crate) mod script_host;
 mod script_server;
 pub(crate) mod scripting;
@@ -61,6 +63,7 @@ use crate::base::pattern::Pattern;
 use crate::base::placement::Key;
 use crate::commands::table::{Class, CommandSpec, help_in, lookup};
 use crate::features::clients::blocked::{BlockMode, Wait};
+use crate::keyspace::counts::Lookups;
 use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Caller;
 use crate::value::string::Text;
@@ -156,9 +159,14 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     #[inline]
     fn call(&mut self, spec: &CommandSpec) -> Outcome {
         self.is_read = spec.class == Class::Read;
-        self.scope.begin_uses(self.is_read);
         let function = Version(self.scope.shared.version()).function(spec);
-        function.expect("the log has commands on data")(self)
+        if self.scope.lookups.is_on {
+            self.count_lookups(spec)?;
+        }
+        self.scope.begin_uses(self.is_read);
+        let outcome = function.expect("the log has commands on data")(self);
+        self.scope.lookups.count_next(0);
+        outcome
     }
 
     /// Whether this replica may leave the command out: it is a read whose reply goes to no client
@@ -294,7 +302,8 @@ pub(crate) fn look<'s>(
     mut scope: Scope<'_>,
     request: &Request<'s>,
     reply: &'s mut ReplyWriter<'_>,
-) -> Result<(), Retry> {
+) -> Result<Lookups, Retry> {
+    scope.lookups.is_on = true;
     let mut step = Step::new(&mut scope, None, *request, reply);
     step.reply.limit(step.reply_max);
     let retry = match step.call(spec) {
@@ -314,7 +323,7 @@ pub(crate) fn look<'s>(
         return Err(retry);
     }
     step.reply.refuse_if_cut(REPLY_TOO_LONG);
-    Ok(())
+    Ok(step.scope.lookups.take())
 }
 
 /// Where a read has to be tried again.

@@ -4,6 +4,7 @@
 pub(crate) mod catalog;
 mod fingerprint;
 mod known;
+pub(crate) mod lookups;
 pub(crate) mod pipeline;
 mod rewrite;
 mod witness;

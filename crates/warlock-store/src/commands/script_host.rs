@@ -378,6 +378,8 @@ impl Dispatcher for Commands<'_, '_> {
         let spec = match self.admit(request) {
             Ok(spec) => spec,
             Err(text) => {
+                let spec = self.executor.commands.lookup(request.name());
+                self.executor.observation.refuse(spec.map(|it| it.name_of(&request)), &text);
                 reply.error(&text);
                 return Ok(FUEL_PER_WORK);
             }
@@ -391,6 +393,7 @@ impl Dispatcher for Commands<'_, '_> {
         let mut step = Step::new(self.scope, Some(self.executor), request, reply);
         // The limit of this node would make a difference between replicas.
         step.reply_max = REPLY_LENGTH_MAX;
+        let begun = step.begin_observed(spec, Context::Script);
         match spec.class_of(&request) {
             Class::Connection(ConnectionCommand::Other) => script_server::answer(&mut step, spec),
             Class::Connection(command) => answer_here(&mut step, command),
@@ -401,6 +404,7 @@ impl Dispatcher for Commands<'_, '_> {
             }
             Class::Read | Class::Write => step.execute(spec),
         }
+        step.end_observed(begun);
         if self.scope.is_exhausted() {
             return Err(Exhausted::Fuel);
         }

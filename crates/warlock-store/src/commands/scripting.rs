@@ -295,5 +295,5 @@ const UNKNOWN: CommandError =
     CommandError::refused("NOSCRIPT No matching script. Please use EVAL.");
 
 /// Keys of the hidden database.
-const SCRIPTS: &[u8] = b"SCRIPTS";
+pub(super) const SCRIPTS: &[u8] = b"SCRIPTS";
 const EVALUATED: &[u8] = b"EVALUATED";

@@ -252,10 +252,12 @@ impl Bench {
                     request.args(),
                     &mut entries,
                 );
-                return reader.proxy(&entries, now_us, |reply| out.extend_from_slice(reply));
+                reader.proxy(&entries, now_us, |reply| out.extend_from_slice(reply));
+                return;
             }
             let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
-            let outcome = reader.read_checked(spec, (ALICE, 0), request, now_us, reply);
+            let lookups = &mut crate::keyspace::counts::Lookups::default();
+            let outcome = reader.read_checked(spec, (ALICE, 0), request, now_us, reply, lookups);
             assert_eq!(outcome, ReadOutcome::Done, "{words:?}");
         });
         String::from_utf8_lossy(&out).into_owned()

@@ -65,7 +65,7 @@ pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64, bytes_bef
         }
     }
     if evicted > 0 {
-        keyspace.shared.evicted.fetch_add(evicted, Ordering::Relaxed);
+        keyspace.shared.removals.evicted.fetch_add(evicted, Ordering::Relaxed);
     }
     match policy.is_by_use() {
         true => awaits_victims(keyspace),

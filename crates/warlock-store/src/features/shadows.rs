@@ -34,6 +34,7 @@ pub(crate) fn expire(
         match deadlines.integer(index).and_then(deadline_of) {
             Some(deadline) if is_over(deadline) => {
                 removals.push_plain(*db, &[b"UNLINK", key]);
+                scope.count_expired();
                 scope.touch(scope.key(key), Notification::EXPIRED);
                 scope.spoil_watches(scope.key(key));
             }

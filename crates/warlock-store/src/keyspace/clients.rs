@@ -59,6 +59,10 @@ pub struct Presence {
 pub struct ClientCounts {
     /// Clients that are blocked.
     pub blocked: u64,
+    /// Those of them that are clients of this node and have a timeout.
+    pub own_with_timeout: u64,
+    /// Different keys that clients wait at, and those at which groups of consumers wait.
+    pub keys: [u64; 2],
     /// Different channels, patterns and shard channels that have subscribers.
     pub topics: [u64; 3],
 }
@@ -225,7 +229,13 @@ impl Clients {
     }
 
     pub(crate) fn client_counts(&self) -> ClientCounts {
-        ClientCounts { blocked: self.blocked.len(), topics: self.topics.different() }
+        let own = self.own.filter(|own| self.is_known(*own));
+        ClientCounts {
+            blocked: self.blocked.len(),
+            own_with_timeout: own.map_or(0, |own| self.blocked.with_timeout(own.node)),
+            keys: self.blocked.keys(),
+            topics: self.topics.different(),
+        }
     }
 
     pub(crate) fn client(&self, connection: ConnectionId) -> Client {

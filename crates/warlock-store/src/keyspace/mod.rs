@@ -1,6 +1,7 @@
 //! The state of a replica, and the [`Scope`] through which a step accesses it.
 
 pub(crate) mod clients;
+pub(crate) mod counts;
 pub(crate) mod events;
 pub(crate) mod image;
 pub(crate) mod prefetch;

@@ -25,6 +25,7 @@ use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
 use crate::base::error::{CommandError, Outcome, TOO_MUCH};
 use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
 use crate::base::placement::{Hasher, Key, ODD, Order};
+use crate::keyspace::counts::LookupCounter;
 use crate::keyspace::events::Notification;
 use crate::keyspace::room::Need;
 use crate::keyspace::settings::Policy;
@@ -82,6 +83,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) is_scripted: bool,
     /// Bytes that the scripts of this step have left in memory; `u64::MAX` if one ran out of it.
     pub(crate) script_bytes: u64,
+    /// Hits and misses, for the statistics of this node.
+    pub(crate) lookups: LookupCounter,
     /// The step has changed something, or is about to.
     has_changed: bool,
     /// The item that was last asked for, if it was read from an engine.
@@ -160,6 +163,7 @@ impl<'a> Scope<'a> {
             notification: Notification::NONE,
             is_scripted: false,
             script_bytes: 0,
+            lookups: LookupCounter::default(),
             has_changed: false,
             loaded: None,
             noting: Noting::default(),
@@ -249,7 +253,10 @@ impl<'a> Scope<'a> {
                 self.loaded = Some(item);
                 self.loaded.as_ref().expect("it was just put there")
             }
-            None => return Ok(None),
+            None => {
+                self.lookups.note(false);
+                return Ok(None);
+            }
         };
         let is_there = self.sees(item.deadline())?;
         let expires_first = |deadline| self.moment.now.is_due(deadline);
@@ -259,6 +266,7 @@ impl<'a> Scope<'a> {
             return Err(CommandError::Undecided);
         }
         let item = Some(item).filter(|_| is_there && !item.is_over(self.moment.log));
+        self.lookups.note(item.is_some());
         Ok(item.inspect(|_| self.note_use(shard, key)))
     }
 

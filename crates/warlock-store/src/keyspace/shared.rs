@@ -11,10 +11,11 @@ use prefetch_index::prefetch_index;
 use crate::access::{Access, AuditRecord};
 use crate::base::deadline::Clock;
 use crate::base::limits::{
-    MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
+    DATABASES, MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
+use crate::keyspace::counts::RemovalCounters;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
 use crate::keyspace::state::State;
@@ -72,8 +73,8 @@ pub(crate) struct Shared {
     pub(crate) settings: RwLock<Settings>,
     pub(crate) security: Security,
     client_counts: RwLock<ClientCounts>,
-    /// Keys that were evicted since the start; no part of the state.
-    pub(crate) evicted: AtomicU64,
+    /// What has expired or was evicted since the start; no part of the state.
+    pub(crate) removals: RemovalCounters,
     /// Random choices that readers made; no part of the state.
     pub(crate) draws: AtomicU64,
     /// Bytes of the longest reply to a read; no part of the state.
@@ -132,6 +133,8 @@ struct Counters {
     long: AtomicU64,
     /// The log time at which the next key is due; `u64::MAX` when none is volatile.
     first_due_us: AtomicU64,
+    /// The mean log time at which keys are due, in milliseconds, after the last batch; or 0.
+    mean_due_ms: AtomicU64,
 }
 
 impl Shared {
@@ -164,7 +167,7 @@ impl Shared {
             settings: RwLock::default(),
             security: Security::default(),
             client_counts: RwLock::default(),
-            evicted: AtomicU64::new(0),
+            removals: RemovalCounters::default(),
             draws: AtomicU64::new(0),
             long_reads: RwLock::new(()),
             read_views: ReadViews::default(),
@@ -263,6 +266,18 @@ impl Shared {
 
     pub(crate) fn first_due_us(&self, db: usize) -> u64 {
         self.counters[db].first_due_us.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn mean_due_ms(&self, db: usize) -> u64 {
+        self.counters[db].mean_due_ms.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn publish_mean_deadlines(&self, state: &State) {
+        let tables = self.counters.iter().zip(&state.stats.databases).take(DATABASES);
+        for (counters, db_stats) in tables.filter(|(_, db_stats)| db_stats.volatile > 0) {
+            let mean = db_stats.deadlines.mean_due_ms(state.clock);
+            counters.mean_due_ms.store(mean, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn used_bytes(&self) -> u64 {

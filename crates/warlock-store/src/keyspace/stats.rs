@@ -38,7 +38,19 @@ pub(crate) struct DatabaseStats {
 pub(crate) struct Deadlines {
     /// Indexed by whether the key is pinned, then by whether the deadline is a date.
     sets: [[BTreeSet<(Deadline, u64)>; 2]; 2],
+    /// Indexed by whether the deadlines are dates.
+    sums: [DeadlineSum; 2],
 }
+
+/// The sum of some deadlines in milliseconds, and their number.
+#[derive(Clone, Copy, Debug, Default)]
+struct DeadlineSum {
+    ms: u128,
+    count: u64,
+}
+
+/// Deadlines from here on never come, and are left out of means. Keys of sessions have such ones.
+const NEVER_MS: u64 = 1 << 61;
 
 impl Deadlines {
     /// What is due first.
@@ -54,6 +66,15 @@ impl Deadlines {
         self.sets.as_flattened().iter().map(due).sum()
     }
 
+    /// The mean log time at which they are due, in milliseconds; 0 if there are none.
+    pub(crate) fn mean_due_ms(&self, clock: Clock) -> u64 {
+        let mean =
+            |ms: u128, count: u64| u64::try_from(ms / u128::from(count.max(1))).unwrap_or(u64::MAX);
+        let [times, dates] = self.sums;
+        let of_dates = u128::from(clock.log_ms(mean(dates.ms, dates.count)));
+        mean(times.ms + of_dates * u128::from(dates.count), times.count + dates.count)
+    }
+
     /// The hash of a key that has this deadline.
     pub(crate) fn any_at(&self, deadline: Deadline) -> Option<u64> {
         let sets = self.sets.iter().map(|sets| &sets[usize::from(deadline.is_date())]);
@@ -66,12 +87,25 @@ impl Deadlines {
     }
 
     fn insert(&mut self, (deadline, hash, is_pinned): Volatile) {
-        self.sets[usize::from(is_pinned)][usize::from(deadline.is_date())].insert((deadline, hash));
+        let set = &mut self.sets[usize::from(is_pinned)][usize::from(deadline.is_date())];
+        if set.insert((deadline, hash)) {
+            Self::add(&mut self.sums, deadline);
+        }
     }
 
     fn remove(&mut self, (deadline, hash, is_pinned): Volatile) {
         let set = &mut self.sets[usize::from(is_pinned)][usize::from(deadline.is_date())];
-        set.remove(&(deadline, hash));
+        if set.remove(&(deadline, hash)) && deadline.ms() < NEVER_MS {
+            let sum = &mut self.sums[usize::from(deadline.is_date())];
+            (sum.ms, sum.count) = (sum.ms - u128::from(deadline.ms()), sum.count - 1);
+        }
+    }
+
+    fn add(sums: &mut [DeadlineSum; 2], deadline: Deadline) {
+        if deadline.ms() < NEVER_MS {
+            let sum = &mut sums[usize::from(deadline.is_date())];
+            (sum.ms, sum.count) = (sum.ms + u128::from(deadline.ms()), sum.count + 1);
+        }
     }
 }
 
@@ -81,7 +115,12 @@ impl FromIterator<Volatile> for Deadlines {
         for (deadline, hash, is_pinned) in deadlines {
             lists[usize::from(is_pinned)][usize::from(deadline.is_date())].push((deadline, hash));
         }
-        Self { sets: lists.map(|lists| lists.map(BTreeSet::from_iter)) }
+        let sets = lists.map(|lists| lists.map(BTreeSet::from_iter));
+        let mut sums = [DeadlineSum::default(); 2];
+        for (deadline, _) in sets.as_flattened().iter().flatten() {
+            Self::add(&mut sums, *deadline);
+        }
+        Self { sets, sums }
     }
 }
 

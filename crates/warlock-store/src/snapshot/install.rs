@@ -76,6 +76,7 @@ impl Restored {
         let old = std::mem::replace(&mut state.stats, stats);
         (state.clock, state.order, state.touched) = (checkpoint.clock(), order, touched);
         (0..TABLES).for_each(|db| shared.publish_stats(db, state));
+        shared.publish_mean_deadlines(state);
         shared.publish_checkpoint(checkpoint);
         Replaced { tables, stats: old.databases.into() }
     }

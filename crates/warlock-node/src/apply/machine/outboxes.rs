@@ -13,6 +13,7 @@ use warlock_store::{Class, Event, LOST_REPLY};
 use super::Answers;
 use crate::api::limits::REPLY_ALWAYS;
 use crate::api::replies::TOO_MANY_REPLIES;
+use crate::api::statistics::CommandReport;
 use crate::api::worker::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
 
 /// Bytes of replies after which a worker gets them before the batch ends, so that offsets fit.
@@ -123,6 +124,11 @@ impl Outboxes {
         Ok(())
     }
 
+    /// Adds a report to the replies of a worker.
+    pub(super) fn report(&mut self, worker: usize, report: CommandReport) {
+        self.workers[worker].reports.push(report);
+    }
+
     /// Whether the recipient gets an error in the place of the reply to its read.
     pub(super) fn refuses(&self, recipient: Recipient<'_>) -> bool {
         let is_read = |request: &Request<'_>| {
@@ -161,6 +167,7 @@ struct Outbox {
     ends: Vec<(ConnectionId, u32)>,
     /// Places of replies, each with the number of events that come before it.
     marks: Vec<(usize, usize)>,
+    reports: Vec<CommandReport>,
     undelivered: Undelivered,
 }
 
@@ -174,11 +181,12 @@ impl Outbox {
         self.ends.push((connection, end));
     }
 
-    /// Takes the replies out, unless there are neither replies nor events.
+    /// Takes the replies out, unless there is nothing to tell.
     fn take(&mut self, events: Option<Arc<Events>>) -> Option<Answer> {
-        (!self.ends.is_empty() || events.is_some()).then(|| {
+        (!self.ends.is_empty() || !self.reports.is_empty() || events.is_some()).then(|| {
             let (bytes, ends) = (mem::take(&mut self.bytes), mem::take(&mut self.ends));
             let replies = Replies::new(bytes, ends, &self.undelivered);
+            let replies = replies.with_reports(mem::take(&mut self.reports));
             Answer::Replies(replies.among(events, mem::take(&mut self.marks)))
         })
     }

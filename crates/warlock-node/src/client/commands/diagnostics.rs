@@ -1,7 +1,5 @@
 //! `SLOWLOG`, and `LATENCY` as in a Redis whose latency monitor is off.
 
-use warlock_store::CommandError;
-
 use super::call::{Call, DONE, Outcome, integer, shown};
 use super::row::{Row, family, help, subcommand};
 
@@ -20,7 +18,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("2.8.13", "O(1)", "Draw an event; there are none").usage("event"),
     help("latency|help", "2.8.13"),
     subcommand("latency|histogram", -2, histogram, LATENCY).tips(OF_ALL_NODES)
-        .docs("7.0.0", "O(1)", "Refused: commands are counted without a distribution")
+        .docs("7.0.0", "O(N) for N commands", "Get the distribution of the times of commands")
         .usage("[command [command ...]]"),
     subcommand("latency|history", 3, no_samples, LATENCY).tips(OF_ALL_NODES)
         .docs("2.8.13", "O(1)", "Get the samples of an event; there are none").usage("event"),
@@ -48,7 +46,7 @@ pub(super) const COMMANDS: &[Row] = &[
 fn doctor(call: &mut Call<'_>) -> Outcome {
     call.text(
         "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this instance. \
-         SLOWLOG GET has slow commands, INFO commandstats what each kind costs, and /metrics the \
+         SLOWLOG GET has slow commands, LATENCY HISTOGRAM what each kind costs, and /metrics the \
          times of the cluster.\n",
     )
 }
@@ -57,10 +55,32 @@ fn graph(call: &mut Call<'_>) -> Outcome {
     Err(format!("ERR No samples available for event '{}'", shown(call.args.next()?)).into())
 }
 
-fn histogram(_: &mut Call<'_>) -> Outcome {
-    Err(CommandError::refused(
-        "ERR no distribution is kept of how long commands take: INFO commandstats has averages",
-    ))
+/// Replies for the commands that are named and their subcommands, or for all.
+fn histogram(call: &mut Call<'_>) -> Outcome {
+    let mut commands = call.node.front.totals.read(|sums| sums.commands.clone());
+    let request = call.request;
+    commands.retain(|name, sums| {
+        let family = name.split('|').next().unwrap_or(name);
+        let is_it =
+            |word: &[u8]| [*name, family].iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()));
+        sums.timed() > 0 && (request.len() == 2 || request.args().skip(2).any(is_it))
+    });
+    let reply = &mut call.reply;
+    reply.map(commands.len());
+    for (name, sums) in commands {
+        let histogram = sums.histogram();
+        reply.bulk(name.as_bytes());
+        reply.map(2);
+        reply.bulk(b"calls");
+        reply.integer(integer(sums.timed()));
+        reply.bulk(b"histogram_usec");
+        reply.map(histogram.len());
+        for (microseconds, calls) in histogram {
+            reply.integer(integer(microseconds));
+            reply.integer(integer(calls));
+        }
+    }
+    DONE
 }
 
 fn no_samples(call: &mut Call<'_>) -> Outcome {
@@ -86,7 +106,7 @@ fn slow_entries(call: &mut Call<'_>) -> Outcome {
         }
         reply.array(entry.words.len());
         entry.words.iter().for_each(|word| reply.bulk(word));
-        reply.bulk(entry.peer.to_string().as_bytes());
+        reply.bulk(entry.peer.as_bytes());
         reply.bulk(entry.name.as_bytes());
     }
     DONE

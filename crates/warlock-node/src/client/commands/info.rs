@@ -1,5 +1,7 @@
 //! `INFO` and `ROLE`: the state of this node under the names that Redis uses.
 
+mod statistics;
+
 use std::fmt::{Display, Write as _};
 use std::sync::atomic::Ordering;
 
@@ -7,11 +9,8 @@ use warlock_paxos::Span;
 use warlock_resp::Request;
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
-use super::command_table;
 use super::row::{Row, command};
-use crate::api::logins::DenialKind;
 use crate::api::status::{NodeStatus, State, Status};
-use crate::client::front::stats::Count;
 use crate::client::state::DATABASES;
 use crate::util::address::split_address;
 
@@ -37,19 +36,20 @@ const SECTIONS: &[Section] = &[
     ("Clients", clients),
     ("Memory", memory),
     ("Persistence", persistence),
-    ("Stats", stats),
+    ("Stats", statistics::general),
     ("Replication", replication),
     ("CPU", cpu),
     ("Modules", |_, _| ()),
-    (COMMAND_STATS, command_stats),
-    ("Errorstats", error_stats),
+    ("Commandstats", statistics::commands),
+    ("Errorstats", statistics::errors),
+    ("Latencystats", statistics::latencies),
     ("Cluster", |node, page| page.line("cluster_enabled", u8::from(node.mode() == "cluster"))),
     ("Keyspace", keyspace),
     ("Warlock", warlock),
 ];
 
-/// The one section that is too long to be included by default.
-const COMMAND_STATS: &str = "Commandstats";
+/// The sections that are too long to be included by default.
+const LONG_SECTIONS: [&str; 2] = ["Commandstats", "Latencystats"];
 
 fn info(call: &mut Call<'_>) -> Outcome {
     let mut page = Page(String::with_capacity(4096));
@@ -105,7 +105,7 @@ fn master_address(status: &Status) -> Option<(&str, u16)> {
 }
 
 fn is_wanted(title: &str, request: Request<'_>) -> bool {
-    let is_default = title != COMMAND_STATS;
+    let is_default = !LONG_SECTIONS.contains(&title);
     request.len() == 1 && is_default
         || request.args().skip(1).any(|word| {
             let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
@@ -174,7 +174,11 @@ fn clients(node: NodeView<'_>, page: &mut Page) {
     let summaries: Vec<_> = node.front.registry.all().iter().map(|it| it.summary()).collect();
     page.line("tracking_clients", summaries.iter().filter(|it| it.redirection >= 0).count());
     page.line("pubsub_clients", summaries.iter().filter(|it| it.is_subscribed()).count());
-    page.line("cluster_blocked_clients", node.shared.store.client_counts().blocked);
+    let counts = node.shared.store.client_counts();
+    page.line("clients_in_timeout_table", counts.own_with_timeout);
+    page.line("total_blocking_keys", counts.keys[0]);
+    page.line("total_blocking_keys_on_nokey", counts.keys[1]);
+    page.line("cluster_blocked_clients", counts.blocked);
 }
 
 fn memory(node: NodeView<'_>, page: &mut Page) {
@@ -194,6 +198,24 @@ fn memory(node: NodeView<'_>, page: &mut Page) {
     page.size("maxmemory", node.memory_max());
     page.line("maxmemory_policy", node.settings().get("maxmemory-policy"));
     page.line("mem_allocator", "libc");
+    page.line(
+        "mem_fragmentation_ratio",
+        two_decimals(u128::from(resident) * 100 / u128::from(dataset.max(1))),
+    );
+    page.line("mem_fragmentation_bytes", i128::from(resident) - i128::from(dataset));
+    // All of `used_memory` counts towards `maxmemory`.
+    page.line("mem_not_counted_for_evict", 0);
+    scripts(node, page);
+}
+
+fn scripts(node: NodeView<'_>, page: &mut Page) {
+    let counts = node.shared.store.script_counts();
+    page.line("number_of_cached_scripts", counts.scripts);
+    page.line("number_of_functions", counts.functions);
+    page.line("number_of_libraries", counts.libraries);
+    page.line("used_memory_scripts_eval", counts.script_bytes);
+    page.line("used_memory_functions", counts.function_bytes);
+    page.size("used_memory_scripts", counts.script_bytes + counts.function_bytes);
 }
 
 fn persistence(node: NodeView<'_>, page: &mut Page) {
@@ -205,9 +227,7 @@ fn persistence(node: NodeView<'_>, page: &mut Page) {
         page.line("loading_eta_seconds", 1);
     }
     snapshots(node, page);
-    // The log of this node; taking a snapshot is what makes it shorter.
     page.line("aof_enabled", 1);
-    page.line("aof_rewrite_in_progress", 0);
     // A node whose log cannot be written stops.
     page.line("aof_last_write_status", "ok");
     page.line("aof_current_size", node.shared.counters.log_bytes.load(Ordering::Relaxed));
@@ -221,7 +241,8 @@ pub(super) fn last_save(node: NodeView<'_>) -> u64 {
     wall.saturating_sub(node.now.since(saved).millis() / 1000)
 }
 
-/// Snapshots, as Redis tells of its RDB files.
+/// Snapshots, as Redis tells of its RDB files. They are also what makes the log shorter, which
+/// Redis calls a rewrite of its append-only file.
 fn snapshots(node: NodeView<'_>, page: &mut Page) {
     let history = *node.shared.snapshots.lock();
     let applied = node.shared.counters.commands_applied.load(Ordering::Relaxed);
@@ -230,36 +251,18 @@ fn snapshots(node: NodeView<'_>, page: &mut Page) {
     page.line("rdb_changes_since_last_save", applied.saturating_sub(history.commands));
     page.line("rdb_bgsave_in_progress", u8::from(running.is_some()));
     page.line("rdb_last_save_time", last_save(node));
-    page.line("rdb_last_bgsave_status", if history.has_failed { "err" } else { "ok" });
-    page.line("rdb_last_bgsave_time_sec", seconds(history.last.map(|(_, took)| took)));
+    let status = if history.has_failed { "err" } else { "ok" };
+    let last = seconds(history.last.map(|(_, took)| took));
+    page.line("rdb_last_bgsave_status", status);
+    page.line("rdb_last_bgsave_time_sec", last);
     page.line("rdb_current_bgsave_time_sec", seconds(running));
     page.line("rdb_saves", node.shared.counters.snapshots.load(Ordering::Relaxed));
-}
-
-fn stats(node: NodeView<'_>, page: &mut Page) {
-    let front = &node.front;
-    let totals = front.totals.traffic(&node.shared.commands_total);
-    let [commands, input, output] = front.totals.per_second(node.now, totals);
-    let kilobytes = |bytes: u64| format!("{}.{:02}", bytes / 1024, bytes % 1024 * 100 / 1024);
-    page.line("total_connections_received", node.shared.connections_total.load(Ordering::Relaxed));
-    page.line("total_commands_processed", totals[0]);
-    page.line("instantaneous_ops_per_sec", commands);
-    page.line("total_net_input_bytes", totals[1]);
-    page.line("total_net_output_bytes", totals[2]);
-    page.line("instantaneous_input_kbps", kilobytes(input));
-    page.line("instantaneous_output_kbps", kilobytes(output));
-    page.line("rejected_connections", front.refused.load(Ordering::Relaxed));
-    page.line("evicted_keys", node.shared.store.evicted());
-    let [channels, patterns, shard_channels] = node.shared.store.client_counts().topics;
-    page.line("pubsub_channels", channels);
-    page.line("pubsub_patterns", patterns);
-    page.line("pubsubshard_channels", shard_channels);
-    page.line("dismissed_clients", node.front.dismissed.load(Ordering::Relaxed));
-    let errors: u64 = front.totals.stats().errors().values().sum();
-    page.line("total_error_replies", errors);
-    for kind in DenialKind::ALL {
-        page.line(kind.counter(), node.shared.logins.denied(kind));
-    }
+    let is_wanted = node.shared.snapshot_wanted.load(Ordering::Relaxed);
+    page.line("aof_rewrite_in_progress", u8::from(running.is_some()));
+    page.line("aof_rewrite_scheduled", u8::from(is_wanted));
+    page.line("aof_last_rewrite_time_sec", last);
+    page.line("aof_current_rewrite_time_sec", seconds(running));
+    page.line("aof_last_bgrewrite_status", status);
 }
 
 fn replication(node: NodeView<'_>, page: &mut Page) {
@@ -310,30 +313,20 @@ fn cpu(node: NodeView<'_>, page: &mut Page) {
     // There are none.
     page.line("used_cpu_sys_children", seconds(0));
     page.line("used_cpu_user_children", seconds(0));
-}
-
-/// The time that commands cost the workers. The log is not included, just as Redis omits the disk.
-fn command_stats(node: NodeView<'_>, page: &mut Page) {
-    for (name, count) in node.front.totals.stats().commands(command_table()) {
-        let Count { calls, nanos, rejected, failed } = count;
-        let (usec, per_call) = (nanos / 1000, two_decimals((nanos / calls.max(1) / 10).into()));
-        let times = format_args!("calls={calls},usec={usec},usec_per_call={per_call}");
-        let errors = format_args!("rejected_calls={rejected},failed_calls={failed}");
-        page.line(&format!("cmdstat_{name}"), format_args!("{times},{errors}"));
-    }
-}
-
-fn error_stats(node: NodeView<'_>, page: &mut Page) {
-    for (word, count) in node.front.totals.stats().errors() {
-        page.line(&format!("errorstat_{word}"), format_args!("count={count}"));
-    }
+    page.line("used_cpu_sys_main_thread", seconds(process.core_ticks.1));
+    page.line("used_cpu_user_main_thread", seconds(process.core_ticks.0));
 }
 
 fn keyspace(node: NodeView<'_>, page: &mut Page) {
+    let store = &node.shared.store;
+    let estimate = node.shared.log_clock.at(node.now).map_or(0, |time| time.micros());
+    let now_us = estimate.max(store.log_time_us());
     for database in 0..DATABASES {
         let (keys, expires) = node.key_counts(database);
         if keys > 0 {
-            let counts = format_args!("keys={keys},expires={expires},avg_ttl=0");
+            let ttl = store.mean_ttl_ms(database, now_us);
+            // Without `subexpiry`: Debian's exporter drops a line that has a fourth part.
+            let counts = format_args!("keys={keys},expires={expires},avg_ttl={ttl}");
             page.line(&format!("db{database}"), counts);
         }
     }

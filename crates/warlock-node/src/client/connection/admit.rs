@@ -8,9 +8,9 @@ use warlock_resp::Request;
 use warlock_store::{Class, CommandSpec, key_slot};
 
 use crate::api::opening::{Closure, Until};
+use crate::api::words::first_secret;
 use crate::client::commands::{Command, NodeView, master};
 use crate::client::front::Pose;
-use crate::client::front::slow_log::first_secret;
 use crate::client::state::login::{Login, Refusal};
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;

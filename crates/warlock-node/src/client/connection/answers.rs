@@ -5,6 +5,7 @@ use warlock_store::{Event, Refusal};
 use super::Connection;
 use super::pipeline::Pipeline;
 use super::rights::note_denial;
+use crate::api::statistics::{CommandReport, SlowCommand};
 use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
 use crate::client::commands::{NodeView, configure_node, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
@@ -34,6 +35,7 @@ impl Turn {
             Answer::Replies(replies) => {
                 courier.turn.batcher.answered(replies.count(), courier.turn.now);
                 let mut gathered = Gathered::default();
+                replies.reports.iter().for_each(|report| courier.report(report));
                 replies.deliver(|delivery| match delivery {
                     Delivery::Reply(id, bytes) => {
                         courier.invalidate_gathered(&mut gathered, Some(id));
@@ -106,12 +108,28 @@ impl<C: Connections> Courier<'_, C> {
         }
     }
 
-    /// Shows a line to the monitors, once their right to it is certain.
-    fn monitored(&mut self, line: &[u8]) {
-        let Turn { front, shared, subscribers, held_lines, read_indexes, .. } = &mut *self.turn;
+    fn report(&mut self, report: &CommandReport) {
+        self.turn.stats.include(&report.tally);
+        for SlowCommand { connection, words, took } in &report.slow {
+            let client = self.connections.touch(*connection, true).map(|it| it.client());
+            let front = &self.turn.front;
+            front.slow_log.enter(client, words.clone(), *took, front.surroundings.wall());
+        }
+    }
+
+    /// Shows a line to the monitors, once their right to it is certain. It gets its time here, so
+    /// that the times of the lines from all threads ascend.
+    fn monitored(&mut self, text: &[u8]) {
+        if self.turn.subscribers.monitors().is_empty() {
+            return;
+        }
+        let us = self.turn.front.surroundings.wall().micros();
+        let time = format!("+{}.{:06} ", us / 1_000_000, us % 1_000_000);
+        let line = &[time.as_bytes(), text, b"\r\n"].concat();
+        let Turn { front, shared, held_lines, read_indexes, .. } = &mut *self.turn;
         let is_certain =
             || shared.lease.held(|| front.now()).is_some() || !shared.store.access().has_users();
-        if subscribers.monitors().is_empty() || (held_lines.is_empty() && is_certain()) {
+        if held_lines.is_empty() && is_certain() {
             self.show(line);
         } else if !held_lines.push(read_indexes.want_next(), line) {
             self.dismiss_monitors("the master confirms its right to them too slowly");
@@ -185,6 +203,7 @@ impl<C: Connections> Courier<'_, C> {
                 self.push(*connection, |it, turn| it.on_invalidated(keys.as_deref(), turn));
             }
             Bulletin::Monitored(line) => self.monitored(line),
+            Bulletin::MonitorsOverrun => self.dismiss_monitors("one batch has too many commands"),
             Bulletin::AccessChanged => {
                 for client in self.turn.front.registry.all() {
                     self.push(client.connection(), Pipeline::follow_users);

@@ -165,6 +165,13 @@ impl Pipeline {
 
     /// Works the agenda off as far as that is possible now. Returns whether `EXEC` has its reply.
     pub(super) fn complete_execution(&mut self, turn: &mut Turn) -> bool {
+        turn.stats.begin_lap(turn.front.now());
+        let is_complete = self.work_off_agenda(turn);
+        turn.stats.end_lap(turn.front.now());
+        is_complete
+    }
+
+    fn work_off_agenda(&mut self, turn: &mut Turn) -> bool {
         self.is_interrupted = false;
         let mut has_run = false;
         while !self.awaits_log() && !self.wait.is_waiting() {
@@ -217,7 +224,12 @@ impl Pipeline {
         // The local state includes the transaction, and so all that was decided before it.
         self.state.has_proof = true;
         self.state.transaction.occasion = Occasion::Executed(glimpse.clone());
-        let step = self.call_queued(queued, glimpse.as_deref(), turn);
+        let request = queued.request();
+        let command = commands::look_up(request, &turn.shared.store).expect("it was queued");
+        let step = self.call_queued(command, queued, glimpse.as_deref(), turn);
+        if step != Step::Blocked {
+            self.note_queued(command.spec, request, start, turn);
+        }
         (self.state.transaction.occasion, self.state.database) = (Occasion::Alone, selected);
         if step == Step::Blocked && !self.wait.is_waiting() {
             return false;
@@ -234,9 +246,33 @@ impl Pipeline {
         true
     }
 
-    fn call_queued(&mut self, queued: &Queued, glimpse: Option<&Glimpse>, turn: &mut Turn) -> Step {
+    /// Shows a connection command that has run, whose reply begins at `start` of the output, and
+    /// counts it unless the way to the log has done so.
+    fn note_queued(
+        &mut self,
+        spec: &CommandSpec,
+        request: Request<'_>,
+        start: usize,
+        turn: &mut Turn,
+    ) {
+        if turn.shared.counters.statistics.is_monitored() {
+            self.show_to_monitors(spec, request, false, turn);
+        }
+        if !self.awaits_log() {
+            let name = spec.name_of(&request);
+            turn.stats.ran(name);
+            turn.stats.replied(Some(name), &self.output.buffer()[start..]);
+        }
+    }
+
+    fn call_queued(
+        &mut self,
+        command: Command,
+        queued: &Queued,
+        glimpse: Option<&Glimpse>,
+        turn: &mut Turn,
+    ) -> Step {
         let request = queued.request();
-        let command = commands::look_up(request, &turn.shared.store).expect("it was queued");
         if let (Share::Act { .. }, Some(Glimpse { reply, .. })) = (queued.share, glimpse) {
             if !reply.starts_with(b"-") && command.spec.name == "config" {
                 // For the parameters of this node that it sets too.
@@ -254,8 +290,9 @@ impl Pipeline {
             self.reply().error(&text);
             return Step::Done;
         }
-        let next = command.call(request, &mut self.state, self.output.buffer(), turn);
-        self.follow_up_queued(command, next, queued.share, turn)
+        let next = self.call(command, request, turn);
+        let spec = command.spec.specific(&request).unwrap_or(command.spec);
+        self.follow_up_queued(spec, next, queued.share, turn)
     }
 
     /// Judges a command by the users at its place in the transaction (A2).
@@ -278,7 +315,7 @@ impl Pipeline {
 
     fn follow_up_queued(
         &mut self,
-        command: Command,
+        spec: &'static CommandSpec,
         next: Next,
         share: Share,
         turn: &mut Turn,
@@ -289,7 +326,7 @@ impl Pipeline {
                 self.reply().simple("OK");
                 Step::Done
             }
-            (_, next) => self.follow_up(command.spec, next, turn),
+            (_, next) => self.follow_up(spec, next, turn),
         }
     }
 

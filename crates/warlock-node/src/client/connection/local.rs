@@ -27,7 +27,7 @@ impl Pipeline {
         if needs.is_listed() {
             self.state.note_command(command.spec, request);
         }
-        let next = command.call(request, &mut self.state, self.output.buffer(), turn);
+        let next = self.call(command, request, turn);
         if self.state.is_monitor && matches!(next, Next::Continue) {
             // It may have logged in as another user.
             self.enforce_login(turn);
@@ -35,8 +35,28 @@ impl Pipeline {
         if matches!(next, Next::Migrate(_)) {
             // It does not pass here again when it ends.
             self.observe(command.spec, request, false, turn);
+            if turn.shared.counters.statistics.is_monitored() {
+                self.show_to_monitors(command.spec, request, false, turn);
+            }
         }
-        self.follow_up(command.spec, next, turn)
+        self.follow_up(command.spec.specific(&request).unwrap_or(command.spec), next, turn)
+    }
+
+    /// Calls the function of a command. One about the node may show or reset the statistics, or
+    /// change the threshold of the slow log.
+    pub(super) fn call(&mut self, command: Command, request: Request<'_>, turn: &mut Turn) -> Next {
+        let is_about_node = command.spec.group == "server";
+        if is_about_node {
+            let now = turn.front.now();
+            turn.stats.end_lap(now);
+            turn.stats.begin_lap(now);
+            turn.publish_stats();
+        }
+        let next = command.call(request, &mut self.state, self.output.buffer(), turn);
+        if is_about_node {
+            turn.follow_slow_log();
+        }
+        next
     }
 
     pub(super) fn follow_up(
@@ -138,7 +158,7 @@ impl Pipeline {
         self.wait.begin(what, &turn.front);
         // The request leaves the deferred ones without being counted against a ticket.
         self.read_grant.revoke();
-        turn.stats.ran(spec);
+        turn.stats.ran(spec.name);
         Step::Blocked
     }
 

@@ -355,7 +355,7 @@ impl Connection {
 
     /// Hands the complete requests of `input` to the pipeline, and returns their length in bytes.
     fn parse(&mut self, input: &[u8], spans: &mut RequestSpans, turn: &mut Turn) -> usize {
-        let began = turn.front.now();
+        turn.stats.begin_lap(turn.front.now());
         let (mut start, mut commands) = (0, 0);
         self.pipeline.follow_users(turn);
         self.follow_authentication(turn);
@@ -378,13 +378,15 @@ impl Connection {
                 Ok(Progress::Empty { consumed }) => start += consumed,
                 Ok(Progress::Incomplete) => break,
                 Err(error) => {
-                    self.pipeline.fail(Fault::Told(self.protocol_error(error, turn)));
+                    let text = self.protocol_error(error, turn);
+                    turn.stats.rejected(None, text.as_bytes());
+                    self.pipeline.fail(Fault::Told(text));
                     start = input.len();
                 }
             }
         }
         self.client().note_commands(commands);
-        turn.stats.took(turn.front.now().since(began));
+        turn.stats.end_lap(turn.front.now());
         start
     }
 

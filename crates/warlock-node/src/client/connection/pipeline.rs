@@ -7,7 +7,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use warlock_paxos::{Instant, mutant};
+use warlock_paxos::{Instant, Span, mutant};
 use warlock_resp::{ReplyWriter, Request};
 use warlock_store::entry::Caller;
 use warlock_store::{Class, CommandSpec};
@@ -25,9 +25,11 @@ use super::read_grant::ReadGrant;
 use super::request::Step;
 use super::subscriptions::Subscriptions;
 use super::wait::Wait;
-use crate::api::worker::{ConnectionId, WorkerRequest};
+use crate::api::words::{monitor_line, slow_words};
+use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
 use crate::client::commands::{self, Needs, Route};
 use crate::client::front::registry::Client;
+use crate::client::front::stats::is_timed_in_log;
 use crate::client::state::ConnectionState;
 use crate::client::state::login::Login;
 use crate::client::worker::Turn;
@@ -88,7 +90,9 @@ impl Pipeline {
         }
         let Some(mut deferred) = self.deferred.take() else { return self.report_fault() };
         let all = deferred.len();
-        let began = (all > 0).then(|| turn.front.now());
+        if all > 0 {
+            turn.stats.begin_lap(turn.front.now());
+        }
         let mut spans = mem::take(&mut turn.deferred_spans);
         self.is_interrupted = false;
         while let Some(request) = deferred.first(&mut spans) {
@@ -116,8 +120,8 @@ impl Pipeline {
             self.read_grant.revoke();
         }
         turn.deferred_spans = spans;
-        if let Some(began) = began {
-            turn.stats.took(turn.front.now().since(began));
+        if all > 0 {
+            turn.stats.end_lap(turn.front.now());
         }
         self.deferred = Some(deferred);
         self.report_fault();
@@ -136,37 +140,77 @@ impl Pipeline {
         let spec = admitted.command().spec;
         let (start, in_flight) = (self.output.buffer().len(), self.in_flight.all());
         self.state.replies.begin();
+        let is_queued = self.state.transaction.is_open() && admitted.command().is_queued();
         let is_heavy = spec.is_heavy(&request);
         let began = turn.time_slice.start(is_heavy, &turn.front);
         let step = run(self, admitted, request, turn);
         let is_in_log = self.in_flight.all() > in_flight;
         if step != Step::Blocked {
             self.observe(spec, request, is_in_log, turn);
+            if !is_queued && turn.shared.counters.statistics.is_monitored() {
+                self.show_to_monitors(spec, request, is_in_log, turn);
+            }
         }
         if step == Step::Blocked || is_in_log {
             self.state.replies.postpone();
             return step;
         }
         let reply = &self.output.buffer()[start..];
-        turn.stats.ran(spec);
-        turn.stats.replied(Some(spec), reply);
         turn.memory.note_reply(reply.len());
         turn.time_slice.note_work(is_heavy, reply.len());
-        if let Some(took) = began.map(|began| turn.time_slice.stop(began, &turn.front))
-            && turn.front.slow_log.wants(took)
-        {
-            let now = turn.front.surroundings.wall();
-            turn.front.slow_log.enter(&self.state.client, request, took, now);
+        let took = began.map(|began| turn.time_slice.stop(began, &turn.front));
+        let name = spec.name_of(&request);
+        if !is_queued {
+            turn.stats.replied(Some(name), reply);
+            self.count_call(name, request, took, turn);
+        } else if reply.starts_with(b"-") {
+            turn.stats.rejected(Some(name), reply);
         }
         self.end_reply(start);
         step
+    }
+
+    /// Counts a command that has run here, and enters it into the slow log if it `took` long.
+    #[inline]
+    fn count_call(
+        &self,
+        name: &'static str,
+        request: Request<'_>,
+        took: Option<Span>,
+        turn: &mut Turn,
+    ) {
+        let Some(took) = took else { return turn.stats.ran(name) };
+        turn.stats.ran_for(name, took);
+        if turn.front.slow_log.wants(took) {
+            let now = turn.front.surroundings.wall();
+            turn.front.slow_log.enter(Some(&self.state.client), slow_words(request), took, now);
+        }
+    }
+
+    /// Shows a command to the monitors, unless the state machine will when it executes it.
+    #[cold]
+    pub(super) fn show_to_monitors(
+        &self,
+        spec: &CommandSpec,
+        request: Request<'_>,
+        is_in_log: bool,
+        turn: &mut Turn,
+    ) {
+        let spec = spec.specific(&request).unwrap_or(spec);
+        let is_shown_later =
+            is_in_log && is_timed_in_log(spec) && self.in_flight.proxied_batch().is_none();
+        if !is_shown_later && !spec.has_flag("admin") {
+            let peer = self.state.client.peer().monitored();
+            let line = monitor_line(self.state.database.into(), &peer, request);
+            turn.subscribers.broadcast(Bulletin::Monitored(line));
+        }
     }
 
     /// Answers a request that was not found or not admitted.
     pub(super) fn refuse(&mut self, request: Request<'_>, text: String, turn: &mut Turn) -> Step {
         let (start, spec) = (self.output.buffer().len(), commands::find(request.name()));
         let text = self.state.transaction.note_refusal(spec, text);
-        turn.stats.rejected(spec, text.as_bytes());
+        turn.stats.rejected(spec.map(|it| it.name_of(&request)), text.as_bytes());
         self.state.replies.begin();
         self.reply().error(&text);
         self.end_reply(start);

@@ -5,7 +5,6 @@
 //! none, so libraries reconnect after a close but pass an error on, and workers exit at it.
 
 use std::mem;
-use std::sync::atomic::Ordering;
 
 use warlock_paxos::mutant;
 use warlock_resp::{Protocol, ReplyWriter, Request};
@@ -16,7 +15,6 @@ use super::pipeline::Pipeline;
 use super::subscriptions::Pending;
 use super::wait::Awaiting;
 use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
-use crate::client::commands::monitor_line;
 use crate::client::limits::SUBSCRIBER_OUTPUT_MAX;
 use crate::client::state::Replies;
 use crate::client::state::tracking::{Disclosure, Mode};
@@ -43,12 +41,12 @@ impl Pipeline {
         self.state.subscriptions = [0; 3];
         self.state.track(None, &mut turn.tracked);
         if mem::take(&mut self.state.is_monitor) {
-            turn.subscribers.set_monitor(self.id, false, &turn.front);
+            turn.subscribers.set_monitor(self.id, false, &turn.shared);
         }
         self.cancel(turn);
     }
 
-    /// Shows a command that ran, or `is_in_log`, to the monitors, and tracks the keys it reads.
+    /// Tracks the keys that a command reads, which ran or `is_in_log`.
     #[inline]
     pub(super) fn observe(
         &mut self,
@@ -57,12 +55,6 @@ impl Pipeline {
         is_in_log: bool,
         turn: &mut Turn,
     ) {
-        if turn.front.monitors.load(Ordering::Relaxed) > 0
-            && !spec.specific(&request).unwrap_or(spec).has_flag("admin")
-        {
-            let line = monitor_line(&turn.front, &self.state, request);
-            turn.subscribers.broadcast(Bulletin::Monitored(line));
-        }
         let Some(tracking) = &mut self.state.tracking else { return };
         // What a script reads is not known here, so all its declared keys count.
         let reads = spec.class_of(&request) == Class::Read || spec.group == "scripting";

@@ -1,7 +1,7 @@
 //! Answers reads from the local store or the backing Redis, after a read index if they need one.
 
 use warlock_resp::{Request, glance};
-use warlock_store::{CommandSpec, ReadOutcome};
+use warlock_store::{CommandSpec, Lookups, ReadOutcome};
 
 use super::pipeline::Pipeline;
 use super::read_grant::Permit;
@@ -40,14 +40,18 @@ impl Pipeline {
         if spec.is_listing()
             && let Some(running) = self.start_listing(&permit, spec, request, now_us, turn)
         {
+            // Only a key that is there has too many fields for one step.
+            turn.stats.count_lookups(Lookups { hits: spec.lists_fields().into(), misses: 0 });
             return self.continue_listing(running, turn);
         }
         let (store, start) = (self.state.reader(&turn.shared.store), self.output.buffer().len());
+        let mut lookups = Lookups::default();
         let mut read_at = |_: &Permit<'_>, now_us| {
             let asker = (self.state.login.user(), self.state.database);
             let mut reply = self.reply();
             reply.limit(turn.memory.reply_limit(turn.now));
-            let outcome = store.read_checked(spec, asker, &request, now_us, &mut reply);
+            let outcome =
+                store.read_checked(spec, asker, &request, now_us, &mut reply, &mut lookups);
             if reply.is_cut() {
                 turn.memory.note_cut(&turn.front.limits, turn.now);
                 self.output.trim();
@@ -65,6 +69,7 @@ impl Pipeline {
             self.output.buffer().truncate(start);
             return Step::Blocked;
         }
+        turn.stats.count_lookups(lookups);
         Step::Done
     }
 
@@ -88,14 +93,14 @@ impl Pipeline {
         }
         self.state.note_command(spec, request);
         let (caller, now_us) = (self.caller(), turn.log_time_us());
-        let login = &self.state.login;
+        let (login, named) = (&self.state.login, spec.specific(&request).unwrap_or(spec));
         let length = turn.batcher.proxy(now_us, |it| {
             it.note_judged(login.access().version);
-            it.push(caller, (login.user(), database), request, needs_lease)
+            it.push(caller, (login.user(), database), (named.name, request), needs_lease)
         });
         self.in_flight.note_proxied(batch);
-        self.in_flight.push(spec, length, spec.is_heavy(&request), turn.now);
-        turn.stats.ran(spec);
+        self.in_flight.push(named, length, spec.is_heavy(&request), turn.now);
+        turn.stats.submitted(named);
         true
     }
 

@@ -32,7 +32,7 @@ pub(super) enum Step {
 impl Pipeline {
     /// Takes the next request of the client.
     pub(super) fn accept(&mut self, request: Request<'_>, is_inline: bool, turn: &mut Turn) {
-        turn.stats.count_command();
+        turn.stats.count_request();
         let is_http_line = || request.arg(2).is_some_and(|word| word.starts_with(b"HTTP/"));
         if looks_like_http(request.name()) || (is_inline && is_http_line()) {
             tracing::warn!(

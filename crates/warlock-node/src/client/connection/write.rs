@@ -106,8 +106,10 @@ impl Pipeline {
             turn.batcher.precede(Directive::Address(address.as_bytes()));
         }
         turn.batcher.note_urgency(spec.is_unhurried);
+        self.note_peer(turn);
         let length = turn.batcher.submit(self.caller(), head, request.args(), weight, turn.now);
-        self.note_submitted(spec, length, spec.is_heavy(&request), turn);
+        let named = spec.specific(&request).unwrap_or(spec);
+        self.note_submitted(named, length, spec.is_heavy(&request), turn);
     }
 
     /// Submits a transaction whose commands may visit `value_bytes`.
@@ -123,6 +125,7 @@ impl Pipeline {
         let needs_caller = self.execution.is_some();
         let (caller, head) = (self.caller(), self.head(Kind::Transaction, needs_caller, turn));
         let head = Head { arrival: self.arrival(turn), ..head };
+        self.note_peer(turn);
         let length = turn.batcher.submit(caller, head, transaction.words(), weight, turn.now);
         self.note_submitted(spec, length, false, turn);
     }
@@ -153,9 +156,18 @@ impl Pipeline {
         let (caller, head) = (self.caller(), self.head(kind, kind == Kind::Directive, turn));
         let weight = weight(words.iter().map(|word| word.len()).sum(), 0, turn);
         self.in_flight.note_weight(weight);
+        self.note_peer(turn);
         let length = turn.batcher.submit(caller, head, words.iter().copied(), weight, turn.now);
         self.in_flight.push(spec, length, true, turn.now);
         self.read_grant.revoke();
+    }
+
+    /// Passes the client's address on with its next command, if there is a monitor to show it to.
+    #[inline]
+    fn note_peer(&self, turn: &mut Turn) {
+        if turn.shared.counters.statistics.is_monitored() {
+            turn.batcher.note_peer(self.state.client.peer().monitored().to_string());
+        }
     }
 
     fn note_submitted(
@@ -166,7 +178,7 @@ impl Pipeline {
         turn: &mut Turn,
     ) {
         self.in_flight.push(spec, length, is_heavy, turn.now);
-        turn.stats.ran(spec);
+        turn.stats.submitted(spec);
         // A later read must see this command, so an earlier read index proves nothing for it.
         self.read_grant.revoke();
     }
@@ -239,7 +251,7 @@ impl Pipeline {
     /// Gives the client a reply from the log, and starts tracking the keys that its command read.
     #[inline]
     pub(super) fn deliver(&mut self, spec: &CommandSpec, reply: &[u8], turn: &mut Turn) {
-        turn.stats.replied(Some(spec), reply);
+        turn.stats.replied(Some(spec.name), reply);
         if reply.starts_with(b"-") && spec.name == "watch" {
             self.state.transaction.note_failed_watch();
         }

@@ -51,8 +51,6 @@ pub struct Front {
     accepted: AtomicU64,
     /// Connections that are blocked on a key, in `WAIT`, in an operation or by a pause.
     pub(super) blocked: AtomicU64,
-    /// Connections in `MONITOR`.
-    pub(super) monitors: AtomicU64,
     /// Connections that were closed because they would have missed messages.
     pub(super) dismissed: AtomicU64,
     pub(super) totals: Totals,
@@ -86,7 +84,6 @@ impl Front {
             registry: Registry::default(),
             orders: Orders::default(),
             blocked: AtomicU64::new(0),
-            monitors: AtomicU64::new(0),
             dismissed: AtomicU64::new(0),
             totals: Totals::default(),
             slow_log: SlowLog::default(),
@@ -189,6 +186,8 @@ pub struct ProcessFacts {
     pub user_ticks: u64,
     /// Processor time in kernel mode, in hundredths of a second; zero if unknown.
     pub system_ticks: u64,
+    /// The part of both that the thread of the roles has used: in user mode, and in kernel mode.
+    pub core_ticks: (u64, u64),
 }
 
 /// How a node describes itself in `INFO`, `HELLO`, `CONFIG GET` and `WARLOCK`.

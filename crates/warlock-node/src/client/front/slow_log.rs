@@ -1,19 +1,18 @@
-//! The slow log: commands that kept a worker of this node busy for long.
+//! The slow log: commands of this node's clients that kept a worker or the state machine busy.
 //!
-//! Writes are not included: every node executes them, and their clients also wait for disks and
-//! networks. Reading the clock costs as much as a short command, so only commands that may be slow
-//! are timed, unless the threshold is below its default.
+//! The wait for disks and networks does not count. Reading the clock costs as much as a short
+//! command, so only commands that may be slow are sure to be timed, unless the threshold is below
+//! its default.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use warlock_paxos::{LogTime, Span};
-use warlock_resp::Request;
 
-use super::endpoint::Endpoint;
 use super::registry::Client;
-use crate::client::limits::{SLOW_LOG_ARGUMENTS, SLOW_LOG_LENGTH, SLOW_LOG_WORD};
+use crate::api::limits::SLOW_COMMAND;
+use crate::client::limits::SLOW_LOG_LENGTH;
 
 /// The newest slow commands of a node.
 #[derive(Debug)]
@@ -33,7 +32,8 @@ pub(crate) struct Entry {
     pub(crate) time: u64,
     pub(crate) took: Span,
     pub(crate) words: Vec<Vec<u8>>,
-    pub(crate) peer: Endpoint,
+    /// Empty, like the name, if the client had left by then.
+    pub(crate) peer: String,
     pub(crate) name: String,
 }
 
@@ -74,21 +74,29 @@ impl SlowLog {
         entries.truncate(usize::try_from(self.length_max()).unwrap_or(0));
     }
 
-    /// Whether even commands that are always fast must be timed.
-    pub(crate) fn wants_all(&self) -> bool {
-        (0..THRESHOLD_US).contains(&self.threshold_us())
+    /// From how long on a command is entered, if any is.
+    pub(crate) fn slow_from(&self) -> Option<Span> {
+        let least_us = u64::try_from(self.threshold_us()).ok()?;
+        Some(Span::from_nanos(least_us.saturating_mul(1000)))
     }
 
     /// Whether a command that took so long is entered.
     pub(crate) fn wants(&self, took: Span) -> bool {
-        u64::try_from(self.threshold_us()).is_ok_and(|least| took.nanos() / 1000 >= least)
+        self.slow_from().is_some_and(|least| took >= least)
     }
 
     /// Enters a command of `client`.
     #[cold]
-    pub(crate) fn enter(&self, client: &Client, request: Request<'_>, took: Span, now: LogTime) {
+    pub(crate) fn enter(
+        &self,
+        client: Option<&Client>,
+        words: Vec<Vec<u8>>,
+        took: Span,
+        now: LogTime,
+    ) {
         let time = now.micros() / 1_000_000;
-        let (words, peer, name) = (words(request), client.peer(), client.names().name);
+        let (peer, name) =
+            client.map(|it| (it.peer().to_string(), it.names().name)).unwrap_or_default();
         let mut entries = self.entries.lock();
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         entries.push_front(Entry { number, time, took, words, peer, name });
@@ -96,48 +104,8 @@ impl SlowLog {
     }
 }
 
-/// What is kept of a request: as much as Redis keeps, and no secrets.
-fn words(request: Request<'_>) -> Vec<Vec<u8>> {
-    let secrets = first_secret(request);
-    let is_cut = request.len() > SLOW_LOG_ARGUMENTS;
-    let kept = if is_cut { SLOW_LOG_ARGUMENTS - 1 } else { request.len() };
-    let shown = request.args().take(kept).enumerate().map(|(index, word)| {
-        if index >= secrets {
-            return b"(redacted)".to_vec();
-        }
-        let mut shown = word[..word.len().min(SLOW_LOG_WORD)].to_vec();
-        if word.len() > SLOW_LOG_WORD {
-            let more = format!("... ({} more bytes)", word.len() - SLOW_LOG_WORD);
-            shown.extend_from_slice(more.as_bytes());
-        }
-        shown
-    });
-    let mut words: Vec<Vec<u8>> = shown.collect();
-    if is_cut {
-        words.push(format!("... ({} more arguments)", request.len() - kept).into_bytes());
-    }
-    words
-}
-
-/// The index of the first argument that may be a password.
-pub(crate) fn first_secret(request: Request<'_>) -> usize {
-    let behind = |secrets: &[&[u8]]| {
-        let is_one = |word: &[u8]| secrets.iter().any(|secret| word.eq_ignore_ascii_case(secret));
-        request.args().position(is_one).map_or(usize::MAX, |index| index + 1)
-    };
-    match request.name() {
-        name if name.eq_ignore_ascii_case(b"auth") => 1,
-        name if name.eq_ignore_ascii_case(b"hello") => behind(&[b"auth"]),
-        name if name.eq_ignore_ascii_case(b"migrate") => behind(&[b"auth", b"auth2"]),
-        name if name.eq_ignore_ascii_case(b"acl") => behind(&[b"setuser", b"dryrun"]),
-        name if name.eq_ignore_ascii_case(b"warlock") => behind(&[b"init", b"join", b"token"]),
-        name if name.eq_ignore_ascii_case(b"config") => behind(&[b"requirepass", b"masterauth"]),
-        _ => usize::MAX,
-    }
-}
-
-/// The threshold at the start, as in Redis.
-const THRESHOLD_US: i64 = 10_000;
+/// The threshold at the start.
+const THRESHOLD_US: i64 = (SLOW_COMMAND.nanos() / 1000).cast_signed();
 
 #[cfg(test)]
 mod tests {
@@ -148,10 +116,9 @@ mod tests {
         let log = SlowLog::default();
         let least = Span::from_nanos(1000 * THRESHOLD_US.unsigned_abs());
         assert!(log.wants(least) && !log.wants(Span::from_nanos(least.nanos() - 1)));
-        assert!(!log.wants_all(), "what is always quick is not timed");
-        log.set_threshold_us(THRESHOLD_US - 1);
-        assert!(log.wants_all());
+        log.set_threshold_us(i64::MAX);
+        assert!(!log.wants(Span::from_millis(u64::from(u32::MAX))));
         log.set_threshold_us(-1);
-        assert!(!log.wants(Span::from_millis(u64::from(u32::MAX))) && !log.wants_all());
+        assert!(!log.wants(Span::from_millis(u64::from(u32::MAX))));
     }
 }

@@ -4,186 +4,267 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use warlock_paxos::{Instant, Span};
-use warlock_store::{Class, CommandSpec};
+use warlock_store::{Class, CommandSpec, Lookups};
+
+use crate::api::tally::{Count, Errors, Tally, is_same};
 
 /// Numbers of commands, bytes received and bytes sent.
 type Traffic = [u64; 3];
 
-/// The statistics of all workers since the start, or since `CONFIG RESETSTAT`.
+/// The statistics of all workers.
 #[derive(Debug, Default)]
-pub(crate) struct Totals {
-    input: AtomicU64,
-    output: AtomicU64,
-    stats: Mutex<Stats>,
-    rates: Mutex<Rates>,
+pub(crate) struct Totals(Mutex<Gathered>);
+
+#[derive(Debug, Default)]
+struct Gathered {
+    sums: Sums,
+    rates: Rates,
+    /// The sums of the workers' numbers of tracked keys, their readers, and prefixes.
+    tracked: [usize; 3],
+}
+
+/// What was counted since the start, or since `CONFIG RESETSTAT`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sums {
+    pub(crate) traffic: Traffic,
+    /// How often bytes were read from a socket, and how often written.
+    pub(crate) transfers: [u64; 2],
+    pub(crate) commands: BTreeMap<&'static str, CommandSums>,
+    pub(crate) errors: Errors,
+    pub(crate) lookups: Lookups,
+}
+
+/// The calls of one command or subcommand.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CommandSums {
+    pub(crate) count: Count,
+    /// How many took at most so many nanoseconds, and longer than the bound before.
+    times: BTreeMap<u64, u64>,
 }
 
 impl Totals {
-    /// Moves the counts of a worker here. `commands` is the node's count of commands.
-    pub(crate) fn add(&self, stats: &mut Stats, commands: &AtomicU64, now: Instant) {
-        let mut traffic = mem::take(&mut stats.traffic);
-        if traffic == [0; 3] {
+    /// Moves the counts of a worker here. `requests` is the node's count of requests.
+    pub(crate) fn add(&self, stats: &mut Stats, requests: &AtomicU64, now: Instant) {
+        stats.share(Span::ZERO);
+        if stats.requests > 0 {
+            requests.fetch_add(mem::take(&mut stats.requests), Ordering::Relaxed);
+        }
+        let (tracked, tracked_before) = (stats.tracked, stats.tracked_before);
+        if stats.transfers == [0; 2] && stats.tally.is_empty() && tracked == tracked_before {
             return;
         }
-        for (total, count) in [commands, &self.input, &self.output].into_iter().zip(&mut traffic) {
-            *count = total.fetch_add(*count, Ordering::Relaxed);
-        }
-        self.rates.lock().note(now, traffic);
-        stats.move_to(&mut self.stats.lock());
+        let all = &mut *self.0.lock();
+        all.rates.note(now, all.sums.traffic);
+        all.sums.include(stats);
+        all.tracked = std::array::from_fn(|it| all.tracked[it] + tracked[it] - tracked_before[it]);
+        (stats.bytes, stats.transfers, stats.tracked_before) = ([0; 2], [0; 2], tracked);
+        stats.tally.clear();
     }
 
     pub(crate) fn reset(&self) {
-        [&self.input, &self.output].iter().for_each(|total| total.store(0, Ordering::Relaxed));
-        *self.rates.lock() = Rates::default();
-        *self.stats.lock() = Stats::default();
+        let all = &mut *self.0.lock();
+        (all.sums, all.rates) = Default::default();
     }
 
-    pub(crate) fn traffic(&self, commands: &AtomicU64) -> Traffic {
-        [commands, &self.input, &self.output].map(|total| total.load(Ordering::Relaxed))
+    /// Looks at the sums. The workers wait meanwhile, so `look` should only copy.
+    pub(crate) fn read<T>(&self, look: impl FnOnce(&Sums) -> T) -> T {
+        look(&self.0.lock().sums)
     }
 
-    pub(crate) fn per_second(&self, now: Instant, traffic: Traffic) -> Traffic {
-        self.rates.lock().per_second(now, traffic)
+    pub(crate) fn per_second(&self, now: Instant) -> Traffic {
+        let all = self.0.lock();
+        all.rates.per_second(now, all.sums.traffic)
     }
 
-    pub(crate) fn stats(&self) -> MutexGuard<'_, Stats> {
-        self.stats.lock()
+    /// The numbers of tracked keys, of their readers, and of prefixes.
+    pub(crate) fn tracked(&self) -> [usize; 3] {
+        self.0.lock().tracked
     }
 }
 
-/// Counts of commands and errors: of one worker in this turn, or of all workers.
+impl Sums {
+    fn include(&mut self, Stats { bytes, transfers, tally, .. }: &Stats) {
+        for &(name, count) in tally.counts() {
+            self.commands.entry(name).or_default().count.include(count);
+            self.traffic[0] += count.calls;
+        }
+        for time in tally.times() {
+            let times = &mut self.commands.entry(time.name).or_default().times;
+            *times.entry(time.bound).or_default() += time.calls;
+        }
+        for direction in 0..2 {
+            self.traffic[1 + direction] += bytes[direction];
+            self.transfers[direction] += transfers[direction];
+        }
+        self.errors.include(&tally.errors);
+        self.lookups.include(tally.lookups);
+    }
+}
+
+impl CommandSums {
+    /// How many calls have a time. One that still waits for the log has none.
+    pub(crate) fn timed(&self) -> u64 {
+        self.times.values().sum()
+    }
+
+    /// The nanoseconds within which so many thousandths of the calls have ended.
+    pub(crate) fn percentile(&self, per_mille: u64) -> u64 {
+        let rank = self.timed().saturating_mul(per_mille).div_ceil(1000);
+        self.cumulative().find(|(_, calls)| *calls >= rank).map_or(0, |(bound, _)| bound)
+    }
+
+    /// How many calls took at most 1, 2, 4 and so on microseconds, wherever that number grows.
+    pub(crate) fn histogram(&self) -> BTreeMap<u64, u64> {
+        let coarse = |(bound, calls): (u64, u64)| (bound.div_ceil(1000).next_power_of_two(), calls);
+        let mut histogram = BTreeMap::new();
+        histogram.extend(self.cumulative().map(coarse));
+        histogram
+    }
+
+    fn cumulative(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.times.iter().scan(0, |all, (bound, calls)| {
+            *all += calls;
+            Some((*bound, *all))
+        })
+    }
+}
+
+/// The counts of one worker in this turn.
+///
+/// Reading the clock costs as much as a short command. The time of a *lap*, in which the worker
+/// runs the requests of one connection, is therefore divided evenly among the untimed ones.
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
-    traffic: Traffic,
-    /// By the [`index`] of the command.
-    commands: Vec<Count>,
-    /// The indexes that have counts.
-    counted: Vec<usize>,
-    /// Error replies by their first word.
-    errors: BTreeMap<String, u64>,
-    /// Commands that ran since the clock was last looked at, with how often in a row.
-    untimed: Vec<(&'static CommandSpec, u64)>,
+    requests: u64,
+    /// Received and sent.
+    bytes: [u64; 2],
+    transfers: [u64; 2],
+    tally: Tally,
+    /// When the lap began, plus the time of its commands that were timed.
+    lap: Option<Instant>,
+    /// The other commands of the lap.
+    untimed: Vec<Run>,
+    /// The numbers of the worker's tracking table: now, and as the totals have them.
+    tracked: [usize; 3],
+    tracked_before: [usize; 3],
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Count {
-    pub(crate) calls: u64,
-    /// Time that workers spent on it, in nanoseconds.
-    pub(crate) nanos: u64,
-    /// How often it was refused before it ran.
-    pub(crate) rejected: u64,
-    /// How often its reply was an error.
-    pub(crate) failed: u64,
+/// Calls of one command in a row.
+#[derive(Debug)]
+struct Run {
+    name: &'static str,
+    calls: u64,
+    /// Their time is that of their execution, which is reported with their replies.
+    is_timed_elsewhere: bool,
 }
 
 impl Stats {
-    pub(crate) const fn count_command(&mut self) {
-        self.traffic[0] += 1;
+    pub(crate) const fn count_request(&mut self) {
+        self.requests += 1;
     }
 
     pub(crate) const fn count_input(&mut self, bytes: usize) {
-        self.traffic[1] += bytes as u64;
+        self.bytes[0] += bytes as u64;
+        self.transfers[0] += 1;
     }
 
     pub(crate) const fn count_output(&mut self, bytes: usize) {
-        self.traffic[2] += bytes as u64;
+        self.bytes[1] += bytes as u64;
+        self.transfers[1] += (bytes > 0) as u64;
     }
 
-    /// A command ran, or is on its way to the log.
-    pub(crate) fn ran(&mut self, spec: &'static CommandSpec) {
-        match self.untimed.last_mut() {
-            Some((last, calls)) if std::ptr::eq(*last, spec) => *calls += 1,
-            _ => self.untimed.push((spec, 1)),
-        }
+    pub(crate) const fn count_lookups(&mut self, lookups: Lookups) {
+        self.tally.lookups.include(lookups);
     }
 
-    /// Divides `span` evenly among the commands that [ran](Self::ran) since the last call. Reading
-    /// the clock for each would cost more than many of them.
-    pub(crate) fn took(&mut self, span: Span) {
-        let mut untimed = mem::take(&mut self.untimed);
-        let all: u64 = untimed.iter().map(|(_, calls)| calls).sum();
-        let share = span.nanos() / all.max(1);
-        for (spec, calls) in untimed.drain(..) {
-            let count = self.count(spec);
-            count.calls += calls;
-            count.nanos += share * calls;
-        }
-        self.untimed = untimed;
+    pub(crate) const fn note_tracked(&mut self, tracked: [usize; 3]) {
+        self.tracked = tracked;
+    }
+
+    /// Adds what the state machine or the backing Redis has reported.
+    pub(crate) fn include(&mut self, tally: &Tally) {
+        self.tally.include(tally);
+    }
+
+    pub(crate) const fn begin_lap(&mut self, now: Instant) {
+        self.lap = Some(now);
+    }
+
+    pub(crate) fn end_lap(&mut self, now: Instant) {
+        let began = self.lap.take().unwrap_or(now);
+        self.share(now.since(began));
+    }
+
+    /// A command ran here, and was not timed.
+    #[inline]
+    pub(crate) fn ran(&mut self, name: &'static str) {
+        self.add_to_lap(name, false);
+    }
+
+    /// A command ran here for so long.
+    pub(crate) fn ran_for(&mut self, name: &'static str, took: Span) {
+        self.tally.count(name).calls += 1;
+        self.tally.note_time(name, took, 1);
+        self.lap = self.lap.map(|began| began.after(took));
+    }
+
+    /// A command or subcommand is on its way to the log or the backing Redis.
+    #[inline]
+    pub(crate) fn submitted(&mut self, spec: &CommandSpec) {
+        self.add_to_lap(spec.name, is_timed_in_log(spec));
     }
 
     /// A command was refused before it ran; `None` if there is no such command.
-    pub(crate) fn rejected(&mut self, spec: Option<&CommandSpec>, reply: &[u8]) {
-        if let Some(spec) = spec {
-            self.count(spec).rejected += 1;
-        }
-        self.error(reply);
+    pub(crate) fn rejected(&mut self, name: Option<&'static str>, reply: &[u8]) {
+        self.tally.note_rejection(name);
+        self.tally.errors.note(reply);
     }
 
     /// Notes the reply to a command, if it is an error.
-    pub(crate) fn replied(&mut self, spec: Option<&CommandSpec>, reply: &[u8]) {
+    #[inline]
+    pub(crate) fn replied(&mut self, name: Option<&'static str>, reply: &[u8]) {
         if reply.first() == Some(&b'-') {
-            if let Some(spec) = spec {
-                self.count(spec).failed += 1;
+            if let Some(name) = name {
+                self.tally.count(name).failed += 1;
             }
-            self.error(reply);
+            self.tally.errors.note(reply);
         }
     }
 
-    fn move_to(&mut self, total: &mut Self) {
-        self.took(Span::ZERO);
-        for place in self.counted.drain(..) {
-            let Count { calls, nanos, rejected, failed } = mem::take(&mut self.commands[place]);
-            let total = total.count_at(place);
-            total.calls += calls;
-            total.nanos += nanos;
-            total.rejected += rejected;
-            total.failed += failed;
-        }
-        for (word, count) in mem::take(&mut self.errors) {
-            *total.errors.entry(word).or_default() += count;
+    #[inline]
+    fn add_to_lap(&mut self, name: &'static str, is_timed_elsewhere: bool) {
+        match self.untimed.last_mut() {
+            Some(last)
+                if is_same(last.name, name) && last.is_timed_elsewhere == is_timed_elsewhere =>
+            {
+                last.calls += 1;
+            }
+            _ => self.untimed.push(Run { name, calls: 1, is_timed_elsewhere }),
         }
     }
 
-    /// The names and counts of the commands of `table` that were used.
-    pub(crate) fn commands(&self, table: &[CommandSpec]) -> Vec<(&'static str, Count)> {
-        let counts = table.iter().filter_map(|it| Some((it.name, *self.commands.get(index(it))?)));
-        counts.filter(|(_, count)| *count != Count::default()).collect()
-    }
-
-    pub(crate) const fn errors(&self) -> &BTreeMap<String, u64> {
-        &self.errors
-    }
-
-    fn count(&mut self, spec: &CommandSpec) -> &mut Count {
-        self.count_at(index(spec))
-    }
-
-    /// The caller must add to the count.
-    fn count_at(&mut self, place: usize) -> &mut Count {
-        if place >= self.commands.len() {
-            self.commands.resize(place + 1, Count::default());
+    /// Divides `span` among the commands of the lap that were not timed.
+    fn share(&mut self, span: Span) {
+        if self.untimed.is_empty() {
+            return;
         }
-        let count = &mut self.commands[place];
-        if *count == Count::default() {
-            self.counted.push(place);
+        let all: u64 = self.untimed.iter().map(|run| run.calls).sum();
+        let share = Span::from_nanos(span.nanos() / all);
+        for Run { name, calls, is_timed_elsewhere } in self.untimed.drain(..) {
+            self.tally.count(name).calls += calls;
+            if !is_timed_elsewhere {
+                self.tally.note_time(name, share, calls);
+            }
         }
-        count
-    }
-
-    /// Counts an error reply by its first word, an error prefix. Clients cannot choose those, so
-    /// there are few.
-    fn error(&mut self, reply: &[u8]) {
-        let text = reply.strip_prefix(b"-").unwrap_or(reply);
-        let word = text.split(|byte| byte.is_ascii_whitespace()).next().unwrap_or_default();
-        *self.errors.entry(String::from_utf8_lossy(word).into_owned()).or_default() += 1;
     }
 }
 
-/// Connection commands and data commands are numbered separately, so their places are interleaved.
-const fn index(spec: &CommandSpec) -> usize {
-    2 * spec.place() + matches!(spec.class, Class::Connection(_)) as usize
+/// Whether the state machine sees this command if it goes to the log. Of other connection commands
+/// it sees only a directive.
+pub(crate) fn is_timed_in_log(spec: &CommandSpec) -> bool {
+    !matches!(spec.class, Class::Connection(_)) || spec.name == "exec"
 }
 
 /// Samples of the traffic of the last seconds.
@@ -223,33 +304,53 @@ const WINDOW: Span = Span::from_millis(1600);
 mod tests {
     use super::*;
 
-    fn spec(name: &str) -> &'static CommandSpec {
-        warlock_store::lookup(name.as_bytes()).unwrap()
+    const fn at(nanos: u64) -> Instant {
+        Instant::from_nanos(nanos)
     }
 
     #[test]
-    fn counts_of_workers_add_up() {
-        let (mut one, mut total) = (Stats::default(), Stats::default());
+    fn counts_of_workers_add_up_and_a_lap_is_shared_among_untimed_commands() {
+        let (mut one, totals, requests) = (Stats::default(), Totals::default(), AtomicU64::new(0));
         for _ in 0..2 {
-            one.ran(spec("get"));
-            one.ran(spec("set"));
-            one.took(Span::from_nanos(300));
-            one.replied(Some(spec("set")), b"-OOM disk full\r\n");
-            one.replied(Some(spec("set")), b"+OK\r\n");
+            one.begin_lap(at(0));
+            one.ran("get");
+            one.ran_for("keys", Span::from_nanos(5000));
+            one.submitted(warlock_store::lookup(b"set").unwrap());
+            one.end_lap(at(5300));
+            one.replied(Some("set"), b"-OOM disk full\r\n");
+            one.replied(Some("set"), b"+OK\r\n");
             one.rejected(None, b"-ERR unknown\r\n");
-            one.move_to(&mut total);
+            totals.add(&mut one, &requests, at(0));
         }
-        let get = Count { calls: 2, nanos: 300, ..Count::default() };
-        let mut commands = total.commands(warlock_store::COMMANDS);
-        commands.sort_by_key(|(name, _)| *name);
-        assert_eq!(commands, [("get", get), ("set", Count { failed: 2, ..get })]);
-        let errors: Vec<_> = total.errors.into_iter().collect();
-        assert_eq!(errors, [("ERR".to_owned(), 2), ("OOM".to_owned(), 2)]);
+        let sums = totals.read(Sums::clone);
+        let count = |nanos, failed| Count { calls: 2, nanos, failed, rejected: 0 };
+        let commands: Vec<_> = sums.commands.iter().map(|(name, it)| (*name, it.count)).collect();
+        assert_eq!(
+            commands,
+            [("get", count(300, 0)), ("keys", count(10_000, 0)), ("set", count(0, 2))]
+        );
+        assert_eq!(sums.errors.by_name(), [("ERR".to_owned(), 2), ("OOM".to_owned(), 2)]);
+        assert_eq!(sums.traffic, [6, 0, 0]);
+    }
+
+    #[test]
+    fn percentiles_and_histogram_follow_the_times() {
+        let (mut one, totals) = (Stats::default(), Totals::default());
+        for (nanos, calls) in [(500, 400), (1000, 100), (3000, 490), (4000, 9), (1_000_000, 1)] {
+            (0..calls).for_each(|_| one.ran_for("get", Span::from_nanos(nanos)));
+        }
+        totals.add(&mut one, &AtomicU64::new(0), at(0));
+        let get = totals.read(|sums| sums.commands["get"].clone());
+        assert_eq!(
+            [500, 990, 999, 1000].map(|it| get.percentile(it)),
+            [1000, 3000, 4000, 1_024_000]
+        );
+        assert_eq!(Vec::from_iter(get.histogram()), [(1, 500), (4, 999), (1024, 1000)]);
     }
 
     #[test]
     fn rates_are_those_of_the_last_moments() {
-        let at = |millis| Instant::from_nanos(0).after(Span::from_millis(millis));
+        let at = |millis| at(0).after(Span::from_millis(millis));
         let mut rates = Rates::default();
         assert_eq!(rates.per_second(at(0), [5; 3]), [0; 3]);
         let mut total = 0;

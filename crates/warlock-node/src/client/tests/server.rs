@@ -17,7 +17,7 @@ fn config_resetstat_begins_to_count_anew() {
     assert_eq!(desk.ask("CONFIG RESETSTAT"), "+OK\r\n");
     let info = desk.ask("INFO stats commandstats errorstats");
     assert!(!info.contains("cmdstat_ping") && !info.contains("errorstat_ERR"), "{info}");
-    assert!(info.contains("total_commands_processed:0\r\n"), "{info}");
+    assert!(info.contains("total_commands_processed:1\r\n"), "the reset counts: {info}");
 }
 
 #[test]

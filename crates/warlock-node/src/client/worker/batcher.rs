@@ -3,13 +3,14 @@
 use std::cell::Cell;
 use std::mem;
 
-use warlock_paxos::Instant;
 use warlock_paxos::limits::BATCH_BYTES;
+use warlock_paxos::{Instant, Span};
 use warlock_store::Directive;
 use warlock_store::entry::{self, Head};
 
 use super::polling::Awaited;
 use super::reads::Reads;
+use crate::api::statistics::Remarks;
 use crate::api::worker::{Caller, Chunk, WorkerRequest};
 use crate::client::limits::{
     ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, CHUNK_COMMANDS, CHUNK_HELD_LENGTH,
@@ -27,6 +28,9 @@ pub(crate) struct Batcher {
     /// The chunk that is being gathered: its encoded commands, and the caller of each.
     entries: Vec<u8>,
     calls: Vec<Caller>,
+    remarks: Remarks,
+    /// The address of the caller of the next command, while there is a monitor.
+    peer: Option<String>,
     /// How many commands of the chunk are not urgent.
     unhurried: usize,
     /// The reads gathered for the backing Redis, and the number of that batch.
@@ -56,6 +60,8 @@ impl Batcher {
             asks: Vec::new(),
             entries: Vec::new(),
             calls: Vec::new(),
+            remarks: Remarks::default(),
+            peer: None,
             unhurried: 0,
             proxied: None,
             proxied_batch: 0,
@@ -85,12 +91,24 @@ impl Batcher {
         let before = self.entries.len();
         entry::encode(head, words, &mut self.entries);
         self.calls.push(caller);
+        if let Some(peer) = self.peer.take() {
+            self.remarks.peers.insert(caller.connection, peer);
+        }
         let length = self.entries.len() - before;
         self.bytes_in_flight += length;
         if weight > 0 || self.entries.len() >= CHUNK_LENGTH || self.calls.len() >= CHUNK_COMMANDS {
             self.send_chunk(weight, now);
         }
         length
+    }
+
+    /// Gives the monitors the address of the caller of the next command that is submitted.
+    pub(crate) fn note_peer(&mut self, peer: String) {
+        self.peer = Some(peer);
+    }
+
+    pub(super) const fn set_slow_from(&mut self, slow_from: Option<Span>) {
+        self.remarks.slow_from = slow_from;
     }
 
     /// Puts a directive that has no reply before the next command.
@@ -105,7 +123,8 @@ impl Batcher {
 
     /// Has `push` add a read to the batch for the backing Redis, and returns its encoded length.
     pub(crate) fn proxy(&mut self, now_us: u64, push: impl FnOnce(&mut Reads) -> usize) -> usize {
-        let length = push(self.proxied.get_or_insert_with(|| Reads::new(self.worker, now_us)));
+        let begin = || Reads::new(self.worker, now_us, self.remarks.slow_from);
+        let length = push(self.proxied.get_or_insert_with(begin));
         self.bytes_in_flight += length;
         length
     }
@@ -127,6 +146,11 @@ impl Batcher {
     /// Queues a request for the host; `ask` gets the index of this worker.
     pub(crate) fn ask(&mut self, ask: impl FnOnce(usize) -> WorkerRequest) {
         self.asks.push(ask(self.worker));
+    }
+
+    /// Queues a request for the host ahead of all others.
+    pub(super) fn ask_first(&mut self, ask: WorkerRequest) {
+        self.asks.insert(0, ask);
     }
 
     pub(super) fn take_asks(&mut self) -> impl Iterator<Item = WorkerRequest> {
@@ -233,6 +257,7 @@ impl Batcher {
             calls: mem::replace(&mut self.calls, calls),
             weight,
             cancelled: Vec::new(),
+            remarks: Remarks { peers: mem::take(&mut self.remarks.peers), ..self.remarks },
         };
         self.unanswered += chunk.calls.len();
         let is_lone = self.unanswered <= POLLED_COMMANDS_MAX && self.unhurried < chunk.calls.len();

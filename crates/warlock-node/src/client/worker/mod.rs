@@ -35,6 +35,7 @@ use super::front::stats::Stats;
 use crate::api::queries::QueryId;
 use crate::api::shared::Shared;
 use crate::api::stalls::{LastStall, TurnCell};
+use crate::api::statistics::times_all;
 use crate::api::worker::{ConnectionId, WorkerRequest};
 use crate::util::throttle::LogThrottle;
 
@@ -106,7 +107,8 @@ impl Turn {
         self.now = self.front.now();
         self.cell.publish(Some(self.now));
         self.log_time_us = None;
-        self.time_slice = TimeSlice::new(self.front.slow_log.wants_all());
+        self.time_slice = TimeSlice::default();
+        self.follow_slow_log();
         self.conditions = Conditions::read(&self.shared);
     }
 
@@ -120,16 +122,30 @@ impl Turn {
         if let Some(ticket) = self.read_indexes.next_request(self.now, cover) {
             self.batcher.ask(|worker| WorkerRequest::Index { worker, ticket });
         }
-        self.front.totals.add(&mut self.stats, &self.shared.commands_total, self.now);
+        self.publish_stats();
         self.stall.note_gap(self.now, self.front.now());
         self.cell.publish(None);
+    }
+
+    /// Adds what this worker has counted to the totals of the node.
+    pub(super) fn publish_stats(&mut self) {
+        self.stats.note_tracked(self.tracked.counts());
+        self.front.totals.add(&mut self.stats, &self.shared.commands_total, self.now);
+    }
+
+    /// Picks up the threshold of the slow log.
+    pub(super) fn follow_slow_log(&mut self) {
+        let slow_from = self.front.slow_log.slow_from();
+        self.time_slice.time_all(times_all(slow_from));
+        self.batcher.set_slow_from(slow_from);
     }
 
     /// The requests for the host, in order. Take them after [`Self::finish`] and after closing a
     /// connection; they may also be taken earlier.
     pub fn take_asks(&mut self) -> impl Iterator<Item = WorkerRequest> {
         if let Some(bulletins) = self.subscribers.take_bulletins() {
-            self.batcher.ask(|_| WorkerRequest::Tell(bulletins));
+            // A monitor must see `MULTI` before the log shows it the commands behind that.
+            self.batcher.ask_first(WorkerRequest::Tell(bulletins));
         }
         self.batcher.take_asks()
     }

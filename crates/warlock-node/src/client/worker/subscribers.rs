@@ -31,11 +31,11 @@ impl Subscribers {
         shared.has_audience.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_monitor(&mut self, id: ConnectionId, is_monitor: bool, front: &Front) {
+    pub(crate) fn set_monitor(&mut self, id: ConnectionId, is_monitor: bool, shared: &Shared) {
         if is_monitor && self.monitors.insert(id) {
-            front.monitors.fetch_add(1, Ordering::Relaxed);
+            shared.counters.statistics.monitors.fetch_add(1, Ordering::Relaxed);
         } else if !is_monitor && self.monitors.remove(&id) {
-            front.monitors.fetch_sub(1, Ordering::Relaxed);
+            shared.counters.statistics.monitors.fetch_sub(1, Ordering::Relaxed);
         }
     }
 

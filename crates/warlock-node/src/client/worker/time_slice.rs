@@ -22,8 +22,8 @@ pub(crate) struct TimeSlice {
 }
 
 impl TimeSlice {
-    pub(super) fn new(times_all: bool) -> Self {
-        Self { times_all, ..Self::default() }
+    pub(super) const fn time_all(&mut self, times_all: bool) {
+        self.times_all = times_all;
     }
 
     /// The start time of a command, if it is to be timed.

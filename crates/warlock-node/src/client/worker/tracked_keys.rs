@@ -5,6 +5,7 @@
 //! saw may be pushed too, which costs the client one more read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use crate::api::worker::ConnectionId;
 use crate::client::limits::{GATHERED_KEYS_MAX, TRACKED_MAX};
@@ -14,6 +15,8 @@ pub(crate) struct TrackedKeys {
     /// Hashes of keys that were read and have not changed since. As in Redis, a name stands for
     /// the keys of all databases.
     keys: BTreeSet<(u64, ConnectionId)>,
+    /// How many different hashes these are.
+    hashes: usize,
     /// Prefixes by their length.
     prefixes: BTreeMap<usize, BTreeMap<Vec<u8>, BTreeSet<ConnectionId>>>,
     /// Connections with prefixes. Keys that they read in another mode no longer count.
@@ -22,7 +25,10 @@ pub(crate) struct TrackedKeys {
 
 impl TrackedKeys {
     pub(crate) fn remember(&mut self, hashes: impl IntoIterator<Item = u64>, id: ConnectionId) {
-        self.keys.extend(hashes.into_iter().map(|hash| (hash, id)));
+        for hash in hashes {
+            self.hashes += usize::from(self.keys.range(readers(hash)).next().is_none());
+            self.keys.insert((hash, id));
+        }
     }
 
     /// The connections to notify of a changed key, each with the prefix by which it tracks the key,
@@ -32,8 +38,9 @@ impl TrackedKeys {
         key: &'k [u8],
         hash: u64,
     ) -> Vec<(ConnectionId, Option<&'k [u8]>)> {
-        let readers = (hash, ConnectionId(0))..=(hash, ConnectionId(u64::MAX));
-        let readers = self.keys.extract_if(readers, |_| true).map(|(_, id)| (id, None));
+        let mut readers = self.keys.extract_if(readers(hash), |_| true).peekable();
+        self.hashes -= usize::from(readers.peek().is_some());
+        let readers = readers.map(|(_, id)| (id, None));
         let mut found: Vec<_> = readers.filter(|(id, _)| !self.broadcast.contains(id)).collect();
         for (length, prefixes) in self.prefixes.range(..=key.len()) {
             let prefix = &key[..*length];
@@ -49,11 +56,19 @@ impl TrackedKeys {
             return false;
         }
         self.keys.retain(|(_, id)| open.contains(id));
+        let mut last = None;
+        self.hashes = self.keys.iter().filter(|it| last.replace(it.0) != Some(it.0)).count();
         self.keys.len() > TRACKED_MAX / 2
     }
 
     pub(crate) fn clear(&mut self) {
         self.keys.clear();
+        self.hashes = 0;
+    }
+
+    /// The numbers of keys, of their readers, and of prefixes.
+    pub(crate) fn counts(&self) -> [usize; 3] {
+        [self.hashes, self.keys.len(), self.prefixes.values().map(BTreeMap::len).sum()]
     }
 
     pub(crate) fn add_prefix(&mut self, prefix: Vec<u8>, id: ConnectionId) {
@@ -120,4 +135,8 @@ impl<'k> Gathered<'k> {
         }
         taken
     }
+}
+
+const fn readers(hash: u64) -> RangeInclusive<(u64, ConnectionId)> {
+    (hash, ConnectionId(0))..=(hash, ConnectionId(u64::MAX))
 }

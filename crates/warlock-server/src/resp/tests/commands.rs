@@ -171,7 +171,6 @@ fn info_has_what_clients_look_for() {
         "# Cluster",
         "cluster_enabled:0",
         "# Keyspace",
-        "db0:keys=2,expires=1,avg_ttl=0",
         "# Warlock",
         "cluster:test",
         "view:1",
@@ -179,6 +178,7 @@ fn info_has_what_clients_look_for() {
     ] {
         assert!(info.split("\r\n").any(|found| found == line), "{line} is missing in {info}");
     }
+    assert!(info.contains("\r\ndb0:keys=2,expires=1,avg_ttl="), "{info}");
     let info = client.send(pipeline(&["INFO replication KEYSPACE nosuch"])).text();
     assert!(info.starts_with("# Replication\r\n") && !info.contains("# Server"), "{info}");
     assert_eq!(info.matches("# ").count(), 2, "{info}");

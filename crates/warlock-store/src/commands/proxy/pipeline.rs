@@ -12,6 +12,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::fingerprint::{fingerprint, is_comparable, sample};
+use super::lookups::Evidence;
 use super::witness::{Witness, may_change_any_key};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
@@ -60,6 +61,8 @@ enum Call {
         is_probed: bool,
         /// The indices of the answers that show what it has stored.
         samples: Range<usize>,
+        /// What tells of its hits and misses, if its client is one of this node.
+        evidence: Option<Evidence>,
     },
     Refused(CommandError),
     /// A read whose client is on another node.
@@ -75,7 +78,8 @@ impl Run {
         protocol: Protocol,
     ) -> Self {
         let mut run = Self::default();
-        run.add(scope, command, rewritten, protocol);
+        let is_own = scope.lookups.is_on;
+        run.add(scope, command, rewritten, (protocol, is_own));
         run.send(scope)
     }
 
@@ -96,9 +100,11 @@ impl Run {
         scope: &mut Scope<'_>,
         (spec, request): (&CommandSpec, &Request<'_>),
         rewritten: &Rewritten<'_>,
-        protocol: Protocol,
+        (protocol, is_own): (Protocol, bool),
     ) {
         let witness = Witness::begin(&mut self.exchange, scope, (spec, request));
+        let ask = || Evidence::ask(&mut self.exchange, scope.db, (spec, request));
+        let evidence = is_own.then(ask).flatten();
         let index = self.exchange.push(scope.db, protocol, rewritten.words());
         let is_write = spec.class == Class::Write;
         if is_write {
@@ -125,7 +131,8 @@ impl Run {
                 self.exchange.push_plain(db, &sample(key));
             }
         }
-        self.calls.push_back(Call::Sent { index, is_probed, samples: first..self.exchange.len() });
+        let samples = first..self.exchange.len();
+        self.calls.push_back(Call::Sent { index, is_probed, samples, evidence });
     }
 
     fn send(mut self, scope: &mut Scope<'_>) -> Self {
@@ -215,7 +222,10 @@ impl Pipeline {
         reply: &mut ReplyWriter<'_>,
     ) -> Outcome {
         let outcome = match run.calls.pop_front().expect("each command of a run has a call") {
-            Call::Sent { index, is_probed, samples } => {
+            Call::Sent { index, is_probed, samples, evidence } => {
+                if let Some(evidence) = evidence {
+                    scope.lookups.include(evidence.lookups(&run.answers));
+                }
                 if spec.class == Class::Write {
                     run.follow(scope, (spec, request), index, is_probed);
                 }
@@ -301,7 +311,9 @@ impl Executor {
                     _ if spec.class == Class::Read && !is_heard => {
                         run.calls.push_back(Call::Unheard);
                     }
-                    Ok(rewritten) => run.add(scope, (spec, &request), &rewritten, protocol),
+                    Ok(rewritten) => {
+                        run.add(scope, (spec, &request), &rewritten, (protocol, is_heard))
+                    }
                     Err(error) => run.calls.push_back(Call::Refused(error)),
                 }
                 bytes += request.args().map(<[u8]>::len).sum::<usize>();
@@ -312,7 +324,10 @@ impl Executor {
             }
         }
         scope.state_mut().user = user_of_step;
+        let mut observer = self.observation.observer.as_mut().filter(|_| !run.is_empty());
+        observer.iter_mut().for_each(|it| it.begin_exchange());
         self.pipeline.run = run.send(scope);
+        observer.iter_mut().for_each(|it| it.end_exchange(self.pipeline.run.calls.len()));
     }
 }
 

@@ -7,6 +7,7 @@
 mod authorize;
 mod check;
 mod key_slot;
+mod lookups;
 mod need;
 mod reply;
 pub(super) mod reserved;
@@ -475,6 +476,13 @@ impl CommandSpec {
             return None;
         }
         self.subcommand(request.arg(1)?)
+    }
+
+    /// The name of the command of `request`, or of its subcommand if this is a family.
+    #[must_use]
+    #[inline]
+    pub fn name_of(&self, request: &Request<'_>) -> &'static str {
+        self.specific(request).map_or(self.name, |spec| spec.name)
     }
 
     /// The first feature version that has the command and subcommand of `request`.

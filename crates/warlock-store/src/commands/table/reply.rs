@@ -254,7 +254,7 @@ impl CommandSpec {
         keys.filter(|(_, flags)| !flags.starts_with("RO")).map(|(key, _)| key)
     }
 
-    fn keys_with_flags<'a>(
+    pub(super) fn keys_with_flags<'a>(
         &self,
         request: &Request<'a>,
     ) -> impl Iterator<Item = (&'a [u8], &'static str)> {

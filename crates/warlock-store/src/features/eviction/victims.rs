@@ -54,7 +54,7 @@ pub(crate) fn evict_named(keyspace: &mut Keyspace, content: &[u8]) {
             evicted += u64::from(scope.remove_as(scope.key(&key), Notification::EVICTED));
         }
     }
-    keyspace.shared.evicted.fetch_add(evicted, Ordering::Relaxed);
+    keyspace.shared.removals.evicted.fetch_add(evicted, Ordering::Relaxed);
 }
 
 /// Whether a policy that goes by use may evict `item`.

@@ -103,11 +103,22 @@ pub(crate) struct BlockedClients {
     /// The same for clients whose claims have to be looked at.
     called: VecDeque<Client>,
     retried: u64,
+    /// How many keys have queues, and how many have one of consumers.
+    keys: [u64; 2],
+    /// How many clients of each node have a deadline.
+    with_timeout: BTreeMap<u16, u64>,
 }
 
 impl BlockedClients {
     pub(crate) fn insert(&mut self, client: Client, waiter: Waiter, hasher: Hasher) {
-        self.queues.extend(waiter.entries(hasher).map(|entry| (entry, client)));
+        for entry in waiter.entries(hasher) {
+            let [any, consumers] = self.lacked_queues(entry);
+            self.keys = [self.keys[0] + any, self.keys[1] + consumers];
+            self.queues.insert(entry, client);
+        }
+        if waiter.deadline_us.is_some() {
+            *self.with_timeout.entry(client.node).or_default() += 1;
+        }
         self.deadlines.extend(waiter.deadline_us.map(|us| (us, client)));
         self.retried += waiter.retried();
         self.waiters.insert(client, Arc::new(waiter));
@@ -116,10 +127,14 @@ impl BlockedClients {
     pub(crate) fn remove(&mut self, client: Client, hasher: Hasher) -> Option<Arc<Waiter>> {
         let waiter = self.waiters.remove(&client)?;
         for entry in waiter.entries(hasher) {
-            self.queues.remove(&entry);
+            if self.queues.remove(&entry).is_some() {
+                let [any, consumers] = self.lacked_queues(entry);
+                self.keys = [self.keys[0] - any, self.keys[1] - consumers];
+            }
         }
         if let Some(us) = waiter.deadline_us {
             self.deadlines.remove(&(us, client));
+            self.with_timeout.entry(client.node).and_modify(|count| *count -= 1);
         }
         self.retried -= waiter.retried();
         Some(waiter)
@@ -212,6 +227,21 @@ impl BlockedClients {
 
     pub(super) fn len(&self) -> u64 {
         self.waiters.len() as u64
+    }
+
+    pub(super) const fn keys(&self) -> [u64; 2] {
+        self.keys
+    }
+
+    pub(super) fn with_timeout(&self, node: u16) -> u64 {
+        self.with_timeout.get(&node).copied().unwrap_or(0)
+    }
+
+    /// What an entry that is not queued would add to the counts of keys.
+    fn lacked_queues(&self, QueueEntry { db, hash, wanted, .. }: QueueEntry) -> [u64; 2] {
+        let key = Key { bytes: &[], hash };
+        let lacks_consumers = wanted == Wanted::Delivery && !self.has_queue(db, key, wanted);
+        [!self.is_awaited(db, key), lacks_consumers].map(u64::from)
     }
 
     /// What one change may cost beyond what it brings, in keys that are looked at: some in vain,

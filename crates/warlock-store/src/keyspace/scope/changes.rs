@@ -205,6 +205,9 @@ impl Scope<'_> {
         let Some(item) = self.take(key) else { return false };
         let is_due = item.is_due(self.moment.log);
         let notification = if is_due { Notification::EXPIRED } else { notification };
+        if notification == Notification::EXPIRED {
+            self.count_expired();
+        }
         self.announce(key, Change::OTHER, notification);
         !is_due
     }
@@ -297,7 +300,9 @@ impl Scope<'_> {
             let expired = self.edit(Key { bytes: &bytes, hash }, |fields: &mut Hash<'_>| {
                 Ok(fields.expire(FIELDS_EXPIRED))
             });
-            removed += expired.expect("a hash has the fields");
+            let fields = expired.expect("a hash has the fields");
+            self.shared.removals.note_expired_fields(fields);
+            removed += fields;
         }
         removed
     }
@@ -359,6 +364,13 @@ impl Scope<'_> {
     pub(crate) fn state_mut(&mut self) -> &mut State {
         let Role::Writer(state) = &mut self.role else { unreachable!("{WRITER}") };
         state
+    }
+
+    /// Counts a key that goes because it is due, unless it is a hidden record.
+    pub(crate) fn count_expired(&self) {
+        if self.table < DATABASES {
+            self.shared.removals.note_expired_key();
+        }
     }
 
     /// Tells of a change whoever it concerns.
@@ -507,6 +519,9 @@ impl Scope<'_> {
             {
                 index.add(key.bytes);
             }
+        }
+        if has_expired {
+            self.count_expired();
         }
         let (exists, differs) =
             (after.is_some(), before.map(|it| it.digest) != after.map(|it| it.digest));

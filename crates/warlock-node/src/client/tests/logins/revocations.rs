@@ -134,15 +134,16 @@ fn a_denial_while_queuing_aborts_the_transaction() {
 
 #[test]
 fn a_monitor_is_shown_nothing_from_after_its_revocation() {
-    let line = || Bulletin::Monitored(b"+line\r\n".to_vec());
+    let line = || Bulletin::Monitored(b"line".to_vec());
     for change in ["admin -monitor", "admin resetkeys ~a:*"] {
         let mut desk = Desk::with_users(&[ADMIN]);
         assert_eq!(desk.ask("AUTH admin root\r\nMONITOR"), OK.repeat(2));
         desk.announce(line());
-        assert_eq!(desk.replies(), "+line\r\n");
+        let shown = "+0.000000 line\r\n";
+        assert_eq!(desk.replies(), shown);
         desk.follow(Some(2));
         desk.announce(line());
-        assert_eq!((desk.replies().as_str(), desk.confirm(true).as_str()), ("", "+line\r\n"));
+        assert_eq!((desk.replies().as_str(), desk.confirm(true).as_str()), ("", shown));
         desk.announce(line());
         desk.set_user(change);
         assert_eq!(desk.confirm(true), "");

@@ -1,0 +1,122 @@
+//! What a replica counts for the statistics of its node. None of it is part of the state.
+
+use std::cell::Cell;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// How many of the keys that commands have read were there, and how many were not.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Lookups {
+    /// Keys that were there, of any type.
+    pub hits: u64,
+    /// Keys that were not.
+    pub misses: u64,
+}
+
+impl Lookups {
+    /// Those of `keys` keys, of which `hits` were there.
+    #[must_use]
+    pub const fn of(hits: u64, keys: u64) -> Self {
+        Self { hits, misses: keys.saturating_sub(hits) }
+    }
+
+    /// Adds others to these.
+    pub const fn include(&mut self, others: Self) {
+        self.hits += others.hits;
+        self.misses += others.misses;
+    }
+}
+
+/// Counts the lookups that the commands of one step announce.
+#[derive(Debug, Default)]
+pub(crate) struct LookupCounter {
+    /// The step is that of a client of this node.
+    pub(crate) is_on: bool,
+    /// How many of the next lookups count.
+    left: Cell<usize>,
+    counted: Cell<Lookups>,
+}
+
+impl LookupCounter {
+    /// Counts so many of the next lookups.
+    pub(crate) fn count_next(&self, lookups: usize) {
+        self.left.set(lookups);
+    }
+
+    #[inline]
+    pub(crate) fn note(&self, is_there: bool) {
+        if let Some(left) = self.left.get().checked_sub(1) {
+            self.left.set(left);
+            self.include(Lookups::of(is_there.into(), 1));
+        }
+    }
+
+    #[inline]
+    pub(crate) fn include(&self, lookups: Lookups) {
+        let mut counted = self.counted.get();
+        counted.include(lookups);
+        self.counted.set(counted);
+    }
+
+    pub(crate) fn take(&self) -> Lookups {
+        self.counted.take()
+    }
+}
+
+/// What has expired or was evicted on a replica.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Removals {
+    /// Keys that have expired.
+    pub expired_keys: u64,
+    /// Fields of hashes that have.
+    pub expired_fields: u64,
+    /// Batches that removed as many of both as one may.
+    pub full_batches: u64,
+    /// Keys that were evicted.
+    pub evicted: u64,
+}
+
+impl Removals {
+    /// Those that came after an `earlier` reading.
+    #[must_use]
+    pub const fn since(self, earlier: Self) -> Self {
+        Self {
+            expired_keys: self.expired_keys.saturating_sub(earlier.expired_keys),
+            expired_fields: self.expired_fields.saturating_sub(earlier.expired_fields),
+            full_batches: self.full_batches.saturating_sub(earlier.full_batches),
+            evicted: self.evicted.saturating_sub(earlier.evicted),
+        }
+    }
+}
+
+/// The counters behind [`Removals`]. Only the applier adds to them.
+#[derive(Debug, Default)]
+pub(crate) struct RemovalCounters {
+    expired_keys: AtomicU64,
+    expired_fields: AtomicU64,
+    full_batches: AtomicU64,
+    pub(crate) evicted: AtomicU64,
+}
+
+impl RemovalCounters {
+    pub(crate) fn note_expired_key(&self) {
+        self.expired_keys.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_expired_fields(&self, fields: usize) {
+        self.expired_fields.fetch_add(fields as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_full_batch(&self) {
+        self.full_batches.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn read(&self) -> Removals {
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        Removals {
+            expired_keys: read(&self.expired_keys),
+            expired_fields: read(&self.expired_fields),
+            full_batches: read(&self.full_batches),
+            evicted: read(&self.evicted),
+        }
+    }
+}
