@@ -159,7 +159,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("info", "Has the [fields that have a meaning](../operating/redis-dashboards.md) here."),
     ("keys", PATTERN),
     ("lastsave", "Refers to the snapshots of this node."),
-    ("latency", "Has histograms, and no events. Times exclude the wait for the log."),
+    ("latency", "The only event is `command`. Times exclude the wait for the log."),
     ("lcs", "The product of the two lengths is limited to 16,000,000."),
     ("lolwut", "Prints the Redis and Warlock versions, without a drawing."),
     ("memory", "Reports Warlock's own sizes. `STATS` has only the fields that Warlock can fill."),

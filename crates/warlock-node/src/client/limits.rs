@@ -252,6 +252,9 @@ pub(super) const ELEMENT_ALWAYS: usize = 512;
 /// Bytes of each of them.
 pub const PREFIX_LENGTH_MAX: usize = 256;
 
+/// Seconds with a slow command that `LATENCY HISTORY` has, as in Redis.
+pub const LATENCY_SAMPLES: usize = 160;
+
 /// Entries of the slow log at first, as in Redis.
 pub const SLOW_LOG_LENGTH: i64 = 128;
 

@@ -1,7 +1,13 @@
-//! `SLOWLOG`, and `LATENCY` as in a Redis whose latency monitor is off.
+//! `SLOWLOG` and `LATENCY`.
+
+use std::mem;
 
 use super::call::{Call, DONE, Outcome, integer, shown};
 use super::row::{Row, family, help, subcommand};
+use crate::client::front::spikes::History;
+
+/// The one event of the latency monitor.
+const EVENT: &str = "command";
 
 const SLOWLOG: &str = "admin loading stale";
 const LATENCY: &str = "admin noscript loading stale";
@@ -13,20 +19,20 @@ pub(super) const COMMANDS: &[Row] = &[
     family("latency", "", "server")
         .docs("2.8.13", "Depends on subcommand", "A container for latency diagnostics commands"),
     subcommand("latency|doctor", 2, doctor, LATENCY).tips(OF_ALL_NODES)
-        .docs("2.8.13", "O(1)", "Say where times are found"),
+        .docs("2.8.13", "O(1)", "Say whether commands were slow"),
     subcommand("latency|graph", 3, graph, LATENCY).tips(OF_ALL_NODES)
-        .docs("2.8.13", "O(1)", "Draw an event; there are none").usage("event"),
+        .docs("2.8.13", "O(1)", "Draw the samples of an event").usage("event"),
     help("latency|help", "2.8.13"),
     subcommand("latency|histogram", -2, histogram, LATENCY).tips(OF_ALL_NODES)
         .docs("7.0.0", "O(N) for N commands", "Get the distribution of the times of commands")
         .usage("[command [command ...]]"),
-    subcommand("latency|history", 3, no_samples, LATENCY).tips(OF_ALL_NODES)
-        .docs("2.8.13", "O(1)", "Get the samples of an event; there are none").usage("event"),
-    subcommand("latency|latest", 2, no_samples, LATENCY).tips(OF_ALL_NODES)
-        .docs("2.8.13", "O(1)", "Get the latest sample of each event; there are none"),
-    subcommand("latency|reset", -2, |call| call.integer(0), LATENCY)
+    subcommand("latency|history", 3, history, LATENCY).tips(OF_ALL_NODES)
+        .docs("2.8.13", "O(1)", "Get the samples of an event").usage("event"),
+    subcommand("latency|latest", 2, latest, LATENCY).tips(OF_ALL_NODES)
+        .docs("2.8.13", "O(1)", "Get the latest sample of each event"),
+    subcommand("latency|reset", -2, reset, LATENCY)
         .tips("request_policy:all_nodes response_policy:all_succeeded")
-        .docs("2.8.13", "O(1)", "Forget the samples of events; there are none")
+        .docs("2.8.13", "O(1)", "Forget the samples of events")
         .usage("[event [event ...]]"),
     family("slowlog", "", "server")
         .docs("2.2.12", "Depends on subcommand", "A container for slow log commands"),
@@ -44,15 +50,43 @@ pub(super) const COMMANDS: &[Row] = &[
 ];
 
 fn doctor(call: &mut Call<'_>) -> Outcome {
-    call.text(
-        "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this instance. \
-         SLOWLOG GET has slow commands, LATENCY HISTOGRAM what each kind costs, and /metrics the \
-         times of the cluster.\n",
-    )
+    let History { samples, longest_ms } = history_of(call, EVENT.as_bytes());
+    let finding = match (samples.len(), call.node.front.slow_log.spikes.threshold_ms()) {
+        (0, 0) => "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this \
+                   instance: see CONFIG SET latency-monitor-threshold."
+            .to_owned(),
+        (0, least) => format!("No command has taken {least} ms or more."),
+        (count, _) => format!("Latency spikes of commands: {count}, the longest {longest_ms} ms."),
+    };
+    call.text(&format!(
+        "{finding} SLOWLOG GET has slow commands, LATENCY HISTOGRAM what each kind costs, and \
+         /metrics the times of the cluster.\n"
+    ))
 }
 
+/// The samples of an event. Others than [`EVENT`] have none.
+fn history_of(call: &Call<'_>, event: &[u8]) -> History {
+    let spikes = &call.node.front.slow_log.spikes;
+    if event == EVENT.as_bytes() { spikes.history().clone() } else { History::default() }
+}
+
+/// Draws a bar for each sample.
 fn graph(call: &mut Call<'_>) -> Outcome {
-    Err(format!("ERR No samples available for event '{}'", shown(call.args.next()?)).into())
+    const WIDTH: u64 = 50;
+    let event = call.args.next()?;
+    let History { samples, longest_ms } = history_of(call, event);
+    let times = || samples.iter().map(|[_, ms]| *ms);
+    let (Some(low), Some(high)) = (times().min(), times().max()) else {
+        return Err(format!("ERR No samples available for event '{}'", shown(event)).into());
+    };
+    let now = call.node.front.surroundings.wall().micros() / 1_000_000;
+    let mut text =
+        format!("{EVENT} - high {high} ms, low {low} ms (all time high {longest_ms} ms)\n");
+    for [second, ms] in samples {
+        let bar: String = (0..(ms * WIDTH).div_ceil(high.max(1))).map(|_| '#').collect();
+        text += &format!("{:>7} s ago {ms:>6} ms {bar}\n", now.saturating_sub(second));
+    }
+    call.text(&text)
 }
 
 /// Replies for the commands that are named and their subcommands, or for all.
@@ -83,9 +117,34 @@ fn histogram(call: &mut Call<'_>) -> Outcome {
     DONE
 }
 
-fn no_samples(call: &mut Call<'_>) -> Outcome {
-    call.reply.array(0);
+fn history(call: &mut Call<'_>) -> Outcome {
+    let event = call.args.next()?;
+    let samples = history_of(call, event).samples;
+    call.reply.array(samples.len());
+    for sample in samples {
+        call.reply.array(2);
+        sample.into_iter().for_each(|number| call.reply.integer(integer(number)));
+    }
     DONE
+}
+
+fn latest(call: &mut Call<'_>) -> Outcome {
+    let History { samples, longest_ms } = history_of(call, EVENT.as_bytes());
+    call.reply.array(samples.len().min(1));
+    if let Some(&[second, ms]) = samples.back() {
+        call.reply.array(4);
+        call.reply.bulk(EVENT.as_bytes());
+        [second, ms, longest_ms].into_iter().for_each(|it| call.reply.integer(integer(it)));
+    }
+    DONE
+}
+
+fn reset(call: &mut Call<'_>) -> Outcome {
+    let mut events = call.request.args().skip(2);
+    let is_meant = events.len() == 0 || events.any(|event| event == EVENT.as_bytes());
+    let spikes = &call.node.front.slow_log.spikes;
+    let had_samples = is_meant && !mem::take(&mut *spikes.history()).samples.is_empty();
+    call.integer(had_samples)
 }
 
 fn slow_entries(call: &mut Call<'_>) -> Outcome {

@@ -7,6 +7,7 @@ pub(super) mod orders;
 pub(super) mod registry;
 pub(super) mod selection;
 pub(super) mod slow_log;
+pub(super) mod spikes;
 pub(super) mod stats;
 pub(super) mod tuning;
 

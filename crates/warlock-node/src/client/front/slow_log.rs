@@ -11,6 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use warlock_paxos::{LogTime, Span};
 
 use super::registry::Client;
+use super::spikes::Spikes;
 use crate::api::limits::SLOW_COMMAND;
 use crate::client::limits::SLOW_LOG_LENGTH;
 
@@ -23,6 +24,8 @@ pub(crate) struct SlowLog {
     next_number: AtomicU64,
     /// The newest first.
     entries: Mutex<VecDeque<Entry>>,
+    /// It learns of slow commands in the same way, and has a threshold of its own.
+    pub(crate) spikes: Spikes,
 }
 
 #[derive(Debug)]
@@ -44,6 +47,7 @@ impl Default for SlowLog {
             length_max: AtomicI64::new(SLOW_LOG_LENGTH),
             next_number: AtomicU64::new(0),
             entries: Mutex::default(),
+            spikes: Spikes::default(),
         }
     }
 }
@@ -74,13 +78,17 @@ impl SlowLog {
         entries.truncate(usize::try_from(self.length_max()).unwrap_or(0));
     }
 
-    /// From how long on a command is entered, if any is.
+    /// From how long on the log or the latency monitor wants a command, if either wants any.
     pub(crate) fn slow_from(&self) -> Option<Span> {
+        self.logged_from().into_iter().chain(self.spikes.slow_from()).min()
+    }
+
+    fn logged_from(&self) -> Option<Span> {
         let least_us = u64::try_from(self.threshold_us()).ok()?;
         Some(Span::from_nanos(least_us.saturating_mul(1000)))
     }
 
-    /// Whether a command that took so long is entered.
+    /// Whether a command that took so long is to be [entered](Self::enter).
     pub(crate) fn wants(&self, took: Span) -> bool {
         self.slow_from().is_some_and(|least| took >= least)
     }
@@ -95,6 +103,10 @@ impl SlowLog {
         now: LogTime,
     ) {
         let time = now.micros() / 1_000_000;
+        self.spikes.note(time, took);
+        if self.logged_from().is_none_or(|least| took < least) {
+            return;
+        }
         let (peer, name) =
             client.map(|it| (it.peer().to_string(), it.names().name)).unwrap_or_default();
         let mut entries = self.entries.lock();

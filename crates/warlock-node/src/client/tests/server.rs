@@ -47,6 +47,29 @@ fn the_slow_log_has_what_took_long_without_its_secrets() {
 }
 
 #[test]
+fn latency_has_the_histograms_and_the_spikes_of_commands() {
+    let mut desk = Desk::with_lease_until(u64::MAX);
+    desk.ask("CONFIG SET latency-monitor-threshold 20 slowlog-log-slower-than -1\r\nKEYS *");
+    desk.clock.1.store(30_000_000, Ordering::Relaxed);
+    desk.ask("KEYS *");
+    desk.clock.1.store(0, Ordering::Relaxed);
+    let latest = format!("*1\r\n*4\r\n{}:0\r\n:30\r\n:30\r\n", bulk("command"));
+    assert_eq!(desk.ask("LATENCY LATEST\r\nSLOWLOG LEN"), latest + ":0\r\n");
+    assert_eq!(desk.ask("LATENCY HISTORY command"), "*1\r\n*2\r\n:0\r\n:30\r\n");
+    assert!(desk.ask("LATENCY GRAPH command").contains("command - high 30 ms, low 30 ms"));
+    assert!(desk.ask("LATENCY DOCTOR").contains("the longest 30 ms"));
+    let [keys, calls, usec] = ["keys", "calls", "histogram_usec"].map(bulk);
+    let histogram =
+        format!("*2\r\n{keys}*4\r\n{calls}:2\r\n{usec}*4\r\n:1\r\n:1\r\n:32768\r\n:2\r\n");
+    assert_eq!(desk.ask("LATENCY HISTOGRAM KEYS keys get nosuch"), histogram);
+    assert!(desk.ask("LATENCY HISTOGRAM config").contains("config|set"));
+    let info = desk.ask("INFO latencystats");
+    assert!(info.contains("_usec_keys:p50=0.125,p99=30720.000,p99.9=30720.000\r\n"), "{info}");
+    let replies = desk.ask("LATENCY RESET fork\r\nLATENCY RESET\r\nLATENCY LATEST");
+    assert_eq!(replies, ":0\r\n:1\r\n*0\r\n");
+}
+
+#[test]
 fn memory_usage_is_a_read_and_the_rest_of_its_family_is_not() {
     let mut desk = Desk::with_lease_until(u64::MAX);
     assert_eq!(desk.ask("MEMORY USAGE k\r\nMEMORY PURGE"), "$-1\r\n+OK\r\n");

@@ -41,6 +41,11 @@ pub(super) fn slow_log_threshold(_: &Front, value: &[u8]) -> Result<Adjustment, 
     Ok(Adjustment::new(micros, move |front| front.slow_log.set_threshold_us(micros)))
 }
 
+pub(super) fn latency_threshold(_: &Front, value: &[u8]) -> Result<Adjustment, String> {
+    let millis = time(value, Duration::from_millis(1), 0, i64::MAX)?.unsigned_abs();
+    Ok(Adjustment::new(millis, move |front| front.slow_log.spikes.set_threshold_ms(millis)))
+}
+
 /// Takes effect for new connections. Those beyond a lower limit stay.
 pub(super) fn clients_max(front: &Front, value: &[u8]) -> Result<Adjustment, String> {
     let wanted = number(value, 1, u32::MAX.into())?;

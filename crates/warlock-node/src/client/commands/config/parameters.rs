@@ -53,8 +53,14 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ("join-token", |_| String::new(), Security),
     (
         "latency-monitor-threshold",
-        |_| "0".to_owned(),
-        Never("no events are recorded; SLOWLOG has slow commands"),
+        |front| front.slow_log.spikes.threshold_ms().to_string(),
+        Node(local::latency_threshold),
+    ),
+    ("latency-tracking", |_| "yes".to_owned(), Never("the times of commands are always kept")),
+    (
+        "latency-tracking-info-percentiles",
+        |_| "50 99 99.9".to_owned(),
+        Never("LATENCY HISTOGRAM has the whole distribution"),
     ),
     ("lfu-decay-time", |_| String::new(), Cluster),
     ("lfu-log-factor", |_| String::new(), Cluster),
