@@ -4,8 +4,10 @@ Arguments: host:port of each node. Prints "ok" at the end.
 """
 
 import sys
+import time
 
 import redis
+from redis.cache import CacheConfig
 
 
 def check(actual, expected):
@@ -39,9 +41,26 @@ def converse(address, protocol):
         check(str(error), "value is not an integer or out of range")
     else:
         raise AssertionError("INCR of a word must fail")
-    check(client.info("server")["redis_version"], "7.2.4")
+    check(client.info("server")["redis_version"], "7.4.0")
     check(client.delete(key), 1)
     client.close()
+
+
+def cache(reader_address, writer_address):
+    """Reads through the client-side cache, while another node takes a write."""
+    host, port = reader_address.rsplit(":", 1)
+    reader = redis.Redis(host=host, port=int(port), protocol=3, cache_config=CacheConfig())
+    writer = redis.Redis(*writer_address.rsplit(":", 1))
+    writer.set("cached", "old")
+    check(reader.get("cached"), b"old")
+    hits = reader.info("stats")["keyspace_hits"]
+    check([reader.get("cached") for _ in range(100)], [b"old"] * 100)
+    assert reader.info("stats")["keyspace_hits"] < hits + 100, "the cache is not used"
+    writer.set("cached", "new")
+    deadline = time.monotonic() + 30
+    while reader.get("cached") != b"new":
+        assert time.monotonic() < deadline, "the cache was not invalidated"
+    reader.close()
 
 
 def main():
@@ -53,6 +72,8 @@ def main():
     for turn, client in enumerate(clients):
         client.set("shared", turn)
         check([int(other.get("shared")) for other in clients], [turn] * len(clients))
+    for reader, writer in zip(addresses, addresses[1:] + addresses[:1], strict=True):
+        cache(reader, writer)
     print("ok")
 
 

@@ -18,7 +18,7 @@ use crate::keyspace::shared::FIRST_VERSION;
 pub const FEATURE_VERSION: u32 = 2;
 
 /// The version of Redis that clients and scripts are told. They choose features by it.
-pub const REDIS_VERSION: &str = "7.2.4";
+pub const REDIS_VERSION: &str = "7.4.0";
 
 /// How one feature version differs from the next.
 struct Differences {
@@ -158,7 +158,7 @@ impl Version {
         if self.0 > FIRST_VERSION {
             Dialect {
                 redis_version: REDIS_VERSION,
-                redis_version_number: 0x07_02_04,
+                redis_version_number: 0x07_04_00,
                 has_server: true,
             }
         } else {

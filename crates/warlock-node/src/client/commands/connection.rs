@@ -1,11 +1,10 @@
 //! Commands that test or set up the connection itself.
 
 use warlock_resp::{Protocol, decimal};
-use warlock_store::CommandError;
+use warlock_store::{CommandError, REDIS_VERSION};
 
 use super::call::{Call, DONE, Next, Outcome, integer};
 use super::client::parse_name;
-use super::info::REDIS_VERSION;
 use super::login::log_in;
 use super::row::{Row, command};
 use super::server::module_list;

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use warlock_paxos::Span;
 use warlock_resp::Request;
+use warlock_store::REDIS_VERSION;
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::row::{Row, command};
@@ -23,9 +24,6 @@ pub(super) const COMMANDS: &[Row] = &[
     command("role", 1, role, "noscript loading stale fast", "server").categories("admin dangerous")
         .docs("2.8.12", "O(1)", "Return the role of the instance in the context of replication"),
 ];
-
-/// The Redis version whose commands this node speaks; clients choose features by it.
-pub(crate) const REDIS_VERSION: &str = "7.2.4";
 
 /// A section: its title, and what writes its lines.
 type Section = (&'static str, fn(NodeView<'_>, &mut Page));

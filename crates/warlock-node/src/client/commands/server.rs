@@ -2,10 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use warlock_store::CommandError;
+use warlock_store::{CommandError, REDIS_VERSION};
 
 use super::call::{Call, DONE, Next, Outcome};
-use super::info::{REDIS_VERSION, last_save};
+use super::info::last_save;
 use super::row::{Needs, Row, command, family, help, subcommand};
 use crate::api::operations::Operation;
 
