@@ -369,7 +369,7 @@ fn feature_version_1_refuses_the_policies_and_their_settings() {
     for changes in policies.iter().map(String::as_str).chain(others) {
         let words = Directive::Configure(changes.as_bytes()).words();
         let reply = replica.apply_entry(Head::of(Kind::Directive), &words);
-        assert!(reply.starts_with(b"-ERR the settings were damaged"), "{changes}");
+        assert!(reply.starts_with(b"-ERR the settings need a newer"), "{changes}");
     }
     replica.apply(&[b"SET", b"k", b"v"]);
     replica.log_time_us += 5_000_000;
