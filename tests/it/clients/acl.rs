@@ -199,14 +199,17 @@ impl Oracle {
     /// Where both know a command, Warlock may only be the stricter one.
     fn may_differ(&mut self, trial: &[String], own: &str, expected: &str) -> bool {
         let name = trial[3].as_str();
-        let needs_all_keys =
-            ["flushall", "flushdb", "monitor", "slowlog", "sort", "sort_ro", "swapdb"];
+        let needs_all_keys = [
+            "flushall", "flushdb", "monitor", "psync", "slowlog", "sort", "sort_ro", "swapdb",
+            "sync",
+        ];
         let mut keys = vec!["COMMAND", "GETKEYS"];
         keys.extend(trial[3..].iter().map(String::as_str));
         let keys = text(&self.redis.client.call(&keys).unwrap());
         let is_malformed = keys == "[]" || keys.contains("Invalid arguments");
         // Valkey checks fewer databases for these, such as only the target of `MOVE`.
-        let has_databases = ["copy", "monitor", "move", "slowlog", "swapdb"].contains(&name);
+        let has_databases =
+            ["copy", "monitor", "move", "psync", "slowlog", "swapdb", "sync"].contains(&name);
         let both = [own, expected];
         (expected.starts_with("-ERR Command") && expected.ends_with("not found"))
             || both.iter().any(|it| it.starts_with("-ERR wrong number of arguments"))

@@ -55,7 +55,7 @@ const OPTIONS: &[(&str, &str, &[Dialect])] = &[
 const OTHER_ERRORS: &[(&str, &[Dialect])] = &[
     (FIELD_COMMANDS, BOTH),
     ("delex", &[Redis8]),
-    ("bitcount bitpos getex", BOTH),
+    ("bitcount bitpos getex xsetid", BOTH),
     ("georadiusbymember georadiusbymember_ro geosearch geosearchstore msetex", &[Valkey9]),
 ];
 
@@ -101,6 +101,12 @@ impl Dialect {
         match (own, theirs) {
             (Value::Error(_), Value::Error(_)) => is_listed(OTHER_ERRORS),
             (_, Value::Error(_)) => is_listed(STRICTER),
+            // It looks at `NX` and `XX` before the time.
+            (Value::Error(_), Value::Integer(0)) => self == Valkey9 && name == "hsetex",
+            // It keeps longer strings beside their keys.
+            (Value::Bulk(own), Value::Bulk(theirs)) if self == Valkey9 && name == "object" => {
+                own == b"raw" && theirs == b"embstr"
+            }
             _ => false,
         }
     }
@@ -127,6 +133,20 @@ impl Dialect {
         // Both set a field whose time is over, and then delete it.
         let is_over = words[0] == b"hsetex" && words.iter().any(|word| word == b"0");
         !(is_timed && (is_over || (self == Redis8 && words[0] == b"msetex")))
+    }
+
+    /// Whether a command does in a group with consumers what it does in Warlock.
+    #[must_use]
+    pub fn treats_groups_alike(self, words: &Words) -> bool {
+        let has = |list: &str| words.iter().any(|word| is_in(list, word));
+        let mut streams = words.iter().skip_while(|word| *word != b"STREAMS");
+        match self {
+            // It creates no consumer that is given nothing.
+            Redis7 => !has("createconsumer delconsumer"),
+            // It forgets `CLAIM` behind a stream whose history is read.
+            Redis8 => !has("CLAIM") || streams.nth(3).is_none(),
+            Valkey9 | Self::Warlock => true,
+        }
     }
 
     /// Whether a command aborts the transactions that it aborts in Warlock.

@@ -94,12 +94,17 @@ fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
     let specs = COMMANDS.iter().filter(|it| it.group == "stream" && dialect.has_command(it.name));
     let specs: Vec<&CommandSpec> = specs.collect();
     let is_about_it = |item: &Item| item[0].iter().any(|word| word == b"stream0");
+    let is_alike = |item: &Item| item.iter().all(|words| dialect.treats_groups_alike(words));
     let mut different = Vec::new();
     for case in 0..300 {
         let protocol = if case % 2 == 0 { Protocol::Resp2 } else { Protocol::Resp3 };
         let drawn = std::iter::repeat_with(|| draw.commands_in(&specs, dialect));
-        let commands =
-            [lines(START), drawn.filter(is_about_it).take(12).collect(), lines(END)].concat();
+        let commands = [
+            lines(START),
+            drawn.filter(is_about_it).take(12).filter(is_alike).collect(),
+            lines(END),
+        ]
+        .concat();
         if let Some(first) = first_difference(&mut oracle, protocol, &commands)
             && different.len() < REPORTED_MAX
         {
