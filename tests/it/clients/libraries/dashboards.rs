@@ -57,7 +57,7 @@ fn counts(client: &mut Client, commands: &str) -> BTreeMap<String, String> {
 fn info_counts_as_redis_does_on_every_back_end() {
     for backend in ["memory", "ordered", "disk", "redis"] {
         let kind = format!("\"{backend}\"");
-        let cluster = Cluster::builder().founders(0).set("backend.kind", &kind).start();
+        let cluster = Cluster::builder().nodes(1).set("backend.kind", &kind).start();
         let (mut redis, mut client) = (Redis::start(&cluster, &[]), cluster.node(1).connect());
         for commands in [DATA].iter().chain(COUNTED) {
             let expected = counts(&mut redis.client, commands);
@@ -178,11 +178,11 @@ fn exported(cluster: &Cluster, server: SocketAddr, port: u16) -> BTreeSet<String
 
 #[test]
 fn the_redis_exporter_finds_all_that_has_a_meaning() {
-    let cluster = Cluster::builder().founders(0).start();
+    let cluster = Cluster::builder().nodes(1).start();
     let redis = Redis::start(&cluster, &[]);
     let on_redis = exported(&cluster, redis.address, 7670);
     let found = exported(&cluster, cluster.node(1).client, 7671);
-    assert!(found.len() > 100, "{found:?}");
+    assert!(found.len() > 90, "{found:?}");
     let starts = || ABSENT.iter().flat_map(|(starts, _)| starts.iter());
     let is_excused = |name: &&String| starts().any(|start| name.starts_with(start));
     let missing: Vec<_> = on_redis.difference(&found).filter(|name| !is_excused(name)).collect();

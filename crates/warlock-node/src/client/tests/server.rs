@@ -50,7 +50,8 @@ fn the_slow_log_has_what_took_long_without_its_secrets() {
 fn latency_has_the_histograms_and_the_spikes_of_commands() {
     let mut desk = Desk::with_lease_until(u64::MAX);
     desk.ask("CONFIG SET latency-monitor-threshold 20 slowlog-log-slower-than -1\r\nKEYS *");
-    desk.clock.1.store(30_000_000, Ordering::Relaxed);
+    // The clock is read three times while the command runs.
+    desk.clock.1.store(10_000_000, Ordering::Relaxed);
     desk.ask("KEYS *");
     desk.clock.1.store(0, Ordering::Relaxed);
     let latest = format!("*1\r\n*4\r\n{}:0\r\n:30\r\n:30\r\n", bulk("command"));
@@ -139,5 +140,5 @@ fn what_is_not_there_is_refused_so_that_clients_fall_back() {
     assert_eq!(desk.ask("MODULE LIST\r\nLATENCY LATEST\r\nLATENCY RESET"), "*0\r\n*0\r\n:0\r\n");
     let graph = "-ERR No samples available for event 'command'\r\n";
     assert_eq!(desk.ask("LATENCY GRAPH command"), graph);
-    assert!(desk.ask("LOLWUT").contains("Redis ver. 7.2"));
+    assert!(desk.ask("LOLWUT").contains("Redis ver. 7.4"));
 }
