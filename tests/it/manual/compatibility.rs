@@ -57,8 +57,9 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       differs as follows: `pairs` iterates in insertion order; `table.sort` is \
                       stable; `#` may stop at a different hole; tables are never weak; a zero byte \
                       does not end a string in `%s` or in a status reply; a pattern has at most \
-                      200 items that can backtrack; `newproxy`, `string.dump`, `arg`, `cjson.new` \
-                      and the debugger are absent. The same applies to the other `EVAL` commands.";
+                      200 items that can backtrack; `os`, `newproxy`, `string.dump`, `arg`, \
+                      `cjson.new` and the debugger are absent. The same applies to the other \
+                      `EVAL` commands.";
 const REPEATED: &str = "Returns at most 2,097,152 elements per call.";
 
 /// The commands and subcommands of Redis 8.8 and Valkey 9.1 that Redis 7.0 and Warlock lack, by

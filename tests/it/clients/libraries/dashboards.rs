@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
-use warlock_tests::{Client, Cluster, Process, Redis, eventually, get, run_ok, text};
+use warlock_tests::{Client, Cluster, Process, Redis, eventually, run_ok, text};
 
 /// Commands, with semicolons between them. A script has `~` for each space.
 const DATA: &str = "SET s 1;SET t abc EX 1000;HSET h f v;RPUSH l 1 2;SADD e 1 2;ZADD z 1 a;\
@@ -167,12 +167,13 @@ fn exported(cluster: &Cluster, server: SocketAddr, port: u16) -> BTreeSet<String
     command.args(["-redis-only-metrics", "-web.listen-address", &own.to_string()]);
     command.args(["-redis.addr", &format!("redis://{server}")]);
     let exporter = Process::start(&mut command, &cluster.directory().join(format!("{port}.log")));
-    let page = eventually("the exporter listens", || {
-        TcpStream::connect(own).and_then(|it| get(it, "/metrics")).map_err(|it| it.to_string())
-    });
-    assert!(page.body.contains("\nredis_up 1\n"), "{}", page.body);
+    eventually("the exporter listens", || TcpStream::connect(own).map_err(|it| it.to_string()));
+    // It sends its page in chunks.
+    let url = format!("http://{own}/metrics");
+    let page = run_ok("curl", &["--silent", "--fail", "--noproxy", "*", url.as_str()]);
+    assert!(page.contains("\nredis_up 1\n"), "{page}");
     assert!(!exporter.log_text().contains("level=error"), "{}", exporter.log_text());
-    let samples = page.body.lines().filter_map(|line| line.strip_prefix("redis_"));
+    let samples = page.lines().filter_map(|line| line.strip_prefix("redis_"));
     samples.filter_map(|line| line.split(['{', ' ']).next()).map(str::to_owned).collect()
 }
 
