@@ -127,7 +127,7 @@ impl Capacity {
             tracing::error!(
                 used,
                 memory_max,
-                "the memory limit is reached: delete keys, or raise backend.memory_max on all nodes"
+                "the memory limit is reached: delete keys, or raise it with CONFIG SET maxmemory"
             );
         } else if !is_full && self.memory_log.ends() {
             tracing::info!("memory use is below the limit again");

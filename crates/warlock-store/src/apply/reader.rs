@@ -448,7 +448,7 @@ impl Reader {
     pub fn may_use_reserve(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {
         let settings = self.shared.settings.read();
         let lock_bytes = settings.lock_bytes.filter(|_| settings.keeps_reserve());
-        lock_bytes.is_some_and(|bytes| spec.need(request, bytes) != Need::Data)
+        lock_bytes.is_some_and(|bytes| spec.need(request, bytes, self.shared.clock()) != Need::Data)
     }
 
     /// The users and the security policy.

@@ -198,7 +198,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         // A script that has begun to write is not stopped halfway for the sake of the reserve.
         let is_short =
             self.scope.is_overfull() || (state.is_on_reserve() && !self.scope.is_scripted);
-        let need = || spec.need(&self.request, state.settings.lock_bytes.unwrap_or(0));
+        let need = || spec.need(&self.request, state.settings.lock_bytes.unwrap_or(0), state.clock);
         is_short
             && spec.has_flag("denyoom")
             && !spec.renews(&self.request)

@@ -103,8 +103,8 @@ fn diagnosis(facts: &Facts) -> String {
     if !facts.full.is_empty() {
         let nodes: Vec<String> = facts.full.iter().map(|node| format!("n{node}")).collect();
         issues.push(format!(
-            "The data takes as much memory as it may on {}: delete keys, or raise \
-             backend.memory_max on all nodes.",
+            "The data takes as much memory as it may on {}: delete keys, or raise the limit \
+             with CONFIG SET maxmemory.",
             nodes.join(", ")
         ));
     }

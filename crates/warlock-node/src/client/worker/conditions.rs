@@ -110,12 +110,14 @@ impl Conditions {
         if !spec.has_flag("denyoom") || spec.renews(&request) {
             return Ok(());
         }
-        name_full(shared, shared.store.may_use_reserve(spec, &request))
+        // A limit of the cluster holds on all nodes, so their last reports need not be awaited.
+        let has_memory = shared.store.memory_max() > Some(shared.store.used_bytes());
+        name_full(shared, has_memory || shared.store.may_use_reserve(spec, &request))
     }
 }
 
 /// Fails with the nodes that are full. There are none if room was made since the turn began.
-fn name_full(shared: &Shared, may_use_reserve: bool) -> Result<(), String> {
+fn name_full(shared: &Shared, has_memory: bool) -> Result<(), String> {
     let status = Arc::clone(&shared.status.lock());
     let on = |what: &str, is_short: fn(&NodeStatus) -> bool| {
         let short = status.nodes.iter().filter(|node| is_short(node));
@@ -124,7 +126,7 @@ fn name_full(shared: &Shared, may_use_reserve: bool) -> Result<(), String> {
     };
     let disks = on("disk", |node| node.disk_full);
     let memory = on("memory (backend.memory_max)", |node| node.memory_full);
-    let memory = memory.filter(|_| !may_use_reserve);
+    let memory = memory.filter(|_| !has_memory);
     match disks.into_iter().chain(memory).collect::<Vec<_>>().join(", ") {
         full if full.is_empty() => Ok(()),
         full => Err(format!("OOM {full}: the command was not executed")),

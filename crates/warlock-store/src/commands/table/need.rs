@@ -3,6 +3,7 @@
 use warlock_resp::{Request, decimal};
 
 use super::CommandSpec;
+use crate::base::deadline::{Clock, MICROSECONDS};
 use crate::base::limits::SHORT_LOCK_MS;
 use crate::keyspace::room::Need;
 
@@ -16,23 +17,22 @@ impl CommandSpec {
     }
 
     /// What `request` needs memory for, if the value of a lock has at most `lock_bytes`.
-    pub(crate) fn need(&self, request: &Request<'_>, lock_bytes: u64) -> Need {
+    pub(crate) fn need(&self, request: &Request<'_>, lock_bytes: u64, clock: Clock) -> Need {
         let is_small = request.arg(2).is_some_and(|value| value.len() as u64 <= lock_bytes);
         let has = |name: &[u8]| request.args().skip(3).any(|word| word.eq_ignore_ascii_case(name));
         let number = |name| decimal::parse(option(request, name)?);
-        let ttl_ms = || number("PX").or_else(|| number("EX")?.checked_mul(1000));
+        let ms = |ms, seconds| number(ms).or_else(|| number(seconds)?.checked_mul(1000));
+        let left_ms = || ms("PXAT", "EXAT")?.checked_sub_unsigned(clock.date_us() / MICROSECONDS);
+        let by_ttl = || match ms("PX", "EX").or_else(left_ms) {
+            Some(..SHORT_LOCK_MS) => Need::ShortLock,
+            Some(_) | None => Need::LongLock,
+        };
         match self.name {
             "session.open" => Need::NativeLock,
             "set" if is_small && has(b"SESSION") => Need::ShortLock,
-            "set" if is_small && has(b"NX") => match ttl_ms() {
-                Some(..SHORT_LOCK_MS) => Need::ShortLock,
-                Some(_) | None => Need::LongLock,
-            },
+            "set" if is_small && has(b"NX") => by_ttl(),
             "setnx" if is_small => Need::LongLock,
-            "msetex" if locks_together(request, lock_bytes) => match ttl_ms() {
-                Some(..SHORT_LOCK_MS) => Need::ShortLock,
-                Some(_) | None => Need::LongLock,
-            },
+            "msetex" if locks_together(request, lock_bytes) => by_ttl(),
             _ => Need::Data,
         }
     }

@@ -123,6 +123,20 @@ fn each_kind_of_lock_has_room_after_a_flood_of_the_kinds_before_it() {
 }
 
 #[test]
+fn a_lock_is_short_however_its_end_is_given() {
+    let mut trio = cache("volatile-ttl");
+    fill(&mut trio, &["SET @ #"], 1, 200_000);
+    declare_full(&mut trio);
+    let name = "n".repeat(1000);
+    (0..300).for_each(|number| drop(trio.ask(11, &format!("SETNX {name}{number} small"))));
+    let now = trio.ask(11, "EVAL return(redis.call('time')[1]) 0").parse::<u64>().unwrap();
+    for (seconds, expected) in [(now + 400, "-OOM"), (now + 30, "OK")] {
+        assert_eq!(trio.ask(11, &format!("SET a token NX EXAT {seconds}")), expected);
+        assert_eq!(trio.ask(11, &format!("SET b token NX PXAT {seconds}000")), expected);
+    }
+}
+
+#[test]
 fn there_is_no_reserve_without_eviction_or_with_the_old_rule() {
     for (policy, lock_bytes) in [("noeviction", "256"), ("volatile-ttl", "unlimited")] {
         let mut trio = cache(policy);
