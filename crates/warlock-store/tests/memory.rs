@@ -140,6 +140,8 @@ fn a_get_allocates_nothing_and_a_set_its_item() {
         let mut out = Vec::with_capacity(1024);
         with_request(&words, |request| {
             let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
+            // The first read of a process builds a table.
+            assert_eq!(reader.read(0, request, NOW_US, &mut reply), ReadOutcome::Done);
             let read = measure(|| {
                 let outcome = reader.read(0, request, NOW_US, &mut reply);
                 assert_eq!(outcome, ReadOutcome::Done);
