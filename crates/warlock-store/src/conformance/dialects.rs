@@ -87,9 +87,9 @@ impl Dialect {
                 && words.iter().any(|word| is_in(options, word))
         };
         let has_no_end = words[0] == b"bitcount" && words.len() == 3;
-        !OPTIONS.iter().any(lacks)
-            && (!has_no_end || self.is_among(&[Valkey9]))
-            && !(self == Valkey9 && has_far_field_date(words))
+        let lacks_form = (has_no_end && !self.is_among(&[Valkey9]))
+            || (self == Valkey9 && has_far_field_date(words));
+        !lacks_form && !OPTIONS.iter().any(lacks)
     }
 
     /// Whether it is known to answer a command with `theirs` where Warlock answers with `own`.

@@ -66,6 +66,7 @@ impl Reads {
     /// # Errors
     /// The lease ended meanwhile (L3), or the users changed (A2). The caller sends this request to
     /// the host instead.
+    #[expect(clippy::result_large_err, reason = "once for a round trip to the backing Redis")]
     pub fn run(
         self,
         shared: &Shared,

@@ -312,7 +312,7 @@ impl Executor {
                         run.calls.push_back(Call::Unheard);
                     }
                     Ok(rewritten) => {
-                        run.add(scope, (spec, &request), &rewritten, (protocol, is_heard))
+                        run.add(scope, (spec, &request), &rewritten, (protocol, is_heard));
                     }
                     Err(error) => run.calls.push_back(Call::Refused(error)),
                 }

@@ -147,7 +147,7 @@ fn extend_stream(stream: &mut Stream<'_>, event: &Event<'_>, budget: &Budget) ->
             let (consumer, count) = (consumer.to_vec(), counter(count));
             match stream.consumer(group, &consumer) {
                 Some(_) => {
-                    stream.deliver(group, id.into(), &Pending { consumer, delivered_ms, count })
+                    stream.deliver(group, id.into(), &Pending { consumer, delivered_ms, count });
                 }
                 None => stream.release(group, id.into(), count),
             }
