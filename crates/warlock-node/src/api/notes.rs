@@ -17,6 +17,10 @@ pub enum NoteKind {
     Clients = 1,
     /// Samples of the use of keys, for eviction.
     Usage = 2,
+    /// A request for a piece of all records of use.
+    UsageWanted = 3,
+    /// Such a piece.
+    UsageRecalled = 4,
 }
 
 /// One note.
@@ -43,8 +47,9 @@ impl Note {
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Option<Self> {
         let first = *bytes.first()?;
-        let kind =
-            [NoteKind::Clients, NoteKind::Usage].into_iter().find(|it| *it as u8 == first)?;
+        let kinds =
+            [NoteKind::Clients, NoteKind::Usage, NoteKind::UsageWanted, NoteKind::UsageRecalled];
+        let kind = kinds.into_iter().find(|it| *it as u8 == first)?;
         Some(Self { kind, body: bytes.slice(1..) })
     }
 }

@@ -158,6 +158,7 @@ impl Host {
         let replaced = self.runner.install(meta, restored);
         out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         self.write_backs.note_installed();
+        self.samples.lessons.restart();
         self.announce_access(out);
         self.liveness.note_state(now, self.runner.machine());
         let blocked = self.runner.machine().applier().own_blocked();

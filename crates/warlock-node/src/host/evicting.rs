@@ -2,12 +2,13 @@
 
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Instant, LogTime};
+use warlock_paxos::{Instant, LogTime, NodeId};
 use warlock_store::Directive;
 
 use super::{Effect, Host};
 use crate::api::notes::{Note, NoteKind};
 use crate::api::worker::Chunk;
+use crate::apply::samples::lessons::{self, Learner};
 
 impl Host {
     /// Tells the other members of the reads that only this node has seen.
@@ -23,10 +24,36 @@ impl Host {
         }
     }
 
-    /// Takes in the samples of a peer.
+    /// Takes in the samples of a peer. The next read of a key makes up for one that is left out.
     pub(super) fn merge_uses(&self, now: Instant, samples: &[u8]) {
         let (store, time) = (&self.shared.store, self.shared.log_clock.at(now));
-        store.merge_uses(samples, time.map_or_else(|| store.log_time_us(), LogTime::micros));
+        drop(store.merge_uses(samples, time.map_or_else(|| store.log_time_us(), LogTime::micros)));
+    }
+
+    /// Goes on to learn of the uses that this node has missed, if the policy goes by them.
+    pub(super) fn learn_uses(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        if self.shared.store.evicts_by_use()
+            && self.shared.recovered.load(Ordering::Relaxed)
+            && let Some(time) = self.shared.log_clock.at(now)
+        {
+            let (store, applied) = (&self.shared.store, self.applied());
+            let learner = Learner { now, store, applied, log_time_us: time.micros() };
+            let peers = self.overview.membership().everyone().iter().copied();
+            let peers =
+                peers.filter(|peer| *peer != self.node && self.overview.answers(now, *peer));
+            self.samples.lessons.advance(&learner, peers, |to, body| {
+                out.push(Effect::SendNote { to, note: Note { kind: NoteKind::UsageWanted, body } });
+            });
+        }
+    }
+
+    /// Answers a peer that learns.
+    pub(super) fn recall_uses(&self, to: NodeId, request: &[u8], out: &mut Vec<Effect>) {
+        if self.shared.recovered.load(Ordering::Relaxed)
+            && let Some(body) = lessons::answer(&self.shared.store, self.applied(), request)
+        {
+            out.push(Effect::SendNote { to, note: Note { kind: NoteKind::UsageRecalled, body } });
+        }
     }
 
     /// Follows a batch, after which the master may have chosen `victims`. They pass the commands
@@ -44,6 +71,7 @@ impl Host {
         }
         if self.shared.store.evicts_by_use() {
             self.share_uses(now, out);
+            self.learn_uses(now, out);
         }
     }
 }

@@ -278,6 +278,11 @@ impl Host {
                 self.with_queries(now, out, |it, at| it.handle_note(at, from, &note.body));
             }
             NoteKind::Usage => self.merge_uses(now, &note.body),
+            NoteKind::UsageWanted => self.recall_uses(from, &note.body, out),
+            NoteKind::UsageRecalled => {
+                self.samples.lessons.handle_piece(from, &note.body);
+                self.learn_uses(now, out);
+            }
         }
     }
 
@@ -299,6 +304,7 @@ impl Host {
         self.name_module_commands(now, out);
         self.propose_acts(now, out);
         self.share_uses(now, out);
+        self.learn_uses(now, out);
         self.give_up_reset(now, out);
         self.with_queries(now, out, Queries::handle_tick);
         answer_all(self.replication.take_due(now, &self.overview), out);

@@ -171,9 +171,18 @@ impl Reader {
     }
 
     /// Takes in the samples of another replica. They may be late, repeated or damaged: no more
-    /// than the choice of victims and the replies of `OBJECT` depend on them.
-    pub fn merge_uses(&self, samples: &[u8], now_us: u64) {
-        usage::merge(&self.shared, samples, now_us);
+    /// than the choice of victims and the replies of `OBJECT` depend on them. Returns the samples
+    /// for which it would have to wait for a lock.
+    #[must_use]
+    pub fn merge_uses(&self, samples: &[u8], now_us: u64) -> Vec<u8> {
+        usage::merge(&self.shared, samples, now_us)
+    }
+
+    /// One piece of all that this replica knows of the use of keys, as samples, and the position of
+    /// the next piece. The first is at position 0. It never waits for a lock.
+    #[must_use]
+    pub fn recall_uses(&self, position: u64) -> (Vec<u8>, Option<u64>) {
+        usage::recall(&self.shared, position)
     }
 
     /// Whether the eviction policy is LRU or LFU.

@@ -148,9 +148,8 @@ impl Sampler {
                 usage.note_news();
                 continue;
             };
-            let number = u16::try_from(shard).expect("at most 65536 shards").to_le_bytes();
             let rest = guard.uses.take_news(bucket, |record| {
-                samples.extend(number.into_iter().chain(record.to_le_bytes()));
+                samples.extend(sample(shard, record));
                 has_room(&samples)
             });
             self.position = rest.map(|bucket| (shard, bucket)).or(self.position);
@@ -160,17 +159,44 @@ impl Sampler {
     }
 }
 
-/// Takes in the samples of another replica, except those of shards that are being changed.
-pub(crate) fn merge(shared: &Shared, samples: &[u8], log_time_us: u64) {
-    let meter = shared.usage.meter(log_time_us);
-    for [low, high, record @ ..] in samples.as_chunks::<SAMPLE>().0.iter().take(USE_SAMPLES_MAX) {
-        let shard = Some(usize::from(u16::from_le_bytes([*low, *high])));
-        if let Some(guard) =
-            shard.filter(|it| *it < shared.shards()).and_then(|it| shared.try_read(it))
-        {
-            guard.uses.merge(u64::from_le_bytes(*record), meter);
+/// The records from `position` on as samples, whether they are news or not, and the position of the
+/// rest. A position has a shard in its upper half and a tag in its lower. Never waits for a lock.
+#[expect(clippy::cast_possible_truncation, reason = "the halves of the word are meant")]
+pub(crate) fn recall(shared: &Shared, position: u64) -> (Vec<u8>, Option<u64>) {
+    let (mut samples, mut first, mut work) = (Vec::new(), position as u32, 0);
+    for shard in (position >> u32::BITS) as usize..shared.shards() {
+        let at = |tag: u64| Some((shard as u64) << u32::BITS | tag);
+        let Some(guard) = shared.try_read(shard) else { return (samples, at(first.into())) };
+        for (tag, records) in guard.uses.records_from(std::mem::take(&mut first)) {
+            if samples.len() >= SAMPLES_FULL || work >= USE_BUCKETS_PER_STEP {
+                return (samples, at(tag));
+            }
+            samples.extend(records.flat_map(|record| sample(shard, record)));
+            work += 1;
         }
     }
+    (samples, None)
+}
+
+/// Takes in the samples of another replica. Returns those of shards that are being changed.
+pub(crate) fn merge(shared: &Shared, samples: &[u8], log_time_us: u64) -> Vec<u8> {
+    let (meter, mut rest) = (shared.usage.meter(log_time_us), Vec::new());
+    for sample in samples.as_chunks::<SAMPLE>().0.iter().take(USE_SAMPLES_MAX) {
+        let [low, high, record @ ..] = *sample;
+        let shard = usize::from(u16::from_le_bytes([low, high]));
+        if shard < shared.shards() {
+            match shared.try_read(shard) {
+                Some(guard) => guard.uses.merge(u64::from_le_bytes(record), meter),
+                None => rest.extend_from_slice(sample),
+            }
+        }
+    }
+    rest
+}
+
+fn sample(shard: usize, record: u64) -> impl Iterator<Item = u8> {
+    let number = u16::try_from(shard).expect("at most 65536 shards");
+    number.to_le_bytes().into_iter().chain(record.to_le_bytes())
 }
 
 /// Marks the word of [`Ranking::Frequency`], whose factor is below 2^31.

@@ -93,6 +93,18 @@ impl Uses {
         None
     }
 
+    /// The records of each bucket from that of the tag with the number `first` on, and the number
+    /// that leads to this bucket. Unlike an index, it stays valid when the table is resized.
+    pub(crate) fn records_from(
+        &self,
+        first: u32,
+    ) -> impl Iterator<Item = (u64, impl Iterator<Item = u64>)> {
+        Tag::places_from(first, self.buckets.len()).map(move |(index, least)| {
+            let words = self.buckets[index].records.iter().map(|cell| cell.load(Relaxed));
+            (least, words.filter(|word| Record::in_word(*word).is_some()))
+        })
+    }
+
     /// Moves the records into so many buckets.
     pub(crate) fn resize(&mut self, buckets: usize, meter: Meter) {
         let new = std::iter::repeat_with(Bucket::default).take(buckets).collect();

@@ -31,6 +31,12 @@ impl Tag {
     pub(super) const fn place_among(self, places: usize) -> usize {
         ((self.0 * places as u64) >> TAG_BITS) as usize
     }
+
+    /// The places from that of the tag with the number `first` on, each with its least number.
+    pub(super) fn places_from(first: u32, places: usize) -> impl Iterator<Item = (usize, u64)> {
+        let least = move |place| ((place as u64) << TAG_BITS).div_ceil(places as u64);
+        (Self(first.into()).place_among(places)..places).map(move |place| (place, least(place)))
+    }
 }
 
 /// What the eviction policy wants to know of the use of keys.

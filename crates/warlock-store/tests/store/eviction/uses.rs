@@ -85,7 +85,7 @@ impl Cache {
         for (from, sampler) in self.samplers.iter_mut().enumerate() {
             let samples = self.trio.replicas[from].reader.sample_uses(sampler, now_us);
             for to in (0..3).filter(|to| *to != from) {
-                self.trio.replicas[to].reader.merge_uses(&samples, now_us);
+                assert!(self.trio.replicas[to].reader.merge_uses(&samples, now_us).is_empty());
             }
         }
     }
@@ -142,6 +142,31 @@ fn a_new_master_knows_what_was_read_on_the_old_one() {
     cache.master = 2;
     cache.flood(|_| ());
     assert_eq!(cache.count("hot", 0..20), 20);
+}
+
+#[test]
+fn a_master_that_has_restarted_keeps_the_keys_whose_use_a_peer_recalls() {
+    for policy in POLICIES {
+        let mut cache = Cache::new(policy);
+        cache.fill("hot", 0..20, 500);
+        cache.fill("old", 0..60, 1000);
+        cache.pass(1000);
+        (0..20).for_each(|_| drop(cache.read(0, &format!("MGET {}", names("hot", 0..20)))));
+        cache.pass(100);
+        cache.trio.replicas[1].applier.forget_uses();
+        let (samples, next) = cache.trio.replicas[2].reader.recall_uses(0);
+        let rest = cache.trio.replicas[1].reader.merge_uses(&samples, cache.trio.now_us());
+        assert!(rest.is_empty() && next.is_none());
+        cache.master = 1;
+        cache.pass(100);
+        for number in 0..200 {
+            if cache.count("old", 0..60) > 30 {
+                cache.fill("new", number..number + 1, 1000);
+            }
+        }
+        assert!(cache.count("old", 0..60) <= 30, "{policy}");
+        assert_eq!(cache.count("hot", 0..20), 20, "{policy}");
+    }
 }
 
 #[test]
@@ -356,7 +381,8 @@ fn samples_are_bounded_and_the_rest_follows() {
 
     let (mut draw, digest) = (Draw(1), replica.reader.digest());
     let noise: Vec<u8> = (0..100_001).map(|_| draw.one(&[0, 0, 1, 3, 0x80, 0xff])).collect();
-    replica.reader.merge_uses(&noise, now_us);
+    assert!(replica.reader.merge_uses(&noise, now_us).is_empty());
+    assert_eq!(replica.reader.recall_uses(u64::MAX), (Vec::new(), None));
     assert_eq!(replica.reader.digest(), digest);
 }
 
