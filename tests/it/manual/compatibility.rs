@@ -52,7 +52,7 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       one transaction share that memory: their replies count towards it, and so \
                       does the data that they add beyond their arguments. A script gets `-BUSY` if \
                       earlier scripts in its batch ran too long. `INFO` and the like describe \
-                      [the cluster](../internals/scripts.md#what-a-script-learns-of-the-server), \
+                      [the cluster](../operating/redis-dashboards.md#info-in-a-script), \
                       not a node. Only the declared keys of a script are tracked. Lua \
                       differs as follows: `pairs` iterates in insertion order; `table.sort` is \
                       stable; `#` may stop at a different hole; tables are never weak; a zero byte \
@@ -132,7 +132,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     (
         "exec",
         "Commands about the connection or the node run right after the others. `CLIENT REPLY` is \
-         refused, and so is a data command after a login as another user. See \
+         refused, and so is a data command after a login as another user, and `CLIENT KILL` or \
+         `CLIENT UNBLOCK` together with a write. See \
          [Transactions](../concepts/guarantees.md#transactions).",
     ),
     (

@@ -27,8 +27,8 @@ use crate::log::transaction::{self, Part, Stop};
 /// What is left to do for a [`Stop`] once its transaction has taken effect.
 #[derive(Debug)]
 pub(super) enum Passed {
-    /// Nothing. The keys are counted only if the client is of this node.
-    Look(Option<Box<KeyCounts>>),
+    /// Nothing. Keys and subscriptions are counted only if the client is of this node.
+    Look(Option<Box<KeyCounts>>, Option<[usize; 3]>),
     Act(Vec<u8>),
     Track,
 }
@@ -97,6 +97,7 @@ fn execute_all(
     let step = &mut Step::new(scope, Some(executor), first.request(), reply);
     let outcome = run(step, &parts, subscriber.is_some());
     step.scope.state_mut().settings.notified = notified;
+    step.scope.state_mut().events.has_new_tracker = false;
     match outcome {
         Ok(_) => step.scope.end_changes(),
         Err(text) => {
@@ -120,7 +121,7 @@ fn run<'s>(
     let (seed, mut passed) = (step.scope.seed, Vec::new());
     for (index, part) in (1..).zip(parts) {
         let Some((db, request)) = part.command() else {
-            passed.extend(part.stop().map(|stop| pass(step, stop)));
+            passed.extend(part.stop().map(|stop| pass(step, stop, may_subscribe)));
             continue;
         };
         if has_redis && step.executor().pipeline.is_empty() {
@@ -187,17 +188,19 @@ fn lacks_pushes(scope: &Scope<'_>) -> bool {
 }
 
 /// Does what later commands must find of a stop.
-fn pass(step: &mut Step<'_, '_, '_>, stop: Stop<'_>) -> Passed {
+fn pass(step: &mut Step<'_, '_, '_>, stop: Stop<'_>, may_subscribe: bool) -> Passed {
     let state = step.scope.state_mut();
+    let subscriber = state.author.filter(|_| may_subscribe).map(|it| state.clients.client(it));
+    let subscriptions = subscriber.map(|it| state.clients.topics.counts(it));
     match stop {
         Stop::Count if state.author.is_some() => {
-            Passed::Look(Some(Box::new(key_counts(step.scope))))
+            Passed::Look(Some(Box::new(key_counts(step.scope))), subscriptions)
         }
-        Stop::Look | Stop::Count => Passed::Look(None),
+        Stop::Look | Stop::Count => Passed::Look(None, subscriptions),
         Stop::Speak(protocol) => {
             state.caller.iter_mut().for_each(|caller| caller.protocol = protocol);
             step.reply.set_protocol(protocol);
-            Passed::Look(None)
+            Passed::Look(None, subscriptions)
         }
         Stop::Act(act) => {
             // The act is applied later, but these commands are already to be notified as it says.
@@ -210,6 +213,9 @@ fn pass(step: &mut Step<'_, '_, '_>, stop: Stop<'_>) -> Passed {
             }
             Passed::Act(act.to_vec())
         }
-        Stop::Track => Passed::Track,
+        Stop::Track => {
+            state.events.has_new_tracker = state.author.is_some();
+            Passed::Track
+        }
     }
 }

@@ -89,6 +89,8 @@ pub struct Glimpse {
     pub access: Arc<Access>,
     /// Only at a [`Stop::Count`](crate::Stop::Count).
     pub key_counts: Option<KeyCounts>,
+    /// The client's channels, patterns and shard channels, if the transaction changes them.
+    pub subscriptions: Option<[usize; 3]>,
     /// The reply to the directive of the stop, if it has one.
     pub reply: Vec<u8>,
 }
@@ -127,11 +129,20 @@ pub(crate) struct Events {
     addressee: Option<Addressee>,
     /// How many denials that entry has had.
     denials: usize,
+    /// The running transaction has begun tracking for a client of this node, which is registered
+    /// only at its end.
+    pub(crate) has_new_tracker: bool,
 }
 
 impl Default for Events {
     fn default() -> Self {
-        Self { list: Vec::new(), room: Some(usize::MAX), addressee: None, denials: 0 }
+        Self {
+            list: Vec::new(),
+            room: Some(usize::MAX),
+            addressee: None,
+            denials: 0,
+            has_new_tracker: false,
+        }
     }
 }
 

@@ -23,6 +23,7 @@ use crate::api::worker::Bulletin;
 use crate::client::commands::{self, Command, Next};
 use crate::client::limits::ELEMENT_ALWAYS;
 use crate::client::state::agenda::{Agenda, Item, Queued, Share, Task};
+use crate::client::state::tracking::Mode;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 
@@ -205,13 +206,17 @@ impl Pipeline {
                 }
                 // The keys may have changed before they were tracked.
                 if mem::take(&mut execution.has_waited) {
-                    let connection = self.listener();
-                    turn.subscribers.broadcast(Bulletin::Invalidated { connection, keys: None });
+                    self.empty_cache(turn);
                 }
             }
             (Task::Track(_), None) => {}
         }
         true
+    }
+
+    fn empty_cache(&self, turn: &mut Turn) {
+        let connection = self.listener();
+        turn.subscribers.broadcast(Bulletin::Invalidated { connection, keys: None });
     }
 
     /// Runs a connection command, or begins to. Returns false if it has to be tried again.
@@ -221,6 +226,9 @@ impl Pipeline {
         let glimpse = execution.glimpses.front().filter(|_| queued.share != Share::None).cloned();
         let start = self.output.buffer().len();
         let selected = mem::replace(&mut self.state.database, queued.database);
+        let subscribed = self.state.subscriptions;
+        self.state.subscriptions =
+            glimpse.as_ref().and_then(|it| it.subscriptions).unwrap_or(subscribed);
         // The local state includes the transaction, and so all that was decided before it.
         self.state.has_proof = true;
         self.state.transaction.occasion = Occasion::Executed(glimpse.clone());
@@ -231,6 +239,7 @@ impl Pipeline {
             self.note_queued(command.spec, request, start, turn);
         }
         (self.state.transaction.occasion, self.state.database) = (Occasion::Alone, selected);
+        self.state.subscriptions = subscribed;
         if step == Step::Blocked && !self.wait.is_waiting() {
             return false;
         }
@@ -322,7 +331,12 @@ impl Pipeline {
     ) -> Step {
         match (share, next) {
             (Share::Tracking, Next::Track(tracking)) => {
+                let has_waited = self.execution.as_ref().expect(EXECUTING).has_waited;
+                let may_have_missed = has_waited && tracking.mode == Mode::Broadcast;
                 self.state.track(Some(tracking), &mut turn.tracked);
+                if may_have_missed {
+                    self.empty_cache(turn);
+                }
                 self.reply().simple("OK");
                 Step::Done
             }

@@ -18,6 +18,9 @@ const TOO_MANY: &str = "ERR a transaction has at most 1000 commands about the co
                         server: send fewer at once";
 const SEALED: &str = "ERR Command not allowed inside a transaction after a change of the user or \
                       the protocol: send AUTH or HELLO before MULTI";
+const SERVES_FIRST: &str = "ERR Command not allowed inside a transaction: a write could serve a \
+                            blocked client before CLIENT KILL or UNBLOCK reaches it. Send these \
+                            before MULTI";
 
 /// The transaction of one connection.
 #[derive(Debug, Default)]
@@ -53,7 +56,7 @@ struct Open {
     database: u8,
     /// A command was refused, so `EXEC` will abort.
     is_doomed: bool,
-    has_writes: bool,
+    effect: Effect,
     /// It takes no more commands for the log.
     is_sealed: bool,
     /// How many queued commands the log answers.
@@ -62,6 +65,28 @@ struct Open {
     protocol: Option<Protocol>,
     /// Bytes of the values that the queued commands may visit.
     value_bytes: usize,
+}
+
+/// What the queued commands may do to blocked clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Effect {
+    #[default]
+    None,
+    /// They may serve them, within the step.
+    Writes,
+    /// They may close or unblock them, after the step.
+    EndsWaits,
+}
+
+impl Effect {
+    /// Refuses to have both effects: what a client is served would be lost with its connection.
+    fn add(&mut self, effect: Self) -> Result<(), &'static str> {
+        if *self != Self::None && *self != effect {
+            return Err(SERVES_FIRST);
+        }
+        *self = effect;
+        Ok(())
+    }
 }
 
 impl TransactionState {
@@ -112,8 +137,8 @@ impl TransactionState {
                 open.database = parse_database(&request[1]).unwrap_or(open.database);
             }
             Class::Write if spec.is_subscription() => self.agenda.push(open.replies, Task::Confirm),
-            Class::Write => open.has_writes |= !spec.only_reads(&request),
-            Class::Read | Class::Connection(_) => {}
+            Class::Write if !spec.only_reads(&request) => open.effect.add(Effect::Writes)?,
+            Class::Write | Class::Read | Class::Connection(_) => {}
         }
         open.replies += 1;
         self.next.push(open.database, &request);
@@ -150,6 +175,14 @@ impl TransactionState {
     fn check_length(&self, request: Request<'_>, length_max: usize) -> Result<(), &'static str> {
         let length = self.queued_bytes() + request.args().map(<[u8]>::len).sum::<usize>();
         if length > length_max { Err(TOO_LONG) } else { Ok(()) }
+    }
+
+    /// Admits a command that may end the waits of other clients, unless the transaction writes.
+    ///
+    /// # Errors
+    /// The error reply.
+    pub(crate) fn admit_end_of_waits(&mut self) -> Result<(), &'static str> {
+        self.open.as_mut().expect(OPEN).effect.add(Effect::EndsWaits)
     }
 
     /// Records that a queued command may change which keys are tracked.
@@ -240,7 +273,7 @@ impl TransactionState {
     }
 
     pub(crate) fn has_writes(&self) -> bool {
-        self.open.is_some_and(|open| open.has_writes)
+        self.open.is_some_and(|open| open.effect == Effect::Writes)
     }
 
     /// Whether the database of the next command depends on a transaction in the log.

@@ -258,8 +258,67 @@ fn whoever_sets_the_first_password_in_a_transaction_stays_logged_in() {
 #[test]
 fn a_client_that_kills_itself_gets_the_whole_reply() {
     let mut desk = master();
-    let replies = say(&mut desk, "MULTI; CLIENT KILL TYPE normal SKIPME no; INCR n; EXEC; PING");
-    assert!(replies.ends_with("*2 :1 :1") && desk.connection.is_done(&desk.turn), "{replies}");
+    let replies = say(&mut desk, "MULTI; CLIENT KILL TYPE normal SKIPME no; EXISTS n; EXEC; PING");
+    assert!(replies.ends_with("*2 :1 :0") && desk.connection.is_done(&desk.turn), "{replies}");
+}
+
+#[test]
+fn a_command_sees_the_subscriptions_at_its_place() {
+    let kill = "CLIENT KILL TYPE pubsub SKIPME no";
+    for (lines, count, is_closed) in [
+        (format!("SUBSCRIBE a; {kill}"), "a :1 :1", true),
+        (format!("WAIT 0 0; {kill}; SUBSCRIBE a"), ":1 :0 >3", false),
+        (format!("SUBSCRIBE a; UNSUBSCRIBE a; {kill}"), "a :0 :0", false),
+    ] {
+        let mut desk = master();
+        say(&mut desk, "HELLO 3");
+        let reply = transact(&mut desk, &lines);
+        assert!(reply.contains(count), "{lines}: {reply}");
+        assert_eq!(desk.connection.is_done(&desk.turn), is_closed, "{lines}");
+    }
+}
+
+#[test]
+fn no_write_can_serve_a_client_whose_wait_the_transaction_ends() {
+    let mut desk = master();
+    for end in ["CLIENT KILL ID 99", "CLIENT UNBLOCK 99"] {
+        for write in ["RPUSH q job", "EVAL redis.call('rpush','q','job') 0"] {
+            for (first, second) in [(end, write), (write, end)] {
+                let replies = say(&mut desk, &format!("MULTI; {first}; {second}; EXEC; LLEN q"));
+                assert!(replies.starts_with("+OK +QUEUED -ERR "), "{replies}");
+                assert!(replies.contains("before MULTI -EXECABORT"), "{replies}");
+                assert!(replies.ends_with(" :0"), "{replies}");
+            }
+        }
+        assert_eq!(transact(&mut desk, &format!("LLEN q; {end}; {end}")), "*3 :0 :0 :0");
+    }
+}
+
+#[test]
+fn a_transaction_that_begins_tracking_reports_its_own_later_writes() {
+    let named = " >2 $10 invalidate *1 $1 k";
+    for (options, write, push) in [
+        ("ON", "SET k new", named),
+        ("ON BCAST", "SET k new", named),
+        ("ON NOLOOP", "SET k new", ""),
+        ("ON", "FLUSHALL", " >2 $10 invalidate _"),
+    ] {
+        let mut desk = master();
+        say(&mut desk, "HELLO 3; SET k old");
+        let reply = transact(&mut desk, &format!("CLIENT TRACKING {options}; GET k; {write}"));
+        assert_eq!(reply, format!("*3 +OK $3 old +OK{push}"), "{options}; {write}");
+    }
+}
+
+#[test]
+fn a_broadcast_that_begins_behind_a_wait_misses_no_change() {
+    let mut desk = master();
+    say(&mut desk, "HELLO 3; MULTI; WAIT 0 0; CLIENT TRACKING ON BCAST");
+    desk.receive("EXEC\r\n");
+    serve(&mut desk);
+    meanwhile(&mut desk, "SET k v");
+    while serve(&mut desk) {}
+    assert_eq!(shown(&mut desk), "*2 :1 +OK >2 $10 invalidate _");
 }
 
 #[test]

@@ -20,15 +20,18 @@ impl Applier {
         for stop in stops {
             let state = &self.keyspace.state;
             let before = author.map(|_| (state.settings.clone(), Arc::clone(&state.access)));
-            let (mut reply, mut key_counts) = (Vec::new(), None);
+            let (mut reply, mut key_counts, mut subscriptions) = (Vec::new(), None, None);
             // Its replies are the same in both protocols.
             let writer = &mut ReplyWriter::new(&mut reply, Protocol::Resp2);
             match stop {
-                Passed::Look(counts) => key_counts = counts.map(|counts| *counts),
+                Passed::Look(keys, topics) => {
+                    (key_counts, subscriptions) = (keys.map(|it| *it), topics)
+                }
                 Passed::Act(act) => self.act_in_transaction(&act, writer),
                 Passed::Track => self.direct(Directive::Track, writer),
             }
-            let glimpse = |(settings, access)| Glimpse { settings, access, key_counts, reply };
+            let glimpse =
+                |(settings, access)| Glimpse { settings, access, key_counts, subscriptions, reply };
             glimpses.extend(before.map(glimpse).map(Arc::new));
         }
         if let Some(connection) = author {

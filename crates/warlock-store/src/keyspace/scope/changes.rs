@@ -392,17 +392,23 @@ impl Scope<'_> {
     #[inline]
     fn tell(&mut self, key: Key<'_>, change: Change, notification: Notification) {
         let (db, state) = (self.db, self.state_mut());
-        if !state.clients.are_concerned() || !change.differs || db >= DATABASES {
+        let (are_concerned, has_new) =
+            (state.clients.are_concerned(), state.events.has_new_tracker);
+        if !(are_concerned || has_new) || !change.differs || db >= DATABASES {
+            return;
+        }
+        let is_expiry = notification == Notification::EXPIRED;
+        let is_tracked = has_new || state.clients.topics.has_own_trackers();
+        if is_tracked && !(is_expiry && mutant!(ExpiryUntracked)) {
+            let (by, db) = (state.author, u8::try_from(db).expect("a database of clients"));
+            let changed = || Event::Changed { db, key: key.bytes.to_vec(), by };
+            state.events.offer(key.bytes.len(), changed);
+        }
+        if !are_concerned {
             return;
         }
         if notification != Notification::NONE {
             state.clients.blocked.note_change(db, key);
-        }
-        let is_expiry = notification == Notification::EXPIRED;
-        if state.clients.topics.has_own_trackers() && !(is_expiry && mutant!(ExpiryUntracked)) {
-            let (by, db) = (state.author, u8::try_from(db).expect("a database of clients"));
-            let changed = || Event::Changed { db, key: key.bytes.to_vec(), by };
-            state.events.offer(key.bytes.len(), changed);
         }
         if change.is_new && change.has_expired {
             state.notify(db, key.bytes, Notification::EXPIRED);
@@ -418,7 +424,7 @@ impl Scope<'_> {
         let state = self.state_mut();
         state.touched.note_all(state.slot);
         state.clients.blocked.reconsider(|_, db| is_meant(db));
-        if state.clients.topics.has_own_trackers() {
+        if state.events.has_new_tracker || state.clients.topics.has_own_trackers() {
             state.events.offer(0, || Event::Flushed);
         }
     }

@@ -51,6 +51,10 @@ pub(super) fn kill(call: &mut Call<'_>) -> Outcome {
         None => filter.add(Condition::Ids([caller].into()), true),
     }
     let closes = own.matches(&filter, now);
+    if call.is_in_transaction() && !closes {
+        // Later commands of the transaction may have changed it by the time the query is served.
+        filter.add(Condition::Ids([caller].into()), true);
+    }
     let query = Query::Kill { filter: filter.clone(), caller };
     if needs_others(call.node, scope, &query)? {
         let reply: OperationReply = if is_old_form { reply_found } else { reply_count };

@@ -71,6 +71,9 @@ impl Pipeline {
     ) -> Result<(), &'static str> {
         command.refusal_in_transaction().map_or(Ok(()), Err)?;
         let (name, has_stops) = (command.name_of_row(), turn.shared.store.has_stops());
+        if matches!(name, Some("client|kill" | "client|unblock")) {
+            self.state.transaction.admit_end_of_waits()?;
+        }
         let is_for_log = has_stops && !self.state.transaction.is_sealed();
         let act = (is_for_log && command.acts()).then(|| self.act_of(command, request, turn));
         let login = &self.state.login;
