@@ -259,6 +259,10 @@ impl Reading {
             Some(Meaning::Setting(path, value)) => {
                 return Some((key_of(path)?, Given::Text(value)));
             }
+            Some(Meaning::Lowered(path, most)) => {
+                self.warnings.push(format!("{place} is lowered to {most}, the maximum of {path}"));
+                return Some((key_of(path)?, Given::Text(most.to_string())));
+            }
             Some(Meaning::Holds) => {}
             Some(Meaning::Ignored(why)) => {
                 self.warnings.push(format!("{place} has no effect: {why}"));

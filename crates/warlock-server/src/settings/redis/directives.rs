@@ -1,10 +1,10 @@
 //! What each parameter of Redis and Valkey means for a node.
 
 use warlock_node::client::has_no_effect;
-use warlock_node::client::limits::REQUEST_LENGTH_MAX;
 use warlock_resp::units::{parse_count, parse_size};
 
 use crate::settings::given::bare;
+use crate::settings::keys::{Kind, key_of};
 use crate::settings::value::switch;
 
 /// The databases of every cluster.
@@ -15,6 +15,8 @@ const DATABASES: u64 = 16;
 pub(in crate::settings) enum Meaning {
     /// This value of this setting.
     Setting(&'static str, String),
+    /// The maximum of this setting, which is less than it asks for.
+    Lowered(&'static str, u64),
     /// It asks for what a node does anyway.
     Holds,
     /// It has no effect, for this reason, and little depends on it.
@@ -257,12 +259,18 @@ fn setting(name: &str, path: &'static str, value: &str, word: &str) -> Meaning {
         ("maxmemory-clients", _) if word.ends_with('%') => {
             return Meaning::Ignored("set client.memory_max to a size");
         }
-        ("proto-max-bulk-len", _) => match parse_size(word) {
-            Ok(bytes) if bytes > REQUEST_LENGTH_MAX as u64 => {
-                return Meaning::Ignored("client.request_bytes_max can be at most 128mb");
+        // Redis takes higher values of these than a node does.
+        ("proto-max-bulk-len" | "io-threads" | "maxclients", _) => {
+            match (key_of(path).map(|key| key.kind), parse_size(word), parse_count(word)) {
+                (Some(Kind::Size(_, most)), Ok(asked), _)
+                | (Some(Kind::Number(_, most)), _, Ok(asked))
+                    if asked > most =>
+                {
+                    return Meaning::Lowered(path, most);
+                }
+                _ => value.to_owned(),
             }
-            Ok(_) | Err(_) => value.to_owned(),
-        },
+        }
         _ => value.to_owned(),
     };
     Meaning::Setting(path, value)

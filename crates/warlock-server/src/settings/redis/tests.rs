@@ -54,6 +54,21 @@ fn addresses(settings: &Settings) -> String {
 }
 
 #[test]
+fn a_limit_above_the_maximum_becomes_the_maximum() {
+    let given = [("proto-max-bulk-len", "512mb"), ("io-threads", "128"), ("maxclients", "4000000")];
+    let text = given.map(|(name, value)| format!("{name} {value}\n")).concat();
+    let flagged = with_flags(None, &given).unwrap();
+    assert!(format!("{:?}", flagged.warnings).contains("lowered to 134217728"));
+    for Settings { client, .. } in [saved(&text), flagged] {
+        assert_eq!((client.request_bytes_max, client.connections_max), (128 << 20, 1_000_000));
+    }
+    let Translation { toml, differences } = translated(&text).unwrap();
+    assert!(toml.contains("workers = 64") && !toml.contains("none is needed"), "{toml}");
+    assert_eq!(differences.len(), 3);
+    assert!(translated("proto-max-bulk-len 128mb\nio-threads 64").unwrap().differences.is_empty());
+}
+
+#[test]
 fn flags_and_directives_give_the_same_settings() {
     let given = [
         ("port", "6380"),

@@ -116,6 +116,12 @@ impl Draft {
                 );
             }
             Some(Meaning::Setting(key, value)) => return self.set(key, value, place, name),
+            Some(Meaning::Lowered(key, most)) => {
+                let comment = format!("{name}, lowered to the maximum");
+                self.set(key, most.to_string(), place, &comment);
+                let complaint = format!("is lowered to {most}, the maximum of {key}");
+                return self.differences.push(problem(&complaint).to_string());
+            }
             Some(Meaning::Holds) => "Warlock does this anyway",
             Some(Meaning::Ignored(reason)) => reason,
             Some(Meaning::Refused(_)) if name == "user" => return,
