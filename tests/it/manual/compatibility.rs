@@ -125,8 +125,10 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("digest", "As in Redis 8.4."),
     (
         "dump",
-        "Redis 5 to 7.2 can restore the payload; a hash with field TTLs needs 7.4 or later. The \
-         bytes may differ from those of Redis, and omit when a stream consumer was last active.",
+        "Redis 5 or later and Valkey can restore the payload; a hash with field TTLs needs Redis \
+         7.4 or later, and Valkey rejects it. The bytes may differ from those of Redis, and omit \
+         when a stream consumer was last active. With the `redis` backend the payload is that of \
+         the backing server, which older servers and the other product may reject.",
     ),
     ("eval", SCRIPT),
     (

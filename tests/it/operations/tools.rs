@@ -64,6 +64,7 @@ fn a_backup_goes_through_pipes_devices_and_links() {
         ("$A backup - | true", 1),
         ("head -c -1 out | $A verify -", 1),
         ("$A verify /dev/zero", 1),
+        ("$A export a.gz && gzip -d a.gz && $A import a --replace", 0),
         ("cat out | $D restore - --data_dir copy --node_id 1 --force", 0),
     ] {
         let mut shell = Command::new("bash");

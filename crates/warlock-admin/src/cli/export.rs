@@ -2,12 +2,15 @@
 
 use std::path::PathBuf;
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use warlock_rdb::write::Dialect;
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// The file to write, or - for standard output. The summary then goes to standard error.
+    /// The file to write, or - for standard output. The summary then goes to standard error. A
+    /// name that ends in .gz is compressed with gzip.
+    #[arg(value_parser = PathBufValueParser::new().try_map(refuse_other_packings))]
     pub(crate) file: PathBuf,
     /// Replace the file if it exists.
     #[arg(long)]
@@ -18,6 +21,19 @@ pub(crate) struct Export {
     /// Convert this backup, or - for standard input, without contacting a node.
     #[arg(long, value_name = "BACKUP")]
     pub(crate) from: Option<PathBuf>,
+}
+
+/// Refuses a name that promises a packing which the export does not write.
+fn refuse_other_packings(file: PathBuf) -> Result<PathBuf, String> {
+    let name = file.to_string_lossy().to_ascii_lowercase();
+    let pipes = [(".zst", "zstd"), (".xz", "xz"), (".bz2", "bzip2"), (".lz4", "lz4")];
+    if let Some((_, program)) = pipes.iter().find(|(end, _)| name.ends_with(end)) {
+        return Err(format!("only .gz is built in; run warlock-admin export - | {program} >FILE"));
+    }
+    if [".zip", ".tar", ".tgz", ".tar.gz"].iter().any(|end| name.ends_with(end)) {
+        return Err("an export is not an archive; end its name in .rdb or .rdb.gz".to_owned());
+    }
+    Ok(file)
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

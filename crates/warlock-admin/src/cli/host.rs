@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches};
 use warlock_client::internal::Address;
@@ -16,7 +16,10 @@ use super::{Action, Arguments, values};
 pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
     let mut command = with_underscores(Arguments::command());
     let matches = command.try_get_matches_from_mut(words);
-    let matches = matches.map_err(|error| summary(words).unwrap_or(error))?;
+    let matches = matches.map_err(|error| match counterpart(&error) {
+        Some(advice) => command.error(ErrorKind::UnknownArgument, advice),
+        None => summary(words).unwrap_or(error),
+    })?;
     let mut arguments = Arguments::from_arg_matches(&matches)?;
     let has_addr = matches.value_source("addr") == Some(ValueSource::CommandLine);
     let has_host = arguments.host.is_some() || arguments.port.is_some();
@@ -55,6 +58,23 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
         return Err(command.error(ErrorKind::MissingRequiredArgument, message));
     }
     Ok(arguments)
+}
+
+/// What to type in the place of a flag that only `redis-cli` has.
+fn counterpart(error: &clap::Error) -> Option<String> {
+    let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let advice = match &*flag {
+        _ if error.kind() != ErrorKind::UnknownArgument => return None,
+        "-a" | "--pass" | "--askpass" => {
+            "other users can read a command line, so put the password into WARLOCK_PASSWORD, or \
+             pass --credentials FILE"
+        }
+        "-n" => "name the database in the address, as in -u redis://HOST:PORT/3",
+        "--tls" => "write -u rediss://HOST:PORT, or pass --tls-ca FILE",
+        "--cacert" => "pass --tls-ca FILE",
+        _ => return None,
+    };
+    Some(format!("unexpected argument '{flag}': {advice}"))
 }
 
 /// Lets `_` stand for `-` in the names of all flags and subcommands.
@@ -123,6 +143,24 @@ mod tests {
         {
             let error = parse(&format!("--addr {address} status")).unwrap_err();
             assert!(error.exit_code() == 2 && !error.to_string().contains("hidden"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_says_what_to_type() {
+        for (line, advice) in [
+            ("-a hidden status", "WARLOCK_PASSWORD"),
+            ("status -ahidden", "WARLOCK_PASSWORD"),
+            ("--pass=hidden status", "WARLOCK_PASSWORD"),
+            ("-p 7001 -n 3 exec GET k", "redis://HOST:PORT/3"),
+            ("--tls status", "rediss://"),
+            ("export a.rdb.zst", "export - | zstd"),
+            ("export a.tar.gz", ".rdb.gz"),
+        ] {
+            let error = parse(line).unwrap_err();
+            let text = error.to_string();
+            assert!(error.exit_code() == 2 && text.contains(advice), "{text}");
+            assert!(!text.contains("hidden"), "{text}");
         }
     }
 

@@ -23,6 +23,9 @@ use super::report::Reason;
 use super::{read_failed, unfit};
 use crate::output::failure::Failure;
 
+/// Hexadecimal digits in the mark that ends a diskless transfer.
+const MARK_LENGTH: u64 = 40;
+
 /// Open files, so that a Redis which rewrites its AOF meanwhile takes none away.
 pub(super) struct Files {
     /// The file or the manifest.
@@ -188,6 +191,11 @@ impl Part {
             contents.copy = Some(read_file::<Failure>(&mut input, &mut |_| Ok(()))?);
         }
         let start = length - input.get_ref().limit() - input.buffer().len() as u64;
+        if start > 0 && length - start == MARK_LENGTH && self.is_mark(start..length)? {
+            self.commands = start..start;
+            return Ok(true);
+        }
+        let mut input = self.input(start..length)?;
         let (mut end, mut offset) = (start, start);
         while end < length {
             match read_unit(&mut input, &mut offset) {
@@ -205,6 +213,14 @@ impl Part {
         }
         self.commands = start..end;
         Ok(end == length)
+    }
+
+    /// Whether these bytes are the mark that ends a diskless transfer. `redis-cli --rdb` cannot
+    /// take it back from a pipe.
+    fn is_mark(&self, bytes: Range<u64>) -> Result<bool, Failure> {
+        let mut mark = Vec::new();
+        self.input(bytes)?.read_to_end(&mut mark).map_err(|error| read_failed(&error))?;
+        Ok(mark.iter().all(u8::is_ascii_hexdigit))
     }
 
     fn input(&self, bytes: Range<u64>) -> Result<BufReader<io::Take<&File>>, Failure> {

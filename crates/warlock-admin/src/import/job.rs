@@ -84,7 +84,7 @@ pub(super) fn run(
     }
     if let Some(servers) = servers.as_mut().filter(|_| options.verify || options.verify_only) {
         let (sources, cluster) = (&mut servers.sources, &mut job.writer.cluster);
-        job.report.verified = Some(verify::compare(sources, cluster, options.replace, progress)?);
+        job.report.verified = Some(verify::compare(sources, cluster, options, progress)?);
     }
     Ok(())
 }

@@ -69,6 +69,7 @@ pub(super) enum Reason {
     OtherType,
     OtherContents,
     OtherTtl,
+    OtherConsumers,
 }
 
 impl Reason {
@@ -101,6 +102,7 @@ impl Reason {
             Self::OtherType => "of another type",
             Self::OtherContents => "with other contents",
             Self::OtherTtl => "with another time to live",
+            Self::OtherConsumers => "streams with other consumers that have no pending entries",
         }
     }
 
@@ -115,6 +117,7 @@ impl Reason {
                 | Self::MessageRefused
                 | Self::RuleLacking
                 | Self::Extra
+                | Self::OtherConsumers
         )
     }
 }
@@ -141,6 +144,11 @@ struct Example {
 }
 
 impl Tally {
+    /// Whether each reason that came up, with its detail, passes the `test`.
+    pub(super) fn all(&self, test: impl Fn(Reason, &str) -> bool) -> bool {
+        self.0.iter().all(|it| test(it.reason, &it.detail))
+    }
+
     pub(super) fn note(&mut self, reason: Reason, detail: &str, database: u64, key: &[u8]) {
         let find = |detail| self.0.iter().position(|it| it.reason == reason && it.detail == detail);
         let is_full = self.0.len() >= REASONS_MAX && find(detail).is_none();
@@ -216,7 +224,10 @@ impl Report {
         if let Some(Comparison { keys, equal, differences }) = &self.verified {
             let verdict = match (*equal, differences.is_empty()) {
                 (true, true) => "both sides are equal",
-                (true, false) => "the cluster has all that the source has, and more",
+                (true, false) if differences.all(|reason, _| reason == Reason::Extra) => {
+                    "the cluster has all that the source has, and more"
+                }
+                (true, false) => "the cluster has all data of the source",
                 (false, _) => "the sides differ",
             };
             text +=

@@ -4,6 +4,7 @@
 
 mod fingerprint;
 
+use std::collections::BTreeSet;
 use std::thread;
 
 use warlock_resp::Value;
@@ -13,10 +14,11 @@ use super::connection::{Requests, bytes};
 use super::endpoint::Endpoint;
 use super::limits::{CLOCK_TOLERANCE_MS, DATABASES, PAUSE};
 use super::progress::{Phase, Progress};
-use super::report::{Comparison, Reason};
+use super::report::{Comparison, Reason, Tally};
 use super::source::Source;
 use super::writer::{MARKER, MARKER_DATABASE};
 use super::{libraries, now_ms};
+use crate::cli::Import;
 use crate::output::failure::Failure;
 
 /// Comparisons of a key before it counts as different: it may be just expiring, or in transit in an
@@ -24,26 +26,56 @@ use crate::output::failure::Failure;
 const ATTEMPTS: usize = 3;
 /// Once this many keys differ, the others are compared only once.
 const RETRIED_KEYS_MAX: u64 = 100;
+const LIBRARY: &str = "function library";
 
-/// Compares all keys and the sources' libraries. Keys that only the cluster has are a difference
-/// unless it `is_shared`.
+/// Compares all keys and libraries. What an import with these `options` leaves different by design
+/// is listed, and does not make the sides unequal.
 pub(super) fn compare(
     sources: &mut [Source],
     cluster: &mut dyn Endpoint,
-    is_shared: bool,
+    options: &Import,
     progress: &Progress,
 ) -> Result<Comparison, Failure> {
     progress.begin(Phase::Verifying, sources.iter_mut().map(Source::keys).sum::<Result<_, _>>()?);
     let mut found = Comparison::default();
-    for source in sources {
+    for source in sources.iter_mut() {
         let probe = source.call(&[b"HPEXPIRETIME"])?;
         let has_field_ttls = bytes(&probe).starts_with(b"ERR wrong number");
         let found = &mut found;
         Comparer { source, cluster, has_field_ttls, found, differing: 0 }.run(progress)?;
     }
-    let Comparison { differences, .. } = &found;
-    let equal = if is_shared { !differences.has_losses() } else { differences.is_empty() };
+    compare_libraries(sources, cluster, &mut found.differences)?;
+    let equal = found.differences.all(|reason, detail| {
+        let is_kept = options.replace || (detail == LIBRARY && !options.verify_only);
+        // Redis does not tell its replicas of a consumer that has read nothing.
+        (reason == Reason::Extra && is_kept) || (reason == Reason::OtherConsumers && options.follow)
+    });
     Ok(Comparison { equal, ..found })
+}
+
+/// A library of the cluster is extra if no shard has it, and none hides its libraries.
+fn compare_libraries(
+    sources: &mut [Source],
+    cluster: &mut dyn Endpoint,
+    differences: &mut Tally,
+) -> Result<(), Failure> {
+    let ours = libraries::list(cluster)?.unwrap_or_default();
+    let mut extra: BTreeSet<_> = ours.keys().collect();
+    for source in sources {
+        let theirs = libraries::list(source)?.unwrap_or_else(|reason| {
+            differences.note(Reason::LibrariesHidden, &reason, 0, b"FUNCTION LIST");
+            extra.clear();
+            libraries::Codes::new()
+        });
+        for (name, _) in theirs.iter().filter(|(name, code)| ours.get(*name) != Some(*code)) {
+            let reason =
+                if ours.contains_key(name) { Reason::OtherContents } else { Reason::Missing };
+            differences.note(reason, LIBRARY, 0, name);
+        }
+        extra.retain(|name| !theirs.contains_key(*name));
+    }
+    extra.into_iter().for_each(|name| differences.note(Reason::Extra, LIBRARY, 0, name));
+    Ok(())
 }
 
 /// Compares one source. A shard redirects reads of other shards' keys, so they are not extra.
@@ -74,21 +106,6 @@ impl Comparer<'_> {
         for (database, _) in self.cluster.databases()? {
             self.find_extra(database)?;
         }
-        self.compare_libraries()
-    }
-
-    fn compare_libraries(&mut self) -> Result<(), Failure> {
-        let ours = libraries::list(self.cluster)?.unwrap_or_default();
-        let differences = &mut self.found.differences;
-        let theirs = libraries::list(self.source)?.unwrap_or_else(|reason| {
-            differences.note(Reason::LibrariesHidden, &reason, 0, b"FUNCTION LIST");
-            libraries::Codes::new()
-        });
-        for (name, _) in theirs.iter().filter(|(name, code)| ours.get(*name) != Some(*code)) {
-            let reason =
-                if ours.contains_key(name) { Reason::OtherContents } else { Reason::Missing };
-            differences.note(reason, "function library", 0, name);
-        }
         Ok(())
     }
 
@@ -100,7 +117,7 @@ impl Comparer<'_> {
         for attempt in 1..=ATTEMPTS {
             let began = now_ms();
             let theirs = fingerprints(self.source, database, &keys, self.has_field_ttls)?;
-            let ours = fingerprints(self.cluster, database, &keys, self.has_field_ttls)?;
+            let ours = fingerprints(self.cluster, database, &keys, true)?;
             let tolerance_ms = CLOCK_TOLERANCE_MS + now_ms().saturating_sub(began);
             let reasons = theirs.iter().zip(&ours).map(|(a, b)| a.differs(b, tolerance_ms));
             let differing =

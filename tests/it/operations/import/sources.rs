@@ -66,6 +66,22 @@ fn an_aof_arrives_whole_and_is_not_added_to_what_the_cluster_holds() {
 }
 
 #[test]
+fn verification_sees_field_deadlines_libraries_and_idle_consumers_of_one_side() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let (mut redis, mut client) = (Redis::start(&cluster, &[]), cluster.node(1).connect());
+    redis.run("HSET h f v; XGROUP CREATE s g $ MKSTREAM; XGROUP CREATECONSUMER s g idle");
+    client.ok(&["FUNCTION", "LOAD", LIBRARY]);
+    let (code, summary) = import(&cluster, &[&redis.url, "--scan", "--verify"]);
+    assert_eq!(code, 0, "{summary}");
+    assert_eq!(import(&cluster, &[&redis.url, "--verify-only"]).0, 10);
+    client.ok(&["HEXPIRE", "h", "1000", "FIELDS", "1", "f"]);
+    client.ok(&["XGROUP", "DELCONSUMER", "s", "g", "idle"]);
+    let (_, summary) = import(&cluster, &[&redis.url, "--verify-only"]);
+    let expected = ["extra 1 mine", "other_consumers 1 s", "other_contents 1 h"];
+    assert_eq!(reasons(&summary["verified"]["differences"]), expected);
+}
+
+#[test]
 fn an_import_into_the_back_end_redis_leaves_no_marker() {
     let cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
     let path = cluster.directory().join("single.aof");
@@ -75,6 +91,11 @@ fn an_import_into_the_back_end_redis_leaves_no_marker() {
         assert_eq!(code, 0, "{summary}");
         assert_eq!(cluster.node(1).connect().text(&["GET", "n"]), "1");
     }
+    // The backing server may lack the command that reads the deadlines of fields.
+    let mut redis = Redis::start(&cluster, &[]);
+    redis.run("HSET h f v");
+    let (code, summary) = import(&cluster, &[&redis.url, "--scan", "--replace", "--verify"]);
+    assert_eq!(code, 0, "{summary}");
 }
 
 #[test]

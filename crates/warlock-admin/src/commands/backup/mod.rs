@@ -203,7 +203,8 @@ impl Job<'_> {
             Target::File => directory_of(self.order.name).to_owned(),
             Target::Stream { .. } => env::temp_dir(),
         };
-        Some(Conversion { dialect: self.order.dialect?, directory })
+        let is_gzip = self.order.name.extension().is_some_and(|it| it.eq_ignore_ascii_case("gz"));
+        Some(Conversion { dialect: self.order.dialect?, directory, is_gzip })
     }
 
     fn finish(

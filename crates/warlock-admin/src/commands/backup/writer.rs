@@ -8,6 +8,8 @@ use std::io::{self, Cursor, Read, Write};
 use std::path::PathBuf;
 use std::thread;
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use rustix::event::{PollFd, PollFlags, poll};
 use tempfile::SpooledTempFile;
 use tokio::sync::{mpsc, oneshot};
@@ -24,6 +26,7 @@ pub(super) struct Conversion {
     pub(super) dialect: Dialect,
     /// Where a large value waits.
     pub(super) directory: PathBuf,
+    pub(super) is_gzip: bool,
 }
 
 /// What has been written completely.
@@ -89,10 +92,16 @@ impl Conversion {
         snapshot: impl SnapshotSource,
         file: File,
     ) -> Result<Written, WriteError> {
-        let (Self { dialect, directory }, mut sink) = (self, Sink { file, bytes: 0 });
+        let (Self { dialect, directory, is_gzip }, mut sink) = (self, Sink { file, bytes: 0 });
         let options = ExportOptions { dialect, is_functions_only: false };
         let mut scratch = SpooledTempFile::new_in(0, directory);
-        let export = Export::write(snapshot, options, &mut scratch, &mut sink);
+        let export = if is_gzip {
+            let mut packer = GzEncoder::new(&mut sink, Compression::default());
+            Export::write(snapshot, options, &mut scratch, &mut packer)
+                .and_then(|export| packer.finish().map(|_| export).map_err(ExportError::Output))
+        } else {
+            Export::write(snapshot, options, &mut scratch, &mut sink)
+        };
         let export = export.map_err(|error| match error {
             ExportError::Snapshot(error) => WriteError::Invalid(error),
             ExportError::Output(error) => WriteError::Output(error),

@@ -174,6 +174,25 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+fn only_the_mark_of_a_diskless_transfer_may_follow_rdb_data() {
+    let (data, mark) = (Data(TempDir::new().unwrap()), "0123456789abcdef0123".repeat(2));
+    for (tail, expected) in [
+        (mark.clone(), "dump"),
+        (mark[1..].to_owned(), "dump Truncated"),
+        (format!("{mark}0"), "dump Truncated"),
+        (format!("*1\r\n$99\r\n{}", &mark[9..]), "dump Truncated"),
+        (format!("*1\r\n$3\r\nONE\r\n{mark}"), "dump ONE Truncated"),
+    ] {
+        let plain = [DUMP, tail.as_bytes()].concat();
+        for bytes in [gzip(&plain), plain] {
+            data.write("saved", &bytes, 50);
+            assert_eq!(data.read("saved"), expected, "{tail}");
+            assert_eq!(show(Files::piped("-", &mut &*bytes)), expected, "{tail}");
+        }
+    }
+}
+
+#[test]
 fn gzip_is_told_by_content_and_may_have_several_members() {
     let data = Data(TempDir::new().unwrap());
     let members = [gzip(&DUMP[..3]), gzip(b""), gzip(&DUMP[3..])].concat();

@@ -23,6 +23,8 @@ pub(super) struct Fingerprint {
     ttl_ms: Option<u64>,
     /// The sum of the hashes of its elements, so that the order of reading does not matter.
     contents: u64,
+    /// The same for the consumers of a stream.
+    consumers: u64,
 }
 
 /// A read of one part of a key.
@@ -41,6 +43,8 @@ enum Query {
     Entries(Vec<u8>),
     LastId,
     Groups,
+    /// Those of this group.
+    Consumers(Vec<u8>),
     /// Pending entries of a group from this id on.
     Pending(Vec<u8>, Vec<u8>),
     /// Whether the entry with this id is still there; if so, this counts for the contents.
@@ -62,11 +66,8 @@ pub(super) fn fingerprints(
         let mut requests = Requests::default();
         round.iter().for_each(|(index, query)| query.ask(&keys[*index], &mut requests));
         for ((index, query), reply) in round.into_iter().zip(side.read(database, &requests)?) {
-            // A key that has just been replaced or removed will differ, and be compared again.
             if let Value::Error(text) = &reply
-                && !["WRONGTYPE", "NOGROUP", "ERR no such key"]
-                    .iter()
-                    .any(|it| text.starts_with(it))
+                && !query.tolerates(text)
             {
                 return Err(refusal("a read", text));
             }
@@ -81,6 +82,16 @@ pub(super) fn fingerprints(
 }
 
 impl Query {
+    /// Whether this error means that there is nothing to read.
+    fn tolerates(&self, error: &str) -> bool {
+        // A key that has just been replaced or removed will differ, and be compared again.
+        let is_gone =
+            ["WRONGTYPE", "NOGROUP", "ERR no such key"].iter().any(|it| error.starts_with(it));
+        // No field expires in the back end redis, whose server may lack the command.
+        let is_lacking = error.starts_with("ERR the back end redis refuses");
+        is_gone || (is_lacking && matches!(self, Self::FieldDates(_)))
+    }
+
     fn ask(&self, key: &[u8], requests: &mut Requests) {
         let page = PAGE.to_string().into_bytes();
         let mut range = |name: &[u8], from: usize, count: usize, option: &[&[u8]]| {
@@ -104,6 +115,7 @@ impl Query {
             Self::Entries(from) => requests.push(&[b"XRANGE", key, from, b"+", b"COUNT", &page]),
             Self::LastId => requests.push(&[b"XINFO", b"STREAM", key]),
             Self::Groups => requests.push(&[b"XINFO", b"GROUPS", key]),
+            Self::Consumers(group) => requests.push(&[b"XINFO", b"CONSUMERS", key, group]),
             Self::Pending(group, from) => {
                 requests.push(&[b"XPENDING", key, group, from, b"+", &page]);
             }
@@ -156,17 +168,18 @@ impl Fingerprint {
                 }
             }
             Query::FieldDates(fields) => {
-                fields
-                    .iter()
-                    .zip(elements)
-                    .for_each(|(field, date)| self.add((field, integer(date))));
+                // A field without a deadline adds nothing, as on a side that cannot be asked.
+                let dates = fields.iter().zip(elements.iter().map(integer));
+                dates.filter(|(_, date)| *date >= 0).for_each(|pair| self.add(pair));
             }
             Query::Entries(_) => self.learn_entries(elements, ask),
             Query::LastId => self.add(named(reply, "last-generated-id")),
             Query::Groups => elements.iter().for_each(|group| {
                 self.add((named(group, "name"), named(group, "last-delivered-id")));
                 ask(Query::Pending(named(group, "name").to_vec(), b"-".to_vec()));
+                ask(Query::Consumers(named(group, "name").to_vec()));
             }),
+            Query::Consumers(group) => self.learn_consumers(&group, elements),
             Query::Pending(group, _) => learn_pending(group, elements, ask),
             Query::Held(_, delivery) => elements.iter().for_each(|_| self.add(delivery)),
         }
@@ -180,6 +193,13 @@ impl Fingerprint {
         }
         if let Some(next) = behind(entries) {
             ask(Query::Entries(next));
+        }
+    }
+
+    fn learn_consumers(&mut self, group: &[u8], consumers: &[Value]) {
+        // In a copy, one without a name holds the entries that `XNACK` has released.
+        for name in consumers.iter().map(|it| named(it, "name")).filter(|it| !it.is_empty()) {
+            self.consumers = self.consumers.wrapping_add(hash((group, name)));
         }
     }
 
@@ -199,7 +219,8 @@ impl Fingerprint {
             () if other.kind == b"none" => Some(Reason::Missing),
             () if self.kind != other.kind => Some(Reason::OtherType),
             () if self.contents != other.contents => Some(Reason::OtherContents),
-            () => (!is_ttl_alike).then_some(Reason::OtherTtl),
+            () if !is_ttl_alike => Some(Reason::OtherTtl),
+            () => (self.consumers != other.consumers).then_some(Reason::OtherConsumers),
         }
     }
 }
