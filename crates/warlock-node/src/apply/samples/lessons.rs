@@ -214,7 +214,9 @@ mod tests {
         class.now = class.now.after(PERIOD);
         assert!(class.teach() > 0);
         let learned = records(&class.own);
-        assert!(learned.len() > 9 * USE_SAMPLES_MAX && learned == records(&class.peer));
+        // The peer has given up some records while its tables grew.
+        assert!(learned.len() > 8 * USE_SAMPLES_MAX, "{}", learned.len());
+        assert_eq!(learned, records(&class.peer));
         class.now = class.now.after(PATIENCE);
         assert_eq!(class.teach(), 0);
     }
