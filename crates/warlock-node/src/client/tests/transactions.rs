@@ -115,7 +115,8 @@ fn every_connection_command_is_answered_or_refused_when_it_is_queued() {
         let is_answered = reply.contains("+QUEUED *3 :1 ") && reply.ends_with(" :2");
         assert!(is_answered || is_refused, "{words:?}: {reply}");
         let may_be_refused = spec.has_flag("no_multi") || spec.name.starts_with("warlock|");
-        assert!(is_answered || may_be_refused || spec.name == "client|reply", "{words:?}: {reply}");
+        let is_exception = ["client|kill", "client|reply", "client|unblock"].contains(&spec.name);
+        assert!(is_answered || may_be_refused || is_exception, "{words:?}: {reply}");
     }
 }
 
@@ -282,7 +283,7 @@ fn a_command_sees_the_subscriptions_at_its_place() {
 fn no_write_can_serve_a_client_whose_wait_the_transaction_ends() {
     let mut desk = master();
     for end in ["CLIENT KILL ID 99", "CLIENT UNBLOCK 99"] {
-        for write in ["RPUSH q job", "EVAL redis.call('rpush','q','job') 0"] {
+        for write in ["RPUSH q job", "EVAL redis.call(unpack(ARGV)) 0 RPUSH q job"] {
             for (first, second) in [(end, write), (write, end)] {
                 let replies = say(&mut desk, &format!("MULTI; {first}; {second}; EXEC; LLEN q"));
                 assert!(replies.starts_with("+OK +QUEUED -ERR "), "{replies}");
