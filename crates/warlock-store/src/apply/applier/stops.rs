@@ -25,7 +25,7 @@ impl Applier {
             let writer = &mut ReplyWriter::new(&mut reply, Protocol::Resp2);
             match stop {
                 Passed::Look(keys, topics) => {
-                    (key_counts, subscriptions) = (keys.map(|it| *it), topics)
+                    (key_counts, subscriptions) = (keys.map(|it| *it), topics);
                 }
                 Passed::Act(act) => self.act_in_transaction(&act, writer),
                 Passed::Track => self.direct(Directive::Track, writer),
