@@ -1,4 +1,4 @@
-//! Chooses [victims](super::victims) on the master, by what this replica knows of the use of keys.
+//! Chooses [victims] on the master, by what this replica knows of the use of keys.
 //!
 //! A cursor goes round all keys in the order of their hashes, which is a random order. Each round
 //! looks at `maxmemory-samples` times as many bytes as it needs, and takes the coldest of them. It
