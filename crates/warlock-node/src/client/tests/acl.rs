@@ -6,9 +6,10 @@ use parking_lot::Mutex;
 use warlock_store::access::{Authority, Fingerprint};
 use warlock_store::acl_categories;
 
+use super::cluster::node_status;
 use super::*;
 use crate::api::secrets::Secrets;
-use crate::api::status::{NodeStatus, Role, State};
+use crate::api::status::NodeStatus;
 
 /// Secrets that have a users file and nothing else.
 #[derive(Clone, Debug, Default)]
@@ -168,26 +169,7 @@ fn a_password_is_drawn_with_as_many_bits_as_are_asked_for() {
 fn during_an_upgrade_a_change_is_refused_with_the_names_of_the_old_nodes() {
     let mut desk = Desk::at_version(Limits::DEFAULT, 1);
     desk.turn.shared.lease.publish(Some(Instant::from_nanos(u64::MAX / 2)));
-    let node = |(id, feature_version_max)| NodeStatus {
-        id,
-        addr: String::new(),
-        peer: String::new(),
-        role: Role::Follower,
-        state: State::Up,
-        trouble: None,
-        applied: 0,
-        lag: 0,
-        lease_ms_left: None,
-        clock_ahead_ms: None,
-        snapshot: None,
-        disk_full: false,
-        memory_full: false,
-        feature_version_max,
-        upgrade_manual: false,
-        encrypted: None,
-        backend: String::new(),
-        version: String::new(),
-    };
+    let node = |(id, feature_version_max)| NodeStatus { feature_version_max, ..node_status(id) };
     let nodes = [(1, Some(2)), (2, Some(1)), (3, None)].map(node).into();
     *desk.turn.shared.status.lock() = Arc::new(Status { nodes, ..status() });
     give_file(&desk, "user a");

@@ -167,7 +167,7 @@ fn node(index: usize) -> NodeId {
     NodeId::new(u16::try_from(index + 1).unwrap())
 }
 
-fn node_status(id: u16) -> NodeStatus {
+pub(super) fn node_status(id: u16) -> NodeStatus {
     NodeStatus {
         id,
         addr: String::new(),
