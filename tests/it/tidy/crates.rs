@@ -42,7 +42,7 @@ const FORBIDDEN_IN_LAW: &[&str] = &[
 ];
 
 /// At most this many crates: a new one must be a law, an artefact or a quarantine.
-const CRATES_MAX: usize = 12;
+const CRATES_MAX: usize = 14;
 
 /// Direct dependencies that each crate may have. To add one, add it here with the change that
 /// needs it, and say in the description of the change why no present library does the job.
@@ -92,6 +92,38 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("warlock-errors", &[]),
+    (
+        "warlock-gateway",
+        &[
+            "axum",
+            "base64",
+            "bytes",
+            "dashmap",
+            "futures-util",
+            "getrandom",
+            "hex",
+            "http-body-util",
+            "hyper",
+            "hyper-util",
+            "parking_lot",
+            "percent-encoding",
+            "redis-protocol",
+            "serde",
+            "serde_json",
+            "sha1",
+            "sha2",
+            "subtle",
+            "thiserror",
+            "tokio",
+            "tower",
+            "tower-http",
+            "tracing",
+            "utoipa",
+            "utoipa-axum",
+            "warlock-errors",
+            "warlock-resp",
+        ],
+    ),
     ("warlock-lua", &["itoa", "libm", "memchr", "xxhash-rust"]),
     (
         "warlock-node",
@@ -117,6 +149,20 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("warlock-paxos", &["bytes", "thiserror", "wincode"]),
     ("warlock-rdb", &["crc", "thiserror", "warlock-resp"]),
+    (
+        "warlock-registry",
+        &[
+            "axum",
+            "bytes",
+            "jiff",
+            "percent-encoding",
+            "serde",
+            "serde_json",
+            "utoipa",
+            "utoipa-axum",
+            "warlock-gateway",
+        ],
+    ),
     ("warlock-resp", &["bytes", "thiserror"]),
     (
         "warlock-server",
@@ -152,8 +198,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "tracing",
             "tracing-subscriber",
             "warlock-errors",
+            "warlock-gateway",
             "warlock-node",
             "warlock-paxos",
+            "warlock-registry",
             "warlock-resp",
             "warlock-store",
             "warlock-wal",
@@ -209,6 +257,11 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
         "warlock-client",
         &["warlock-paxos", "warlock-server", "warlock-store", "warlock-wal"],
         "a client knows the public protocol and nothing else",
+    ),
+    (
+        "warlock-registry",
+        &["warlock-node", "warlock-paxos", "warlock-store", "warlock-wal"],
+        "the gateway and its applications are RESP clients of their node",
     ),
     (
         "warlock-admin",
