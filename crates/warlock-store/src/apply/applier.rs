@@ -454,7 +454,7 @@ impl Applier {
 
     /// What the last batches took out of the state as a whole.
     pub const fn take_replaced(&mut self) -> Option<Replaced> {
-        self.keyspace.state.replaced.take()
+        self.keyspace.state.saving.replaced.take()
     }
 
     fn scope(&mut self, db: usize) -> Scope<'_> {

@@ -50,18 +50,24 @@ pub(crate) struct State {
     pub(crate) author: Option<ConnectionId>,
     pub(crate) locking: Locking,
     pub(crate) events: Events,
-    /// The snapshot under way.
-    pub(crate) image: Option<Arc<Image>>,
-    /// The number of snapshots so far, including that one.
-    pub(crate) images: u64,
-    /// Bytes that values have grown or added since the last write-back.
-    pub(crate) grown_bytes: u64,
+    pub(crate) saving: Saving,
     /// Table and hash of the keys that this batch has added to a cache that waits for victims.
     pub(crate) newcomers: Vec<(usize, u64)>,
     /// How to take back what the running transaction has done.
     pub(crate) undo: Option<Undo>,
     /// An empty undo log, kept for its allocation.
     pub(crate) spare: Past,
+}
+
+/// What snapshots, write-backs and the thread that frees data need to know of changes.
+#[derive(Debug, Default)]
+pub(crate) struct Saving {
+    /// The snapshot under way.
+    pub(crate) image: Option<Arc<Image>>,
+    /// The number of snapshots so far, including that one.
+    pub(crate) images: u64,
+    /// Bytes that values have grown or added since the last write-back.
+    pub(crate) grown_bytes: u64,
     /// What `FLUSHALL` and `FLUSHDB` took out of the state.
     pub(crate) replaced: Option<Replaced>,
 }
@@ -191,7 +197,7 @@ impl State {
 
     /// Whether a snapshot or a transaction needs the old versions of keys.
     pub(crate) const fn keeps(&self) -> bool {
-        self.image.is_some() || self.undo.is_some()
+        self.saving.image.is_some() || self.undo.is_some()
     }
 
     /// Saves an item that is about to change, for undo and snapshots. `shard` is write-locked.
@@ -201,10 +207,10 @@ impl State {
             Some(undo) => undo.keys.keep_first(db, key, item),
             None => {}
         }
-        let Some(image) = &self.image else { return };
+        let Some(image) = &self.saving.image else { return };
         if image.is_closed() {
-            self.image = None;
-        } else if !item.is_some_and(|item| item.is_kept_for(self.images)) {
+            self.saving.image = None;
+        } else if !item.is_some_and(|item| item.is_kept_for(self.saving.images)) {
             image.keep(shard, db, key, item);
         }
     }
@@ -236,10 +242,10 @@ impl State {
             }
             return;
         }
-        let replaced = self.replaced.get_or_insert_default();
+        let replaced = self.saving.replaced.get_or_insert_default();
         replaced.stats.push(flushed.db_stats);
         for (shard, part) in flushed.parts.into_iter().enumerate() {
-            replaced.tables.extend(match &self.image {
+            replaced.tables.extend(match &self.saving.image {
                 Some(image) => image.keep_table(shard, flushed.table, part),
                 None => Some(part),
             });

@@ -65,7 +65,7 @@ impl Restored {
             // The records of use stay: most keys are the same as before.
             let old = std::mem::replace(&mut guard.tables, new.tables);
             for (db, table) in old.into_iter().enumerate() {
-                tables.extend(match &state.image {
+                tables.extend(match &state.saving.image {
                     Some(image) => image.keep_table(index, db, table),
                     None => Some(table),
                 });

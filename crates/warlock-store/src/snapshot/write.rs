@@ -89,8 +89,8 @@ impl SnapshotStream {
                 drop(image.keep_table(index, db, Holder::Disk(Box::new(table.pinned()))));
             }
         }
-        state.image = Some(Arc::clone(&image));
-        state.images += 1;
+        state.saving.image = Some(Arc::clone(&image));
+        state.saving.images += 1;
         let (sum, bytes) = (state.stats.digest(), state.stats.used_bytes);
         Self {
             rdb: shared.redis.as_ref().map(|redis| (redis.save(), 0)),

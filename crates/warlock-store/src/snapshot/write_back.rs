@@ -31,7 +31,7 @@ impl WriteBack {
         let disk = shared.storage.disk().expect("the back end has an engine");
         let mut frozen = Frozen::new(&disk);
         (0..shared.shards()).for_each(|shard| frozen.freeze(&mut shared.write(shard)));
-        state.grown_bytes = 0;
+        state.saving.grown_bytes = 0;
         let totals = state.stats.databases.iter().map(|database| database.totals());
         let root = frozen.seal(&mut shared.write(0), header, totals, label);
         let (shared, changes) = (Arc::clone(shared), Mutex::new(Some((frozen, root))));

@@ -54,7 +54,7 @@ impl Applier {
     /// Whether the stream of a snapshot is neither finished nor dropped.
     #[must_use]
     pub fn is_snapshotting(&self) -> bool {
-        let image = self.keyspace.state.image.as_ref();
+        let image = self.keyspace.state.saving.image.as_ref();
         image.is_some_and(|image| !image.is_closed())
     }
 
@@ -92,7 +92,8 @@ impl Applier {
     /// How urgent it is to write back.
     #[must_use]
     pub fn pressure(&self) -> Pressure {
-        self.disk().map_or(Pressure::Low, |disk| disk.pressure(self.keyspace.state.grown_bytes))
+        self.disk()
+            .map_or(Pressure::Low, |disk| disk.pressure(self.keyspace.state.saving.grown_bytes))
     }
 
     /// The write-back that is not complete, if there is one.

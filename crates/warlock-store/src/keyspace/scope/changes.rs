@@ -496,7 +496,7 @@ impl Scope<'_> {
                 item.set_pinned(pin == Pin::Kept);
             }
             is_outgrown = item.is_pinned() && !may_be_lock(item, lock_bytes);
-            item.note_kept_for(state.images);
+            item.note_kept_for(state.saving.images);
             Contribution::of(item, db)
         };
         let new = edit(present.as_deref_mut());
@@ -518,8 +518,8 @@ impl Scope<'_> {
         }
         if let Some(after) = after {
             state.stats.added(db, key.hash, after);
-            state.grown_bytes =
-                state.grown_bytes.wrapping_add(after.bytes.saturating_sub(kept_bytes));
+            state.saving.grown_bytes =
+                state.saving.grown_bytes.wrapping_add(after.bytes.saturating_sub(kept_bytes));
             if before.is_none()
                 && let Some(index) = self.index_mut()
             {
