@@ -81,6 +81,29 @@ impl Crowd {
         Ok(())
     }
 
+    /// Waits until each connection has received `text`, in any protocol, and forgets all input.
+    pub fn await_text(&mut self, text: &str) -> Result<()> {
+        let has_text = |input: &[u8]| String::from_utf8_lossy(input).contains(text);
+        let mut missing = self.inputs.len();
+        while missing > 0 {
+            match self.poll.poll(&mut self.events, Some(SILENCE_MAX)) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                polled => polled?,
+            }
+            if self.events.is_empty() {
+                return Err(Error::new(format!("{missing} connections did not receive {text:?}")));
+            }
+            for Token(number) in self.events.iter().map(mio::event::Event::token) {
+                let input = &mut self.inputs[number];
+                let had_text = has_text(input);
+                read(&mut self.lines.0[number], &mut self.scratch, input)?;
+                missing -= usize::from(!had_text && has_text(input));
+            }
+        }
+        self.inputs.iter_mut().for_each(Vec::clear);
+        Ok(())
+    }
+
     /// Waits so long at most, gives `take` each reply that has come with the number of its
     /// connection, and says how many. An error reply is an error.
     pub fn turn(

@@ -2,17 +2,19 @@
 //!
 //! Load generator and side-by-side measurements.
 //!
-//! [`workload`] says what is sent, [`resp`] and [`etcd_load`] send it to the two kinds of server,
-//! [`system`] starts those servers, [`pairs`] alternates between two of them, and `cases` holds
-//! one module for each figure of the report. `docs/internals/benchmarks.md` explains them.
+//! [`workload`] says what is sent, [`resp`], [`http_load`] and [`etcd_load`] send it, [`system`]
+//! starts the servers, [`pairs`] alternates between two of them, and `cases` holds one module for
+//! each figure of the report. `docs/internals/benchmarks.md` explains them.
 
 mod error;
 
 pub mod cases;
 pub mod client;
+pub mod closed_loop;
 pub mod crowd;
 pub mod environment;
 pub mod etcd_load;
+pub mod http_load;
 pub mod link;
 pub mod pairs;
 pub mod process;

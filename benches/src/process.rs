@@ -241,10 +241,10 @@ pub fn free_address() -> Result<SocketAddr> {
 /// A port so that `count` ports from it, and from 100 and 200 above it, were free just now.
 pub fn free_base_port(count: u16) -> Result<u16> {
     // Spread over processes that look at the same time.
-    let offset = u16::try_from(std::process::id() % 40).unwrap_or(0);
-    for step in 0..40_u16 {
-        let base = 20_000 + (offset + step) % 40 * 300;
-        let mut ports = [0, 100, 200].into_iter().flat_map(|lane| {
+    let offset = u16::try_from(std::process::id() % 30).unwrap_or(0);
+    for step in 0..30_u16 {
+        let base = 20_000 + (offset + step) % 30 * 400;
+        let mut ports = [0, 100, 200, 300].into_iter().flat_map(|lane| {
             let first = base + lane;
             first..first + count
         });

@@ -1,147 +1,29 @@
 //! All cases in one run: starts what each needs, and goes on when one fails.
 
+mod case;
+mod settings;
+
 use std::io::Write;
 use std::path::PathBuf;
-use std::time::Duration;
 
-use clap::ValueEnum;
-
+pub use self::case::Case;
+pub use self::settings::Settings;
 use crate::Result;
 use crate::cases::contests::Contest;
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::{
-    allocations, backends, counters, eviction, failover, footprint, large, listeners, locks,
-    membership, security, snapshots,
+    allocations, backends, counters, eviction, failover, feeds, footprint, gateway, large,
+    listeners, locks, membership, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
 use crate::report::{Bar, Floor, Report, Runs};
+use crate::system::System as _;
 use crate::system::etcd::Etcd;
 use crate::system::redis::Redis;
 use crate::system::warlock::{Warlock, WarlockOptions};
 use crate::workload::Workload;
-
-/// A case of the suite, in the order of the report.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Case {
-    /// SET against Redis, one operation in flight on each of 50 connections.
-    Set,
-    /// SET against Redis, 16 in flight on each connection.
-    SetPipelined,
-    /// GET on the master against Redis.
-    Get,
-    /// GET on the master against Redis, 16 in flight on each connection.
-    GetPipelined,
-    /// Half GET, half SET against Redis.
-    Mixed,
-    /// SET of one connection against Redis.
-    SetAlone,
-    /// Commands of the other types against Redis, 16 in flight on each connection.
-    Types,
-    /// Locks of one client against Redis, and their hand-over to the next of a hundred.
-    Locks,
-    /// The script that releases a lock, against Redis.
-    Scripts,
-    /// Processor time for 100,000 sessions.
-    Sessions,
-    /// SET and locks against an etcd cluster.
-    Etcd,
-    /// Syncs per write.
-    Fsyncs,
-    /// System calls per operation.
-    SystemCalls,
-    /// Heap allocations per operation.
-    Allocations,
-    /// Time to the first write after the master was killed.
-    Failover,
-    /// Pause of writes when the master is asked to stop.
-    Handover,
-    /// What clients notice when nodes come and go.
-    Membership,
-    /// Memory per key.
-    Memory,
-    /// Values of a million elements: one place in them, and all of them beside writers.
-    Large,
-    /// Commands on millions of keys or elements: whether they cost the mastership.
-    Sweeps,
-    /// Memory of hashes, lists and sorted sets against Redis.
-    MemoryTypes,
-    /// Processor time and syncs at rest.
-    Idle,
-    /// Snapshots taken while clients write.
-    Snapshot,
-    /// A node that was away gets a snapshot while clients write.
-    CatchUp,
-    /// A new node gets a snapshot and a vote while clients write.
-    Join,
-    /// Start of a node against Redis loading its RDB file.
-    Restart,
-    /// Clients that wait for elements, or listen for messages.
-    Listeners,
-    /// Writes to keys that clients track.
-    Caches,
-    /// Misses of LRU and LFU under a Zipf load, against Redis.
-    Eviction,
-    /// Import from a Redis that runs, while clients write to both sides.
-    Import,
-    /// The back end `ordered` against `memory`, and keys by their prefix.
-    Ordered,
-    /// The back end `disk` with eight times as much data as memory.
-    Disk,
-    /// The back end `redis` against one such server alone.
-    Redis,
-    /// A user with key patterns against no login.
-    Users,
-    /// TLS on all links against Valkey with TLS, and against no TLS.
-    Tls,
-    /// Time to the first write after the master was killed, with TLS on all links.
-    FailoverTls,
-}
-
-impl Case {
-    /// Its name on the command line and in the report.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Set => "set",
-            Self::SetPipelined => "set-pipelined",
-            Self::Get => "get",
-            Self::GetPipelined => "get-pipelined",
-            Self::Mixed => "mixed",
-            Self::SetAlone => "set-alone",
-            Self::Types => "types",
-            Self::Locks => "locks",
-            Self::Scripts => "scripts",
-            Self::Sessions => "sessions",
-            Self::Etcd => "etcd",
-            Self::Fsyncs => "fsyncs",
-            Self::SystemCalls => "system-calls",
-            Self::Allocations => "allocations",
-            Self::Failover => "failover",
-            Self::Handover => "handover",
-            Self::Membership => "membership",
-            Self::Memory => "memory",
-            Self::Large => "large",
-            Self::Sweeps => "sweeps",
-            Self::MemoryTypes => "memory-types",
-            Self::Idle => "idle",
-            Self::Snapshot => "snapshot",
-            Self::CatchUp => "catch-up",
-            Self::Join => "join",
-            Self::Restart => "restart",
-            Self::Listeners => "listeners",
-            Self::Caches => "caches",
-            Self::Eviction => "eviction",
-            Self::Import => "import",
-            Self::Ordered => "ordered",
-            Self::Disk => "disk",
-            Self::Redis => "redis",
-            Self::Users => "users",
-            Self::Tls => "tls",
-            Self::FailoverTls => "failover-tls",
-        }
-    }
-}
 
 /// The name of a row, its request, and what the ratio of throughputs must reach.
 struct Row(&'static str, &'static [&'static str], f64);
@@ -171,85 +53,6 @@ const TYPES: &[&[Row]] = &[
 ];
 
 const PUSH: &[&str] = &["LPUSH", "l:KEY", "VALUE"];
-
-/// How much of everything.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// The `warlockd` to measure.
-    pub warlockd: PathBuf,
-    /// Where all systems keep their data.
-    pub data_root: PathBuf,
-    /// Pairs and lengths of the contests.
-    pub plan: Plan,
-    /// Failovers, and handovers.
-    pub failovers: usize,
-    /// Keys of the memory case.
-    pub memory_keys: u64,
-    /// Operations of one traced run, and of one run for counting syncs.
-    pub counted_operations: u64,
-    /// Smallest number of operations under valgrind.
-    pub allocating_operations: u64,
-    /// How long an idle cluster is watched.
-    pub idle: Duration,
-    /// Keys of the cases of snapshots and of the import.
-    pub snapshot_keys: u64,
-    /// Values of 1 KiB that a node catches up.
-    pub catch_up_keys: u64,
-    /// Keys that a node starts with.
-    pub restart_keys: u64,
-    /// Values of 1 KiB for the back end `disk`.
-    pub disk_keys: u64,
-    /// Requests of one run against a full cache.
-    pub cache_requests: usize,
-}
-
-impl Settings {
-    /// The settings behind published figures.
-    pub fn full(warlockd: PathBuf, data_root: PathBuf) -> Self {
-        Self {
-            warlockd,
-            data_root,
-            plan: Plan {
-                pairs: 5,
-                run: Duration::from_secs(4),
-                warm_up: Duration::from_millis(500),
-            },
-            failovers: 20,
-            memory_keys: 1_000_000,
-            counted_operations: 50_000,
-            allocating_operations: 5_000,
-            idle: Duration::from_secs(10),
-            snapshot_keys: 5_000_000,
-            catch_up_keys: 1 << 20,
-            restart_keys: 1_000_000,
-            disk_keys: 1 << 22,
-            cache_requests: 300_000,
-        }
-    }
-
-    /// Less of everything: shows that it works and roughly where the figures are.
-    #[must_use]
-    pub fn quick(self) -> Self {
-        Self {
-            plan: Plan {
-                pairs: 2,
-                run: Duration::from_secs(1),
-                warm_up: Duration::from_millis(200),
-            },
-            failovers: 3,
-            memory_keys: 200_000,
-            counted_operations: 10_000,
-            allocating_operations: 1_000,
-            idle: Duration::from_secs(5),
-            snapshot_keys: 500_000,
-            catch_up_keys: 1 << 17,
-            restart_keys: 200_000,
-            disk_keys: 1 << 19,
-            cache_requests: 90_000,
-            ..self
-        }
-    }
-}
 
 /// A run of the suite.
 #[derive(Debug)]
@@ -313,6 +116,7 @@ impl Suite {
             Case::Etcd => self.contest_etcd(&contest("SET vs etcd put", one, Floor::AtLeast(8.0))),
             Case::Locks => self.measure_clients(locks::measure),
             Case::Scripts => self.measure_clients(locks::measure_scripts),
+            Case::ReadScripts => self.measure_read_scripts(),
             Case::Sessions => self.keep_sessions(),
             Case::Fsyncs => self.count_syncs(),
             Case::SystemCalls => self.count_system_calls(),
@@ -339,6 +143,9 @@ impl Suite {
             Case::Users => self.measure_users(),
             Case::Tls => self.measure_tls(),
             Case::FailoverTls => self.take_away_master_with_tls(),
+            Case::Feeds => self.measure_feeds(),
+            Case::Gateway => self.measure_gateway(),
+            Case::Registry => self.measure_registry(),
         }
     }
 
@@ -499,7 +306,8 @@ impl Suite {
     }
 
     fn count_misses(&mut self) -> Result<()> {
-        let mut warlock = self.fresh_with(&[("MEMORY_MAX", &eviction::MEMORY_MAX.to_string())])?;
+        let mut warlock =
+            self.fresh_with(&[("BACKEND_MEMORY_MAX", &eviction::MEMORY_MAX.to_string())])?;
         let redis = Redis::start(&self.settings.data_root)?;
         self.bars.extend(eviction::measure(&mut warlock, &redis, self.settings.cache_requests)?);
         Ok(())
@@ -512,7 +320,8 @@ impl Suite {
     }
 
     fn measure_ordered(&mut self) -> Result<()> {
-        let (memory, mut ordered) = (self.fresh()?, self.fresh_with(&[("KIND", "ordered")])?);
+        let (memory, mut ordered) =
+            (self.fresh()?, self.fresh_with(&[("BACKEND_KIND", "ordered")])?);
         let (keys, plan) = (self.settings.memory_keys, self.settings.plan);
         self.bars.extend(backends::ordered(&mut ordered, &memory, keys, plan)?);
         Ok(())
@@ -521,13 +330,14 @@ impl Suite {
     fn measure_disk(&mut self) -> Result<()> {
         let (keys, plan) = (self.settings.disk_keys, self.settings.plan);
         let memory = keys * 1024 / 8;
-        let warlock = self.fresh_with(&[("KIND", "disk"), ("CACHE_MAX", &memory.to_string())])?;
+        let warlock = self
+            .fresh_with(&[("BACKEND_KIND", "disk"), ("BACKEND_CACHE_MAX", &memory.to_string())])?;
         self.bars.extend(backends::disk(&warlock, keys, memory, plan)?);
         Ok(())
     }
 
     fn measure_side(&mut self) -> Result<()> {
-        let mut warlock = self.fresh_with(&[("KIND", "redis")])?;
+        let mut warlock = self.fresh_with(&[("BACKEND_KIND", "redis")])?;
         let redis = Redis::start(&self.settings.data_root)?;
         self.bars.extend(backends::redis(&mut warlock, &redis, self.settings.plan)?);
         Ok(())
@@ -552,6 +362,47 @@ impl Suite {
     fn take_away_master_with_tls(&mut self) -> Result<()> {
         let (mut warlock, rounds) = (self.fresh()?, self.settings.failovers);
         self.bars.extend(security::failover(&self.admin(), &mut warlock, rounds)?);
+        Ok(())
+    }
+
+    fn measure_read_scripts(&mut self) -> Result<()> {
+        let (mut warlock, valkey) = (self.fresh()?, Redis::start_valkey(&self.settings.data_root)?);
+        let keys = Workload { reads_percent: 100, ..Workload::default() };
+        warlock.preload(keys.keys, keys.value_length)?;
+        valkey.preload(keys.keys, keys.value_length)?;
+        let words = ["EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "KEY"].map(str::to_owned);
+        for (name, pipeline) in [("EVAL_RO vs Valkey", 1), ("EVAL_RO, 16 in flight, vs Valkey", 16)]
+        {
+            let workload = Workload { pipeline, words: words.to_vec(), ..keys.clone() };
+            let (case, floor) = (Case::ReadScripts.name(), Floor::AtLeast(1.0));
+            let contest = Contest { case, name, workload, floor };
+            let (bars, runs) = contest.run(&mut warlock, &valkey, self.settings.plan)?;
+            self.bars.extend(bars);
+            self.runs.push(runs);
+        }
+        Ok(())
+    }
+
+    fn measure_feeds(&mut self) -> Result<()> {
+        let (mut fed, plain) = (self.fresh()?, self.fresh()?);
+        self.bars.extend(feeds::writes(&mut fed, &plain, self.settings.plan)?);
+        drop((fed, plain));
+        let mut warlock = self.fresh()?;
+        self.bars.extend(feeds::followers(&mut warlock, self.settings.plan)?);
+        Ok(())
+    }
+
+    fn measure_gateway(&mut self) -> Result<()> {
+        let (mut warlock, etcd) = (self.fresh()?, Etcd::start(&self.settings.data_root)?);
+        self.bars.extend(gateway::keys(&mut warlock, &etcd, self.settings.plan)?);
+        Ok(())
+    }
+
+    fn measure_registry(&mut self) -> Result<()> {
+        let enabled = [("REGISTRY_ENABLED", "true")];
+        let (mut small, mut large) = (self.fresh_with(&enabled)?, self.fresh_with(&enabled)?);
+        let (hyperties, plan) = (self.settings.memory_keys, self.settings.plan);
+        self.bars.extend(gateway::registry(&mut small, &mut large, hyperties, plan)?);
         Ok(())
     }
 
@@ -584,12 +435,12 @@ impl Suite {
         self.fresh_with(&[])
     }
 
-    /// The same with these settings of its back end.
-    fn fresh_with(&mut self, backend: &[(&str, &str)]) -> Result<Warlock> {
+    /// The same with these settings, named as in the environment.
+    fn fresh_with(&mut self, settings: &[(&str, &str)]) -> Result<Warlock> {
         self.stop_shared();
         let mut options = WarlockOptions::new(self.settings.warlockd.clone());
-        for (name, value) in backend {
-            options.environment.push((format!("WARLOCK_BACKEND_{name}"), (*value).to_owned()));
+        for (name, value) in settings {
+            options.environment.push((format!("WARLOCK_{name}"), (*value).to_owned()));
         }
         Warlock::start(&self.settings.data_root, &options)
     }

@@ -78,6 +78,11 @@ impl Node {
         self.process.pid
     }
 
+    /// Where `warlockd dev` has put its gateway.
+    pub fn gateway(&self) -> SocketAddr {
+        SocketAddr::new(self.client.ip(), self.client.port() + 300)
+    }
+
     /// Whether its process runs.
     pub fn is_running(&mut self) -> Result<bool> {
         // A restarted node is a child of this process and stays a zombie until it is reaped.

@@ -1,0 +1,136 @@
+//! The names of the cases.
+
+use clap::ValueEnum;
+
+/// A case of the suite, in the order of the report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Case {
+    /// SET against Redis, one operation in flight on each of 50 connections.
+    Set,
+    /// SET against Redis, 16 in flight on each connection.
+    SetPipelined,
+    /// GET on the master against Redis.
+    Get,
+    /// GET on the master against Redis, 16 in flight on each connection.
+    GetPipelined,
+    /// Half GET, half SET against Redis.
+    Mixed,
+    /// SET of one connection against Redis.
+    SetAlone,
+    /// Commands of the other types against Redis, 16 in flight on each connection.
+    Types,
+    /// Locks of one client against Redis, and their hand-over to the next of a hundred.
+    Locks,
+    /// The script that releases a lock, against Redis.
+    Scripts,
+    /// A read-only script of one GET, against Valkey.
+    ReadScripts,
+    /// Processor time for 100,000 sessions.
+    Sessions,
+    /// SET and locks against an etcd cluster.
+    Etcd,
+    /// Syncs per write.
+    Fsyncs,
+    /// System calls per operation.
+    SystemCalls,
+    /// Heap allocations per operation.
+    Allocations,
+    /// Time to the first write after the master was killed.
+    Failover,
+    /// Pause of writes when the master is asked to stop.
+    Handover,
+    /// What clients notice when nodes come and go.
+    Membership,
+    /// Memory per key.
+    Memory,
+    /// Values of a million elements: one place in them, and all of them beside writers.
+    Large,
+    /// Commands on millions of keys or elements: whether they cost the mastership.
+    Sweeps,
+    /// Memory of hashes, lists and sorted sets against Redis.
+    MemoryTypes,
+    /// Processor time and syncs at rest.
+    Idle,
+    /// Snapshots taken while clients write.
+    Snapshot,
+    /// A node that was away gets a snapshot while clients write.
+    CatchUp,
+    /// A new node gets a snapshot and a vote while clients write.
+    Join,
+    /// Start of a node against Redis loading its RDB file.
+    Restart,
+    /// Clients that wait for elements, or listen for messages.
+    Listeners,
+    /// Writes to keys that clients track.
+    Caches,
+    /// Misses of LRU and LFU under a Zipf load, against Redis.
+    Eviction,
+    /// Import from a Redis that runs, while clients write to both sides.
+    Import,
+    /// The back end `ordered` against `memory`, and keys by their prefix.
+    Ordered,
+    /// The back end `disk` with eight times as much data as memory.
+    Disk,
+    /// The back end `redis` against one such server alone.
+    Redis,
+    /// A user with key patterns against no login.
+    Users,
+    /// TLS on all links against Valkey with TLS, and against no TLS.
+    Tls,
+    /// Time to the first write after the master was killed, with TLS on all links.
+    FailoverTls,
+    /// SET under a feed and beside one, and the time until 1,000 followers have a change.
+    Feeds,
+    /// GET over HTTP, against the JSON gateway of etcd.
+    Gateway,
+    /// Look-ups in the domain registry, with 100,000 and with a million hyperties.
+    Registry,
+}
+
+impl Case {
+    /// Its name on the command line and in the report.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Set => "set",
+            Self::SetPipelined => "set-pipelined",
+            Self::Get => "get",
+            Self::GetPipelined => "get-pipelined",
+            Self::Mixed => "mixed",
+            Self::SetAlone => "set-alone",
+            Self::Types => "types",
+            Self::Locks => "locks",
+            Self::Scripts => "scripts",
+            Self::ReadScripts => "read-scripts",
+            Self::Sessions => "sessions",
+            Self::Etcd => "etcd",
+            Self::Fsyncs => "fsyncs",
+            Self::SystemCalls => "system-calls",
+            Self::Allocations => "allocations",
+            Self::Failover => "failover",
+            Self::Handover => "handover",
+            Self::Membership => "membership",
+            Self::Memory => "memory",
+            Self::Large => "large",
+            Self::Sweeps => "sweeps",
+            Self::MemoryTypes => "memory-types",
+            Self::Idle => "idle",
+            Self::Snapshot => "snapshot",
+            Self::CatchUp => "catch-up",
+            Self::Join => "join",
+            Self::Restart => "restart",
+            Self::Listeners => "listeners",
+            Self::Caches => "caches",
+            Self::Eviction => "eviction",
+            Self::Import => "import",
+            Self::Ordered => "ordered",
+            Self::Disk => "disk",
+            Self::Redis => "redis",
+            Self::Users => "users",
+            Self::Tls => "tls",
+            Self::FailoverTls => "failover-tls",
+            Self::Feeds => "feeds",
+            Self::Gateway => "gateway",
+            Self::Registry => "registry",
+        }
+    }
+}
