@@ -14,7 +14,8 @@ catalogue! {
         Loading = "LOADING" => "Retry, or use another node.",
         /// The command was not confirmed in time, or its reply was lost. It may or may not take
         /// effect.
-        Unknown = "UNKNOWN" => "Check the result, or retry if the command is idempotent.",
+        Unknown = "UNKNOWN" => "Check the result, or retry if the command is idempotent. Repeat a \
+            call of `SESSION.ONCE`, unless the message says that repeating cannot tell.",
         /// The disk or the memory of the named nodes is full. The command was not executed.
         OutOfMemory = "OOM" => "Free disk space or memory on the nodes that are full."
             see "operating/troubleshooting/storage.md#disks-and-memory",
@@ -24,6 +25,12 @@ catalogue! {
         Fenced = "FENCED" => "Stop the protected work.",
         /// The session has ended.
         NoSession = "NOSESSION" => "Stop the protected work and open a new session.",
+        /// The serial of `SESSION.ONCE` is neither the next one nor a used one. The third word of
+        /// the reply is the next serial. The command was not executed.
+        Serial = "SERIAL" => "Send the calls with the missing serials first.",
+        /// The serial of `SESSION.ONCE` was used for another command, other arguments or another
+        /// database. The command was not executed.
+        Mismatch = "MISMATCH" => "Repeat a call unchanged, and give each new call the next serial.",
         /// A blocking command or a `BLOCK` wait for a lock ended without a result.
         Unblocked = "UNBLOCKED" => "Send the request again.",
         /// The connection has not logged in, and the user `default` is off or has a password.

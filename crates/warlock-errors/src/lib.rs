@@ -46,10 +46,12 @@ macro_rules! catalogue {
 
 mod codes;
 mod exits;
+mod once;
 mod reply;
 
 pub use codes::ErrorCode;
 pub use exits::{AdminExit, DaemonExit};
+pub use once::{REPLY_DROPPED, SESSION_ENDED, expected_serial, is_final_unknown};
 pub use reply::split_reply;
 
 /// What the catalogue records about an error or an exit status.

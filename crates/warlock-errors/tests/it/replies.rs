@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use warlock_errors::{ErrorCode, split_reply};
+use warlock_errors::{
+    ErrorCode, REPLY_DROPPED, SESSION_ENDED, expected_serial, is_final_unknown, split_reply,
+};
 
 #[test]
 fn codes_are_unique_and_parse_back() {
@@ -75,4 +77,15 @@ fn replies_without_a_code_are_recognised() {
     }
     assert_eq!(ErrorCode::of_reply("WRONGTYPE Operation against a key"), None);
     assert_eq!(ErrorCode::of_reply("CLUSTERDOWNED"), None);
+}
+
+#[test]
+fn errors_of_exactly_once_calls_are_told_apart() {
+    for reply in [REPLY_DROPPED, SESSION_ENDED] {
+        assert!(is_final_unknown(reply));
+        assert_eq!(ErrorCode::of_reply(reply), Some(ErrorCode::Unknown));
+    }
+    assert!(!is_final_unknown("UNKNOWN the command was proposed but not confirmed in time"));
+    assert_eq!(expected_serial("SERIAL expected 17 and got 20"), Some(17));
+    assert_eq!(expected_serial("ERR expected 17"), None);
 }
