@@ -154,6 +154,7 @@ impl Socket {
     pub(super) fn lingers(&mut self, now: Instant) -> bool {
         if self.leaves_at.is_none() && self.connection.was_at_fault() {
             self.leaves_at = Some(now.after(FAREWELL));
+            self.connection.say_farewell(&mut self.stream);
             self.stream.shut_down();
         }
         self.leaves_at.is_some_and(|at| now < at)

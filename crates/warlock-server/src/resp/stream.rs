@@ -99,7 +99,7 @@ impl Stream {
     /// Its origin if it does not use TLS.
     pub(super) const fn plain_origin(&self) -> Origin {
         let (is_local, is_unix) = (self.peer.is_local(), self.peer.is_unix());
-        Origin { is_local, is_unix, is_tls: false, certificate: None }
+        Origin { is_local, is_unix, is_tls: false, is_gateway: false, certificate: None }
     }
 
     pub(super) const fn is_open(&self) -> bool {

@@ -524,6 +524,7 @@ impl Worker {
             let client = socket.connection.client().id();
             tracing::warn!(client, reason, "closing a client connection");
         }
+        socket.connection.say_farewell(&mut socket.stream);
         socket.connection.abandon(&mut self.turn);
         self.send_asks();
         socket.stream.conclude();

@@ -90,6 +90,7 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
     let (mut login, mut name, mut library) = (None, None, None);
+    let (is_gateway, mut is_repeated) = (call.connection.login.origin().is_gateway, false);
     let length_max = call.node.front.limits.name_length;
     while let Ok(option) = call.args.next() {
         if option.eq_ignore_ascii_case(b"AUTH") && call.args.len() >= 2 {
@@ -98,13 +99,15 @@ fn hello(call: &mut Call<'_>) -> Outcome {
             name = Some(parse_name(call.args.next()?, "Client names", length_max)?);
         } else if option.eq_ignore_ascii_case(b"IDENTIFY") && !call.args.is_empty() {
             library = Some(parse_name(call.args.next()?, "lib-name", length_max)?);
+        } else if option == b"AGAIN" && is_gateway {
+            is_repeated = true;
         } else {
             let option = String::from_utf8_lossy(option);
             return Err(format!("ERR Syntax error in HELLO option '{option}'").into());
         }
     }
     if let Some((user, password)) = login
-        && let Some(until) = log_in(call, user, password)?
+        && let Some(until) = log_in(call, user, password, is_repeated)?
     {
         return Ok(Next::Retry(until));
     }
@@ -118,7 +121,11 @@ fn hello(call: &mut Call<'_>) -> Outcome {
     }
     call.connection.protocol = protocol;
     call.reply.set_protocol(protocol);
-    call.reply.map(if library.is_some() { 10 } else { 7 });
+    call.reply.map(if library.is_some() { 10 } else { 7 } + usize::from(is_gateway));
+    if is_gateway {
+        call.reply.bulk(b"stamp");
+        call.reply.bulk(call.connection.login.stamp().as_bytes());
+    }
     if let Some(library) = library {
         call.connection.client.rename(|names| names.library = library);
         identify(call);

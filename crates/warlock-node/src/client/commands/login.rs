@@ -41,22 +41,32 @@ fn auth(call: &mut Call<'_>) -> Outcome {
         (2, name) => (name, call.args.next()?),
         _ => return Err(SYNTAX),
     };
-    log_in(call, name, password)?.map_or_else(|| call.ok(), |until| Ok(Next::Retry(until)))
+    log_in(call, name, password, false)?.map_or_else(|| call.ok(), |until| Ok(Next::Retry(until)))
 }
 
 /// Logs the connection in. Returns when to try again if the verdict is withheld. After a failure
 /// the connection is who it was.
+///
+/// With `is_repeated`, the gateway says that its client has already passed with this password. That
+/// is no guess, so it is neither delayed nor counted as one.
 pub(super) fn log_in(
     call: &mut Call<'_>,
     name: &[u8],
     password: &[u8],
+    is_repeated: bool,
 ) -> Result<Option<Instant>, CommandError> {
     let (access, node) = (Arc::clone(call.connection.login.access()), call.node);
     let (state, address) = (&*call.connection, call.connection.client.peer().ip());
     if !access.has_users() && !has_learned(call) {
         return Err(UNLEARNED.into());
     }
-    match node.shared.logins.check(&access, address, name, password, node.now) {
+    let verdict = if is_repeated {
+        let account = access.users.named(name).filter(|it| it.accepts(password));
+        account.map_or(LoginVerdict::Refused, LoginVerdict::Accepted)
+    } else {
+        node.shared.logins.check(&access, address, name, password, node.now)
+    };
+    match verdict {
         LoginVerdict::Withheld(until) => Ok(Some(until)),
         LoginVerdict::Accepted(account) => {
             let state = &mut *call.connection;

@@ -180,6 +180,15 @@ impl Connection {
         Ok(())
     }
 
+    /// Tells the gateway, if it is true, that nothing was executed but what was answered. It can
+    /// then send the rest again (G2). Call it when nothing more will be executed or sent.
+    pub fn say_farewell(&self, stream: &mut impl Write) {
+        if self.pipeline.state.login.origin().is_gateway && self.pipeline.is_quiet() {
+            // Without it the gateway reports the outcome as unknown.
+            _ = stream.write_all(b">1\r\n+farewell\r\n");
+        }
+    }
+
     /// What the owner has to do for the connection now. Call it after each [flush](Self::flush).
     #[inline]
     pub fn take_errand(&mut self) -> Option<Errand> {

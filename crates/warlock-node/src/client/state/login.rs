@@ -22,8 +22,11 @@ pub(crate) struct Login {
     /// The account in `access` whose rights it has.
     account: Option<Arc<Account>>,
     standing: Standing,
-    /// What the user was found by, while that rests on a state that no master has confirmed (A2).
-    unconfirmed: Option<Box<Credential>>,
+    /// What the user was found by, while it has to be judged again at each version of the users:
+    /// until it is confirmed, and always for the gateway, where each request shows it anew (G3).
+    credential: Option<Box<Credential>>,
+    /// The login does not rest on a state that no master has confirmed (A2).
+    is_confirmed: bool,
     /// Since when the connection has had to log in.
     barred_since: Option<Instant>,
     /// When the attempt to log in that waits may get its verdict (A8).
@@ -75,7 +78,8 @@ impl Login {
             access,
             account: None,
             standing: Standing::Open,
-            unconfirmed: None,
+            credential: None,
+            is_confirmed: true,
             barred_since: None,
             retry_at: None,
             act: None,
@@ -87,7 +91,8 @@ impl Login {
     /// Undoes a login by password.
     pub(crate) fn reset(&mut self, now: Instant) {
         let certificate = self.origin.certificate.as_ref().map(|_| Credential::Certificate);
-        (self.user, self.unconfirmed) = (User::ANONYMOUS, certificate.map(Box::new));
+        self.is_confirmed = certificate.is_none();
+        (self.user, self.credential) = (User::ANONYMOUS, certificate.map(Box::new));
         self.assess(now);
     }
 
@@ -104,23 +109,31 @@ impl Login {
         let user = if proves_nothing { User::ANONYMOUS } else { account.number() };
         let password = if account.has_no_password() { &[] } else { password };
         let credential = || Box::new(Credential::Password { user, password: password.to_vec() });
-        (self.user, self.unconfirmed) = (user, (!is_confirmed && !proves_nothing).then(credential));
+        let is_kept = !proves_nothing && (!is_confirmed || self.origin.is_gateway);
+        (self.user, self.credential) = (user, is_kept.then(credential));
+        self.is_confirmed = is_confirmed || proves_nothing;
         self.assess(now);
     }
 
     /// Judges the connection by newer users.
     pub(crate) fn follow(&mut self, access: Arc<Access>, now: Instant) {
         let was_off = |it: &Account| self.account.as_ref().is_some_and(|old| it.was_off_since(old));
-        if self.is_confirmed() && access.users.numbered(self.user).is_some_and(was_off) {
+        let (user, was_let_in, is_gateway) = (self.user, self.is_let_in(), self.origin.is_gateway);
+        if (self.is_confirmed || is_gateway) && access.users.numbered(user).is_some_and(was_off) {
             self.revoke();
         }
         self.access = access;
         self.assess(now);
+        // The gateway then logs in again, and so learns what its clients have become.
+        if is_gateway && was_let_in && (self.user != user || !self.is_let_in()) {
+            self.revoke();
+        }
     }
 
     /// Records that a master has confirmed the users that the connection follows.
     pub(crate) fn confirm(&mut self) {
-        self.unconfirmed = None;
+        self.is_confirmed = true;
+        self.credential.take_if(|_| !self.origin.is_gateway);
     }
 
     pub(crate) const fn revoke(&mut self) {
@@ -137,9 +150,11 @@ impl Login {
         self.act = Some(ends_anonymity);
     }
 
-    /// Takes the outcome of the act. Whoever has given `default` a password stays logged in (A1).
+    /// Takes the outcome of the act. Whoever has given `default` a password stays logged in (A1),
+    /// except on a connection of the gateway, which other clients share.
     pub(crate) fn end_act(&mut self, has_succeeded: bool, access: Arc<Access>, now: Instant) {
         let stays = self.act.take() == Some(true) && has_succeeded && self.is_anonymous();
+        let stays = stays && !self.origin.is_gateway;
         if stays && access.users.acting(User::DEFAULT).is_ok_and(|it| !it.has_no_password()) {
             self.user = User::DEFAULT;
         }
@@ -196,6 +211,11 @@ impl Login {
         self.account.as_deref().map_or(Account::DEFAULT_NAME, Account::name)
     }
 
+    /// A text that changes when its user is turned off, or is deleted and created again.
+    pub(crate) fn stamp(&self) -> String {
+        format!("{}.{}", self.user.0, self.account.as_deref().map_or(0, Account::times_off))
+    }
+
     pub(crate) fn may_monitor(&self) -> bool {
         const MONITOR: &[u8] = b"monitor";
         let mut spans = RequestSpans::default();
@@ -222,7 +242,7 @@ impl Login {
     }
 
     pub(crate) const fn is_confirmed(&self) -> bool {
-        self.unconfirmed.is_none()
+        self.is_confirmed
     }
 
     pub(crate) const fn awaits_act(&self) -> bool {
@@ -242,7 +262,7 @@ impl Login {
         if self.is_revoked() {
             return;
         }
-        let is_valid = match self.unconfirmed.as_deref() {
+        let is_valid = match self.credential.as_deref() {
             Some(Credential::Password { user, password }) => {
                 self.access.users.acting(*user).is_ok_and(|account| account.accepts(password))
             }

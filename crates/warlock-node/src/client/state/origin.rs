@@ -10,6 +10,8 @@ pub struct Origin {
     pub is_unix: bool,
     /// The connection is encrypted.
     pub is_tls: bool,
+    /// It is a connection of the node's own gateway, and the other fields describe the HTTP client.
+    pub is_gateway: bool,
     /// The names in its verified certificate, if it has shown one.
     pub certificate: Option<CertificateNames>,
 }
@@ -32,6 +34,6 @@ pub struct CertificateNames {
 
 impl Default for Origin {
     fn default() -> Self {
-        Self { is_local: true, is_unix: false, is_tls: false, certificate: None }
+        Self { is_local: true, is_unix: false, is_tls: false, is_gateway: false, certificate: None }
     }
 }

@@ -131,6 +131,12 @@ impl Account {
         self.is_enabled
     }
 
+    /// How often it was turned off.
+    #[must_use]
+    pub const fn times_off(&self) -> u64 {
+        self.times_off
+    }
+
     /// Whether it is a later version of `earlier`, and was turned off in between.
     #[must_use]
     pub fn was_off_since(&self, earlier: &Self) -> bool {
