@@ -46,11 +46,13 @@ macro_rules! catalogue {
 
 mod codes;
 mod exits;
+mod http;
 mod once;
 mod reply;
 
 pub use codes::ErrorCode;
 pub use exits::{AdminExit, DaemonExit};
+pub use http::HttpError;
 pub use once::{REPLY_DROPPED, SESSION_ENDED, expected_serial, is_final_unknown};
 pub use reply::split_reply;
 

@@ -1,3 +1,14 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
 //! The HTTP API of a node: keys, locks, sessions, commands and feeds.
+
+pub mod auth;
+pub mod json;
+pub mod limits;
+pub mod link;
+pub mod problem;
+
+pub use auth::{Caller, Gateway, Visit};
+pub use link::{Access, CertificateNames, Command, Node, Peer, Reply, Script};
+pub use problem::Problem;
+pub use warlock_errors::{ErrorCode, HttpError};

@@ -4,7 +4,7 @@ use std::fmt::{Display, Write};
 use std::path::Path;
 use std::{env, fs};
 
-use warlock_errors::{AdminExit, DaemonExit, Entry, ErrorCode};
+use warlock_errors::{AdminExit, DaemonExit, Entry, ErrorCode, HttpError};
 
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
 
@@ -21,6 +21,7 @@ may change. For log messages, see [Troubleshooting](../operating/troubleshooting
 `-REFUSED n9 is no member [not-a-member]` |
 | `warlock-admin` | in brackets after the message; with `--json`, the key `code` | \
 `error: n9 is no member [not-a-member]` |
+| HTTP gateway | the member `code` of the response | `\"code\":\"CLUSTERDOWN\"` |
 
 A refusal has the prefix `REFUSED`, or `TRYAGAIN` if the same command may succeed shortly. Nodes of
 0.1.0 send no code in brackets. Client errors with a lowercase code arrive with the prefix `ERR`
@@ -58,6 +59,12 @@ fn link(page: &str) -> String {
 fn the_reference_is_up_to_date() {
     let mut page = HEAD.to_owned();
     tables(&mut page, "code", ErrorCode::ALL);
+    let with_status = |(error, entry): &(HttpError, Entry<&str>)| {
+        let Entry { code, topic, cause, remedy, pages } = *entry;
+        ((), Entry { code: format!("{} {code}", error.status()), topic, cause, remedy, pages })
+    };
+    let errors: Vec<_> = HttpError::ALL.iter().map(with_status).collect();
+    tables(&mut page, "status and code", &errors);
     tables(&mut page, "status", DaemonExit::ALL);
     tables(&mut page, "status", AdminExit::ALL);
     let path = Path::new(DOCS).join("reference/errors.md");

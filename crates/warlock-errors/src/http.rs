@@ -1,0 +1,70 @@
+//! The errors that only the gateway gives, each with its HTTP status.
+
+/// Declares [`HttpError`] from rows that also have a status.
+macro_rules! with_statuses {
+    ($(
+        $(#[doc = $cause:literal])+
+        $variant:ident = $status:literal $code:literal => $remedy:literal,
+    )+) => {
+        catalogue! {
+            /// An error of the gateway itself. Its code is the member `code` of the response.
+            HttpError: &'static str,
+            "Errors of the HTTP gateway" {
+                $($(#[doc = $cause])+ $variant = $code => $remedy,)+
+            }
+        }
+
+        impl HttpError {
+            /// The status of the response.
+            #[must_use]
+            pub const fn status(self) -> u16 {
+                [$($status),+][self as usize]
+            }
+        }
+    };
+}
+
+with_statuses! {
+    /// A parameter, a header or the body is malformed, or out of range.
+    InvalidRequest = 400 "invalid-request" => "Correct what the message names.",
+    /// The body is not JSON, is nested too deeply, or does not have the expected members.
+    InvalidJson = 400 "invalid-json" => "Correct the body.",
+    /// The bearer token or ticket is unknown to this node, has expired, or has ended with its
+    /// user's password or rights.
+    InvalidToken = 401 "invalid-token" => "Log in again, on the node that gets the requests.",
+    /// A password, token or ticket came from another machine without TLS.
+    TlsRequired = 403 "tls-required" => "Use https://, and replace the secret that was sent.",
+    /// The key, lock, feed or other resource does not exist.
+    NotFound = 404 "not-found" => "Check its name.",
+    /// The command is longer than the node accepts.
+    CommandTooLarge = 413 "command-too-large" => "Send less, or raise `client.request_bytes_max`.",
+    /// The reply to a read is too long or too deeply nested for the gateway.
+    ReplyTooLarge = 422 "reply-too-large" => "Read less at a time, or use a Redis client.",
+    /// The client's address has failed to log in too often, so its attempts wait too long.
+    TooManyLogins = 429 "too-many-logins" => "Retry later. Stop the client that has a wrong \
+        password: `ACL LOG` shows it.",
+    /// The node's reply does not have the form that the gateway expects.
+    Internal = 500 "internal-error" => "Check whether the request took effect, and report the \
+        message as a bug.",
+    /// The gateway has reached the limit that the message names.
+    GatewayBusy = 503 "gateway-busy" => "Retry, or use another node.",
+    /// The node is stopping, or has closed the gateway's connection.
+    NodeUnavailable = 503 "node-unavailable" => "Retry, or use another node.",
+}
+
+/// Replies with the prefix `ERR` that are no mistake in the command, as (phrase, error).
+const PHRASES: &[(&str, HttpError)] = &[
+    ("the replies before this one are too long", HttpError::GatewayBusy),
+    ("commands that take long are to be done before this one", HttpError::GatewayBusy),
+    ("Protocol error: too big request", HttpError::CommandTooLarge),
+    ("Protocol error: invalid bulk length", HttpError::CommandTooLarge),
+];
+
+impl HttpError {
+    /// What an error reply without a code of its own means to a client of the gateway.
+    #[must_use]
+    pub fn of_reply(reply: &str) -> Option<Self> {
+        let message = reply.strip_prefix("ERR ")?;
+        PHRASES.iter().find(|(phrase, _)| message.starts_with(phrase)).map(|(_, error)| *error)
+    }
+}

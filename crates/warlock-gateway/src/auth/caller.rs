@@ -1,0 +1,208 @@
+//! The user of a request, and its way to the node.
+
+use std::sync::Arc;
+use std::{fmt, future};
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+use warlock_errors::HttpError;
+
+use super::gateway::Gateway;
+use super::header::Shown;
+use super::tokens::Grant;
+use crate::limits::LOGIN_WAIT_MAX;
+use crate::link::{Access, Command, Identity, Login, Peer, Pool, Reply, Script, User};
+use crate::problem::Problem;
+
+/// Whoever has sent a request. The node judges each of its commands.
+#[derive(Clone)]
+pub struct Caller {
+    gateway: Gateway,
+    pool: Arc<Pool>,
+    pub(super) token: Option<Arc<Grant>>,
+}
+
+/// What the gateway remembers of one HTTP connection. The server makes one for each, and puts it
+/// among the extensions of its requests.
+///
+/// Like a RESP connection, an HTTP connection has its password judged once. If it were enough that
+/// another client has shown the same one, a right guess would be answered without delay (A8).
+#[derive(Clone, Default)]
+pub struct Visit(Arc<Mutex<Option<Arc<Pool>>>>);
+
+impl Caller {
+    /// Runs a command that changes nothing. It never waits behind writes, and never gives 504.
+    ///
+    /// # Errors
+    /// The reply is an error, or there is none.
+    pub async fn read(&self, command: Command) -> Result<Reply, Problem> {
+        self.noted(self.pool.ask(Access::Read, command).await)
+    }
+
+    /// Runs a command that does not block.
+    ///
+    /// # Errors
+    /// The reply is an error, or there is none.
+    pub async fn write(&self, command: Command) -> Result<Reply, Problem> {
+        self.noted(self.pool.ask(Access::Write, command).await)
+    }
+
+    /// Runs commands without others between them, and returns one reply for each, errors included.
+    /// They must not block, and must leave the state of their connection as it was.
+    ///
+    /// # Errors
+    /// A reply is missing.
+    pub async fn pipeline(
+        &self,
+        access: Access,
+        commands: Vec<Command>,
+    ) -> Result<Vec<Reply>, Problem> {
+        self.noted(self.pool.send(access, &commands).await)
+    }
+
+    /// The same for commands that may block, on a connection of their own. To drop the future
+    /// closes the connection, which ends the wait.
+    ///
+    /// # Errors
+    /// A reply is missing.
+    pub async fn wait(&self, commands: Vec<Command>) -> Result<Vec<Reply>, Problem> {
+        self.noted(self.pool.exclusive()?.send(Access::Write, &commands).await)
+    }
+
+    /// Runs a script, and sends its source only if the node lacks it.
+    ///
+    /// # Errors
+    /// The reply is an error, or there is none.
+    pub async fn eval(
+        &self,
+        script: &Script,
+        keys: &[&[u8]],
+        arguments: &[&[u8]],
+    ) -> Result<Reply, Problem> {
+        self.noted(self.pool.eval(script, keys, arguments).await)
+    }
+
+    /// Completes when the caller's token ends or the node stops, and says which.
+    pub async fn dismissed(&self) -> Problem {
+        let mut is_stopping = self.gateway.0.is_stopping.subscribe();
+        let ended = async {
+            match &self.token {
+                Some(token) => token.ended().await,
+                None => future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = ended => invalid_token(),
+            _ = is_stopping.wait_for(|it| *it) => {
+                Problem::new(HttpError::NodeUnavailable, "the node is stopping")
+            }
+        }
+    }
+
+    /// Its login, bound to the user that the node now takes it for.
+    pub(super) async fn pinned(&self) -> Result<Arc<Login>, Problem> {
+        let user = self.noted(self.pool.user().await)?;
+        Ok(pin(&self.pool.identity().login, user))
+    }
+
+    /// The holder of a token, or of a ticket.
+    pub(super) fn granted(
+        gateway: &Gateway,
+        peer: &Peer,
+        login: Arc<Login>,
+        token: Option<Arc<Grant>>,
+    ) -> Self {
+        let pool = gateway.0.links.pool(Identity::new(peer, login), peer);
+        Self { gateway: gateway.clone(), pool, token }
+    }
+
+    /// Ends a token that the node has refused, so that it does not return with its password.
+    fn noted<T>(&self, result: Result<T, Problem>) -> Result<T, Problem> {
+        if let (Err(problem), Some(token)) = (&result, &self.token)
+            && problem.is(HttpError::InvalidToken)
+        {
+            self.gateway.0.tokens.end(token);
+        }
+        result
+    }
+}
+
+impl FromRequestParts<Gateway> for Caller {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
+        let peer = peer(parts)?;
+        let password = match Shown::parse(&parts.headers, peer)? {
+            Shown::Nothing => None,
+            Shown::Password(password) => Some(password),
+            Shown::Token(secret) => {
+                let token =
+                    gateway.0.tokens.find(secret, Instant::now()).ok_or_else(invalid_token)?;
+                return Ok(Self::granted(gateway, peer, Arc::clone(&token.login), Some(token)));
+            }
+        };
+        let login = Login { password, certificate: peer.certificate.clone(), user: None };
+        let visit = parts.extensions.get::<Visit>();
+        let known = visit.and_then(|visit| visit.0.lock().clone());
+        if let Some(pool) = known.filter(|pool| *pool.identity().login == login) {
+            return Ok(Self { gateway: gateway.clone(), pool, token: None });
+        }
+        let login = Arc::new(login);
+        if login.password.is_some() {
+            verify(gateway, peer, &login).await?;
+        }
+        let caller = Self::granted(gateway, peer, login, None);
+        if let Some(visit) = visit {
+            *visit.0.lock() = Some(Arc::clone(&caller.pool));
+        }
+        Ok(caller)
+    }
+}
+
+impl fmt::Debug for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Caller")
+    }
+}
+
+impl fmt::Debug for Visit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Visit")
+    }
+}
+
+/// Has the node judge a login, which takes long for an address that has often failed.
+pub(super) async fn verify(
+    gateway: &Gateway,
+    peer: &Peer,
+    login: &Arc<Login>,
+) -> Result<User, Problem> {
+    let name = login.password.as_ref().map_or(&[][..], |password| &password.name);
+    let verdict = async {
+        let _turn = gateway.0.gates.pass(peer.address.ip().to_canonical(), name).await;
+        gateway.0.links.verify(&Identity::new(peer, Arc::clone(login)), peer).await
+    };
+    timeout(LOGIN_WAIT_MAX, verdict).await.unwrap_or_else(|_| {
+        let detail = "the login got no verdict in time; those of an address that has often failed \
+                      wait for each other";
+        Err(Problem::new(HttpError::TooManyLogins, detail))
+    })
+}
+
+/// The same login, valid only while it stands for `user`.
+pub(super) fn pin(login: &Login, user: User) -> Arc<Login> {
+    let (password, certificate) = (login.password.clone(), login.certificate.clone());
+    Arc::new(Login { password, certificate, user: Some(user) })
+}
+
+pub(super) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
+    let missing = || Problem::new(HttpError::Internal, "the request has no peer");
+    parts.extensions.get().ok_or_else(missing)
+}
+
+fn invalid_token() -> Problem {
+    let detail = "the token has ended, or is not from this node: get a new one with POST /v1/login";
+    Problem::new(HttpError::InvalidToken, detail)
+}

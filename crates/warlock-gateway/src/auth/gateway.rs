@@ -1,0 +1,46 @@
+//! What all requests share.
+
+use std::fmt;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::gates::Gates;
+use super::tokens::Tokens;
+use crate::link::{Links, Node};
+
+/// The state of the routers: the connections to the node, and the tokens that it has issued.
+#[derive(Clone)]
+pub struct Gateway(pub(super) Arc<Shared>);
+
+pub(super) struct Shared {
+    pub(super) links: Arc<Links>,
+    pub(super) gates: Gates,
+    pub(super) tokens: Tokens,
+    pub(super) tickets: Tokens,
+    pub(super) is_stopping: watch::Sender<bool>,
+}
+
+impl Gateway {
+    /// A gateway of `node`. It connects when a request needs it, on the runtime of that request.
+    pub fn new(node: Arc<dyn Node>) -> Self {
+        Self(Arc::new(Shared {
+            links: Arc::new(Links::new(node)),
+            gates: Gates::default(),
+            tokens: Tokens::new("warlock-token-"),
+            tickets: Tokens::new("warlock-ticket-"),
+            is_stopping: watch::Sender::new(false),
+        }))
+    }
+
+    /// Ends all event streams, because the node stops.
+    pub fn stop(&self) {
+        self.0.is_stopping.send_replace(true);
+    }
+}
+
+impl fmt::Debug for Gateway {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Gateway")
+    }
+}

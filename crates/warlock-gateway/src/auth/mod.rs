@@ -1,0 +1,12 @@
+//! Who sends a request (G3). The node gives every verdict; the gateway only remembers what to show.
+
+mod caller;
+mod gates;
+mod gateway;
+mod header;
+mod routes;
+mod tokens;
+
+pub use caller::{Caller, Visit};
+pub use gateway::Gateway;
+pub use routes::router;

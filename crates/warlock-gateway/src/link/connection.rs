@@ -1,0 +1,203 @@
+//! One connection to the node, and what becomes of its requests when it ends.
+
+use std::collections::VecDeque;
+
+use bytes::BytesMut;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::Instant;
+
+use super::command::Request;
+use super::decoder::{Decoder, Malformed, Message};
+use super::reply::Reply;
+use crate::limits::REPLY_BYTES_MAX;
+use crate::problem::Problem;
+
+/// The push with which the node says that it has executed nothing but what it has answered.
+const FAREWELL: &str = "farewell";
+
+/// Free bytes of the input buffer before a read.
+const READ_LENGTH: usize = 4096;
+
+/// Requests go out in the order of [`push`](Self::push). Each keeps its place until all its replies
+/// have come, whether or not anybody still waits for them.
+pub(super) struct Connection {
+    stream: UnixStream,
+    output: BytesMut,
+    input: BytesMut,
+    decoder: Decoder,
+    pending: VecDeque<Pending>,
+    /// Bytes that the socket has taken since it was opened.
+    written: usize,
+    may_write: bool,
+    has_farewell: bool,
+    _place: OwnedSemaphorePermit,
+}
+
+/// A request with the way back to its sender, who takes a dropped one as [`Loss::NotExecuted`].
+pub(super) struct Job {
+    request: Request,
+    since: Instant,
+    tx: oneshot::Sender<Outcome>,
+    _memory: Option<OwnedSemaphorePermit>,
+}
+
+/// The other end of a [`Job`].
+pub(super) struct Receipt(oneshot::Receiver<Outcome>);
+
+pub(super) type Outcome = Result<Vec<Reply>, Loss>;
+
+/// Why a request has no replies.
+#[derive(Debug)]
+pub(super) enum Loss {
+    /// It can be sent again.
+    NotExecuted,
+    /// It was not executed, and to send it again would not help.
+    Refused(Problem),
+    /// The connection ended after it was sent.
+    InDoubt,
+    /// It was executed, and its replies are past a limit.
+    TooLarge,
+}
+
+/// The connection has ended, and each of its requests has an outcome.
+pub(super) struct Closed;
+
+struct Pending {
+    job: Job,
+    /// Where its bytes end among all those of the connection.
+    end: usize,
+    replies: Vec<Reply>,
+    /// The memory that further replies may take. `None` once one did not fit.
+    room: Option<usize>,
+}
+
+impl Job {
+    pub(super) fn new(request: Request, memory: Option<OwnedSemaphorePermit>) -> (Self, Receipt) {
+        let (tx, rx) = oneshot::channel();
+        (Self { request, since: Instant::now(), tx, _memory: memory }, Receipt(rx))
+    }
+
+    pub(super) fn finish(self, outcome: Outcome) {
+        // The client may have left.
+        _ = self.tx.send(outcome);
+    }
+}
+
+impl Receipt {
+    pub(super) async fn outcome(self) -> Outcome {
+        self.0.await.unwrap_or(Err(Loss::NotExecuted))
+    }
+}
+
+impl Connection {
+    pub(super) fn new(stream: UnixStream, place: OwnedSemaphorePermit) -> Self {
+        Self {
+            stream,
+            output: BytesMut::new(),
+            input: BytesMut::new(),
+            decoder: Decoder::default(),
+            pending: VecDeque::new(),
+            written: 0,
+            may_write: true,
+            has_farewell: false,
+            _place: place,
+        }
+    }
+
+    /// Adds a request to the next write, unless its client has left.
+    pub(super) fn push(&mut self, job: Job) {
+        if job.request.commands == 0 || job.tx.is_closed() {
+            return job.finish(Ok(Vec::new()));
+        }
+        self.output.extend_from_slice(&job.request.bytes);
+        let (end, replies) = (self.written + self.output.len(), Vec::with_capacity(1));
+        self.pending.push_back(Pending { job, end, replies, room: Some(REPLY_BYTES_MAX) });
+    }
+
+    /// Sends one request, and waits for its replies.
+    pub(super) async fn exchange(&mut self, request: Request) -> Outcome {
+        let (job, receipt) = Job::new(request, None);
+        self.push(job);
+        while !self.pending.is_empty() && self.turn().await.is_ok() {}
+        receipt.outcome().await
+    }
+
+    /// Writes or reads once. To cancel it loses nothing.
+    pub(super) async fn turn(&mut self) -> Result<(), Closed> {
+        self.input.reserve(READ_LENGTH);
+        let (mut reader, mut writer) = self.stream.split();
+        let wants_write = self.may_write && !self.output.is_empty();
+        let read = tokio::select! {
+            biased;
+            written = writer.write_buf(&mut self.output), if wants_write => {
+                // After a failed write, replies may still be there to read.
+                self.may_write = written.is_ok();
+                self.written += written.unwrap_or(0);
+                return Ok(());
+            }
+            read = reader.read_buf(&mut self.input) => read,
+        };
+        if read.is_ok_and(|length| length > 0) && self.deliver().is_ok() && !self.has_farewell {
+            return Ok(());
+        }
+        self.settle();
+        Err(Closed)
+    }
+
+    /// Since when the oldest request has waited, if there is one.
+    pub(super) fn busy_since(&self) -> Option<Instant> {
+        self.pending.front().map(|it| it.job.since)
+    }
+
+    fn deliver(&mut self) -> Result<(), Malformed> {
+        loop {
+            let room = self.pending.front().map_or(READ_LENGTH, |it| it.room.unwrap_or(0));
+            let reply = match self.decoder.next(&mut self.input, room)? {
+                None => return Ok(()),
+                Some(Message::Push(push)) => {
+                    let word = push.as_array().and_then(|it| it.first()?.as_str());
+                    self.has_farewell |= word == Some(FAREWELL);
+                    continue;
+                }
+                Some(Message::Reply(reply, size)) => Some((reply, size)),
+                Some(Message::TooLarge) => None,
+            };
+            let first = self.pending.front_mut().ok_or(Malformed)?;
+            first.room = reply.as_ref().map(|(_, size)| room - size);
+            first.replies.push(reply.map_or(Reply::Null, |(reply, _)| reply));
+            let is_complete = |it: &mut Pending| it.replies.len() == it.job.request.commands;
+            if let Some(Pending { job, replies, room, .. }) = self.pending.pop_front_if(is_complete)
+            {
+                job.finish(room.map(|_| replies).ok_or(Loss::TooLarge));
+            }
+        }
+    }
+
+    /// Tells the unanswered requests what is known of them.
+    fn settle(&mut self) {
+        self.may_write = false;
+        for Pending { job, end, replies, .. } in self.pending.drain(..) {
+            let Request { bytes, is_atomic, .. } = &job.request;
+            let is_untouched =
+                end - bytes.len() >= self.written || (self.has_farewell && replies.is_empty());
+            let is_incomplete = *is_atomic && (end > self.written || self.has_farewell);
+            let loss = match replies.last() {
+                // The node ends a connection with the error about a command that is too long.
+                Some(Reply::Error(text)) if is_incomplete => {
+                    Loss::Refused(Problem::from_reply(text))
+                }
+                _ if is_untouched || is_incomplete => Loss::NotExecuted,
+                _ => Loss::InDoubt,
+            };
+            job.finish(Err(loss));
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.settle();
+    }
+}

@@ -1,0 +1,107 @@
+//! Whom a connection to the node speaks for.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+
+/// How a client has reached the gateway. The server puts it among the extensions of each request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Peer {
+    /// The client's end of its connection.
+    pub address: SocketAddr,
+    /// The connection is encrypted.
+    pub is_tls: bool,
+    /// The names in its verified certificate, if it has shown one.
+    pub certificate: Option<CertificateNames>,
+}
+
+/// The fields of a client certificate that can name a user.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct CertificateNames {
+    /// The common name of the subject.
+    pub common_name: Option<String>,
+    /// The URIs among the subject's alternative names.
+    pub uris: Vec<String>,
+}
+
+/// All that the node's verdicts on a request depend on. Equal identities share connections.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Identity {
+    address: IpAddr,
+    is_tls: bool,
+    pub(crate) login: Arc<Login>,
+}
+
+/// What a client has shown. Without anything it is user 0.
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Login {
+    pub(crate) password: Option<Password>,
+    pub(crate) certificate: Option<CertificateNames>,
+    /// Behind a token: whom the rest must still stand for.
+    pub(crate) user: Option<User>,
+}
+
+/// A user as the node names it to the gateway.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct User {
+    pub(crate) name: String,
+    /// Changes when the user is turned off, or is deleted and created again.
+    pub(crate) stamp: String,
+}
+
+/// A user's name with a password. Comparisons use a digest, so their time tells nothing.
+#[derive(Clone)]
+pub(crate) struct Password {
+    pub(crate) name: Vec<u8>,
+    pub(super) secret: Vec<u8>,
+    digest: [u8; 32],
+}
+
+impl Peer {
+    /// Whether the client is on this machine.
+    #[must_use]
+    pub const fn is_local(&self) -> bool {
+        self.address.ip().to_canonical().is_loopback()
+    }
+}
+
+impl Identity {
+    pub(crate) const fn new(peer: &Peer, login: Arc<Login>) -> Self {
+        Self { address: peer.address.ip().to_canonical(), is_tls: peer.is_tls, login }
+    }
+
+    /// What the node is told of the client.
+    pub(super) fn peer(&self, port: u16) -> Peer {
+        let (address, certificate) = ((self.address, port).into(), self.login.certificate.clone());
+        Peer { address, is_tls: self.is_tls, certificate }
+    }
+}
+
+impl Password {
+    pub(crate) fn new(name: &[u8], secret: &[u8]) -> Self {
+        Self { name: name.to_vec(), secret: secret.to_vec(), digest: Sha256::digest(secret).into() }
+    }
+}
+
+impl PartialEq for Password {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.name, self.digest) == (&other.name, other.digest)
+    }
+}
+
+impl Eq for Password {}
+
+impl Hash for Password {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.name, self.digest).hash(state);
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Password")
+    }
+}

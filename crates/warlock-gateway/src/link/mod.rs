@@ -1,0 +1,29 @@
+//! The gateway as a RESP client of its own node (G1).
+
+mod command;
+mod connection;
+mod decoder;
+mod identity;
+mod lane;
+mod pool;
+mod reply;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::io;
+use std::os::unix::net::UnixStream;
+
+pub use command::{Access, Command, Script};
+pub use identity::{CertificateNames, Peer};
+pub(crate) use identity::{Identity, Login, Password, User};
+pub(crate) use pool::{Links, Pool};
+pub use reply::Reply;
+
+/// The node that the gateway runs in.
+pub trait Node: Send + Sync + 'static {
+    /// A new RESP connection that the node treats as one of the gateway, for a client at `peer`.
+    ///
+    /// # Errors
+    /// The node is stopping, or has no file or room for another client.
+    fn connect(&self, peer: &Peer) -> io::Result<UnixStream>;
+}

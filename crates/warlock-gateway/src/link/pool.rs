@@ -1,0 +1,303 @@
+//! The connections of each caller, and the limits on all of them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::net::UnixStream;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+use warlock_errors::{ErrorCode, HttpError};
+
+use super::Node;
+use super::command::{Access, Command, Request, Script};
+use super::connection::{Connection, Job, Loss, Outcome};
+use super::identity::{Identity, Peer, User};
+use super::lane::Lanes;
+use super::reply::Reply;
+use crate::limits::{
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, EXCLUSIVE_LINKS_MAX, LINKS_MAX, QUEUED_BYTES_MAX,
+    REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
+};
+use crate::problem::Problem;
+
+/// What a queued request takes besides its commands, in bytes.
+const JOB_BYTES: usize = 512;
+
+/// All connections of a gateway.
+pub(crate) struct Links {
+    node: Arc<dyn Node>,
+    /// A pool lives while it has a caller or a connection.
+    pools: Mutex<HashMap<Identity, Weak<Pool>>>,
+    places: Arc<Semaphore>,
+    exclusive_places: Arc<Semaphore>,
+    queued_bytes: Arc<Semaphore>,
+    /// Closes the connection that has been idle for the longest time.
+    eviction: Notify,
+}
+
+/// The connections of one identity.
+pub(crate) struct Pool {
+    links: Arc<Links>,
+    identity: Identity,
+    /// That of the first client. It is only shown.
+    port: u16,
+    reads: Lanes,
+    writes: Lanes,
+}
+
+/// A connection for one holder. To drop it closes it, which ends a wait.
+pub(crate) struct Exclusive {
+    pool: Arc<Pool>,
+    connection: Option<Connection>,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Links {
+    pub(crate) fn new(node: Arc<dyn Node>) -> Self {
+        Self {
+            node,
+            pools: Mutex::default(),
+            places: Arc::new(Semaphore::new(LINKS_MAX)),
+            exclusive_places: Arc::new(Semaphore::new(EXCLUSIVE_LINKS_MAX)),
+            queued_bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
+            eviction: Notify::new(),
+        }
+    }
+
+    /// The pool of `identity`. Its password, if any, must have passed [`Self::verify`].
+    pub(crate) fn pool(self: &Arc<Self>, identity: Identity, peer: &Peer) -> Arc<Pool> {
+        let mut pools = self.pools.lock();
+        if let Some(pool) = pools.get(&identity).and_then(Weak::upgrade) {
+            return pool;
+        }
+        let pool = Arc::new(Pool {
+            links: Arc::clone(self),
+            identity: identity.clone(),
+            port: peer.address.port(),
+            reads: Lanes::default(),
+            writes: Lanes::default(),
+        });
+        if pools.len() == pools.capacity() {
+            pools.retain(|_, pool| pool.strong_count() > 0);
+            let length = pools.len();
+            pools.reserve(length);
+        }
+        pools.insert(identity, Arc::downgrade(&pool));
+        pool
+    }
+
+    /// Has the node judge a login as it judges that of any new client, throttling included (A8).
+    pub(crate) async fn verify(&self, identity: &Identity, peer: &Peer) -> Result<User, Problem> {
+        let _place = self.exclusive_place()?;
+        Ok(self.open(identity, peer.address.port(), false).await?.1)
+    }
+
+    /// A new connection that has logged in.
+    async fn open(
+        &self,
+        identity: &Identity,
+        port: u16,
+        is_verified: bool,
+    ) -> Result<(Connection, User), Problem> {
+        let place = self.place().await?;
+        let stream = self.node.connect(&identity.peer(port)).and_then(|stream| {
+            stream.set_nonblocking(true)?;
+            UnixStream::from_std(stream)
+        });
+        let stream = stream.map_err(|error| {
+            let detail = format!("the gateway cannot connect to its node: {error}");
+            Problem::new(HttpError::NodeUnavailable, detail)
+        })?;
+        let mut connection = Connection::new(stream, place);
+        let mut hello = Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]);
+        if let Some(password) = &identity.login.password {
+            hello = hello.arg("AUTH").arg(&password.name).arg(&password.secret);
+            hello = hello.args(is_verified.then_some("AGAIN"));
+        }
+        let replies = connection.exchange(Request::new(&[hello])).await;
+        let user = greeted(replies.map_err(|loss| explain(loss, Access::Read))?);
+        let is_refused = |it: &Problem| it.is(ErrorCode::NoAuth) || it.is(ErrorCode::WrongPass);
+        let is_revoked = |expected| user.as_ref().map_or_else(is_refused, |user| user != expected);
+        if identity.login.user.as_ref().is_some_and(is_revoked) {
+            let detail = "the token's user was turned off or deleted, or has lost the password";
+            return Err(Problem::new(HttpError::InvalidToken, detail));
+        }
+        Ok((connection, user?))
+    }
+
+    async fn place(&self) -> Result<OwnedSemaphorePermit, Problem> {
+        if self.places.available_permits() == 0 {
+            self.eviction.notify_one();
+        }
+        let place = timeout(EVICTION_WAIT_MAX, Arc::clone(&self.places).acquire_owned()).await;
+        place.ok().and_then(Result::ok).ok_or_else(|| busy(LINKS_MAX, "connections to its node"))
+    }
+
+    fn exclusive_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
+        let place = Arc::clone(&self.exclusive_places).try_acquire_owned();
+        place.map_err(|_| busy(EXCLUSIVE_LINKS_MAX, "waits, feeds, logins and long commands"))
+    }
+}
+
+impl Pool {
+    /// Sends commands that do not wait, and leave the state of their connection as it was.
+    pub(crate) async fn send(
+        self: &Arc<Self>,
+        access: Access,
+        commands: &[Command],
+    ) -> Result<Vec<Reply>, Problem> {
+        let request = Request::new(commands);
+        if request.bytes.len() > SHARED_REQUEST_BYTES_MAX {
+            return self.exclusive()?.exchange(access, request).await;
+        }
+        let lanes = if access == Access::Read { &self.reads } else { &self.writes };
+        let bytes = u32::try_from(request.bytes.len() + JOB_BYTES).unwrap_or(u32::MAX);
+        let mut attempts = 0;
+        loop {
+            let memory = Arc::clone(&self.links.queued_bytes).try_acquire_many_owned(bytes);
+            let memory = memory.map_err(|_| busy(QUEUED_BYTES_MAX, "bytes of waiting commands"))?;
+            let (job, receipt) = Job::new(request.clone(), Some(memory));
+            lanes.send(job, self);
+            if let Some(result) = conclude(receipt.outcome().await, access, &mut attempts) {
+                return result;
+            }
+        }
+    }
+
+    /// Sends one command. An error reply becomes its problem.
+    pub(crate) async fn ask(
+        self: &Arc<Self>,
+        access: Access,
+        command: Command,
+    ) -> Result<Reply, Problem> {
+        let reply = self.send(access, &[command]).await?.pop();
+        reply.unwrap_or(Reply::Null).into_result()
+    }
+
+    pub(crate) async fn eval(
+        self: &Arc<Self>,
+        script: &Script,
+        keys: &[&[u8]],
+        arguments: &[&[u8]],
+    ) -> Result<Reply, Problem> {
+        match self.ask(script.access(), script.by_digest(keys, arguments)).await {
+            Err(problem) if problem.code() == "NOSCRIPT" => {
+                self.ask(script.access(), script.command(keys, arguments)).await
+            }
+            result => result,
+        }
+    }
+
+    pub(crate) fn exclusive(self: &Arc<Self>) -> Result<Exclusive, Problem> {
+        let place = self.links.exclusive_place()?;
+        Ok(Exclusive { pool: Arc::clone(self), connection: None, _place: place })
+    }
+
+    /// Who the node now takes the identity for.
+    pub(crate) async fn user(&self) -> Result<User, Problem> {
+        let _place = self.links.exclusive_place()?;
+        Ok(self.links.open(&self.identity, self.port, true).await?.1)
+    }
+
+    pub(crate) const fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    pub(super) async fn connect(&self) -> Result<Connection, Problem> {
+        Ok(self.links.open(&self.identity, self.port, true).await?.0)
+    }
+
+    /// Completes when an idle connection has to make room.
+    pub(super) async fn evicted(&self) {
+        self.links.eviction.notified().await;
+    }
+}
+
+impl Exclusive {
+    /// Sends commands that may wait.
+    pub(crate) async fn send(
+        &mut self,
+        access: Access,
+        commands: &[Command],
+    ) -> Result<Vec<Reply>, Problem> {
+        self.exchange(access, Request::new(commands)).await
+    }
+
+    async fn exchange(&mut self, access: Access, request: Request) -> Result<Vec<Reply>, Problem> {
+        let mut attempts = 0;
+        loop {
+            let mut connection = match self.connection.take() {
+                Some(connection) => connection,
+                None => self.pool.connect().await?,
+            };
+            let outcome = connection.exchange(request.clone()).await;
+            self.connection = outcome.is_ok().then_some(connection);
+            if let Some(result) = conclude(outcome, access, &mut attempts) {
+                return result;
+            }
+        }
+    }
+}
+
+/// The result of a request after one more attempt, or `None` if it is to be sent again.
+fn conclude(
+    outcome: Outcome,
+    access: Access,
+    attempts: &mut usize,
+) -> Option<Result<Vec<Reply>, Problem>> {
+    *attempts += 1;
+    let replies = match outcome {
+        Ok(replies) => replies,
+        Err(Loss::NotExecuted) if *attempts < ATTEMPTS_MAX => return None,
+        Err(Loss::InDoubt) if *attempts < ATTEMPTS_MAX && access == Access::Read => return None,
+        Err(loss) => return Some(Err(explain(loss, access))),
+    };
+    // A read can time out in the log too. That must not reach a client as an unknown outcome.
+    let timed_out = replies.iter().filter(|_| access == Access::Read).find_map(|reply| {
+        let Reply::Error(text) = reply else { return None };
+        Some(Problem::from_reply(text)).filter(|it| it.is(ErrorCode::Unknown))
+    });
+    Some(timed_out.map_or(Ok(replies), |problem| Err(problem.of_read())))
+}
+
+fn explain(loss: Loss, access: Access) -> Problem {
+    let limits = || format!("{REPLY_BYTES_MAX} bytes or {REPLY_DEPTH_MAX} levels");
+    match (loss, access) {
+        (Loss::Refused(problem), _) => problem,
+        (Loss::NotExecuted, _) | (Loss::InDoubt, Access::Read) => Problem::new(
+            HttpError::NodeUnavailable,
+            "the node has closed the gateway's connection; the request was not executed",
+        ),
+        (Loss::InDoubt, Access::Write) => Problem::new(
+            ErrorCode::Unknown,
+            "the node has closed the gateway's connection; the request may or may not take effect",
+        ),
+        (Loss::TooLarge, Access::Read) => {
+            Problem::new(HttpError::ReplyTooLarge, format!("the reply has more than {}", limits()))
+        }
+        (Loss::TooLarge, Access::Write) => Problem::new(
+            ErrorCode::Unknown,
+            format!("the request was executed, but its reply has more than {}", limits()),
+        ),
+    }
+}
+
+/// The user in the reply to `HELLO`.
+fn greeted(mut replies: Vec<Reply>) -> Result<User, Problem> {
+    let reply = replies.pop().unwrap_or(Reply::Null).into_result().map_err(|problem| {
+        // The node's advice is about RESP.
+        if !problem.is(ErrorCode::NoAuth) {
+            return problem;
+        }
+        let detail = "log in with a password, a bearer token or a client certificate";
+        Problem::new(ErrorCode::NoAuth, detail)
+    })?;
+    let text = |name| Some(reply.field(name)?.as_str()?.to_owned());
+    let user = text("user").zip(text("stamp")).map(|(name, stamp)| User { name, stamp });
+    user.ok_or_else(|| Problem::unexpected("HELLO"))
+}
+
+fn busy(limit: usize, what: &str) -> Problem {
+    Problem::new(HttpError::GatewayBusy, format!("the gateway is at its limit of {limit} {what}"))
+}

@@ -1,0 +1,1 @@
+//! The link against a node that the test plays.
