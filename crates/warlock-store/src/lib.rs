@@ -43,6 +43,7 @@ mod value;
 
 pub use apply::applier::Applier;
 pub use apply::backend::{Backend, new, with_backend};
+pub use apply::compound::{Asking, Compound, CompoundReader};
 pub use apply::fetch::Fetch;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
 pub use base::error::CommandError;

@@ -5,7 +5,7 @@
 
 mod executor;
 mod outboxes;
-mod recorder;
+pub(crate) mod recorder;
 
 use std::convert::Infallible;
 use std::mem;
@@ -18,7 +18,8 @@ use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::entry::{Entries, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
 use warlock_store::{
-    Addressee, Applier, Directive, Event, Fetch, Pressure, Process, Reader, WriteBack,
+    Addressee, Applier, Directive, Event, Fetch, Observer as _, Pressure, Process, Reader,
+    WriteBack,
 };
 
 use self::executor::{Executor, MALFORMED};
@@ -297,7 +298,7 @@ impl Machine {
                 false => executor.execute(entry, fuel, reply),
             });
             if executed.is_err() {
-                self.recorder().take_back_entry();
+                self.recorder().take_back();
                 return Some(index);
             }
             progress.commands += u64::from(is_asked);

@@ -191,6 +191,10 @@ pub(crate) const UNHURRIED_HELD_MAX: Span = Span::from_millis(10);
 /// A worker polls for the answers to at most this many commands. More share the cost of a wake-up.
 pub(crate) const POLLED_COMMANDS_MAX: usize = 4;
 
+/// Read-only scripts of a pipeline that follow one into the log, instead of waiting for its reply.
+/// They would probably need the log too, each for a round of its own.
+pub const SCRIPTS_FOLLOWING: u8 = 64;
+
 /// How long slow commands may run in one turn. Each other connection then runs at least one.
 pub const TURN_MAX: Span = Span::from_millis(5);
 

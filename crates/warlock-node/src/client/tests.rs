@@ -5,6 +5,7 @@ mod arrivals;
 mod clients;
 mod cluster;
 mod commands;
+mod compounds;
 mod config;
 mod dates;
 mod errands;
@@ -354,7 +355,8 @@ fn a_pause_of_writes_holds_no_transaction_that_only_reads() {
         desk.receive("CLIENT PAUSE 1000 WRITE\r\n");
         desk.turn.begin();
         desk.receive(format!("MULTI\r\n{command}\r\nEXEC\r\n"));
-        assert_eq!(!desk.finish().is_empty(), passes, "{command}");
+        assert_eq!(desk.replies().contains("*1\r\n"), passes, "{command}");
+        assert!(desk.finish().is_empty(), "{command}");
     }
 }
 

@@ -15,6 +15,10 @@ impl Surroundings for Process {
         clock::now()
     }
 
+    fn stopwatch(&self) -> fn() -> Instant {
+        clock::now
+    }
+
     fn wall(&self) -> LogTime {
         clock::wall()
     }

@@ -65,6 +65,7 @@ const fn stored(
 const LOCKS: &[&str] = &["--test", "store", "locks::"];
 const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
+const COMPOUNDS: &[&str] = &["--test", "store", "readers::compound::"];
 const OFFERS: &[&str] = &["--test", "store", "offers::"];
 const WATCHES: &[&str] = &["--test", "store", "transactions::watches::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
@@ -224,6 +225,10 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     simulated("read", "ReadIdReused", "a read index request reuses an id"),
     simulated("read", "LaterReadsAbsorbed", "a read index covers reads that arrived later"),
+    simulated("read", "CompoundReadStale", "a read-only script or transaction needs no read index"),
+    stored("read", "CompoundReadTorn", "a read-only script unlocks between commands", COMPOUNDS),
+    stored("read", "ReleasedShardNotCompared", "a change of a large value is missed", COMPOUNDS),
+    stored("read", "FlushedScriptStillRuns", "a worker keeps a removed script", COMPOUNDS),
     simulated("front end", "NotExecutedForUnknown", "unknown is reported as not executed"),
     simulated("front end", "WriteRetried", "a write is forwarded again without proof"),
     simulated("front end", "StateKeptAfterEmpty", "an empty request leaves parser state"),

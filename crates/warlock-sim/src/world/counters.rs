@@ -46,6 +46,10 @@ counters! {
     swapped,
     /// The same where somebody else had touched them.
     swap_refused,
+    /// Reads that clients asked for with a script.
+    scripted_reads,
+    /// Scripts and transactions that a node answered beside the log.
+    compound_reads,
     /// Batches that a node applied beside its roles.
     applied_beside,
     /// Links of nodes clogged one by one and opened in another order.

@@ -3,6 +3,7 @@
 mod admin;
 pub(crate) mod applier;
 pub(crate) mod backend;
+pub(crate) mod compound;
 pub(crate) mod fetch;
 pub(crate) mod reader;
 mod rights;

@@ -530,4 +530,4 @@ impl Reader {
 pub struct ShortReads<'a>(#[expect(dead_code, reason = "it is a lock")] RwLockWriteGuard<'a, ()>);
 
 /// Times that a read starts again because it met the applier, before the log has to answer it.
-const TRIES: usize = 32;
+pub(super) const TRIES: usize = 32;

@@ -81,6 +81,21 @@ pub const CONSUMER_NAME_MAX: usize = 1024;
 /// The work of a read that is not [long](crate::Reader::keep_short): about a millisecond.
 pub(crate) const SHORT_READ: u64 = 5000;
 
+/// The fuel of the scripts of one [compound read](crate::CompoundReader): about a millisecond.
+pub const COMPOUND_FUEL: u64 = 250_000;
+
+/// Bytes of the reply to a compound read.
+pub const COMPOUND_REPLY_LENGTH: usize = 1024 * 1024;
+
+/// Bytes of the source of a script, or of a library, that a compound read may have to compile.
+pub const COMPOUND_SOURCE_LENGTH: usize = 128 * 1024;
+
+/// Keys that a compound read may have to read from an engine. Each use of a large value counts too.
+pub const COMPOUND_ENGINE_READS: u32 = 16;
+
+/// Bytes of compiled scripts at which a reader of compound reads forgets them all.
+pub(crate) const CATALOG_BYTES: usize = 16 * 1024 * 1024;
+
 /// The keys that a read lists in one step if each may cost a read of the disk.
 pub(crate) const SHORT_DISK_READ: u64 = 256;
 

@@ -18,6 +18,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
+use crate::keyspace::sight::Asker;
 use crate::storage::redis::RedisFault;
 
 /// The commands of a replica: those of the table, as restricted and extended by a backing Redis.
@@ -67,13 +68,16 @@ impl CommandSet {
 /// A command, or the text of an error reply.
 type Checked = Result<&'static CommandSpec, String>;
 
-/// What the applier needs to execute commands. None of it is part of the replicated state.
+/// What the applier or a compound read needs to execute commands. None of it is part of the
+/// replicated state.
 #[derive(Debug, Default)]
 pub(crate) struct Executor {
     pub(crate) commands: CommandSet,
     pub(crate) scripts: Scripts,
     pub(crate) pipeline: Pipeline,
     pub(crate) observation: Observation,
+    /// The users by which a compound read is judged, and its own.
+    pub(crate) asker: Option<Asker>,
     /// The random seed of the current entry.
     pub(crate) seed: u64,
     /// The next entry is a transaction that was tried and undone. Its watches have passed.

@@ -78,14 +78,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 
 /// What is known of a function.
 #[derive(Debug, SchemaRead, SchemaWrite)]
-struct Function {
-    name: String,
+pub(super) struct Function {
+    pub(super) name: String,
     description: Option<Vec<u8>>,
-    flags: u8,
-    library: Vec<u8>,
+    pub(super) flags: u8,
+    pub(super) library: Vec<u8>,
     /// Of the source of the library, and its length in bytes.
-    sha: [u8; 40],
-    length: usize,
+    pub(super) sha: [u8; 40],
+    pub(super) length: usize,
 }
 
 /// All libraries, while they are being changed.
@@ -97,14 +97,13 @@ struct Libraries {
 
 fn call(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     let name = step.arg(1).to_ascii_lowercase();
-    let found = field(step.scope, FUNCTIONS, &name)?.as_deref().and_then(decode);
-    let function = found.ok_or("ERR Function not found")?;
+    let function = find(step.scope, &name)?.ok_or("ERR Function not found")?;
     step.integer(2).map_err(|_| "ERR Bad number of keys provided")?;
     let (words, keys) = scripting::keys_and_arguments(step)?;
     let chunk = match step.compiled(Sha(function.sha), function.length)? {
         Some(chunk) => chunk,
         None => {
-            let source = field(step.scope, LIBRARIES, &function.library)?.unwrap_or_default();
+            let source = source(step.scope, &function.library)?.unwrap_or_default();
             compile(step, Sha(function.sha), &source)?
         }
     };
@@ -116,8 +115,17 @@ fn call(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
 
 /// Whether the function with this name exists, and has the flag `no-writes`.
 pub(crate) fn only_reads(scope: &mut Scope<'_>, name: &[u8]) -> bool {
-    let found = field(scope, FUNCTIONS, &name.to_ascii_lowercase()).ok().flatten();
-    found.as_deref().and_then(decode).is_some_and(|it| Flags::from_byte(it.flags).only_reads())
+    let found = find(scope, &name.to_ascii_lowercase()).ok().flatten();
+    found.is_some_and(|it| Flags::from_byte(it.flags).only_reads())
+}
+
+/// The function with this name, which is in lower case.
+pub(super) fn find(scope: &mut Scope<'_>, name: &[u8]) -> Outcome<Option<Function>> {
+    Ok(field(scope, FUNCTIONS, name)?.as_deref().and_then(decode))
+}
+
+pub(super) fn source(scope: &mut Scope<'_>, library: &[u8]) -> Outcome<Option<Vec<u8>>> {
+    field(scope, LIBRARIES, library)
 }
 
 fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -344,7 +352,7 @@ fn parse_name(source: &[u8]) -> Outcome<&[u8]> {
 }
 
 fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
-    let chunk = step.compile(sha, "user_function", source);
+    let chunk = step.compile(sha, CHUNK, source);
     Ok(chunk.map_err(|text| format!("ERR Error compiling function: {text}"))?)
 }
 
@@ -362,6 +370,9 @@ fn decode(bytes: &[u8]) -> Option<Function> {
 fn shown(word: &[u8]) -> impl std::fmt::Display {
     word[..word.len().min(128)].escape_ascii()
 }
+
+/// What errors call the source of a library.
+pub(super) const CHUNK: &str = "user_function";
 
 /// Keys of the hidden database.
 pub(super) const LIBRARIES: &[u8] = b"LIBRARIES";

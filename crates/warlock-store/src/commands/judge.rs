@@ -5,9 +5,10 @@
 
 use warlock_resp::{Request, RequestSpans, mutant};
 
-use super::executor::CommandSet;
+use super::executor::{CommandSet, Executor};
 use super::table::{CommandSpec, authorize, lookup};
 use crate::access::{Access, Denial};
+use crate::keyspace::scope::Scope;
 use crate::keyspace::state::State;
 use crate::log::entry::User;
 
@@ -17,32 +18,61 @@ impl CommandSet {
     pub(crate) fn judge(
         &self,
         state: &State,
+        command: (&CommandSpec, &Request<'_>),
+        db: usize,
+    ) -> Result<(), Denial> {
+        self.judge_for((&state.access, state.user), command, db)
+    }
+
+    #[inline]
+    fn judge_for(
+        &self,
+        (access, user): (&Access, User),
         (spec, request): (&CommandSpec, &Request<'_>),
         db: usize,
     ) -> Result<(), Denial> {
-        match (state.access.version, state.user) {
+        match (access.version, user) {
             (0, User::ANONYMOUS) => Ok(()),
             (0, _) => Err(Denial::NoLogin),
             _ if mutant!(WriteJudgedByFrontEnd) => Ok(()),
-            _ => self.judge_by_rules(state, spec, request, db),
+            _ => self.judge_by_rules((access, user), spec, request, db),
         }
     }
 
     fn judge_by_rules(
         &self,
-        state: &State,
+        (access, user): (&Access, User),
         spec: &CommandSpec,
         request: &Request<'_>,
         db: usize,
     ) -> Result<(), Denial> {
         let db = u8::try_from(db).map_err(|_| Denial::Database(u8::MAX))?;
-        let account = state.access.users.acting(state.user)?;
+        let account = access.users.acting(user)?;
         authorize(account, spec, request, db)?;
         // That includes a guarded command, unless it is of a module.
         let guarded = spec.is_guard.then(|| request.skip(CommandSpec::GUARD_LENGTH));
         let guarded = guarded.and_then(|it| Some((self.lookup(it.name())?, it)));
         let guarded = guarded.filter(|(spec, _)| spec.is_of_module());
         guarded.map_or(Ok(()), |(spec, request)| authorize(account, spec, &request, db))
+    }
+}
+
+impl Executor {
+    /// The users, and the one for whom the commands of `scope` are executed.
+    pub(crate) fn asker<'e>(&'e self, scope: &'e Scope<'_>) -> (&'e Access, User) {
+        match &self.asker {
+            Some((access, user)) => (access, *user),
+            None => (&scope.state().access, scope.state().user),
+        }
+    }
+
+    /// Checks a command inside a script or a compound read, in the database of `scope`.
+    pub(crate) fn judge(
+        &self,
+        scope: &Scope<'_>,
+        command: (&CommandSpec, &Request<'_>),
+    ) -> Result<(), Denial> {
+        self.commands.judge_for(self.asker(scope), command, scope.db)
     }
 }
 

@@ -30,6 +30,7 @@ pub(crate) mod pubsub;
 mod random;
 pub(crate) mod ranges;
 pub(crate) mod scan;
+pub(crate) mod script_catalog;
 pub(crate) mod script_counts;
 pub(crate) mod script_host;
 mod script_server;
@@ -61,10 +62,11 @@ use self::legacy::Version;
 use crate::base::error::{CommandError, OVERFULL, Outcome, TOO_MUCH};
 use crate::base::pattern::Pattern;
 use crate::base::placement::Key;
-use crate::commands::table::{Class, CommandSpec, help_in, lookup};
+use crate::commands::table::{Class, CommandSpec, ConnectionCommand, help_in, lookup};
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::keyspace::counts::Lookups;
 use crate::keyspace::scope::{Budget, Scope};
+use crate::keyspace::shared::Shared;
 use crate::log::entry::Caller;
 use crate::value::string::Text;
 
@@ -75,7 +77,7 @@ pub(crate) type Function = fn(&mut Step<'_, '_, '_>) -> Outcome;
 #[derive(Debug)]
 pub(crate) struct Step<'s, 'a, 'r> {
     pub(crate) scope: &'s mut Scope<'a>,
-    /// Absent for a read outside the log.
+    /// Absent for a single read outside the log.
     executor: Option<&'s mut Executor>,
     pub(crate) request: Request<'s>,
     pub(crate) reply: &'s mut ReplyWriter<'r>,
@@ -149,7 +151,15 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     /// Calls the function of its request, and replies its error.
     #[inline]
     pub(crate) fn execute(&mut self, spec: &CommandSpec) {
-        if let Err(error) = self.call(spec) {
+        let outcome = self.call(spec);
+        self.conclude(spec, outcome);
+    }
+
+    /// Replies the error of its request, if that has failed.
+    #[inline]
+    pub(crate) fn conclude(&mut self, spec: &CommandSpec, outcome: Outcome) {
+        if let Err(error) = outcome {
+            self.scope.note_error(&error);
             self.reply.take_back();
             self.reply.error(&error.text(spec.name));
         }
@@ -324,6 +334,22 @@ pub(crate) fn look<'s>(
     }
     step.reply.refuse_if_cut(REPLY_TOO_LONG);
     Ok(step.scope.lookups.take())
+}
+
+impl CommandSpec {
+    /// Whether `request` can be one of the commands of a [compound read](crate::CompoundReader).
+    pub(crate) fn suits_compound(&self, request: &Request<'_>, shared: &Shared) -> bool {
+        // These learn of their cost only when they have paid it.
+        let is_unbounded = || {
+            let lists_keys = || self.is_listing() && !self.lists_fields() && !self.lists_locks();
+            self.name == "lcs" || (shared.has_engine && lists_keys())
+        };
+        match (self.class, self.class_of(request)) {
+            (Class::Read, Class::Read) => self.bond(request).is_none() && !is_unbounded(),
+            (Class::Connection(command), _) => command != ConnectionCommand::Other,
+            (Class::Read | Class::Write, _) => false,
+        }
+    }
 }
 
 /// Where a read has to be tried again.

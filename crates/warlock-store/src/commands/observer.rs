@@ -42,6 +42,9 @@ pub trait Observer: Any + Debug + Send + Sync {
     /// A script of a client of this node was refused a command, which may not exist.
     fn refuse(&mut self, name: Option<&'static str>, error: &str);
 
+    /// The commands of the current entry or compound read do not count: they may come again.
+    fn take_back(&mut self);
+
     /// Commands are about to be sent ahead to a backing Redis.
     fn begin_exchange(&mut self);
 
@@ -89,6 +92,12 @@ impl Observation {
         }
     }
 
+    pub(crate) fn take_back(&mut self) {
+        if let Some(observer) = &mut self.observer {
+            observer.take_back();
+        }
+    }
+
     pub(crate) fn refuse(&mut self, name: Option<&'static str>, error: &str) {
         if let Some(observer) = self.observer.as_mut().filter(|_| self.client.is_some()) {
             observer.refuse(name, error);
@@ -97,7 +106,7 @@ impl Observation {
 }
 
 impl<'s> Step<'s, '_, '_> {
-    /// Tells the observer that the request of this step, which is in the log, begins.
+    /// Tells the observer that the request of this step begins.
     #[inline]
     pub(crate) fn begin_observed<'c>(
         &mut self,

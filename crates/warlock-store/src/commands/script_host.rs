@@ -5,7 +5,8 @@
 //!
 //! Most scripts take a microsecond, but their text does not tell which. A caller that must not wait
 //! [tries](crate::Applier::try_apply) them with little fuel, and runs them again on another thread
-//! if that is not enough. The first attempt leaves no trace.
+//! if that is not enough. The first attempt leaves no trace. A script that changes nothing is
+//! tried in the same way [outside the log](crate::CompoundReader).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ use crate::features::scripts::{
 use crate::keyspace::events::Event;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::room::Need;
+use crate::keyspace::scope::compound::Obstacle;
 use crate::keyspace::scope::{Budget, Scope};
 
 /// The interpreter, compiled scripts and fuel counters of a replica.
@@ -130,16 +132,14 @@ impl Step<'_, '_, '_> {
         Ok(chunk)
     }
 
-    /// Compiles a source, whose first line does not count if it begins with `#!`.
+    /// Compiles a source, and keeps its code.
     pub(crate) fn compile(
         &mut self,
         sha: Sha,
         name: &str,
         source: &[u8],
     ) -> Result<Arc<Chunk>, String> {
-        let first_line = source.iter().take_while(|byte| **byte != b'\n');
-        let skipped = if source.starts_with(b"#!") { first_line.count() } else { 0 };
-        let chunk = Arc::new(compile(name, &source[skipped..])?);
+        let chunk = compile_source(name, source)?;
         let scripts = &mut self.executor().scripts;
         if scripts.compiled_bytes > COMPILED_BYTES {
             (scripts.compiled, scripts.compiled_bytes) = (BTreeMap::new(), 0);
@@ -182,14 +182,27 @@ impl Step<'_, '_, '_> {
         if !is_alone {
             self.note_left(&result, used_bytes);
         }
-        result.map(drop).map_err(|failure| match failure {
+        result.map(drop).map_err(|failure| self.error_of(failure, name))
+    }
+
+    /// The same for one that changes nothing, as a trial outside the log.
+    pub(crate) fn run_script_beside(&mut self, invocation: Invocation<'_>, name: &[u8]) -> Outcome {
+        let result = self.interpret(true, false, |interpreter, allowance, host, reply| {
+            interpreter.run(invocation, allowance, host, reply)
+        });
+        result.map(drop).map_err(|failure| self.error_of(failure, name))
+    }
+
+    fn error_of(&mut self, failure: Failure, name: &[u8]) -> CommandError {
+        match failure {
             Failure::Error { text, place: None } => CommandError::Refused(text.into()),
             Failure::Error { text, place: Some(place) } => {
                 let name = String::from_utf8_lossy(name);
                 CommandError::Refused(format!("{text} script: {name}, on @{place}.").into())
             }
+            Failure::Exhausted(_) if self.scope.is_outside_log() => CommandError::Long,
             Failure::Exhausted(what) => self.exhausted(what),
-        })
+        }
     }
 
     /// Charges later scripts of the transaction for what this one leaves in memory: its reply, and
@@ -288,6 +301,13 @@ impl Step<'_, '_, '_> {
     }
 }
 
+/// Compiles a source, whose first line does not count if it begins with `#!`.
+pub(super) fn compile_source(name: &str, source: &[u8]) -> Result<Arc<Chunk>, String> {
+    let first_line = source.iter().take_while(|byte| **byte != b'\n');
+    let skipped = if source.starts_with(b"#!") { first_line.count() } else { 0 };
+    Ok(Arc::new(compile(name, &source[skipped..])?))
+}
+
 /// Charges the text of an error like any other reply.
 fn pay_for_error(failure: Failure, allowance: &mut Allowance) -> Failure {
     let Failure::Error { text, .. } = &failure else { return failure };
@@ -329,7 +349,7 @@ impl Commands<'_, '_> {
 
     /// Each call needs the rights of the script's caller (A3).
     fn judge(&self, spec: &CommandSpec, request: Request<'_>) -> Result<(), Denial> {
-        self.executor.commands.judge(self.scope.state(), (spec, &request), self.scope.db)
+        self.executor.judge(self.scope, (spec, &request))
     }
 
     fn admit(&mut self, request: Request<'_>) -> Result<&'static CommandSpec, Cow<'static, str>> {
@@ -348,6 +368,11 @@ impl Commands<'_, '_> {
             return Err(NOT_ALLOWED.into());
         }
         if let Err(denial) = self.judge(spec, request) {
+            if self.scope.is_outside_log() {
+                // The log refuses it too, and reports that (A16).
+                self.scope.obstruct(Obstacle::Unsuited);
+                return Err(NOT_ALLOWED.into());
+            }
             let text = self.scope.state_mut().deny(&denial, Context::Script);
             let text = text.strip_prefix("NOPERM ").unwrap_or(&text);
             return Err(format!("ERR ACL failure in script: {text}").into());
@@ -365,6 +390,14 @@ impl Commands<'_, '_> {
             Class::Write => self.may_grow = true,
         }
         Ok(spec)
+    }
+
+    /// Whether an admitted command ends the trial that the script is in.
+    fn ends_trial(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
+        match self.scope.is_outside_log() {
+            true => self.scope.is_obstructed() || !spec.suits_compound(&request, self.scope.shared),
+            false => self.is_tried && (spec.is_heavy(&request) || spec.moves_value()),
+        }
     }
 }
 
@@ -384,9 +417,10 @@ impl Dispatcher for Commands<'_, '_> {
                 return Ok(FUEL_PER_WORK);
             }
         };
-        if self.is_tried && (spec.is_heavy(&request) || spec.moves_value()) {
+        if self.ends_trial(spec, request) {
             return Err(Exhausted::Fuel);
         }
+        self.scope.begin_read();
         self.scope.seed = self.seed();
         self.scope.budget = Budget::of((fuel / FUEL_PER_WORK).min(self.scope.shared.work_max()));
         (self.scope.is_scripted, self.scope.notification) = (true, spec.notification);
@@ -405,7 +439,7 @@ impl Dispatcher for Commands<'_, '_> {
             Class::Read | Class::Write => step.execute(spec),
         }
         step.end_observed(begun);
-        if self.scope.is_exhausted() {
+        if self.scope.is_exhausted() || self.scope.is_obstructed() {
             return Err(Exhausted::Fuel);
         }
         Ok((self.scope.budget.spent() + WORK_PER_COMMAND + request.len() as u64) * FUEL_PER_WORK)
@@ -416,8 +450,8 @@ impl Dispatcher for Commands<'_, '_> {
     }
 
     fn is_unrestricted(&self) -> bool {
-        let state = self.scope.state();
-        state.access.users.acting(state.user).is_ok_and(Account::is_unrestricted)
+        let (access, user) = self.executor.asker(self.scope);
+        access.users.acting(user).is_ok_and(Account::is_unrestricted)
     }
 
     fn may_call(&self, request: Request<'_>) -> Option<bool> {
@@ -425,7 +459,9 @@ impl Dispatcher for Commands<'_, '_> {
     }
 
     fn log(&mut self, line: &[u8]) {
-        if let Some(left) = self.lines.checked_sub(1) {
+        if self.scope.is_outside_log() {
+            self.scope.obstruct(Obstacle::Unsuited);
+        } else if let Some(left) = self.lines.checked_sub(1) {
             self.lines = left;
             let line = line[..line.len().min(LOGGED_LENGTH)].escape_ascii();
             self.scope.state_mut().events.push(Event::Logged(format!("a script says: {line}")));

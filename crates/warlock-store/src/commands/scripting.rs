@@ -185,7 +185,7 @@ pub(super) fn name_of(source: &[u8]) -> Outcome<Sha> {
 }
 
 fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
-    let chunk = step.compile(sha, "user_script", source);
+    let chunk = step.compile(sha, CHUNK, source);
     Ok(chunk.map_err(|text| format!("ERR Error compiling script (new function): {text}"))?)
 }
 
@@ -217,7 +217,7 @@ pub(super) fn forget(scope: &mut Scope<'_>, keys: [&[u8]; 2]) {
     scope.within(PARTS, |scope| keys.map(|key| scope.remove(scope.key(key))));
 }
 
-fn with_source<T>(
+pub(super) fn with_source<T>(
     scope: &mut Scope<'_>,
     sha: Sha,
     look: impl FnOnce(&[u8]) -> T,
@@ -228,7 +228,7 @@ fn with_source<T>(
     })
 }
 
-fn parse_sha(word: &[u8]) -> Option<Sha> {
+pub(super) fn parse_sha(word: &[u8]) -> Option<Sha> {
     let digits: [u8; 40] = word.try_into().ok()?;
     Some(Sha(digits.map(|digit| digit.to_ascii_lowercase())))
 }
@@ -254,12 +254,12 @@ pub(crate) fn known_only_reads(scope: &mut Scope<'_>, sha: &[u8]) -> bool {
         .is_some_and(|sha| matches!(with_source(scope, sha, declares_no_writes), Ok(Some(true))))
 }
 
-fn declares_no_writes(source: &[u8]) -> bool {
+pub(super) fn declares_no_writes(source: &[u8]) -> bool {
     matches!(parse_flags(source), Ok(Some(flags)) if flags.only_reads())
 }
 
 /// What a first line such as `#!lua flags=no-writes` says, if there is one.
-fn parse_flags(source: &[u8]) -> Outcome<Option<Flags>> {
+pub(super) fn parse_flags(source: &[u8]) -> Outcome<Option<Flags>> {
     if !source.starts_with(b"#!") {
         return Ok(None);
     }
@@ -293,6 +293,9 @@ pub(super) const NOT_BUSY: CommandError =
 
 const UNKNOWN: CommandError =
     CommandError::refused("NOSCRIPT No matching script. Please use EVAL.");
+
+/// What errors call the source of a script.
+pub(super) const CHUNK: &str = "user_script";
 
 /// Keys of the hidden database.
 pub(super) const SCRIPTS: &[u8] = b"SCRIPTS";

@@ -8,6 +8,7 @@
 //! log. There is therefore no deadlock.
 
 mod changes;
+pub(crate) mod compound;
 mod guard;
 mod uses;
 
@@ -19,6 +20,7 @@ use std::sync::atomic::Ordering;
 use smallvec::SmallVec;
 use warlock_resp::mutant;
 
+use self::compound::Attempt;
 use self::guard::Guard;
 use self::uses::Noting;
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
@@ -90,6 +92,8 @@ pub(crate) struct Scope<'a> {
     /// The item that was last asked for, if it was read from an engine.
     loaded: Option<Item>,
     noting: Noting,
+    /// Present if a reader executes several commands as one.
+    attempt: Option<&'a mut Attempt>,
     role: Role<'a>,
     locks: Locks<'a>,
 }
@@ -167,6 +171,7 @@ impl<'a> Scope<'a> {
             has_changed: false,
             loaded: None,
             noting: Noting::default(),
+            attempt: None,
             role,
             locks: Locks::default(),
         }
@@ -213,7 +218,9 @@ impl<'a> Scope<'a> {
         if self.is_outside_log() {
             let keys = self.shared.keys(self.table);
             let is_due = self.moment.now.log_time_us >= self.shared.first_due_us(self.table);
-            return if is_due { Err(CommandError::Undecided) } else { Ok(keys) };
+            // No lock ties the counter to what other commands of a compound read see.
+            let is_open = is_due || self.attempt.is_some();
+            return if is_open { Err(CommandError::Undecided) } else { Ok(keys) };
         }
         let db_stats = &self.state().stats.databases[self.table];
         Ok(db_stats.keys - db_stats.deadlines.due(self.moment.log) as u64)
@@ -247,6 +254,9 @@ impl<'a> Scope<'a> {
     #[inline]
     pub(crate) fn get(&mut self, key: Key<'_>) -> Outcome<Option<&Item>> {
         let shard = self.lock(self.hasher.shard(key.hash))?;
+        if self.attempt.is_some() {
+            self.note_if_cold(shard, key)?;
+        }
         let item = match self.locks[shard].1.tables[self.table].find(self.hasher, key) {
             Some(Cow::Borrowed(item)) => item,
             Some(Cow::Owned(item)) => {
@@ -258,10 +268,16 @@ impl<'a> Scope<'a> {
                 return Ok(None);
             }
         };
+        if let Some(attempt) = &mut self.attempt {
+            attempt.note_item(item, self.shared.has_engine)?;
+        }
         let is_there = self.sees(item.deadline())?;
-        let expires_first = |deadline| self.moment.now.is_due(deadline);
-        let has_due_field =
-            || item.first_field_deadlines().into_iter().flatten().any(expires_first);
+        let has_due_field = || {
+            item.first_field_deadlines().into_iter().flatten().any(|deadline| {
+                self.note_due(self.moment.log.due_us(deadline));
+                self.moment.now.is_due(deadline)
+            })
+        };
         if self.is_outside_log() && has_due_field() {
             return Err(CommandError::Undecided);
         }
@@ -304,7 +320,7 @@ impl<'a> Scope<'a> {
         if !self.is_consistent() {
             return Err(CommandError::Contended(self.first_lock()));
         }
-        if !self.has_changed {
+        if !self.has_changed && self.prepare_release() {
             self.locks.clear();
         }
         Ok(())
@@ -341,10 +357,11 @@ impl<'a> Scope<'a> {
         self.budget.spent = self.budget.spent.saturating_add(amount);
     }
 
-    /// Whether a script will be stopped once `amount` is charged, so that its command may as well
-    /// stop now.
+    /// Whether a script or a compound read will be stopped once `amount` is charged, so that its
+    /// command may as well stop now.
     pub(crate) const fn stops_script(&self, amount: u64) -> bool {
-        self.is_scripted && self.budget.spent.saturating_add(amount) > self.budget.most
+        (self.is_scripted || self.attempt.is_some())
+            && self.budget.spent.saturating_add(amount) > self.budget.most
     }
 
     pub(crate) const fn is_exhausted(&self) -> bool {
@@ -394,11 +411,16 @@ impl<'a> Scope<'a> {
             Presence::Absent => Ok(false),
             Presence::Undecided => Err(CommandError::Undecided),
             Presence::Present => {
-                let due_us = deadline.map_or(u64::MAX, |it| self.moment.log.due_us(it));
-                self.first_due_us.set(self.first_due_us.get().min(due_us));
+                self.note_due(deadline.map_or(u64::MAX, |it| self.moment.log.due_us(it)));
                 Ok(true)
             }
         }
+    }
+
+    /// Records that something that was seen is gone at this log time.
+    #[inline]
+    fn note_due(&self, due_us: u64) {
+        self.first_due_us.set(self.first_due_us.get().min(due_us));
     }
 
     pub(crate) fn deadline(&mut self, key: Key<'_>) -> Outcome<Option<Deadline>> {
@@ -424,7 +446,12 @@ impl<'a> Scope<'a> {
     /// Whether a key may have expired and not be removed yet.
     pub(crate) fn is_any_due(&self) -> bool {
         let now_us = self.moment.now.log_time_us.max(self.shared.clock().log_time_us);
-        self.has_changed || now_us >= self.shared.first_due_us(self.table)
+        let first_due_us = self.shared.first_due_us(self.table);
+        if now_us < first_due_us {
+            // The caller will not look at the deadlines of its keys.
+            self.note_due(first_due_us);
+        }
+        self.has_changed || now_us >= first_due_us
     }
 
     /// Whether replicas may answer this command differently: no other one executes it.
@@ -473,7 +500,7 @@ impl<'a> Scope<'a> {
         let first = self.first_due_us.get();
         let clock = self.shared.clock();
         let had_one_moment = first == u64::MAX
-            || self.locks.len() < 2
+            || (self.locks.len() < 2 && self.attempt.is_none())
             || (clock.log_time_us < first && clock.date_ahead_us == self.moment.log.date_ahead_us);
         // The database is still the one that was meant.
         had_one_moment && self.shared.order() == self.order

@@ -11,7 +11,8 @@ use prefetch_index::prefetch_index;
 use crate::access::{Access, AuditRecord};
 use crate::base::deadline::Clock;
 use crate::base::limits::{
-    DATABASES, MEMORY_PER_WORK, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES, TRANSACTION_WORK_MAX,
+    DATABASES, MEMORY_PER_WORK, PARTS, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES,
+    TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
@@ -57,7 +58,7 @@ pub(crate) struct Shared {
     pub(crate) has_engine: bool,
     /// What holds the keys in their place, if the backend is `redis`.
     pub(crate) redis: Option<Arc<BackingRedis>>,
-    shards: Box<[RwLock<Shard>]>,
+    shards: Shards,
     /// Of the batch being applied: readers must not see a key that the applier already ignores.
     clock: SharedClock,
     next_slot: AtomicU64,
@@ -84,6 +85,13 @@ pub(crate) struct Shared {
     /// Those of the listings under way; no part of the state.
     pub(crate) read_views: ReadViews,
     pub(crate) usage: Usage,
+}
+
+#[derive(Debug)]
+struct Shards {
+    locks: Box<[RwLock<Shard>]>,
+    /// How often each was locked for writing; no part of the state.
+    generations: Box<[AtomicU64]>,
 }
 
 /// A copy of a [`Clock`] for readers.
@@ -133,6 +141,7 @@ struct Counters {
     long: AtomicU64,
     /// The log time at which the next key is due; `u64::MAX` when none is volatile.
     first_due_us: AtomicU64,
+    digest: AtomicU64,
     /// The mean log time at which keys are due, in milliseconds, after the last batch; or 0.
     mean_due_ms: AtomicU64,
 }
@@ -150,7 +159,10 @@ impl Shared {
             shard_bits,
             has_index: shards[0].tables[0].index().is_some(),
             has_engine: storage.disk().is_some(),
-            shards: shards.into_iter().map(RwLock::new).collect(),
+            shards: Shards {
+                generations: shards.iter().map(|_| AtomicU64::new(0)).collect(),
+                locks: shards.into_iter().map(RwLock::new).collect(),
+            },
             storage,
             redis,
             clock: SharedClock {
@@ -190,24 +202,33 @@ impl Shared {
     }
 
     pub(crate) fn shards(&self) -> usize {
-        self.shards.len()
+        self.shards.locks.len()
     }
 
     pub(crate) fn read(&self, shard: usize) -> RwLockReadGuard<'_, Shard> {
-        self.shards[shard].read()
+        self.shards.locks[shard].read()
     }
 
     /// Gets the lock of a shard on its way from memory, with the first table beside it.
     pub(crate) fn prefetch(&self, shard: usize) {
-        prefetch_index(&self.shards, shard);
+        prefetch_index(&self.shards.locks, shard);
     }
 
     pub(crate) fn write(&self, shard: usize) -> RwLockWriteGuard<'_, Shard> {
-        self.shards[shard].write()
+        let guard = self.shards.locks[shard].write();
+        // The lock keeps other writers out.
+        self.shards.generations[shard]
+            .store(self.generation(shard).wrapping_add(1), Ordering::Release);
+        guard
+    }
+
+    /// A number that changes before anything in the shard does.
+    pub(crate) fn generation(&self, shard: usize) -> u64 {
+        self.shards.generations[shard].load(Ordering::Acquire)
     }
 
     pub(crate) fn try_read(&self, shard: usize) -> Option<RwLockReadGuard<'_, Shard>> {
-        self.shards[shard].try_read()
+        self.shards.locks[shard].try_read()
     }
 
     pub(crate) fn reply_max(&self) -> usize {
@@ -268,6 +289,11 @@ impl Shared {
         self.counters[db].first_due_us.load(Ordering::Acquire)
     }
 
+    /// The digest of the database that has the scripts and functions.
+    pub(crate) fn scripts_digest(&self) -> u64 {
+        self.counters[PARTS].digest.load(Ordering::Acquire)
+    }
+
     pub(crate) fn mean_due_ms(&self, db: usize) -> u64 {
         self.counters[db].mean_due_ms.load(Ordering::Relaxed)
     }
@@ -314,6 +340,7 @@ impl Shared {
         counters.volatile.store(db_stats.volatile, Ordering::Release);
         counters.long.store(db_stats.long, Ordering::Relaxed);
         counters.first_due_us.store(first, Ordering::Release);
+        counters.digest.store(db_stats.digest, Ordering::Release);
         self.used_bytes.store(stats.used_bytes, Ordering::Relaxed);
         self.order.store(order.0, Ordering::Release);
     }

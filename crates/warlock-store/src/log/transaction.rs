@@ -95,6 +95,12 @@ impl Transaction {
         self.count == 0 && self.watched.is_empty()
     }
 
+    /// The number of its parts and their encoding, unless it watches keys or migrates them.
+    pub(crate) fn unwatched(&self) -> Option<(usize, Entries<'_>)> {
+        let is_plain = self.watched.is_empty() && !self.is_migration;
+        is_plain.then(|| (self.count, Entries::new(&self.commands)))
+    }
+
     /// What it takes in the log, in bytes.
     #[must_use]
     pub fn length(&self) -> usize {

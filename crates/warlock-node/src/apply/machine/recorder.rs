@@ -1,5 +1,6 @@
 //! Observes the commands of the log: times and counts those of this node's clients, and writes the
-//! lines for its monitors. The store calls it, and takes nothing from it.
+//! lines for its monitors. The store calls it, and takes nothing from it. Each I/O worker has one
+//! too, for the commands inside its compound reads.
 //!
 //! Reading the clock costs as much as a short command. Of such commands, the first of each name in
 //! a proposal and then every sixteenth is timed, and stands for those in between.
@@ -7,6 +8,7 @@
 use std::mem;
 
 use warlock_paxos::{Instant, NodeId, Span};
+use warlock_store::entry::ConnectionId;
 use warlock_store::{Context, Lookups, Observed, Observer};
 
 use crate::api::limits::{MONITORED_BATCH_MAX, SLOW_COMMANDS_NESTED};
@@ -22,7 +24,7 @@ const CALLS_PER_SAMPLE: u32 = 15;
 const ERROR_START: usize = 64;
 
 #[derive(Debug)]
-pub(super) struct Recorder {
+pub(crate) struct Recorder {
     clock: fn() -> Instant,
     /// Of the current proposal, if it is one of this node.
     remarks: Remarks,
@@ -91,7 +93,7 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    pub(super) const fn set_clock(&mut self, clock: fn() -> Instant) {
+    pub(crate) const fn set_clock(&mut self, clock: fn() -> Instant) {
         self.clock = clock;
     }
 
@@ -111,18 +113,28 @@ impl Recorder {
         self.keep_entry();
     }
 
-    /// Forgets the last entry, which will be executed again.
-    pub(super) fn take_back_entry(&mut self) {
-        self.entry.clear();
-        self.report.slow.truncate(self.slow_before);
-        if let Some(lines) = &mut self.lines {
-            lines.bulletins.truncate(lines.before.0);
-            lines.bytes = lines.before.1;
-        }
+    /// Begins a compound read. It gets lines if its client comes with an address.
+    pub(crate) fn begin_read(
+        &mut self,
+        slow_from: Option<Span>,
+        peer: Option<(ConnectionId, String)>,
+    ) {
+        self.remarks.slow_from = slow_from;
+        self.lines = peer.map(|peer| {
+            self.remarks.peers = [peer].into();
+            Lines::default()
+        });
+        self.keep_entry();
+    }
+
+    /// Ends a compound read that has this reply, and returns its slow commands.
+    pub(crate) fn end_read(&mut self, reply: &[u8]) -> Vec<SlowCommand> {
+        self.end_script(reply);
+        mem::take(&mut self.report.slow)
     }
 
     /// Ends a proposal of this node, and returns what there is to say of it.
-    pub(super) fn take_report(&mut self) -> Option<CommandReport> {
+    pub(crate) fn take_report(&mut self) -> Option<CommandReport> {
         self.keep_entry();
         for sample in self.samples.drain(..).filter(|it| it.calls > 0) {
             self.report.tally.note_time(sample.name, sample.took, sample.calls);
@@ -131,7 +143,7 @@ impl Recorder {
     }
 
     /// The lines since the last call, if there are any. No entry may be under way.
-    pub(super) fn take_lines(&mut self) -> Option<Vec<Bulletin>> {
+    pub(crate) fn take_lines(&mut self) -> Option<Vec<Bulletin>> {
         let lines = self.lines.as_mut().filter(|it| !it.bulletins.is_empty())?;
         Some(mem::take(&mut lines.bulletins))
     }
@@ -205,6 +217,15 @@ impl Recorder {
         }
     }
 
+    /// Counts the last error that a script got, unless that is its `reply`.
+    fn end_script(&mut self, reply: &[u8]) {
+        if let Some(error) = self.script_error.take()
+            && !reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(&error))
+        {
+            self.entry.errors.note(&error);
+        }
+    }
+
     fn note_script_error(&mut self, text: &[u8]) {
         let start = text[..text.len().min(ERROR_START)].trim_ascii_end();
         if let Some(earlier) = self.script_error.replace(start.to_vec()) {
@@ -245,10 +266,8 @@ impl Observer for Recorder {
             }
         }
         self.entry.lookups.include(lookups);
-        if let Some(error) = self.script_error.take_if(|_| context != Context::Script)
-            && !reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(&error))
-        {
-            self.entry.errors.note(&error);
+        if context != Context::Script {
+            self.end_script(reply);
         }
         if context != Context::TopLevel {
             self.count_nested(name, context, reply);
@@ -258,6 +277,16 @@ impl Observer for Recorder {
     fn refuse(&mut self, name: Option<&'static str>, error: &str) {
         self.entry.note_rejection(name);
         self.note_script_error(error.as_bytes());
+    }
+
+    fn take_back(&mut self) {
+        self.entry.clear();
+        self.script_error = None;
+        self.report.slow.truncate(self.slow_before);
+        if let Some(lines) = &mut self.lines {
+            lines.bulletins.truncate(lines.before.0);
+            lines.bytes = lines.before.1;
+        }
     }
 
     fn begin_exchange(&mut self) {

@@ -118,7 +118,8 @@ fn redirection(
     state: &ConnectionState,
     node: NodeView<'_>,
 ) -> Option<String> {
-    let is_stale_read = spec.class == Class::Read && state.reads != ReadLevel::Linearizable;
+    let is_read = spec.class == Class::Read || (spec.runs_script() && spec.has_flag("readonly"));
+    let is_stale_read = is_read && state.reads != ReadLevel::Linearizable;
     // Warlock's own clients know that any node will do.
     let knows_better = || state.client.names().library.starts_with("warlock-");
     if is_stale_read || node.shared.lease.held(|| node.now).is_some() || knows_better() {

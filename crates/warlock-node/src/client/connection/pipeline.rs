@@ -48,6 +48,8 @@ pub(crate) struct Pipeline {
     /// Allocated on first use, and taken out while its requests run.
     pub(super) deferred: Option<Box<Deferred>>,
     pub(super) read_grant: ReadGrant,
+    /// How many more read-only scripts follow one that has needed the log.
+    pub(super) scripts_following: u8,
     /// The work on the first deferred request, if that lists many keys.
     pub(super) listing: Option<Box<RunningListing>>,
     /// The same if that is `SYNC` or `MIGRATE`.
@@ -71,6 +73,7 @@ impl Pipeline {
             in_flight: InFlight::new(now),
             deferred: None,
             read_grant: ReadGrant::default(),
+            scripts_following: 0,
             listing: None,
             running: None,
             execution: None,
@@ -181,7 +184,8 @@ impl Pipeline {
     ) {
         let Some(took) = took else { return turn.stats.ran(name) };
         turn.stats.ran_for(name, took);
-        if turn.front.slow_log.wants(took) {
+        // As in Redis, a transaction has no entry beside those of its commands.
+        if turn.front.slow_log.wants(took) && name != "exec" {
             let now = turn.front.surroundings.wall();
             turn.front.slow_log.enter(Some(&self.state.client), slow_words(request), took, now);
         }
@@ -199,11 +203,15 @@ impl Pipeline {
         let spec = spec.specific(&request).unwrap_or(spec);
         let is_shown_later =
             is_in_log && is_timed_in_log(spec) && self.in_flight.proxied_batch().is_none();
+        let mut lines = turn.compounds.take_lines();
         if !is_shown_later && !spec.has_flag("admin") {
             let peer = self.state.client.peer().monitored();
             let line = monitor_line(self.state.database.into(), &peer, request);
-            turn.subscribers.broadcast(Bulletin::Monitored(line));
+            // A script comes before its commands, and `EXEC` after them.
+            let place = if spec.runs_script() { 0 } else { lines.len() };
+            lines.insert(place, Bulletin::Monitored(line));
         }
+        lines.into_iter().for_each(|line| turn.subscribers.broadcast(line));
     }
 
     /// Answers a request that was not found or not admitted.

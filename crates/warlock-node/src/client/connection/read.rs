@@ -1,5 +1,7 @@
 //! Answers reads from the local store or the backing Redis, after a read index if they need one.
 
+mod compound;
+
 use warlock_resp::{Request, glance};
 use warlock_store::{CommandSpec, Lookups, ReadOutcome};
 

@@ -13,7 +13,7 @@ use super::admit::{Admitted, admit};
 use super::closing::Fault;
 use super::deferred::DeferredKind;
 use super::pipeline::Pipeline;
-use crate::client::commands::{self, Needs, Route};
+use crate::client::commands::{self, Command, Needs, Route};
 use crate::client::limits::TOO_MANY_CONNECTIONS;
 use crate::client::state::login::Refusal;
 use crate::client::worker::Turn;
@@ -99,7 +99,9 @@ impl Pipeline {
             return self.queue(command, request, turn);
         }
         match route {
-            Route::Log => self.write(spec, request, turn),
+            Route::Log if !self.is_reading_script(spec, request, turn) => {
+                self.write(spec, request, turn)
+            }
             Route::Read if turn.shared.store.has_redis() && self.proxy(spec, request, turn) => {
                 Step::Done
             }
@@ -107,19 +109,25 @@ impl Pipeline {
             _ if self.in_flight.proxied_batch().is_some() => Step::Blocked,
             _ if self.awaits_log() && !mutant!(RepliesOutOfOrder) => Step::Blocked,
             Route::Read => self.read(spec, request, turn),
+            Route::Log => self.read_script(spec, request, turn),
+            Route::Here(Needs::Transaction) if self.state.transaction.as_read().is_some() => {
+                self.read_transaction(command, request, turn)
+            }
             Route::Here(needs) if self.lacks_read_index(needs, turn) => self.await_read_index(turn),
             Route::Here(needs) => self.run_here(command, needs, request, turn),
         }
     }
 
     /// How a request that is about to be deferred affects those after it.
-    fn deferred_kind(&self, request: Request<'_>, turn: &Turn) -> DeferredKind {
+    fn deferred_kind(&self, request: Request<'_>, turn: &mut Turn) -> DeferredKind {
         // A request that cannot run as it is needs a read index, for its refusal or for its login.
         let command = commands::look_up(request, &turn.shared.store).ok().filter(|command| {
             admit(*command, request, &self.state, turn).is_ok()
                 && !(command.is_on_data()
                     && self.proof_needed(*command, request, false, turn).is_some())
         });
+        let mut only_reads =
+            |it: Command| it.spec.runs_script() && turn.compounds.admits(it.spec, request);
         match command.map(|command| command.route(request)) {
             _ if self.state.transaction.is_open() => DeferredKind::Local,
             // In the log it would delay everybody.
@@ -127,9 +135,11 @@ impl Pipeline {
                 DeferredKind::Local
             }
             Some(Route::Read) => DeferredKind::Read,
-            Some(
-                Route::Log | Route::Here(Needs::Replicas | Needs::Target | Needs::Transaction),
-            ) => DeferredKind::Barrier,
+            Some(Route::Log) if command.is_some_and(&mut only_reads) => DeferredKind::Read,
+            Some(Route::Log | Route::Here(Needs::Replicas | Needs::Target)) => {
+                DeferredKind::Barrier
+            }
+            // That includes `EXEC`: the writes of its transaction stand before it.
             Some(Route::Here(_)) | None => DeferredKind::Local,
         }
     }

@@ -72,10 +72,14 @@ impl Pipeline {
         let is_known = knows_users || turn.shared.cluster.get().is_none();
         let is_queued = self.state.transaction.is_open() && command.is_queued();
         let is_read = !is_queued && command.route(request) == Route::Read;
+        let is_compound = || match self.state.transaction.as_read() {
+            Some(_) => command.spec.name == "exec",
+            None => !is_queued && command.spec.runs_script(),
+        };
         let required = Some(Proof::Required(ReadLevel::Linearizable));
         match if is_queued { Sensitivity::Data } else { command.sensitivity(request) } {
             // A node that is still fetching its first data may hold some from before the users.
-            Sensitivity::Data if is_read && !is_known => {
+            Sensitivity::Data if !is_known && (is_read || is_compound()) => {
                 let is_empty = || turn.shared.store.next_slot() <= 1;
                 required.filter(|_| !(is_certain && is_empty()))
             }

@@ -155,6 +155,12 @@ pub trait Surroundings: Debug + Send + Sync + 'static {
     /// The clock that measures leases (L1). Every read of local state reads it again (L3).
     fn now(&self) -> Instant;
 
+    /// The clock by which the commands inside a compound read are timed. By default they take no
+    /// time.
+    fn stopwatch(&self) -> fn() -> Instant {
+        || Instant::from_nanos(0)
+    }
+
     /// The wall clock, for display only.
     fn wall(&self) -> LogTime;
 

@@ -59,6 +59,8 @@ struct Open {
     effect: Effect,
     /// It takes no more commands for the log.
     is_sealed: bool,
+    /// A queued command cannot run beside the log.
+    needs_log: bool,
     /// How many queued commands the log answers.
     replies: usize,
     /// The protocol of the next reply, if a queued command has chosen one.
@@ -205,6 +207,13 @@ impl TransactionState {
         }
     }
 
+    /// Leaves the open transaction to the log, unless its next command `suits` a compound read.
+    pub(crate) fn note_suitability(&mut self, suits: impl FnOnce() -> bool) {
+        if let Some(open) = &mut self.open {
+            open.needs_log = open.needs_log || self.next.watched_count() > 0 || !suits();
+        }
+    }
+
     /// Adds to the bytes of values that the open transaction may visit.
     pub(crate) const fn note_values(&mut self, bytes: usize) {
         if let Some(open) = &mut self.open {
@@ -252,6 +261,13 @@ impl TransactionState {
     /// Forgets the watched keys and the queued commands.
     pub(crate) fn discard(&mut self) {
         *self = Self { registrations: self.registrations, ..Self::default() };
+    }
+
+    /// The open transaction, if it may run beside the log.
+    pub(crate) fn as_read(&self) -> Option<&Transaction> {
+        let open = self.open.as_ref()?;
+        let is_read = open.replies > 0 && !open.needs_log && !open.is_doomed;
+        (is_read && self.agenda.is_empty()).then_some(&self.next)
     }
 
     pub(crate) const fn is_open(&self) -> bool {

@@ -44,7 +44,7 @@ impl Desk {
     }
 
     /// Makes the node a follower of this master, or of none.
-    fn follow(&self, master: Option<u16>) {
+    pub(super) fn follow(&self, master: Option<u16>) {
         self.turn.shared.lease.publish(None);
         let unready = master.is_none().then(|| "no master".to_owned());
         *self.turn.shared.status.lock() = Arc::new(Status { master, unready, ..status() });
@@ -70,7 +70,7 @@ impl Desk {
 
     /// Ends a turn that has asked for a read index and nothing else, answers it, and gives the
     /// replies.
-    fn confirm(&mut self, allowed: bool) -> String {
+    pub(super) fn confirm(&mut self, allowed: bool) -> String {
         let [WorkerRequest::Index { ticket, .. }] = *self.finish() else {
             panic!("no read index was asked for: {:?}", self.asks)
         };
@@ -80,7 +80,7 @@ impl Desk {
     }
 
     /// Sends lines to a master, runs the log until they are answered, and gives the replies.
-    fn run(&mut self, lines: &str) -> String {
+    pub(super) fn run(&mut self, lines: &str) -> String {
         let mut replies = self.ask(lines);
         while self.connection.awaits_log() {
             self.execute();

@@ -2,6 +2,7 @@
 
 pub(super) mod admission;
 pub(super) mod batcher;
+mod compounds;
 pub(super) mod conditions;
 mod held_lines;
 mod memory_budget;
@@ -20,6 +21,7 @@ use warlock_paxos::Instant;
 use warlock_resp::RequestSpans;
 
 use self::batcher::Batcher;
+use self::compounds::Compounds;
 use self::conditions::Conditions;
 use self::held_lines::HeldLines;
 use self::memory_budget::MemoryBudget;
@@ -53,6 +55,7 @@ pub struct Turn {
     pub stopping: bool,
     pub(super) batcher: Batcher,
     pub(super) read_indexes: ReadIndexes,
+    pub(super) compounds: Compounds,
     pub(super) memory: MemoryBudget,
     pub(super) time_slice: TimeSlice,
     pub(super) conditions: Conditions,
@@ -83,6 +86,7 @@ impl Turn {
             stopping: false,
             batcher: Batcher::new(worker, &front.limits),
             read_indexes: ReadIndexes::default(),
+            compounds: Compounds::new(&shared.store, &front),
             memory: MemoryBudget::new(&front.limits, front.workers),
             time_slice: TimeSlice::default(),
             conditions: Conditions::STARTING,
@@ -129,6 +133,7 @@ impl Turn {
 
     /// Adds what this worker has counted to the totals of the node.
     pub(super) fn publish_stats(&mut self) {
+        self.compounds.report(&mut self.stats);
         self.stats.note_tracked(self.tracked.counts());
         self.front.totals.add(&mut self.stats, &self.shared.commands_total, self.now);
     }
@@ -138,6 +143,7 @@ impl Turn {
         let slow_from = self.front.slow_log.slow_from();
         self.time_slice.time_all(times_all(slow_from));
         self.batcher.set_slow_from(slow_from);
+        self.compounds.set_slow_from(slow_from);
     }
 
     /// The requests for the host, in order. Take them after [`Self::finish`] and after closing a
@@ -182,6 +188,11 @@ impl Turn {
     #[must_use]
     pub fn held_until(&self) -> Option<Instant> {
         self.batcher.held_until(self.now)
+    }
+
+    /// How many scripts and transactions were answered beside the log since the last call.
+    pub const fn take_compound_reads(&mut self) -> u64 {
+        self.compounds.take_answered()
     }
 
     /// How many commands leave for the log with this turn.

@@ -82,6 +82,13 @@ pub(in super::super) enum Shape {
 /// order takes time that grows without bound with the commands of a key whose outcome is unknown.
 const COMMANDS_PER_KEY: u64 = 16;
 
+/// Calls the commands among its arguments, each of which follows the number of its words.
+const READS: &str = "local all, at = {}, 1 while ARGV[at] do local last = at + ARGV[at] \
+                     all[#all + 1] = redis.call(unpack(ARGV, at + 1, last)) at = last + 1 end ";
+const ONE_REPLY: &str = "return all[1]";
+const ALL_REPLIES: &str = "return all";
+const NO_WRITES: &str = "#!lua flags=no-writes\n";
+
 /// Kinds of keys, which never mix.
 #[derive(Clone, Copy)]
 enum Kind {
@@ -266,6 +273,11 @@ impl World {
             let command = Command::MGet { keys: names.iter().map(|(key, _)| *key).collect() };
             let words: Vec<&[u8]> = names.iter().map(|(_, name)| name.as_bytes()).collect();
             return match is_one_command {
+                _ if self.random.chance(300) => {
+                    let request = self.draw_script(ALL_REPLIES, &words);
+                    let shape = Shape::Values(count);
+                    vec![Asked { command: Some(command), ..Asked::aside(shape, request) }]
+                }
                 true => vec![Asked::of(command, Shape::Values(count), "MGET", &words)],
                 false => {
                     let reads = names.iter().map(|(key, name)| get(*key, name).request);
@@ -294,7 +306,7 @@ impl World {
         let ttl = self.random.pick(&[20, 200, 1_000, 4_000]);
         let (name, text, ttl_ms) = (name.as_bytes(), ttl.to_string(), Some(ttl));
         match self.random.below(10) {
-            0..=4 => get(key, &String::from_utf8_lossy(name)),
+            0..=4 => self.draw_get(key, &String::from_utf8_lossy(name)),
             5 => {
                 let command = Command::Expire { key, ttl_ms: ttl };
                 Asked::of(command, Shape::Number, "PEXPIRE", &[name, text.as_bytes()])
@@ -334,13 +346,28 @@ impl World {
         }
     }
 
-    /// A read; now and then as somebody types it.
+    /// A read; now and then as somebody types it, or by a script.
     fn draw_get(&mut self, key: Key, name: &str) -> Asked {
         let mut asked = get(key, name);
         if asked.form.0 == Form::Key && self.random.chance(50) {
             asked.request = format!("GET {name}\r\n").into_bytes();
+        } else if self.random.chance(150) {
+            asked.request = self.draw_script(ONE_REPLY, &[name.as_bytes()]);
         }
         asked
+    }
+
+    /// A script that reads these keys without declaring them, and ends as `ending` says.
+    fn draw_script(&mut self, ending: &str, names: &[&[u8]]) -> Vec<u8> {
+        self.counters.scripted_reads += 1;
+        let (verb, first_line) = self.random.pick(&[("EVAL_RO", ""), ("EVAL", NO_WRITES)]);
+        let mut words = vec![verb.into(), [first_line, READS, ending].concat().into(), "0".into()];
+        for name in names {
+            let read = Form::words(&[b"GET".to_vec(), name.to_vec()]);
+            words.push(read.len().to_string().into_bytes());
+            words.extend(read);
+        }
+        joined(&words)
     }
 
     fn draw_key(&mut self, kind: Kind) -> (Key, String) {

@@ -72,6 +72,7 @@ struct Done {
     replies: Vec<(Name, Vec<u8>)>,
     /// Connections that the node closes.
     closed: Vec<Name>,
+    compound_reads: u64,
 }
 
 impl Front {
@@ -181,6 +182,7 @@ impl Front {
         }
         self.ended.clear();
         done.asks = self.turn.take_asks().collect();
+        done.compound_reads = self.turn.take_compound_reads();
         done
     }
 
@@ -257,7 +259,8 @@ impl World {
         self.observe_turn(index);
         let now = self.now(index).boot;
         let Some(process) = &mut self.nodes[index].process else { return };
-        let Done { asks, replies, closed } = process.front.turn(now);
+        let Done { asks, replies, closed, compound_reads } = process.front.turn(now);
+        self.counters.compound_reads += compound_reads;
         if let Some(until) = process.front.turn.held_until() {
             self.turn_at(index, self.nodes[index].clock.when(until));
         }

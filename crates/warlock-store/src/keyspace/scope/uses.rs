@@ -25,8 +25,9 @@ impl Scope<'_> {
     /// Has the keys that are accessed from here on count as used by another command.
     #[inline]
     pub(crate) fn begin_uses(&mut self, is_read: bool) {
+        let is_news = is_read && (!self.is_scripted || self.is_outside_log());
         let noting = &mut self.noting;
-        (noting.is_on, noting.is_news) = (!noting.is_declined, is_read && !self.is_scripted);
+        (noting.is_on, noting.is_news) = (!noting.is_declined, is_news);
         noting.last.set(None);
     }
 

@@ -28,6 +28,11 @@ impl DiskTable {
         let is_cold = self.space.is_written() && self.in_memory(hash).is_none();
         (is_cold && !self.disk.recent.has(edition, items)).then_some(Wanted { items, stub })
     }
+
+    /// Whether the items with this hash would have to be read from the engine.
+    pub(crate) fn is_cold(&self, hash: u64) -> bool {
+        self.wanted(&self.edition(), hash, false).is_some()
+    }
 }
 
 impl Disk {

@@ -47,7 +47,7 @@ impl Pipeline {
         &mut self,
         Command { spec, .. }: Command,
         request: Request<'_>,
-        turn: &Turn,
+        turn: &mut Turn,
     ) -> Result<(), &'static str> {
         let store = &turn.shared.store;
         if spec.is_subscription() && !store.has_stops() {
@@ -56,6 +56,7 @@ impl Pipeline {
         let value_bytes = self.value_bytes(spec, request, turn);
         let transaction = &mut self.state.transaction;
         transaction.note_values(value_bytes);
+        transaction.note_suitability(|| turn.compounds.admits(spec, request));
         if spec.class == Class::Read || spec.group == "scripting" {
             transaction
                 .note_read(|| spec.keys_named(&request).iter().map(|it| store.hash(it)).collect());

@@ -1,0 +1,123 @@
+//! Answers scripts and transactions that change nothing from the local store, like any read. What
+//! the store declines goes to the log.
+
+use warlock_paxos::mutant;
+use warlock_resp::{ReplyWriter, Request};
+use warlock_store::{Addressee, Asking, CommandSpec, Compound, ReadOutcome};
+
+use crate::api::statistics::SlowCommand;
+use crate::client::commands::{Command, Needs};
+use crate::client::connection::pipeline::Pipeline;
+use crate::client::connection::request::Step;
+use crate::client::front::registry::Mark;
+use crate::client::limits::SCRIPTS_FOLLOWING;
+use crate::client::state::ReadLevel;
+use crate::client::worker::Turn;
+
+/// What became of a compound read.
+#[derive(Clone, Copy, Debug)]
+enum Verdict {
+    Answered,
+    /// It waits, or has failed for lack of a master.
+    Unanswered(Step),
+    NeedsLog,
+}
+
+impl Pipeline {
+    /// Whether a request for the log is a script to be tried beside it first.
+    #[inline]
+    pub(in crate::client::connection) fn is_reading_script(
+        &mut self,
+        spec: &CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> bool {
+        if !spec.runs_script() || !turn.compounds.admits(spec, request) {
+            return false;
+        }
+        let follows = self.scripts_following > 0 && self.awaits_log();
+        self.scripts_following -= u8::from(follows);
+        !follows
+    }
+
+    pub(in crate::client::connection) fn read_script(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        self.state.note_command(spec, request);
+        self.scripts_following = 0;
+        match self.read_compound(Some(Compound::Script(spec, request)), turn) {
+            Verdict::Answered => Step::Done,
+            Verdict::Unanswered(step) => step,
+            Verdict::NeedsLog => {
+                self.scripts_following = SCRIPTS_FOLLOWING;
+                self.write(spec, request, turn)
+            }
+        }
+    }
+
+    /// Runs the `EXEC` of a transaction of reads.
+    pub(in crate::client::connection) fn read_transaction(
+        &mut self,
+        exec: Command,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        self.state.note_command(exec.spec, request);
+        match self.read_compound(None, turn) {
+            Verdict::Answered => {
+                let state = &mut self.state;
+                state.database = state.transaction.database().unwrap_or(state.database);
+            }
+            Verdict::Unanswered(Step::Done) => {}
+            Verdict::Unanswered(step @ (Step::Blocked | Step::Last)) => return step,
+            Verdict::NeedsLog => return self.run_here(exec, Needs::Transaction, request, turn),
+        }
+        self.state.transaction.discard();
+        Step::Done
+    }
+
+    /// Tries a script, or else the open transaction.
+    fn read_compound(&mut self, script: Option<Compound<'_>>, turn: &mut Turn) -> Verdict {
+        let (now_us, level) = (turn.log_time_us(), self.state.reads);
+        let is_permitted = self.read_grant.permit(level, &turn.front, &turn.shared).is_some();
+        if !is_permitted && !mutant!(CompoundReadStale) {
+            return Verdict::Unanswered(self.await_read_index(turn));
+        }
+        let state = &self.state;
+        let transaction = || state.transaction.as_read().map(Compound::Transaction);
+        let Some(compound) = script.or_else(transaction) else { return Verdict::NeedsLog };
+        let asking = Asking {
+            access: state.login.access(),
+            user: state.login.user(),
+            client: Addressee { worker: turn.batcher.worker(), connection: self.id },
+            db: state.database,
+            now_us,
+            accepts_due_keys: level == ReadLevel::Any,
+            counts_uses: !state.marks.has(Mark::NoTouch),
+            reply_max: turn.memory.reply_limit(turn.now),
+        };
+        let is_monitored = turn.shared.counters.statistics.is_monitored();
+        let peer = is_monitored.then(|| state.client.peer().monitored().to_string());
+        let start = self.output.buffer().len();
+        let reply = &mut ReplyWriter::new(self.output.buffer(), state.protocol);
+        let outcome = turn.compounds.read(compound, &asking, peer, reply);
+        // Each may use its whole budget, so a pipeline of them has to yield to other clients.
+        turn.time_slice.note_work(true, 0);
+        if outcome == ReadOutcome::NeedsLog {
+            return Verdict::NeedsLog;
+        }
+        if self.must_read_again(turn) {
+            turn.compounds.take_back();
+            self.output.buffer().truncate(start);
+            return Verdict::Unanswered(Step::Blocked);
+        }
+        for SlowCommand { words, took, .. } in turn.compounds.keep(&self.output.buffer()[start..]) {
+            let now = turn.front.surroundings.wall();
+            turn.front.slow_log.enter(Some(&self.state.client), words, took, now);
+        }
+        Verdict::Answered
+    }
+}

@@ -1,0 +1,260 @@
+//! Answers *compound reads* outside the log: scripts and transactions that change nothing.
+//!
+//! This is only a shortcut. Whatever it cannot answer exactly as the log would, or not within a
+//! small budget, leaves no trace and goes to the log.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use warlock_resp::{ReplyWriter, Request, RequestSpans, mutant};
+
+use super::reader::{ReadOutcome, Reader, TRIES};
+use crate::access::Access;
+use crate::base::limits::{
+    COMPOUND_FUEL, COMPOUND_REPLY_LENGTH, DATABASES, ELEMENT_BYTES, SHORT_READ,
+};
+use crate::base::placement::ODD;
+use crate::commands::Step;
+use crate::commands::executor::{Executor, answer_here};
+use crate::commands::legacy::Version;
+use crate::commands::observer::Observer;
+use crate::commands::script_catalog::Catalog;
+use crate::commands::table::{Class, CommandSpec};
+use crate::keyspace::refusals::{Addressee, Context};
+use crate::keyspace::scope::compound::{Attempt, Obstacle};
+use crate::keyspace::scope::{Budget, Scope};
+use crate::keyspace::shared::Shared;
+use crate::log::entry::{Kind, User};
+use crate::log::transaction::Transaction;
+
+/// Answers the compound reads of one thread. Each sees the state between two steps of the log.
+#[derive(Debug)]
+pub struct CompoundReader {
+    shared: Arc<Shared>,
+    runner: Runner,
+}
+
+/// A request of several commands.
+#[derive(Clone, Copy, Debug)]
+pub enum Compound<'a> {
+    /// A [checked](Reader::check) request of a command that [runs one](CommandSpec::runs_script).
+    /// The caller decides whether the user may run that command (A2).
+    Script(&'a CommandSpec, Request<'a>),
+    /// What `EXEC` would send to the log.
+    Transaction(&'a Transaction),
+}
+
+/// Who asks for a compound read, and when.
+#[derive(Clone, Copy, Debug)]
+pub struct Asking<'a> {
+    /// The users that judge each command. The reply counts only if they are still
+    /// [current](Reader::access_version) afterwards (A2).
+    pub access: &'a Arc<Access>,
+    /// The user of the client.
+    pub user: User,
+    /// The client, for the observer.
+    pub client: Addressee,
+    /// The database in which a script begins.
+    pub db: u8,
+    /// What log time would be if a batch were made now. It is the time of all commands.
+    pub now_us: u64,
+    /// The client accepts a key that is due by `now_us`, and not yet by log time.
+    pub accepts_due_keys: bool,
+    /// The reads count as uses of their keys.
+    pub counts_uses: bool,
+    /// Bytes that the reply may have.
+    pub reply_max: usize,
+}
+
+/// Runs the commands of one attempt.
+#[derive(Debug)]
+struct Runner {
+    executor: Executor,
+    catalog: Catalog,
+    /// Under which the state has the scripts of this attempt.
+    digest: Option<u64>,
+    /// Makes the random choices of each command differ.
+    draws: u64,
+}
+
+impl Reader {
+    /// A reader of scripts and transactions, for one thread. It tells `observer` of the commands
+    /// inside them.
+    #[must_use]
+    pub fn compound_reader(&self, observer: Option<Box<dyn Observer>>) -> CompoundReader {
+        let mut executor = Executor { commands: self.commands.clone(), ..Executor::default() };
+        executor.observation.observer = observer;
+        let draws = self.shared.draws.fetch_add(1, Ordering::Relaxed).reverse_bits();
+        let runner = Runner { executor, catalog: Catalog::default(), digest: None, draws };
+        CompoundReader { shared: Arc::clone(&self.shared), runner }
+    }
+}
+
+impl CompoundReader {
+    /// Whether a checked request is worth trying, as a script or as a part of a transaction. A
+    /// script has to be in the state, and to promise that it changes nothing.
+    pub fn admits(&mut self, spec: &CommandSpec, request: &Request<'_>) -> bool {
+        match spec.runs_script() {
+            _ if !self.has_keys() => false,
+            true => self.runner.catalog.find(&self.shared, (spec, request), true).is_some(),
+            false => spec.suits_compound(request, &self.shared),
+        }
+    }
+
+    /// Executes a script or a transaction, unless the log has to.
+    pub fn read(
+        &mut self,
+        compound: Compound<'_>,
+        asking: &Asking<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> ReadOutcome {
+        if !self.has_keys() || usize::from(asking.db) >= DATABASES {
+            return ReadOutcome::NeedsLog;
+        }
+        let (start, version) = (reply.position(), self.shared.version());
+        self.runner.prepare(asking, Version(version));
+        reply.bound(asking.reply_max.min(self.shared.reply_max()).min(COMPOUND_REPLY_LENGTH));
+        // All attempts share the budget, and the fuel.
+        let (mut now_us, mut first, mut budget) = (asking.now_us, None, Budget::of(SHORT_READ));
+        for _ in 0..TRIES {
+            let mut attempt = Attempt::default();
+            let mut scope = Scope::of_reader(&self.shared, asking.db.into(), now_us, first.take());
+            scope.begin_attempt(&mut attempt);
+            scope.read_as(asking.user);
+            scope.budget = budget;
+            if !asking.counts_uses {
+                scope.decline_uses();
+            }
+            let verdict = self.runner.attempt(&mut scope, compound, reply);
+            budget = scope.budget;
+            drop(scope);
+            if verdict.is_ok() && self.shared.version() == version {
+                return ReadOutcome::Done;
+            }
+            reply.take_back_to(start);
+            self.runner.executor.observation.take_back();
+            match verdict {
+                Err(Obstacle::Locked(shard)) => first = Some(shard),
+                Err(Obstacle::Changed) => {}
+                Err(Obstacle::Undecided) if asking.accepts_due_keys && now_us > 0 => now_us = 0,
+                Err(Obstacle::Undecided | Obstacle::Unsuited) | Ok(()) => break,
+            }
+        }
+        ReadOutcome::NeedsLog
+    }
+
+    /// The observer, if there is one of this type.
+    pub fn observer<T: Observer>(&mut self) -> Option<&mut T> {
+        let observer: &mut dyn Any = self.runner.executor.observation.observer.as_deref_mut()?;
+        observer.downcast_mut()
+    }
+
+    /// A backing Redis cannot be held still between the commands of a script.
+    fn has_keys(&self) -> bool {
+        self.shared.redis.is_none() && self.shared.hasher().is_seeded()
+    }
+}
+
+impl Runner {
+    fn prepare(&mut self, asking: &Asking<'_>, version: Version) {
+        let executor = &mut self.executor;
+        // All threads would contend for the count of references.
+        match &mut executor.asker {
+            Some((access, user)) if Arc::ptr_eq(access, asking.access) => *user = asking.user,
+            asker => *asker = Some((Arc::clone(asking.access), asking.user)),
+        }
+        executor.observation.client = Some(asking.client);
+        executor.scripts.begin_batch(version);
+        executor.scripts.begin_trial(COMPOUND_FUEL);
+    }
+
+    fn attempt(
+        &mut self,
+        scope: &mut Scope<'_>,
+        compound: Compound<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Result<(), Obstacle> {
+        self.digest = None;
+        match compound {
+            Compound::Script(spec, request) => self.execute(scope, (spec, request), None, reply),
+            Compound::Transaction(transaction) => self.transact(scope, transaction, reply)?,
+        }
+        Self::check(scope, reply)?;
+        scope.conclude_attempt()?;
+        let is_current = self.digest.is_none_or(|digest| digest == scope.shared.scripts_digest());
+        if is_current || mutant!(FlushedScriptStillRuns) { Ok(()) } else { Err(Obstacle::Changed) }
+    }
+
+    fn transact(
+        &mut self,
+        scope: &mut Scope<'_>,
+        transaction: &Transaction,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Result<(), Obstacle> {
+        let (count, mut entries) = transaction.unwatched().ok_or(Obstacle::Unsuited)?;
+        let mut spans = RequestSpans::default();
+        reply.array(count);
+        while let Some(entry) = entries.next(&mut spans) {
+            let (head, request) = entry.map_err(|_| Obstacle::Unsuited)?;
+            let Kind::Command(db) = head.kind else { return Err(Obstacle::Unsuited) };
+            let db =
+                Some(usize::from(db)).filter(|db| *db < DATABASES).ok_or(Obstacle::Unsuited)?;
+            scope.note_work(request.args().map(|it| 1 + it.len() as u64 / ELEMENT_BYTES).sum());
+            Self::check(scope, reply)?;
+            scope.select(db);
+            let spec = self.admit(scope, &request).ok_or(Obstacle::Unsuited)?;
+            self.execute(scope, (spec, request), Some(Context::Transaction), reply);
+        }
+        Ok(())
+    }
+
+    /// The command of a part of a transaction, unless the log has to execute or to refuse it.
+    fn admit(&self, scope: &Scope<'_>, request: &Request<'_>) -> Option<&'static CommandSpec> {
+        let spec = self.executor.commands.check(scope.shared, request).ok()?;
+        self.executor.judge(scope, (spec, request)).ok()?;
+        (spec.runs_script() || spec.suits_compound(request, scope.shared)).then_some(spec)
+    }
+
+    /// Executes one command. The observer is told of it if it has a `context`.
+    fn execute(
+        &mut self,
+        scope: &mut Scope<'_>,
+        (spec, request): (&CommandSpec, Request<'_>),
+        context: Option<Context>,
+        reply: &mut ReplyWriter<'_>,
+    ) {
+        self.draws = self.draws.wrapping_add(1);
+        scope.seed ^= self.draws.wrapping_mul(ODD);
+        scope.begin_read();
+        reply.begin_part();
+        let mut step = Step::new(scope, Some(&mut self.executor), request, reply);
+        let begun = context.and_then(|context| step.begin_observed(spec, context));
+        match spec.class {
+            Class::Read => step.execute(spec),
+            Class::Connection(command) => answer_here(&mut step, command),
+            Class::Write => {
+                // Compiling takes too long for the applier to wait.
+                let (shared, may_compile) = (step.scope.shared, !step.scope.has_locks());
+                match self.catalog.find(shared, (spec, &request), may_compile) {
+                    Some((script, digest)) if *self.digest.get_or_insert(digest) == digest => {
+                        let outcome = script.run(&mut step);
+                        step.conclude(spec, outcome);
+                    }
+                    Some(_) => step.scope.obstruct(Obstacle::Changed),
+                    None => step.scope.obstruct(Obstacle::Unsuited),
+                }
+            }
+        }
+        step.end_observed(begun);
+    }
+
+    /// Fails if there is no point in going on.
+    #[expect(clippy::disallowed_methods, reason = "only this node executes the read")]
+    fn check(scope: &Scope<'_>, reply: &ReplyWriter<'_>) -> Result<(), Obstacle> {
+        if scope.is_obstructed() || scope.is_exhausted() {
+            return scope.conclude_attempt();
+        }
+        if reply.is_out_of_bounds() { Err(Obstacle::Unsuited) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,192 @@
+//! The scripts and functions that one thread can run beside the log, ready to run.
+//!
+//! They are found by the second word of a request as it is, so a call hashes nothing and locks
+//! nothing. An entry is valid while the database of scripts keeps its digest.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use warlock_lua::Chunk;
+use warlock_resp::{Request, mutant};
+
+use super::legacy::Version;
+use super::script_host::{Sha, compile_source};
+use super::table::CommandSpec;
+use super::{CommandError, Outcome, Step, functions, scripting};
+use crate::base::limits::{CATALOG_BYTES, COMPOUND_SOURCE_LENGTH, PARTS};
+use crate::features::scripts::{Dialect, Flags, Invocation, sha1_hex};
+use crate::keyspace::scope::Scope;
+use crate::keyspace::shared::Shared;
+
+/// Bytes that an entry takes beside its word.
+const ENTRY_BYTES: usize = 256;
+
+#[derive(Debug, Default)]
+pub(crate) struct Catalog {
+    /// That of what is compiled.
+    dialect: Option<Dialect>,
+    /// Where the entry of a word is: by [`Naming`], and by whether the command ends in `_RO`.
+    places: [[BTreeMap<Box<[u8]>, usize>; 2]; 3],
+    entries: Vec<Entry>,
+    chunks: BTreeMap<Sha, Arc<Chunk>>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct Entry {
+    digest: u64,
+    /// `None` if it may write, or is too long.
+    script: Option<Script>,
+}
+
+/// A script or a function that changes nothing.
+#[derive(Debug)]
+pub(crate) struct Script {
+    chunk: Arc<Chunk>,
+    /// What errors call it.
+    name: Vec<u8>,
+    /// The name of a function, in lower case.
+    function: Option<Vec<u8>>,
+}
+
+/// How a request names its script.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Naming {
+    Source,
+    Sha,
+    Function,
+}
+
+/// What the state knows of a script or a function.
+#[derive(Debug)]
+struct Stored {
+    sha: Sha,
+    length: usize,
+    flags: Option<Flags>,
+    /// The name of a function, and that of its library.
+    function: Option<(String, Vec<u8>)>,
+}
+
+impl CommandSpec {
+    /// Whether it is `EVAL`, `FCALL`, or one of their variants.
+    #[must_use]
+    #[inline]
+    pub fn runs_script(&self) -> bool {
+        self.group == "scripting" && self.subcommands.is_empty()
+    }
+}
+
+impl Catalog {
+    /// The script of a valid request, with the digest under which the state has it. `None` if the
+    /// log has to run it. It never waits for a lock.
+    pub(crate) fn find(
+        &mut self,
+        shared: &Shared,
+        (spec, request): (&CommandSpec, &Request<'_>),
+        may_compile: bool,
+    ) -> Option<(&Script, u64)> {
+        let word = request.arg(1).filter(|word| word.len() <= COMPOUND_SOURCE_LENGTH)?;
+        let (naming, is_read_only) = match spec.name {
+            "eval" if scripting::declares_no_writes(word) => (Naming::Source, false),
+            "eval_ro" => (Naming::Source, true),
+            "evalsha" => (Naming::Sha, false),
+            "evalsha_ro" => (Naming::Sha, true),
+            "fcall" => (Naming::Function, false),
+            "fcall_ro" => (Naming::Function, true),
+            _ => return None,
+        };
+        let dialect = Some(Version(shared.version()).dialect());
+        if self.dialect != dialect || self.bytes > CATALOG_BYTES {
+            *self = Self { dialect, ..Self::default() };
+        }
+        let (row, column) = (naming as usize, usize::from(is_read_only));
+        let known = self.places[row][column].get(word).copied();
+        let is_valid = |entry: &Entry| {
+            entry.digest == shared.scripts_digest() || mutant!(FlushedScriptStillRuns)
+        };
+        let place = match known {
+            Some(place) if is_valid(&self.entries[place]) => place,
+            Some(place) => {
+                self.entries[place] =
+                    self.load(shared, (naming, is_read_only), word, may_compile)?;
+                place
+            }
+            None => {
+                let entry = self.load(shared, (naming, is_read_only), word, may_compile)?;
+                self.places[row][column].insert(word.into(), self.entries.len());
+                self.entries.push(entry);
+                self.bytes += ENTRY_BYTES + word.len();
+                self.entries.len() - 1
+            }
+        };
+        let Entry { digest, script } = &self.entries[place];
+        Some((script.as_ref()?, *digest))
+    }
+
+    /// `None` if the state does not have the script, or the applier is in the way.
+    fn load(
+        &mut self,
+        shared: &Shared,
+        (naming, is_read_only): (Naming, bool),
+        word: &[u8],
+        may_compile: bool,
+    ) -> Option<Entry> {
+        let mut scope = Scope::of_reader(shared, PARTS, 0, None);
+        let Stored { sha, length, flags, function } = Stored::find(&mut scope, naming, word)?;
+        // The applier publishes the digest before it releases the lock that is held here.
+        let digest = shared.scripts_digest();
+        if !flags.map_or(is_read_only, Flags::only_reads) || length > COMPOUND_SOURCE_LENGTH {
+            return Some(Entry { digest, script: None });
+        }
+        if may_compile && !self.chunks.contains_key(&sha) {
+            let (name, source) = match &function {
+                Some((_, library)) => (functions::CHUNK, functions::source(&mut scope, library)),
+                None => (scripting::CHUNK, scripting::with_source(&mut scope, sha, <[u8]>::to_vec)),
+            };
+            drop(scope);
+            let chunk = compile_source(name, &source.ok()??).ok()?;
+            self.bytes += chunk.bytes();
+            self.chunks.insert(sha, chunk);
+        }
+        let chunk = Arc::clone(self.chunks.get(&sha)?);
+        let name = function.as_ref().map_or(&sha.0[..], |(name, _)| name.as_bytes()).to_vec();
+        let function = function.map(|_| word.to_ascii_lowercase());
+        Some(Entry { digest, script: Some(Script { chunk, name, function }) })
+    }
+}
+
+impl Stored {
+    fn find(scope: &mut Scope<'_>, naming: Naming, word: &[u8]) -> Option<Self> {
+        let sha = match naming {
+            Naming::Source => Sha(sha1_hex(word)),
+            Naming::Sha => scripting::parse_sha(word)?,
+            Naming::Function => return Self::of_function(scope, word),
+        };
+        scope.try_lock(scope.key(scripting::SCRIPTS)).ok()?;
+        let look = |source: &[u8]| (source.len(), scripting::parse_flags(source));
+        let (length, flags) = scripting::with_source(scope, sha, look).ok()??;
+        Some(Self { sha, length, flags: flags.ok()?, function: None })
+    }
+
+    fn of_function(scope: &mut Scope<'_>, name: &[u8]) -> Option<Self> {
+        scope.try_lock(scope.key(functions::FUNCTIONS)).ok()?;
+        let found = functions::find(scope, &name.to_ascii_lowercase()).ok()??;
+        Some(Self {
+            sha: Sha(found.sha),
+            length: found.length,
+            flags: Some(Flags::from_byte(found.flags)),
+            function: Some((found.name, found.library)),
+        })
+    }
+}
+
+impl Script {
+    /// Runs it for the request of `step`. The log answers a request with a wrong number of keys.
+    pub(crate) fn run(&self, step: &mut Step<'_, '_, '_>) -> Outcome {
+        let (words, keys) =
+            scripting::keys_and_arguments(step).map_err(|_| CommandError::Undecided)?;
+        let ((keys, arguments), function) = (words.split_at(keys), self.function.as_deref());
+        let invocation = Invocation { chunk: &self.chunk, function, keys, arguments };
+        step.run_script_beside(invocation, &self.name)
+    }
+}
