@@ -120,7 +120,9 @@ impl Reader<'_> {
                 hashes.extend((name == "HGETALL").then_some(key));
             }
         }
-        commands.extend((!self.has_side).then(|| words("KEY.RANGE - +")));
+        commands.extend(
+            ["KEY.RANGE - +", "FEED.LIST"].map(words).into_iter().filter(|_| !self.has_side),
+        );
         self.record(commands);
         let fields = self.record(hashes.iter().map(|key| words_with("HKEYS", &[key])).collect());
         let deadlines = hashes.iter().zip(&fields).map(|(key, fields)| {

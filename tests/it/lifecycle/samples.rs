@@ -42,6 +42,21 @@ impl Generator {
         }
     }
 
+    /// Has feeds follow the samples and the random commands, and reads one in a group.
+    pub(super) fn write_feeds(&mut self) {
+        self.node.select(0);
+        self.run("FEED.CREATE feed:strings PREFIX string VALUES MAXLEN 50");
+        self.node.select(SAMPLE_DB);
+        self.run(&format!("FEED.CREATE feed:samples PREFIX s MAXAGE {DAY_MS}"));
+        self.run("FEED.CREATE feed:dropped PREFIX s");
+        self.run("FEED.DROP feed:dropped");
+        if self.run("EXISTS feed:samples") == Value::Integer(1) {
+            let group = format!("group-{}", self.round);
+            self.run(&format!("XGROUP CREATE feed:samples {group} 0"));
+            self.run(&format!("XREADGROUP GROUP {group} alice COUNT 5 STREAMS feed:samples >"));
+        }
+    }
+
     /// Writes a value of each encoding and layout, and adds to those of an earlier round.
     pub(super) fn write_values(&mut self) {
         self.node.select(SAMPLE_DB);

@@ -25,7 +25,7 @@ use crate::features::clients::{self, queues, subscriptions};
 use crate::features::eviction::chooser::Chooser;
 use crate::features::eviction::victims;
 use crate::features::locks::{self, Delay, LockSummary};
-use crate::features::{audit, eviction, parts, pins, settings, watches};
+use crate::features::{audit, eviction, feeds, parts, pins, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
@@ -175,6 +175,7 @@ impl Applier {
         self.executor.scripts.begin_batch(Version(self.keyspace.shared.version()));
         self.executor.pipeline.begin_batch(&mut self.keyspace);
         self.expire(EXPIRED_PER_BATCH);
+        feeds::trim(&mut self.keyspace);
         if std::mem::take(&mut self.has_new_master) {
             clients::doubt_nodes(&mut self.keyspace);
         }

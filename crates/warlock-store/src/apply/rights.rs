@@ -8,6 +8,7 @@ use std::sync::Arc;
 use warlock_resp::{RequestSpans, mutant};
 
 use crate::access::{Access, Account, Act, Denial};
+use crate::base::error::FEED_DENIED;
 use crate::base::limits::CLIENTS;
 use crate::commands::executor::CommandSet;
 use crate::commands::judge::{judge_migration, judge_words};
@@ -158,10 +159,17 @@ fn judge_wait(scope: &mut Scope<'_>, access: &Access, waiter: &Waiter) -> Result
             judge_words(access, (head.user, waiter.db), &request.args().collect::<Vec<_>>())
         }
     };
-    verdict.map_err(|denial| match access.users.acting(head.user) {
+    let account = access.users.acting(head.user);
+    verdict.map_err(|denial| match &account {
         Ok(account) => denial.reply(account.name()),
         Err(_) => LOGGED_OUT.to_owned(),
-    })
+    })?;
+    let feeds = &scope.state().feeds;
+    let mut feeds = waiter.keys.iter().filter_map(|key| feeds.named(waiter.db.into(), key));
+    match feeds.all(|it| account.as_ref().is_ok_and(|to| to.may_read_prefix(it.db, &it.prefix))) {
+        true => Ok(()),
+        false => Err(FEED_DENIED.to_owned()),
+    }
 }
 
 fn stored_claim(scope: &mut Scope<'_>, number: u64) -> Option<Claim> {

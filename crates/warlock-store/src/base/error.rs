@@ -62,6 +62,8 @@ impl From<String> for CommandError {
 
 pub(crate) const OVERFULL: &str =
     "OOM memory (backend.memory_max) full: the command was not executed";
+pub(crate) const FEED_DENIED: &str =
+    "NOPERM a feed needs read permission for every key under its prefix, such as %R~prefix*";
 pub(crate) const TOO_MUCH: CommandError = CommandError::refused(
     "ERR the command would work on too many elements, and hold up everybody: ask for less at once",
 );

@@ -290,6 +290,39 @@ pub(crate) const DISSOLVING_WORK_MAX: u64 = STEP_WORK_MAX / 2;
 /// The same for letting waiters in.
 pub(crate) const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
 
+/// Feeds of a cluster.
+pub const FEEDS_MAX: usize = 256;
+
+/// Feeds that one key is under. A change appends an entry to each.
+pub const FEEDS_PER_KEY: usize = 16;
+
+/// Bytes of the name of a feed, and of its prefix.
+pub const FEED_NAME_MAX: usize = 1024;
+
+/// Entries that a feed keeps without `MAXLEN`.
+pub const FEED_ENTRIES: u64 = 100_000;
+
+/// The memory of the entries of one feed, in bytes.
+pub const FEED_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// The entries of all feeds take at most one part in so many of the memory limit.
+pub(crate) const FEEDS_SHARE: u64 = 4;
+
+/// Bytes of the longest string that an entry of a feed holds.
+pub const FEED_VALUE_MAX: usize = 64 * 1024;
+
+/// Milliseconds of `MAXAGE`: ten years.
+pub const FEED_AGE_MS_MAX: u64 = LOCK_TTL_MS_MAX;
+
+/// Milliseconds for which an idle cluster may keep an entry that is too old.
+pub(crate) const FEED_TRIM_MS: u64 = 100;
+
+/// The keys of one command, each counted once for every feed that it is under.
+pub const FEED_ENTRIES_PER_COMMAND: usize = 1024 * 1024;
+
+/// What it costs to append a short entry to a feed, as work.
+pub(crate) const FEED_ENTRY_WORK: u64 = 2;
+
 /// Bytes of one value that an export holds in memory. The rest waits in a temporary file.
 pub const EXPORT_HELD_LENGTH: usize = 1024 * 1024;
 

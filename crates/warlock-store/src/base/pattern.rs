@@ -68,6 +68,11 @@ impl Pattern {
         }
     }
 
+    /// Whether every text that begins with `prefix` matches.
+    pub(crate) fn covers(&self, prefix: &[u8]) -> bool {
+        self.tail.as_ref().is_some_and(|tail| tail.length() == 0) && self.matches(prefix)
+    }
+
     pub(crate) const fn tries(&self) -> u64 {
         self.tries
     }

@@ -80,6 +80,7 @@ fn swapdb(step: &mut Step<'_, '_, '_>) -> Outcome {
     number(step.arg(2), "ERR invalid second DB index")?;
     let (first, second) = (parse(step.arg(1))?, parse(step.arg(2))?);
     if first != second {
+        step.protect_feeds_from_swap([first, second])?;
         note_replacement(step.scope, first, Some(second));
         note_replacement(step.scope, second, Some(first));
         step.scope.swap(first, second);

@@ -45,6 +45,9 @@ static EARLIER: &[Differences] = &[
         version: 1,
         missing_commands: &[
             "client|close-reason",
+            "feed.create",
+            "feed.drop",
+            "feed.list",
             "increx",
             "msetex",
             "script|show",

@@ -10,6 +10,7 @@ pub(crate) mod databases;
 pub(crate) mod dump;
 pub(crate) mod executor;
 pub(crate) mod expiry;
+pub(crate) mod feeds;
 pub(crate) mod functions;
 pub(crate) mod geo;
 pub(crate) mod hash_expiry;
@@ -169,6 +170,10 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     #[inline]
     fn call(&mut self, spec: &CommandSpec) -> Outcome {
         self.is_read = spec.class == Class::Read;
+        if !self.is_read {
+            self.protect_feeds(spec)?;
+        }
+        self.scope.judges_feeds = spec.may_name_keys();
         let function = Version(self.scope.shared.version()).function(spec);
         if self.scope.lookups.is_on {
             self.count_lookups(spec)?;

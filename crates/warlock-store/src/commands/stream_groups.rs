@@ -18,7 +18,8 @@ use crate::base::placement::Key;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::clients::blocked::Wait;
 use crate::keyspace::events::Notification;
-use crate::value::stream::{Consumer, Group, Id, Pending, Stream};
+use crate::value::View as _;
+use crate::value::stream::{Consumer, Group, Head, Id, Pending, Stream};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xgroup", -2, xgroup, "", "stream")
@@ -224,9 +225,10 @@ fn group_options(step: &Step<'_, '_, '_>, word: &[u8]) -> Outcome<(bool, Option<
 
 fn put_group(step: &mut Step<'_, '_, '_>, key: Key<'_>, name: &[u8], group: Group) -> Outcome {
     step.scope.edit(key, |stream: &mut Stream<'_>| {
-        // A new stream is there from now on.
-        let head = stream.head();
-        stream.set_head(head);
+        if stream.is_empty() {
+            // A new stream is there from now on.
+            stream.set_head(Head::default());
+        }
         stream.put_group(name, group);
         Ok(())
     })?;

@@ -20,7 +20,7 @@ use crate::log::transaction::Transaction;
 const ON_ALL_KEYS: &str = "flushall flushdb swapdb";
 
 /// They list names, and omit those that the user cannot read.
-const LISTING: &str = "key.prefix key.range keys lock.list randomkey scan session.info";
+const LISTING: &str = "feed.list key.prefix key.range keys lock.list randomkey scan session.info";
 
 /// They reach no key and no lock by its name, and neither do the subcommands of the families.
 const WITHOUT_KEYS: &str = "dbsize function psubscribe publish pubsub punsubscribe script \
@@ -83,6 +83,9 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
     let session = number(&bench.replica.text("SESSION.OPEN 100000"));
     bench.replica.text(&format!("LOCK.ACQUIRE a:lock2 o SESSION {session} ALSO secret:lock2"));
     bench.replica.text(&format!("LOCK.ACQUIRE secret:lock3 o SESSION {session}"));
+    for feed in ["a:feed PREFIX a:", "secret:feed PREFIX a:", "a:secrets PREFIX secret:"] {
+        bench.replica.text(&format!("FEED.CREATE {feed}"));
+    }
     let info = format!("SESSION.INFO {session}");
     let lines = [
         ("KEYS *", OWN),
@@ -91,6 +94,7 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
         ("RANDOMKEY", OWN),
         ("KEY.PREFIX a WITHVALUES", OWN),
         ("KEY.RANGE - + REV LIMIT 1 WITHVALUES", OWN),
+        ("FEED.LIST", "a:feed"),
         ("LOCK.LIST", "a:lock2"),
         ("LOCK.INFO a:lock2", "a:lock2"),
         (&info, "a:lock2"),
@@ -338,6 +342,7 @@ impl Speller<'_> {
 
     fn argument(&mut self, argument: &Argument) {
         let is_lock = argument.name == "name" && self.spec.name.starts_with("lock.");
+        let is_fed = argument.name == "prefix" && self.spec.group == "feed";
         let word = match argument.shape {
             Shape::Token => return,
             Shape::Block => return self.arguments(&argument.members),
@@ -346,7 +351,10 @@ impl Speller<'_> {
                 return self.arguments(&argument.members[chosen..=chosen]);
             }
             Shape::Value
-                if argument.kind() == "key" || argument.name.ends_with("key") || is_lock =>
+                if argument.kind() == "key"
+                    || argument.name.ends_with("key")
+                    || is_lock
+                    || is_fed =>
             {
                 OWN
             }

@@ -10,7 +10,7 @@ use crate::features::locks::{Claim, Session};
 use crate::keyspace::clients::blocked::{Waiter, Wanted};
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::records::{
-    LOCK_CLAIM, RECORDS, REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, record,
+    FEEDS, LOCK_CLAIM, RECORDS, REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, record,
 };
 use crate::snapshot::restore::Restore;
 use crate::storage::memory::Memory;
@@ -28,16 +28,21 @@ const SESSION_KEY: &str = "key of a session";
 const USER_CLAIM: &str = "lock claim of a user";
 const USER_SESSION: &str = "session of a user";
 const PINNED: &str = "pinned key";
+const FEED: &str = "stream of a feed";
 const LONG_KEY: &str = "key longer than 255 bytes";
 
 /// The names of all kinds of state, with a backing Redis or without one.
 #[must_use]
 pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
-    let records = RECORDS.iter().map(|(.., name)| *name).filter(|name| *name != REDIS_REPLIES);
-    let of_backend = if has_redis { [REDIS_DATA, REDIS_REPLIES] } else { [PINNED, SWAPPED] };
+    let records = RECORDS
+        .iter()
+        .map(|(.., name)| *name)
+        .filter(|name| ![FEEDS, REDIS_REPLIES].contains(name));
+    let of_backend: &[&str] =
+        if has_redis { &[REDIS_DATA, REDIS_REPLIES] } else { &[PINNED, SWAPPED, FEEDS, FEED] };
     let names = records
         .chain([TTL, DATE, SESSION_KEY, LONG_KEY, USER_CLAIM, USER_SESSION])
-        .chain(of_backend);
+        .chain(of_backend.iter().copied());
     let mut kinds: BTreeSet<String> = names.map(str::to_owned).collect();
     kinds.extend((!has_redis).then(|| FIELD_DATE.to_owned()));
     kinds.extend(Topic::ALL.map(subscription));
@@ -108,6 +113,7 @@ fn kinds_of_key(item: &Item) -> Vec<String> {
     let flags = [expiry, item.is_pinned().then_some(PINNED), is_long.then_some(LONG_KEY)];
     let mut kinds: Vec<String> = flags.into_iter().flatten().map(str::to_owned).collect();
     kinds.extend(item.first_field_deadlines()[1].map(|_| FIELD_DATE.to_owned()));
+    kinds.extend(item.is_feed().then(|| FEED.to_owned()));
     kinds.extend(matches!(item, Item::Small(_)).then(|| packed(item.encoding())));
     let filled = item.trees().iter().enumerate().filter(|(_, tree)| tree.summary().count > 0);
     kinds.extend(filled.map(|(number, _)| tree(item.encoding(), number)));

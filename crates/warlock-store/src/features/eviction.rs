@@ -97,7 +97,7 @@ fn unpinned_volatile(state: &State) -> u64 {
     stats.flat_map(|db_stats| db_stats.deadlines.unpinned()).map(|set| set.len() as u64).sum()
 }
 
-// The functions that find keys skip pinned ones, and select the database of those that they find.
+// The functions that find keys skip protected ones, and select the database of the others.
 
 /// The newest key that the batch has made. No client can have read it yet, so it is no hot one.
 fn newcomer(scope: &mut Scope<'_>, newcomers: &mut Vec<(usize, u64)>) -> Option<Vec<u8>> {
@@ -173,7 +173,7 @@ fn neighbours(scope: &mut Scope<'_>, passed_max: u64, most: usize) -> (Vec<Vec<u
     for (turn, shard) in (start..shards).chain(0..=start).enumerate() {
         scope.lock(shard).expect("the applier waits for any lock");
         for (_, item) in scope.items(shard, if turn == 0 { place } else { 0 }) {
-            match item.is_pinned() {
+            match item.is_protected() {
                 true => passed += 1,
                 false => found.push(item.key().to_vec()),
             }

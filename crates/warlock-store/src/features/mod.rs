@@ -4,6 +4,7 @@ pub(crate) mod audit;
 pub(crate) mod clients;
 pub(crate) mod eviction;
 pub(crate) mod export;
+pub(crate) mod feeds;
 pub(crate) mod locks;
 pub(crate) mod parts;
 pub(crate) mod pins;

@@ -107,6 +107,7 @@ pub(crate) fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     state.settings = Settings::default().changed(&settings, exists).unwrap_or_default();
     state.master_memory_max = number(&limit, 0);
     state.memory_max = state.settings.memory_max.or(state.master_memory_max);
+    state.feeds.recheck();
     let full_at = number(&limit, FULL_AT).filter(|_| exists(LOCK_BYTES));
     state.shortage = (limit.len() >= FULL_AT).then_some(Shortage { full_at });
     shared.limit_work(state.memory_max);

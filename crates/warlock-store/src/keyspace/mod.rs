@@ -3,6 +3,7 @@
 pub(crate) mod clients;
 pub(crate) mod counts;
 pub(crate) mod events;
+pub(crate) mod feeds;
 pub(crate) mod image;
 pub(crate) mod prefetch;
 pub(crate) mod read_view;

@@ -22,6 +22,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("SETTINGS"), SETTINGS),
     (PARTS, Keys::Named("VERSION"), "feature version"),
     (PARTS, Keys::Named("UNPINNING"), "pass over pinned keys"),
+    (PARTS, Keys::Named("FEEDS"), FEEDS),
     (PARTS, Keys::Named("ACCESS"), "users"),
     (PARTS, Keys::Named("AUDITED"), "audit count"),
     (PARTS, Keys::Tagged(b'a'), "audit record"),
@@ -52,6 +53,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
 ];
 
 pub(crate) const SETTINGS: &str = "settings";
+pub(crate) const FEEDS: &str = "feeds";
 pub(crate) const LIBRARIES: &str = "function libraries";
 pub(crate) const LOCK_CLAIM: &str = "lock claim";
 pub(crate) const SESSION: &str = "session";

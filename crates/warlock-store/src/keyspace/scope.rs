@@ -24,11 +24,12 @@ use self::compound::Attempt;
 use self::guard::Guard;
 use self::uses::Noting;
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
-use crate::base::error::{CommandError, Outcome, TOO_MUCH};
+use crate::base::error::{CommandError, FEED_DENIED, Outcome, TOO_MUCH};
 use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
 use crate::base::placement::{Hasher, Key, ODD, Order};
 use crate::keyspace::counts::LookupCounter;
 use crate::keyspace::events::Notification;
+use crate::keyspace::feeds::FeedIndex;
 use crate::keyspace::room::Need;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
@@ -83,6 +84,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) notification: Notification,
     /// A script gives the commands.
     pub(crate) is_scripted: bool,
+    /// A command looks up the keys that it names, for a user who may lack the right to a feed.
+    pub(crate) judges_feeds: bool,
     /// Bytes that the scripts of this step have left in memory; `u64::MAX` if one ran out of it.
     pub(crate) script_bytes: u64,
     /// Hits and misses, for the statistics of this node.
@@ -166,6 +169,7 @@ impl<'a> Scope<'a> {
             may_take_long: false,
             notification: Notification::NONE,
             is_scripted: false,
+            judges_feeds: false,
             script_bytes: 0,
             lookups: LookupCounter::default(),
             has_changed: false,
@@ -250,6 +254,18 @@ impl<'a> Scope<'a> {
         Sight::of_keys(self.asker(), self.db)
     }
 
+    /// Whether this user may read every key of its database that has `prefix`.
+    pub(crate) fn may_read_prefix(&self, prefix: &[u8]) -> bool {
+        let ((access, user), db) = (self.asker(), u8::try_from(self.db).unwrap_or(u8::MAX));
+        access.users.acting(user).is_ok_and(|account| account.may_read_prefix(db, prefix))
+    }
+
+    /// The feeds, if there are any and this scope may change keys.
+    #[inline]
+    pub(crate) fn feeds(&self) -> Option<&FeedIndex> {
+        if let Role::Writer(state) = &self.role { state.feeds.index.as_deref() } else { None }
+    }
+
     /// The item of `key`, if it is there.
     #[inline]
     pub(crate) fn get(&mut self, key: Key<'_>) -> Outcome<Option<&Item>> {
@@ -281,9 +297,18 @@ impl<'a> Scope<'a> {
         if self.is_outside_log() && has_due_field() {
             return Err(CommandError::Undecided);
         }
+        if item.is_feed() && self.judges_feeds {
+            self.judge_feed(item)?;
+        }
         let item = Some(item).filter(|_| is_there && !item.is_over(self.moment.log));
         self.lookups.note(item.is_some());
         Ok(item.inspect(|_| self.note_use(shard, key)))
+    }
+
+    /// A feed tells of every key under its prefix (C4).
+    fn judge_feed(&self, item: &Item) -> Outcome {
+        let is_allowed = item.feed_prefix().is_none_or(|prefix| self.may_read_prefix(prefix));
+        if is_allowed { Ok(()) } else { Err(FEED_DENIED.into()) }
     }
 
     /// What `key` holds, if it is there; an error if that is of another type.

@@ -7,6 +7,7 @@ use warlock_resp::mutant;
 use super::clients::topics::Topic;
 use super::clients::{Client, Clients};
 use super::events::Events;
+use super::feeds::{FeedIndex, Feeds};
 use super::image::{Image, Past};
 use super::refusals::Context;
 use super::room::{Need, Shortage};
@@ -50,6 +51,7 @@ pub(crate) struct State {
     pub(crate) author: Option<ConnectionId>,
     pub(crate) locking: Locking,
     pub(crate) events: Events,
+    pub(crate) feeds: Feeds,
     pub(crate) saving: Saving,
     /// Table and hash of the keys that this batch has added to a cache that waits for victims.
     pub(crate) newcomers: Vec<(usize, u64)>,
@@ -105,6 +107,8 @@ pub(crate) struct Undo {
     pub(crate) flushed: Vec<Flushed>,
     /// Subscriptions that were begun or ended, in that order.
     pub(crate) subscriptions: Vec<Subscription>,
+    /// The feeds that there were.
+    pub(crate) feeds: Option<Arc<FeedIndex>>,
 }
 
 /// An entry of the index of subscriptions, as it was before a change.

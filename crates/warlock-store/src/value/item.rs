@@ -125,6 +125,11 @@ impl Item {
         flags(self.head()) & PINNED != 0
     }
 
+    /// Whether eviction must pass it by.
+    pub(crate) fn is_protected(&self) -> bool {
+        self.is_pinned() || self.is_feed()
+    }
+
     pub(crate) fn set_pinned(&mut self, is_pinned: bool) {
         let flags = self.head_mut().last_mut().expect(WHOLE);
         *flags = if is_pinned { *flags | PINNED } else { *flags & !PINNED };

@@ -3,6 +3,8 @@
 //! All of it is in trees whose elements are in the order of their bytes, and begin with what they
 //! are found by. So a stream of any size, with any number of groups, is changed in one place.
 
+pub(crate) mod feed;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
@@ -68,6 +70,25 @@ pub(crate) struct Head {
     /// How many entries were ever added.
     pub(crate) added: u64,
 }
+
+impl Head {
+    fn from_bytes(bytes: &[u8]) -> Self {
+        let (last, rest) = Id::take(bytes);
+        let (deleted, rest) = Id::take(rest);
+        Self { last, deleted, added: number(rest, 0) }
+    }
+
+    fn to_bytes(self) -> [u8; HEAD_LENGTH] {
+        let mut bytes = [0; HEAD_LENGTH];
+        bytes[..ID].copy_from_slice(&self.last.to_bytes());
+        bytes[ID..2 * ID].copy_from_slice(&self.deleted.to_bytes());
+        bytes[2 * ID..].copy_from_slice(&self.added.to_be_bytes());
+        bytes
+    }
+}
+
+/// Bytes of a [`Head`]. That of a [feed] has more behind it.
+pub(crate) const HEAD_LENGTH: usize = 2 * ID + size_of::<u64>();
 
 /// How far a group of consumers is.
 #[derive(Clone, Copy, Default, Debug)]
@@ -169,16 +190,11 @@ impl Stream<'_> {
     }
 
     pub(crate) fn head(&self) -> Head {
-        let Some(head) = self.tree(HEAD).get(0) else { return Head::default() };
-        let (last, rest) = Id::take(head);
-        let (deleted, rest) = Id::take(rest);
-        Head { last, deleted, added: number(rest, 0) }
+        self.tree(HEAD).get(0).map(Head::from_bytes).unwrap_or_default()
     }
 
-    pub(crate) fn set_head(&mut self, Head { last, deleted, added }: Head) {
-        let bytes =
-            [last.ms, last.sequence, deleted.ms, deleted.sequence, added].map(u64::to_be_bytes);
-        self.tree_mut(HEAD).put(&[], bytes.as_flattened());
+    pub(crate) fn set_head(&mut self, head: Head) {
+        self.tree_mut(HEAD).put(&[], &head.to_bytes());
     }
 
     pub(crate) fn first(&self) -> Option<Id> {

@@ -133,6 +133,9 @@ fn keys_are_the_words_that_redis_takes_for_them() {
 
 /// Commands that are not compared, and why.
 pub(crate) const UNCOMPARED: &[(&str, &str)] = &[
+    ("feed.create", "Redis does not have it"),
+    ("feed.drop", "Redis does not have it"),
+    ("feed.list", "Redis does not have it"),
     ("key.prefix", "Redis does not have it"),
     ("key.range", "Redis does not have it"),
     ("dump", "each writes in its own way"),

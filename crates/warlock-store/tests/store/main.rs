@@ -7,6 +7,7 @@ mod differential;
 mod dumps;
 mod eviction;
 mod expiry;
+mod feeds;
 mod locks;
 mod lua;
 mod messages;

@@ -171,6 +171,11 @@ impl Account {
         selectors.any(|it| it.allows_key(key, Rights::READ))
     }
 
+    /// Whether it may read every key that begins with `prefix`, and so a feed of them.
+    pub(crate) fn may_read_prefix(&self, db: u8, prefix: &[u8]) -> bool {
+        self.selectors.iter().any(|it| it.allows_database(db) && it.allows_prefix(prefix))
+    }
+
     /// Whether it may learn the name of this lock. A lock belongs to no database.
     #[must_use]
     pub fn may_read_lock(&self, name: &[u8]) -> bool {

@@ -73,6 +73,11 @@ impl Globs {
         self.is_all || self.list.iter().any(|it| it.rights.include(rights) && it.matches(name))
     }
 
+    /// Whether one pattern grants all of these rights to every name that begins with `prefix`.
+    pub(super) fn cover(&self, prefix: &[u8], rights: Rights) -> bool {
+        self.is_all || self.list.iter().any(|it| it.rights.include(rights) && it.covers(prefix))
+    }
+
     /// Whether this very pattern is listed with these rights.
     pub(super) fn contain(&self, text: &[u8], rights: Rights) -> bool {
         self.is_all || self.list.iter().any(|it| it.rights.include(rights) && it.text == text)
@@ -113,6 +118,14 @@ impl Glob {
             Matcher::Exact => name == self.text,
             Matcher::Prefix => name.starts_with(&self.text[..self.text.len() - 1]),
             Matcher::Other(pattern) => pattern.matches(name),
+        }
+    }
+
+    fn covers(&self, prefix: &[u8]) -> bool {
+        match self.matcher() {
+            Matcher::Exact => false,
+            Matcher::Prefix => self.matches(prefix),
+            Matcher::Other(pattern) => pattern.covers(prefix),
         }
     }
 

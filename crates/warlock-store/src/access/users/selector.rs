@@ -77,6 +77,11 @@ impl Selector {
         self.keys.grant(key, rights)
     }
 
+    /// Whether it allows reading every key that begins with `prefix`.
+    pub(crate) fn allows_prefix(&self, prefix: &[u8]) -> bool {
+        self.keys.cover(prefix, Rights::READ)
+    }
+
     pub(crate) fn allows_all_keys(&self, rights: Rights) -> bool {
         self.keys.contain(b"*", rights)
     }

@@ -8,7 +8,7 @@ use warlock_resp::mutant;
 use super::Applier;
 use crate::apply::admin;
 use crate::features::locks::LockSummary;
-use crate::features::{eviction, settings};
+use crate::features::{eviction, feeds, settings};
 use crate::keyspace::clients::Clients;
 use crate::keyspace::state::Replaced;
 use crate::snapshot::install::Restored;
@@ -82,6 +82,7 @@ impl Applier {
         let exists = self.setting_exists();
         settings::load(&mut self.keyspace, &exists);
         admin::load(&mut self.keyspace);
+        feeds::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
         self.is_evicting |= eviction::awaits_victims(&self.keyspace);

@@ -2,6 +2,7 @@
 
 use super::Applier;
 use crate::base::deadline::Clock;
+use crate::features::feeds;
 use crate::keyspace::clients::{Presence, Process};
 use crate::keyspace::state::State;
 use crate::log::entry::ConnectionId;
@@ -20,7 +21,8 @@ impl Applier {
         let State { stats, clients, clock, .. } = &self.keyspace.state;
         let key = stats.first_deadline(*clock).map(|(deadline, ..)| clock.due_us(deadline));
         let eviction = self.is_evicting.then_some(clock.log_time_us);
-        let deadlines = [key, clients.next_deadline_us(), self.locks.first_due_us, eviction];
+        let feeds = feeds::next_deadline_us(&self.keyspace.state);
+        let deadlines = [key, clients.next_deadline_us(), self.locks.first_due_us, eviction, feeds];
         deadlines.into_iter().flatten().min()
     }
 

@@ -82,6 +82,7 @@ impl Catalog {
         }
         let refusal = |spec: &CommandSpec| match spec.name {
             _ if !spec.is_proxied() => None,
+            _ if spec.group == "feed" => Some(NO_FEEDS),
             "spop" => Some(BY_CHANCE),
             "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hgetex" | "hsetex" => {
                 Some(Self::FIELDS_EXPIRE)
@@ -179,5 +180,6 @@ fn text(reply: &[u8]) -> String {
 const FLAGS: usize = 2;
 const TIPS: usize = 7;
 
+const NO_FEEDS: &str = "feeds need the back end memory, ordered or disk";
 const LACKING: &str = "the side server does not have it";
 pub(super) const BY_CHANCE: &str = "each side server would come to another result";

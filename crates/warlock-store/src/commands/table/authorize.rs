@@ -153,6 +153,7 @@ impl Trial<'_> {
                 stores.try_for_each(|place| self.key(place + 1, Rights::WRITE))
             }
             Extra::Lock => self.further_locks(),
+            Extra::Feed => self.feed_prefix(),
             Extra::Publish => self.channel(1, false),
             Extra::Subscribe { is_pattern } => {
                 words.try_for_each(|place| self.channel(place, is_pattern))
@@ -254,6 +255,14 @@ impl Trial<'_> {
             place += 1;
         }
         Ok(())
+    }
+
+    /// The prefix of `FEED.CREATE`, which refuses a second one.
+    fn feed_prefix(self) -> Result<(), Lack> {
+        let Some(place) = self.options(2, "PREFIX").next() else { return Ok(()) };
+        let is_allowed =
+            self.request.arg(place + 1).is_none_or(|it| self.selector.allows_prefix(it));
+        is_allowed.then_some(()).ok_or(Lack::Key(place + 1))
     }
 
     #[inline]

@@ -197,6 +197,11 @@ impl CommandSpec {
             && self.name != "time"
     }
 
+    /// Whether it or one of its subcommands may name a key.
+    pub(crate) const fn may_name_keys(&self) -> bool {
+        self.keys[0].is_some() || !self.subcommands.is_empty()
+    }
+
     /// It has this key.
     pub(crate) const fn key(self, flags: &'static str) -> Self {
         self.key_at(1, flags)
@@ -586,6 +591,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::databases::COMMANDS,
     commands::dump::COMMANDS,
     commands::expiry::COMMANDS,
+    commands::feeds::COMMANDS,
     commands::functions::COMMANDS,
     commands::geo::COMMANDS,
     commands::hash_expiry::COMMANDS,

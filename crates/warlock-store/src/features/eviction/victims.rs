@@ -59,7 +59,7 @@ pub(crate) fn evict_named(keyspace: &mut Keyspace, content: &[u8]) {
 
 /// Whether a policy that goes by use may evict `item`.
 pub(super) fn may_take(policy: Policy, item: &Item) -> bool {
-    (!item.is_pinned() || mutant!(LockNamedAsVictim))
+    (!item.is_protected() || mutant!(LockNamedAsVictim))
         && (policy.takes_any_key() || item.deadline().is_some())
 }
 

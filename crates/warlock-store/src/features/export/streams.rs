@@ -12,6 +12,7 @@ use super::items::Runs;
 use super::spool::{Cursor, Run, Spool};
 use super::{Key, Output, take, take_string};
 use crate::value::packed;
+use crate::value::stream::HEAD_LENGTH;
 
 pub(super) fn convert(
     key: Key<'_>,
@@ -19,6 +20,7 @@ pub(super) fn convert(
     spool: &mut Spool<'_>,
     output: &mut Output<'_>,
 ) -> io::Result<()> {
+    output.exported.feeds += u64::from(head.bytes > HEAD_LENGTH as u64);
     let mut count = 0;
     let first = each_node(entries, spool, |_| {
         count += 1;

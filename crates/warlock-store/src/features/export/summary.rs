@@ -14,6 +14,7 @@ pub struct Exported {
     pub(super) claims: u64,
     pub(super) sessions: u64,
     pub(super) session_keys: u64,
+    pub(super) feeds: u64,
     pub(super) field_deadlines: u64,
     pub(super) module_states: u64,
     pub(super) has_access: bool,
@@ -52,6 +53,7 @@ impl Exported {
             ("locks", self.claims, "native lock", "stop their holders and waiters first"),
             ("sessions", self.sessions, "session", "Redis has none"),
             ("session_keys", self.session_keys, "session key", "their owners must set them again"),
+            ("feeds", self.feeds, "feed", "each is in the file as a stream that nothing fills"),
             ("field_deadlines", self.field_deadlines, "hash field deadline", KEEP),
             ("module_states", self.module_states, "module record", "create indexes again"),
         ];

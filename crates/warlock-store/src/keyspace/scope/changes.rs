@@ -1,7 +1,9 @@
 //! Changes of keys, which only the applier makes.
 //!
 //! Every change passes through here, so commands need not update statistics, snapshots, `WATCH`,
-//! blocked clients, tracked keys or keyspace notifications themselves.
+//! blocked clients, tracked keys, keyspace notifications or feeds themselves.
+
+mod feeding;
 
 use warlock_resp::mutant;
 
@@ -95,7 +97,7 @@ impl Scope<'_> {
 
     /// Gives `key` the value and the deadline of an item, whatever it held.
     pub(crate) fn put_item(&mut self, key: Key<'_>, item: Item) {
-        let item = item.renamed(key.bytes);
+        let item = item.renamed(key.bytes).without_feed();
         let change = self.change(key, |_| Some(item));
         self.announce(key, Change { differs: true, is_new: true, ..change }, self.notification);
     }
@@ -137,7 +139,8 @@ impl Scope<'_> {
         self.note_work(moved / MOVED_BYTES);
         let result = result.expect("the edit was made");
         let is_certain = self.notification.is_certain && change.exists && result.is_ok();
-        let differs = change.differs || is_certain;
+        // A key that has expired and gets nothing new has only expired.
+        let differs = (change.differs || is_certain) && !(is_empty && change.has_expired);
         self.announce(key, Change { differs, ..change }, self.notification);
         if is_empty && self.take(key).is_some() {
             let last =
@@ -185,7 +188,9 @@ impl Scope<'_> {
         let known = self.recorded_use(source);
         let item = self.take(source).expect(SEEN).renamed(target.bytes);
         self.within(db, |scope| {
-            scope.change(target, |_| Some(item));
+            if scope.change(target, |_| Some(item)).has_expired {
+                scope.notify(target, Notification::EXPIRED);
+            }
             scope.notify(target, Notification::NEW);
         });
         self.announce(source, Change::OTHER, Notification::generic(from));
@@ -222,6 +227,7 @@ impl Scope<'_> {
     pub(crate) fn notify(&mut self, key: Key<'_>, notification: Notification) {
         let db = self.db;
         self.state_mut().notify(db, key.bytes, notification);
+        self.feed(key, notification);
     }
 
     /// Sets the deadline of the [shadow](crate::features::shadows) of `key`, or removes it,
@@ -248,6 +254,7 @@ impl Scope<'_> {
     pub(crate) fn clear(&mut self, first: usize, last: usize) {
         self.lock_all().expect(WRITER);
         self.has_changed = true;
+        let feeds = self.lift_feeds(|db| (first..=last).contains(&db));
         for db in first..=last {
             let table = self.order.table(db);
             if self.state_mut().stats.databases[table].keys > 0 {
@@ -258,6 +265,7 @@ impl Scope<'_> {
             }
         }
         self.announce_databases(|db| (first..=last).contains(&db));
+        self.reset_feeds(feeds);
     }
 
     /// Gives a database other contents, and returns what it held. Every shard is locked.
@@ -273,11 +281,13 @@ impl Scope<'_> {
 
     /// Has each of two databases be the other one from now on.
     pub(crate) fn swap(&mut self, first: usize, second: usize) {
+        let feeds = self.lift_feeds(|db| db == first || db == second);
         let Role::Writer(state) = &mut self.role else { unreachable!("{WRITER}") };
         state.order = state.order.swapped(first, second);
         self.order = state.order;
         self.select(self.db);
         self.announce_databases(|db| db == first || db == second);
+        self.reset_feeds(feeds);
     }
 
     /// Removes the keys of a table with this hash and deadline, which is due, and fields of one
@@ -323,8 +333,9 @@ impl Scope<'_> {
         let (keys, flushed) = (std::mem::take(&mut self.state_mut().spare), Vec::new());
         let watched_changes = self.state().clients.watches.changes();
         let newcomers = self.state().newcomers.len();
-        let subscriptions = Vec::new();
-        let undo = Undo { order, events, watched_changes, newcomers, keys, flushed, subscriptions };
+        let (subscriptions, feeds) = (Vec::new(), self.state().feeds.index.clone());
+        let undo =
+            Undo { order, events, watched_changes, newcomers, keys, flushed, subscriptions, feeds };
         self.state_mut().undo = Some(undo);
     }
 
@@ -338,11 +349,12 @@ impl Scope<'_> {
 
     /// Takes back what has changed since [`begin_changes`](Self::begin_changes).
     pub(crate) fn undo_changes(&mut self) {
-        let Undo { order, events, watched_changes, newcomers, keys, flushed, subscriptions } =
-            self.state_mut().undo.take().expect(BEGUN);
+        let undo = self.state_mut().undo.take().expect(BEGUN);
+        let Undo { order, events, watched_changes, newcomers, keys, flushed, .. } = undo;
+        self.state_mut().feeds.index = undo.feeds;
         self.state_mut().newcomers.truncate(newcomers);
         self.state_mut().clients.watches.take_back_to(watched_changes);
-        self.state_mut().restore_subscriptions(subscriptions);
+        self.state_mut().restore_subscriptions(undo.subscriptions);
         if !mutant!(UndoneIsTold) {
             self.state_mut().events.take_back_to(events);
         }
@@ -376,16 +388,33 @@ impl Scope<'_> {
     /// Tells of a change whoever it concerns.
     #[inline]
     fn announce(&mut self, key: Key<'_>, change: Change, notification: Notification) {
+        self.announce_to_clients(key, change, notification);
+        if change.differs {
+            if change.is_new && change.has_expired {
+                self.feed(key, Notification::EXPIRED);
+            }
+            self.feed(key, notification);
+        }
+    }
+
+    /// The same without feeds.
+    #[inline]
+    fn announce_to_clients(&mut self, key: Key<'_>, change: Change, notification: Notification) {
         self.note_change(key, change.exists, change.is_new);
         if change.is_new {
             let table = self.table;
             self.state_mut().note_newcomer(table, key.hash);
         }
+        self.spoil_if_watched(key, change, notification);
+        self.tell(key, change, notification);
+    }
+
+    #[inline]
+    fn spoil_if_watched(&mut self, key: Key<'_>, change: Change, notification: Notification) {
         let is_any_watched = !self.state().clients.watches.is_empty();
         if is_any_watched && change.differs && notification.spoils_watches(change.is_new) {
             self.spoil_watches(key);
         }
-        self.tell(key, change, notification);
     }
 
     /// Tells of a change whoever waits for the key, tracks it, or has subscribed to it.

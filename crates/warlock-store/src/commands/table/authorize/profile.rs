@@ -40,6 +40,8 @@ pub(super) enum Extra {
     Radius(usize),
     /// Its options may name further locks, and a channel.
     Lock,
+    /// It reads every key that has the word behind `PREFIX`.
+    Feed,
     Publish,
     Subscribe {
         is_pattern: bool,
@@ -201,6 +203,7 @@ fn extra(name: &str) -> Extra {
         "georadius" => Extra::Radius(6),
         "georadiusbymember" => Extra::Radius(5),
         "lock.acquire" => Extra::Lock,
+        "feed.create" => Extra::Feed,
         "publish" | "spublish" => Extra::Publish,
         "subscribe" | "ssubscribe" => Extra::Subscribe { is_pattern: false },
         "psubscribe" => Extra::Subscribe { is_pattern: true },

@@ -1,0 +1,163 @@
+//! The changes of feeds.
+//!
+//! An entry is appended where its change is made, under the locks of the same step. It is thus
+//! undone with the step, and no reader sees the one without the other.
+
+use std::mem;
+use std::sync::Arc;
+
+use super::Change;
+use crate::base::deadline::MICROSECONDS;
+use crate::base::limits::{DATABASES, FEED_ENTRY_WORK, FEED_VALUE_MAX, MOVED_BYTES};
+use crate::base::placement::Key;
+use crate::keyspace::events::Notification;
+use crate::keyspace::feeds::{Feed, FeedIndex};
+use crate::keyspace::scope::Scope;
+use crate::value::Kind;
+use crate::value::View;
+use crate::value::item::Item;
+use crate::value::stream::feed::History;
+use crate::value::stream::{Id, Stream};
+use crate::value::string::Text;
+
+/// The items of feeds while their databases are emptied or exchanged.
+#[derive(Debug)]
+pub(super) struct Lifted(Vec<(usize, Item)>);
+
+impl Scope<'_> {
+    /// Appends a change of `key` to the feeds that cover it.
+    #[inline]
+    pub(super) fn feed(&mut self, key: Key<'_>, notification: Notification) {
+        let Some(index) = &self.state().feeds.index else { return };
+        if self.db < DATABASES && index.covering(self.db, key.bytes).next().is_some() {
+            let index = Arc::clone(index);
+            self.feed_all(&index, key, notification);
+        }
+    }
+
+    fn feed_all(&mut self, index: &FeedIndex, key: Key<'_>, notification: Notification) {
+        let is_change = notification != Notification::NONE && notification != Notification::NEW;
+        if !is_change || index.named(self.db, key.bytes).is_some() {
+            return;
+        }
+        // A key that has expired may already have its next value.
+        let has_value = notification != Notification::EXPIRED;
+        for (feed, hash) in index.covering(self.db, key.bytes) {
+            let valued = (feed.has_values && has_value).then_some(key);
+            self.append(index, (feed, hash), [key.bytes, notification.name.as_bytes()], valued);
+        }
+    }
+
+    /// Appends an entry, with the value of the key `valued` if that is a short string.
+    fn append(
+        &mut self,
+        index: &FeedIndex,
+        (feed, hash): (&Feed, u64),
+        [key, event]: [&[u8]; 2],
+        valued: Option<Key<'_>>,
+    ) {
+        let (hasher, date_ms, state) = (self.hasher, self.date_ms(), self.state_mut());
+        let (mut entry, mut digits) = (mem::take(&mut state.feeds.entry), itoa::Buffer::new());
+        let (slot, bounds) = (digits.format(state.slot), index.bounds(feed, state.memory_max));
+        {
+            let item = valued.and_then(|key| self.parts(key.hash).0.find(hasher, key));
+            let text = item.as_deref().filter(|it| it.kind() == Kind::String).map(Text::of_item);
+            let value = text.as_ref().and_then(|text| text.bytes_within(FEED_VALUE_MAX));
+            let words = [b"key", key, b"event", event, b"slot", slot.as_bytes()];
+            let last = value.as_deref().into_iter().flat_map(|value| [b"value", value]);
+            History::compose(words.into_iter().chain(last), &mut entry);
+        }
+        let mut id = Id::MAX;
+        self.change_feed(Key { bytes: &feed.name, hash }, APPENDED, |mut history| {
+            id = history.append(&mut entry, date_ms, bounds);
+        });
+        self.note_work(FEED_ENTRY_WORK + entry.len() as u64 / MOVED_BYTES);
+        let feeds = &mut self.state_mut().feeds;
+        feeds.due_ms = feeds.due_ms.min(feed.due_ms(id.ms));
+        if entry.capacity() <= 2 * FEED_VALUE_MAX {
+            feeds.entry = entry;
+        }
+    }
+
+    /// Brings a feed within its bounds. Returns the date at which its oldest entry is too old.
+    pub(crate) fn trim_feed(&mut self, index: &FeedIndex, feed: &Feed) -> u64 {
+        let (hasher, key) = (self.hasher, self.key(&feed.name));
+        let kept_ms = feed.kept_ms(self.date_ms());
+        let bounds = index.bounds(feed, self.state().memory_max);
+        // To look must leave no trace, because replicas do so at different times.
+        let item = self.parts(key.hash).0.find(hasher, key);
+        if item.is_some_and(|item| History::needs_trimming(&item, bounds, kept_ms)) {
+            self.change_feed(key, TRIMMED, |mut history| history.trim(bounds, kept_ms));
+        }
+        let item = self.parts(key.hash).0.find(hasher, key);
+        let first = item.and_then(|it| Stream::of(it.encoding(), it.value(), hasher).first());
+        first.map_or(u64::MAX, |id| feed.due_ms(id.ms))
+    }
+
+    /// Makes `key`, which is absent, a feed without entries. Other feeds are not told.
+    pub(crate) fn put_feed(&mut self, key: Key<'_>, prefix: &[u8], id: Id) {
+        let change = self.change(key, |_| Some(Item::feed(key.bytes, prefix, id)));
+        self.announce_to_clients(key, change, CREATED);
+    }
+
+    /// Removes the item of a feed. Other feeds are not told.
+    pub(crate) fn remove_feed(&mut self, key: Key<'_>) {
+        self.take(key);
+        self.announce_to_clients(key, Change::OTHER, Notification::DELETED);
+    }
+
+    /// Puts these feeds into force.
+    pub(crate) fn set_feeds(&mut self, index: Option<FeedIndex>) {
+        let feeds = &mut self.state_mut().feeds;
+        feeds.index = index.map(Arc::new);
+        feeds.recheck();
+    }
+
+    /// Takes the feeds out of the databases that are about to get other contents.
+    pub(super) fn lift_feeds(&mut self, is_meant: impl Fn(usize) -> bool) -> Lifted {
+        let index = self.state().feeds.index.clone();
+        let feeds = index.iter().flat_map(|index| index.all());
+        let lifted =
+            feeds.filter(|(feed, _)| is_meant(feed.db.into())).filter_map(|(feed, hash)| {
+                let (db, key) = (usize::from(feed.db), Key { bytes: &feed.name, hash });
+                Some((db, self.within(db, |scope| scope.take(key))?))
+            });
+        Lifted(lifted.collect())
+    }
+
+    /// Puts the feeds back, and tells their readers that any key may be another one.
+    pub(super) fn reset_feeds(&mut self, Lifted(items): Lifted) {
+        let Some(index) = self.state().feeds.index.clone() else { return };
+        for (db, item) in items {
+            let Some(feed) = index.named(db, item.key()) else { continue };
+            self.within(db, |scope| {
+                let key = scope.key(&feed.name);
+                scope.take(key);
+                scope.change(key, |_| Some(item));
+                scope.append(&index, (feed, key.hash), [b"", b"reset"], None);
+            });
+        }
+    }
+
+    /// The date of the batch, in milliseconds since the Unix epoch.
+    pub(crate) const fn date_ms(&self) -> u64 {
+        self.moment.log.date_us() / MICROSECONDS
+    }
+
+    fn change_feed(&mut self, key: Key<'_>, told: Notification, edit: impl FnOnce(History<'_>)) {
+        let change = self.change(key, |item| {
+            let history = item.and_then(History::of);
+            debug_assert!(history.is_some(), "C3: a command has replaced a feed");
+            if let Some(history) = history {
+                edit(history);
+            }
+            None
+        });
+        self.spoil_if_watched(key, change, told);
+        self.tell(key, change, told);
+    }
+}
+
+const CREATED: Notification = Notification::of_group("stream", "feed-create");
+const APPENDED: Notification = Notification::of_group("stream", "xadd");
+const TRIMMED: Notification = Notification::of_group("stream", "xtrim");
